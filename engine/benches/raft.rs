@@ -45,7 +45,7 @@ fn simulated(replicas: u16, batch: u64) -> (f64, f64, f64) {
     let mut world = world(1, replicas, network, load);
     world.run_until(Instant(1_000_000_000));
     let applied = |world: &_| {
-        let (_, node) = leader(world).expect("it is calm");
+        let (_, node) = leader(world).expect("no faults are injected");
         world.process(node).and_then(|replica| replica.raft()).map_or(0, |raft| raft.applied().0)
     };
     let start = Clock::now();

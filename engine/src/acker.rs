@@ -1,11 +1,13 @@
 //! Acking: tracks the tuple tree of each record in a single 64-bit value.
 //!
-//! Follows Storm's `Acker` and `RotatingMap`. Each tuple sent to a task is an edge of its record's
-//! tree and has a pseudo-random id. The XOR of the ids of all sent and all acked edges is 0 when no
-//! tuple is in flight. Sender and receiver both compute an edge's id, so it is not transmitted.
+//! Follows `Acker` and `RotatingMap` of Storm 2.8. Each tuple sent to a task is an edge of its
+//! record's tree and has a pseudo-random id. The XOR of the ids of all sent and all acked edges is
+//! 0 when no tuple is in flight. Sender and receiver both compute an edge's id, so it is not
+//! transmitted.
 //!
-//! This file has the acker, [`pending`] has the records of a source task, and `tracker` combines
-//! both for the source.
+//! A `Root` identifies an input record by partition and offset, and a `Child` one of the tuples
+//! derived from it. This file implements the acker. [`pending`] tracks a source task's unacked
+//! records, and `tracker` combines the two.
 //!
 //! A replayed record starts a new tree: the attempt number is part of every id. A tree's acker runs
 //! with the source task that read its record.
@@ -85,6 +87,7 @@ struct AckerEntry {
     failed: bool,
 }
 
+/// Outcome of a tuple tree.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TreeVerdict {
     /// All tuples were acked.
@@ -134,12 +137,18 @@ impl Acker {
         self.update(key, |_| {})
     }
 
-    fn update(&mut self, key: (Root, u16), f: impl FnOnce(&mut AckerEntry)) -> Option<TreeVerdict> {
+    /// Changes the entry of a tree, creating it if needed. If that decides the tree's outcome,
+    /// removes the entry and returns the outcome.
+    fn update(
+        &mut self,
+        key: (Root, u16),
+        change: impl FnOnce(&mut AckerEntry),
+    ) -> Option<TreeVerdict> {
         if self.entries.get_mut(&key).is_none() {
             self.entries.put(key, AckerEntry::default());
         }
         let entry = self.entries.get_mut(&key)?;
-        f(entry);
+        change(entry);
         if !entry.has_init {
             return None;
         }

@@ -1,4 +1,5 @@
-//! A store: one of the nodes that hold checkpoint files, each on its machine's disk.
+//! The checkpoint store: a storage node, like an HDFS DataNode, that keeps checkpoint files on its
+//! machine's disk.
 //!
 //! A file is identified by checkpoint, generation, attempt, task and number. It arrives in packets
 //! through a pipeline of stores (see `pipeline_stage`), and has a temporary name until it is
@@ -7,7 +8,7 @@
 //! with its final name is deleted. Every read is verified against the checksum in the request.
 //!
 //! The leading coordinator tracks which store has which file. Stores report their inventories to
-//! it, and copy files to each other on its orders (see `re_replication`). With remote keyed state,
+//! it, and copy files to each other at its request (see `re_replication`). With remote keyed state,
 //! tasks look up rows in files (see `lookups`).
 //!
 //! A cluster can have a single object store instead (see `object_store`).
@@ -16,7 +17,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::Generation;
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::lookup::Lookup;
@@ -54,11 +55,14 @@ use lookups::Lookups;
 use pipeline_stage::PipelineWrites;
 use re_replication::{Copies, OutgoingCopy};
 
+/// The store's only thread.
 pub(crate) const MAIN: Lane = Lane(0);
 
+/// The store process, which holds checkpoint files.
 #[derive(Clone, Debug)]
 pub struct Store {
     cluster: Arc<Cluster>,
+    /// Rejects the requests of generations that have been replaced.
     fence: Fence,
     pub(crate) replies: Replies,
     /// Outgoing connections to other stores, by store index.
@@ -104,6 +108,7 @@ enum ListPurpose {
 }
 
 impl Store {
+    /// Creates a store that has not started yet.
     pub fn new(cluster: Arc<Cluster>) -> Self {
         Store {
             objects: cluster.store.objects.map(ObjectStore::new),
@@ -136,6 +141,7 @@ impl Store {
         self.objects.as_ref().map_or(0, |objects| objects.admitted)
     }
 
+    /// Handles one event from the host: a message, a timer or a completed disk operation.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match event {
@@ -163,6 +169,7 @@ impl Store {
         }
     }
 
+    /// Serves a request, unless it comes from a generation that is fenced off.
     pub(crate) fn handle_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         match message {
             Message::Fence { generation, spared } => {
@@ -174,7 +181,7 @@ impl Store {
                 self.raise_fence(generation, &spared, cx)
             }
             Message::Put(put) => {
-                // The input belongs to no generation.
+                // Input files belong to no generation, so they are never fenced.
                 let is_admitted = |(task, _)| self.fence.admits(put.generation, task, conn, cx);
                 if put.id.writer().is_none_or(is_admitted) {
                     match self.objects {
@@ -209,8 +216,8 @@ impl Store {
             Message::Discard(discard) if discard.generation >= self.fence.newest() => {
                 self.list(CHECKPOINT_DIR, ListPurpose::Discard(conn, discard), cx);
             }
-            // The order is from an older generation. Reply anyway: its coordinator may also lead
-            // the newer one, and would wait for the copy.
+            // The copy request is from an older generation. Reply anyway: its coordinator may also
+            // lead the newer generation, and would keep waiting for the copy.
             Message::Copy(copy) => {
                 let done = Message::Copied { id: copy.file.id, to: copy.to, durable: false };
                 self.replies.write(conn, done, cx);
@@ -220,6 +227,7 @@ impl Store {
         }
     }
 
+    /// Starts to read a file. `before` is the previous reading, if that failed its checksum.
     fn read(&mut self, purpose: ReadPurpose, before: Option<SuspectRead>, cx: &mut Cx) {
         let file = path_of(purpose.file().0);
         self.reading.insert(cx.disk(MAIN, DiskOp::Read { file }), (purpose, before));
@@ -236,7 +244,8 @@ impl Store {
         self.listing.insert(cx.disk(MAIN, DiskOp::List { prefix }), listing);
     }
 
-    /// Raises the fence, and aborts the writes and copies of older generations.
+    /// Fences off the generations before `generation`, and aborts their writes and copies. The
+    /// `spared` tasks keep running through the restart, and are exempt.
     fn raise_fence(&mut self, generation: Generation, spared: &SparedTasks, cx: &mut Cx) {
         if self.fence.raise(generation, spared, cx) {
             self.abort_writes_before(generation, spared, cx);
@@ -246,10 +255,14 @@ impl Store {
     }
 
     fn on_closed(&mut self, conn: ConnId, cx: &mut Cx) {
-        let peer = self.peers.iter().find(|(_, own)| **own == conn).map(|(at, _)| *at);
-        if let Some(at) = peer {
-            self.peers.remove(&at);
-            self.on_peer_lost(at, conn, cx);
+        let peer = self
+            .peers
+            .iter()
+            .find(|(_, peer_conn)| **peer_conn == conn)
+            .map(|(store_index, _)| *store_index);
+        if let Some(store_index) = peer {
+            self.peers.remove(&store_index);
+            self.on_peer_lost(store_index, conn, cx);
         }
         self.on_writer_lost(conn, cx);
     }
@@ -261,7 +274,7 @@ impl Store {
     }
 
     pub(crate) fn own_index(&self, cx: &Cx) -> u16 {
-        self.cluster.store_index(cx.me()).expect("a store is one of the stores")
+        self.cluster.store_index(cx.me()).expect("this node is a store")
     }
 
     fn on_disk(&mut self, ticket: DiskTicket, result: Result<DiskReply, DiskError>, cx: &mut Cx) {
@@ -269,6 +282,8 @@ impl Store {
             self.on_write_step(name, step, result.is_ok(), cx);
         } else if let Some((purpose, before)) = self.reading.remove(&ticket) {
             let (_, expected) = purpose.file();
+            // A checksum mismatch may be a transient read error, so the file is read again. It
+            // counts as corrupt only if both readings agree.
             let suspect = match &result {
                 Ok(DiskReply::Data(data)) if data.checksum() != expected => Some(data.clone()),
                 _ => None,
@@ -281,7 +296,7 @@ impl Store {
                 Some(RereadResult::Confirmed) | None => result,
             };
             let is_refused =
-                !matches!(purpose, ReadPurpose::Copy(..)) && cx.rare(RareEvent::ReadRefused);
+                !matches!(purpose, ReadPurpose::Copy(..)) && cx.buggify(BuggifyPoint::ReadRefused);
             let data = if is_refused {
                 Err(FileReadError::Unknown)
             } else {
@@ -339,12 +354,12 @@ impl Store {
         }
         let data = match data {
             Ok(data) => data,
-            Err(flaw) => {
-                if flaw != FileReadError::Unknown {
+            Err(error) => {
+                if error != FileReadError::Unknown {
                     let store = self.own_index(cx);
                     self.replies.write(
                         requester,
-                        Message::ReplicaDamaged { id: file.id, store },
+                        Message::ReplicaCorrupt { id: file.id, store },
                         cx,
                     );
                 }
@@ -374,7 +389,7 @@ impl Store {
         let count = data.as_ref().map_or(1, |data| packet_count(data.size(), size));
         for index in 0..count {
             let data = data.as_ref().map(|data| slice_packet(data, size, index));
-            let data = data.map_err(|flaw| *flaw);
+            let data = data.map_err(|error| *error);
             let packet = PacketNumber { index, count };
             let done = Message::GetDone(Arc::new(GetDone { task, generation, id, packet, data }));
             self.replies.write(conn, done, cx);
@@ -390,14 +405,14 @@ impl Store {
         };
         self.lookups.forget(is_unreferenced);
         let reports_inventory = self.cluster.stores.len() > 1;
-        let (mut kept, mut removed) = (Vec::new(), 0);
+        let (mut inventory, mut removed) = (Vec::new(), 0);
         for file in files {
             match id_of(&file) {
                 Some(id) if is_unreferenced(&id) => {
                     removed += 1;
                     cx.disk(MAIN, DiskOp::Remove { file });
                 }
-                Some(id) if reports_inventory => kept.push(id),
+                Some(id) if reports_inventory => inventory.push(id),
                 _ => {}
             }
         }
@@ -407,7 +422,7 @@ impl Store {
             cx.observe(Observation::Files(discarded));
         }
         if reports_inventory {
-            self.replies.write(conn, Message::Inventory { up_to, files: kept.into() }, cx);
+            self.replies.write(conn, Message::Inventory { up_to, files: inventory.into() }, cx);
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Clients of a running cluster: [`operator`] sends requests to the coordinators, and [`query`]
-//! reads the state of a key at its owner.
+//! reads a key's state from the task that owns it.
 
 #[doc(hidden)]
 pub mod bugs;

@@ -2,11 +2,11 @@
 //!
 //! Every coordinator keeps a [`metadata_replica`] of the [`metadata`]. The leader monitors workers
 //! and supervisors, detects failures, makes decisions (pure functions in [`decide`] and
-//! [`schedule`]), and changes the metadata only through proposals. A new generation passes three
-//! stages: *fencing* (every service rejects older generations), *deploying* (workers restore their
-//! tasks) and *running*. With a [`restart`] strategy, a failed generation is counted, and its tasks
-//! are cancelled until the job restarts. [`file_copies`] tracks which store has which checkpoint
-//! file.
+//! [`schedule`]), and changes the metadata only through proposals. Each assignment of tasks to
+//! workers is a *generation*, which passes through three stages: *fencing* (every service rejects
+//! older generations), *deploying* (workers restore their tasks) and *running*. With a [`restart`]
+//! strategy, a failed generation is counted, and its tasks are cancelled until the job restarts.
+//! [`file_copies`] tracks which store has which checkpoint file.
 //!
 //! **Invariant:** a coordinator acts as leader only from applying an entry of its own term until it
 //! learns of a later term, and decides only through committed entries. A deposed leader that has
@@ -17,7 +17,7 @@ use alloc::sync::Arc;
 
 use stormglass_api::codec::Decode;
 use stormglass_api::ids::TaskId;
-use stormglass_api::planted::{BugSwitches, RareEvent};
+use stormglass_api::planted::{BugSwitches, BuggifyPoint};
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
@@ -58,6 +58,7 @@ mod survivors;
 mod watermark_alignment;
 mod worker_pool;
 
+/// The coordinator process: a replica of the metadata, and the cluster's master while it leads.
 #[derive(Clone, Debug)]
 pub struct Coordinator {
     log: MetadataLog,
@@ -67,6 +68,7 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
+    /// Creates a coordinator, which loads its metadata log when it starts.
     pub fn new(cluster: Arc<Cluster>) -> Self {
         Coordinator {
             log: MetadataLog::new(cluster),
@@ -97,6 +99,8 @@ impl Coordinator {
         self.leading.as_deref().is_none_or(|(job, leader)| leader.is_idle(job))
     }
 
+    /// Tells the simulator how a timer is affected when it skips quiet time, in which the cluster
+    /// is idle.
     pub(crate) fn timer_role(&self, token: u64) -> TimerRole {
         match self.leading.as_deref() {
             _ if token == metadata_replica::RAFT_TIMER => TimerRole::Heartbeat,
@@ -112,8 +116,10 @@ impl Coordinator {
         }
     }
 
+    /// Handles one event from the host: a message, a timer or a completed disk operation.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
-        // A leader that was paused for long must notice that before it acts on anything.
+        // Tick Raft first: after a long pause, a leader must notice its expired deadlines before it
+        // acts on anything.
         if self.log.replica.tick(cx) {
             self.drive_replica(cx);
         }
@@ -127,8 +133,8 @@ impl Coordinator {
             Event::Datagram { from, message: Message::Raft(message) } => {
                 self.log.replica.on_message(from, Arc::unwrap_or_clone(message), cx);
             }
-            Event::Datagram { from, message: Message::ClientRequest(ask) } => {
-                self.on_client_request(from, &ask, cx)
+            Event::Datagram { from, message: Message::ClientRequest(request) } => {
+                self.on_client_request(from, &request, cx)
             }
             Event::Timer { timer, .. } if self.log.replica.claim_timer(timer) => {}
             event => {
@@ -143,7 +149,8 @@ impl Coordinator {
         self.assert_nothing_left_undone();
     }
 
-    /// Any later heartbeat would make up for a missed step, and hide it from the checkers.
+    /// Asserts that no step is outstanding after an event. A later heartbeat would trigger a missed
+    /// step anyway, which would hide the bug from the checkers.
     fn assert_nothing_left_undone(&self) {
         self.log.replica.assert_nothing_left_undone();
         if let Some((job, leader)) = self.leading.as_deref() {
@@ -202,7 +209,7 @@ impl Coordinator {
             "a coordinator that does not lead has redirected its readers"
         );
         let MetadataLog { replica, metadata, .. } = &mut self.log;
-        let compact_early = cx.rare(RareEvent::LogCompactedEarly);
+        let compact_early = cx.buggify(BuggifyPoint::LogCompactedEarly);
         replica.compact_if_long(compact_early, || {
             let snapshot = metadata.encode();
             assert!(
@@ -230,13 +237,13 @@ impl Coordinator {
     }
 
     /// Handles a client request. A retry is the same operation, and gets the same reply.
-    fn on_client_request(&mut self, client: NodeId, ask: &ClientRequest, cx: &mut Cx) {
-        let number = ask.number;
-        if let ClientOperation::Call(key, RegisterOp::Read) = ask.operation {
+    fn on_client_request(&mut self, client: NodeId, client_request: &ClientRequest, cx: &mut Cx) {
+        let number = client_request.number;
+        if let ClientOperation::Call(key, RegisterOp::Read) = client_request.operation {
             // Raft determines when a new leader may serve reads, and where to redirect.
             return self.reads.start(client, number, ReadTarget::Register(key), &mut self.log, cx);
         }
-        if let ClientOperation::Placement = ask.operation {
+        if let ClientOperation::Placement = client_request.operation {
             return self.reads.start(client, number, ReadTarget::Placement, &mut self.log, cx);
         }
         if self.leading.is_none() {
@@ -244,7 +251,7 @@ impl Coordinator {
             return cx.send(client, Message::NotLeader { number, leader });
         }
         let sequence = u64::from(number);
-        let command = match &ask.operation {
+        let command = match &client_request.operation {
             ClientOperation::Savepoint(kind) => {
                 return self.on_savepoint_request(*kind, ClientRequestId { client, sequence }, cx);
             }
@@ -324,6 +331,7 @@ impl Coordinator {
         }
     }
 
+    /// Reports the outcome of an applied command to the checkers.
     fn observe_applied(&self, applied: &ApplyResult, cx: &mut Cx) {
         let generation = self.log.metadata.generation();
         match applied {
@@ -358,7 +366,9 @@ impl Coordinator {
                 cx.observe(Observation::Acking(stepped));
                 // State that all tasks have prepared is the restore point from now on.
                 let latest = self.log.metadata.latest().cloned();
-                if let Some(latest) = latest.filter(|_| phase == TransactionPhase::Committing) {
+                if let Some(latest) = latest
+                    && phase == TransactionPhase::Committing
+                {
                     self.observe_applied(&ApplyResult::Completed(latest), cx);
                 }
             }

@@ -1,5 +1,7 @@
-//! Planted mistakes that make a measurement wrong. Each breaks an identity instead of an invariant,
-//! so they are not in the matrix, and only tests switch them on.
+//! Planted bugs that make a measurement wrong without affecting the job's results.
+//!
+//! Each violates an accounting identity (such as "the checkpoint counts add up") instead of an
+//! invariant. They are therefore not in the planted bug matrix, and only tests enable them.
 
 stormglass_api::planted_bugs! {
     FREE_SNAPSHOT = "free-snapshot" from "shares-add-up":

@@ -25,7 +25,9 @@ pub enum Node {
     Coordinator(Box<Coordinator>),
     /// Keeps workers alive.
     Supervisor(Supervisor),
+    /// Runs tasks.
     Worker(Box<Worker>),
+    /// Holds checkpoint files.
     Store(Box<Store>),
     /// Sends requests to the coordinators.
     Client(Client),
@@ -36,6 +38,7 @@ pub enum Node {
 }
 
 impl Node {
+    /// Returns the service process, if this node is a service of type `P`.
     pub fn service<P: ServiceProcess>(&self) -> Option<&P> {
         let Node::Service(process) = self else { return None };
         let process = &**process as &dyn Any;
@@ -46,10 +49,10 @@ impl Node {
     }
 }
 
-/// The part of a process in [quiet time](stormglass_cluster::quiet).
+/// Support for skipping [quiet time](stormglass_cluster::quiet), in which the cluster is idle.
 impl Node {
-    /// Returns the time on its clock from which the process has work that no timer announces. The
-    /// time is in the past if it has such work now.
+    /// Returns the time, on the process's clock, from which it has work for which no timer is set.
+    /// The time is in the past if it has such work now.
     #[inline]
     pub fn next_work(&self) -> Option<Instant> {
         match self {
@@ -59,6 +62,7 @@ impl Node {
         }
     }
 
+    /// Returns how skipping quiet time affects one of the process's pending timers.
     pub fn timer_role(&self, timer: IdleTimer) -> TimerRole {
         match self {
             Node::Coordinator(coordinator) => coordinator.timer_role(timer.token),
@@ -69,6 +73,7 @@ impl Node {
         }
     }
 
+    /// Notifies the process that quiet time is skipped, so that it can adjust its timeouts.
     pub fn on_skip(&mut self, skip: QuietSkip) {
         match self {
             Node::Coordinator(coordinator) => coordinator.on_skip(skip),

@@ -11,8 +11,8 @@
 //!   replay.
 //! * [`stateful_bolts`]: Storm's commit of state in three phases, on top of acking. At least once.
 //! * `changelog`: topics between tasks, as in Kafka Streams. Exactly once, task by task. With
-//!   several active copies of each task it is the replication of VoltDB.
-//! * `no_commits`: the coordinator half of the mechanisms that need none.
+//!   several active replicas of each task, it becomes active replication as in VoltDB.
+//! * `no_commits`: an empty coordinator half, for mechanisms that need no coordination.
 
 use alloc::boxed::Box;
 

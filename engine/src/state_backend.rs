@@ -14,21 +14,24 @@ use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
 pub mod file_rows;
 pub mod log;
 
-/// Maximum logical size of a task's snapshot that the coordinators keep in memory, as in Flink's
-/// `MemoryStateBackend`.
+/// Maximum logical size of a task's snapshot that the coordinators keep in memory, as in
+/// `MemoryStateBackend` of Flink 1.20.
 pub const MAX_MEMORY_STATE_BYTES: u64 = 5 * 1024 * 1024;
 
 /// Identifies the snapshot that a local store holds. Two attempts at one checkpoint have different
 /// markers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Encode, Decode)]
 pub struct CheckpointMarker {
+    /// Checkpoint to which the snapshot belongs.
     pub checkpoint: CheckpointId,
+    /// Generation in which the snapshot was taken.
     pub generation: Generation,
     /// Execution attempt that took the snapshot.
     pub attempt: Attempt,
 }
 
 impl CheckpointMarker {
+    /// Returns the marker that a local store must have to restore `completed`.
     pub fn of(completed: &CompletedCheckpoint) -> Self {
         let CompletedCheckpoint { checkpoint, generation, attempt, .. } = *completed;
         CheckpointMarker { checkpoint, generation, attempt }

@@ -1,4 +1,8 @@
-//! The supervisor: keeps the workers of its machine alive.
+//! The supervisor process: starts the workers on its machine and restarts them when they exit, as
+//! in Storm.
+//!
+//! A slot is a port at which a worker can run. The slots are the ports just above the supervisor's
+//! own.
 
 use alloc::sync::Arc;
 
@@ -13,6 +17,7 @@ use stormglass_sim::time::{Instant, Span};
 #[doc(hidden)]
 pub mod bugs;
 
+/// The supervisor's only thread.
 const MAIN: Lane = Lane(0);
 /// Timer tokens; every other token is the port of a worker to start.
 const HEARTBEAT: u64 = 1 << 32;
@@ -51,6 +56,7 @@ impl Supervisor {
         TimerRole::Heartbeat.only_if(token == HEARTBEAT)
     }
 
+    /// Handles one event from the host: the start, a timer, a worker's exit or a message.
     #[inline(never)]
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {

@@ -3,7 +3,8 @@
 //! **Invariant:** nothing here imports [`recovery`](crate::recovery) or [`worker`](crate::worker).
 //! A recovery mechanism acts on a task, and a worker drives both.
 //!
-//! * `runtime` ties the parts together; `links` has the connections that its worker lends to it.
+//! * `runtime` ties the parts together; `links` has the worker's connections, which its tasks
+//!   share.
 //! * Data: `inputs` receives batches, `source`, `bolt` or `sink` processes them, `emitter` is the
 //!   context of user code, and `outbox` routes and sends. `manual_acks` holds tuples until a bolt
 //!   acks them, `lookups` until a service has answered, and `meter` counts the work of user code.

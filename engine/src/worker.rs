@@ -1,10 +1,11 @@
 //! The worker: a process that runs tasks.
 //!
-//! Lane 0 is the worker's main thread; each task runs on the lane with its own number. A worker
-//! holds the tasks of one generation at a time, and the
-//! [regions](stormglass_cluster::cluster::regions) that a restart has spared. When a service
-//! rejects it as stale, it asks the coordinator. If it has no tasks in the current generation it
-//! exits, and the supervisor restarts it.
+//! A *lane* is a simulated thread. Lane 0 is the worker's main thread; each task runs on the lane
+//! with its own number. A *generation* is one numbered assignment of tasks to workers. A worker
+//! holds the tasks of one generation at a time, and the *spared* tasks of the failover
+//! [regions](stormglass_cluster::cluster::regions) that kept running through a restart. When a
+//! service rejects the worker's generation as stale, the worker registers with the coordinator
+//! again. If it has no tasks in the current generation it exits, and the supervisor restarts it.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -57,30 +58,41 @@ use task_driver::Task;
 const MAIN: Lane = Lane(0);
 const RECONNECT_DELAY: Span = Span::millis(200);
 
-/// Spends the time that a thread needs for a received message. The main thread takes no core: a
+/// Charges a thread the CPU time for a received message. The main thread does not occupy a core: a
 /// simulated task keeps its core for a whole batch, and heartbeats must not wait for that.
 fn spend_on_message(lane: Lane, cpu: Span, cx: &mut Cx) {
     if lane == MAIN { cx.sleep(lane, cpu) } else { cx.spend(lane, cpu) }
 }
 
+/// The number of pending tuple trees in a source task's acker.
 #[derive(Clone, Copy, Debug)]
 pub struct PendingTrees {
+    /// The source task.
     pub task: TaskId,
+    /// Thread that runs the task.
     pub lane: Lane,
+    /// Number of trees that are neither acked nor failed.
     pub trees: u64,
-    /// Number of ticks of the message timeout that the task has handled in its generation.
+    /// Number of message timeout ticks that the task has handled in its generation.
     pub ticks: u64,
 }
 
+/// Status of a task on a worker.
 #[derive(Clone, Copy, Debug)]
 pub struct TaskStatus {
+    /// Id of the task.
     pub task: TaskId,
+    /// Generation in which the task was deployed.
     pub generation: Generation,
+    /// Thread that runs the task.
     pub lane: Lane,
+    /// Whether the task is restored and started, and its worker has not shut down.
     pub is_running: bool,
+    /// Whether the task has tuples that it has not executed or cannot send.
     pub is_blocked: bool,
 }
 
+/// The worker process, which runs the tasks that the coordinator deploys to it.
 #[derive(Clone, Debug)]
 pub struct Worker {
     cluster: Arc<Cluster>,
@@ -114,7 +126,7 @@ enum DeployStage {
     Restoring,
     Initializing,
     Initialized,
-    /// The coordinator has the result, or needs none.
+    /// The result was reported to the coordinator, or needs no report.
     Reported,
 }
 
@@ -142,12 +154,14 @@ impl Region {
         (self.generation..=self.assignment.generation).contains(&generation)
     }
 
+    /// Whether these tasks kept running through a restart of other regions.
     fn is_spared(&self) -> bool {
         self.generation < self.assignment.generation
     }
 }
 
 impl Worker {
+    /// Creates a worker without tasks. When it starts, it looks for the leading coordinator.
     pub fn new(cluster: Arc<Cluster>) -> Self {
         Worker {
             cluster,
@@ -178,7 +192,7 @@ impl Worker {
         !self.regions.is_empty() && self.regions.iter().all(|region| region.is_running)
     }
 
-    /// Whether the tasks have lost a connection that only a restart brings back.
+    /// Whether the tasks have lost a connection that only a restart can restore.
     pub fn has_broken_link(&self) -> bool {
         self.regions.iter().any(|region| !region.links.is_intact())
     }
@@ -236,7 +250,8 @@ impl Worker {
         })
     }
 
-    /// Returns all that a task waits for, except input; `None` if it is not on this worker.
+    /// Returns everything that a task is waiting for, except input; `None` if the task is not on
+    /// this worker.
     pub fn waits_of(&self, id: TaskId) -> Option<Vec<Wait>> {
         self.regions.iter().find_map(|region| {
             let task = region.tasks.iter().find(|task| task.runtime.id == id)?;
@@ -250,7 +265,7 @@ impl Worker {
         })
     }
 
-    /// Whether a task has tuples to execute or to send, or writes without a confirmation.
+    /// Whether any task has tuples to execute or send, or unconfirmed writes.
     pub fn holds_rows(&self) -> bool {
         self.tasks().any(|task| {
             task.outbox.awaits_credit()
@@ -262,6 +277,7 @@ impl Worker {
         })
     }
 
+    /// Returns the status of each task on this worker.
     pub fn task_statuses(&self) -> impl Iterator<Item = TaskStatus> {
         self.regions.iter().flat_map(move |region| {
             region.tasks.iter().map(move |Task { runtime, .. }| TaskStatus {
@@ -274,6 +290,7 @@ impl Worker {
         })
     }
 
+    /// Returns the failover regions of the whole job.
     pub fn failover_regions(&self) -> &FailoverRegions {
         &self.cluster.regions
     }
@@ -298,7 +315,8 @@ impl Worker {
         self.regions.iter().flat_map(|region| &region.tasks).any(|task| task.needs_memory(site))
     }
 
-    /// Lets [`Worker::bolt_gauges`] skip the rows of state that do not change from now on.
+    /// Caches the sizes of state rows, so that [`Worker::bolt_gauges`] measures only rows that
+    /// change from now on.
     pub fn cache_state_weights(&mut self) {
         for task in self.regions.iter_mut().flat_map(|region| &mut region.tasks) {
             if let Role::Bolt(bolt) = &mut task.runtime.role
@@ -323,7 +341,8 @@ impl Worker {
         })
     }
 
-    /// Returns a key whose state no timer will clear, for each task that promises such timers.
+    /// Returns one leaked key (state that no timer will clear) for each task whose component
+    /// declares that timers clear its state.
     pub fn leaked_keys(&self) -> impl Iterator<Item = (TaskId, &[Value])> {
         self.bolt_states().filter_map(|(id, states)| {
             let timing = &self.cluster.topology.component_of(id).timing;
@@ -353,10 +372,13 @@ impl Worker {
         self.sources().map(|source| (source.task, source.partition_times()))
     }
 
+    /// Returns the event time of each active source partition that is subject to watermark
+    /// alignment.
     pub fn aligned_partitions(&self) -> impl Iterator<Item = AlignedPartition> {
         self.sources().flat_map(Source::aligned_partitions)
     }
 
+    /// Handles one event from the host: a message, a timer or a completed disk operation.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
             _ if self.is_shut_down => {}
@@ -403,8 +425,8 @@ impl Worker {
                 conn, message: Message::StaleGeneration { generation, .. }, ..
             } => self.on_stale(conn, generation, cx),
             Event::Received { conn, message: Message::SlowDown(request), .. } => {
-                if let Some(at) = self.region_answered_on(conn) {
-                    let region = &mut self.regions[at];
+                if let Some(index) = self.region_answered_on(conn) {
+                    let region = &mut self.regions[index];
                     let token = Token::Resend(region.generation).pack();
                     region.links.stores.on_throttled(&request, token, cx);
                 }
@@ -455,11 +477,13 @@ impl Worker {
         self.control.as_ref().is_some_and(|control| control.conn == Some(conn))
     }
 
+    /// Returns the index of the region that owns the connection.
     fn region_of(&mut self, conn: ConnId) -> Option<usize> {
         self.regions.iter_mut().position(|region| region.links.find(conn).is_some())
     }
 
-    /// Returns the index of the region that a reply without a task concerns.
+    /// Returns the index of the region to which a reply on `conn` belongs, for replies that name no
+    /// task.
     fn region_answered_on(&mut self, conn: ConnId) -> Option<usize> {
         match self.cluster.regions.are_several() {
             true => self.region_of(conn),
@@ -494,8 +518,8 @@ impl Worker {
         }
         let Some(index) = self.region_of(conn) else { return };
         let region = &mut self.regions[index];
-        if let Some(at) = region.links.client_index(conn) {
-            let (client, _) = region.links.clients.open.remove(at);
+        if let Some(position) = region.links.client_index(conn) {
+            let (client, _) = region.links.clients.open.remove(position);
             return self.on_client_event(client, ClientEvent::Disconnected { from: peer }, cx);
         }
         let generation = region.generation;
@@ -524,6 +548,8 @@ impl Worker {
         }
     }
 
+    /// Passes an event to the task that owns `client`, its client of an external service. Events of
+    /// failed clients are dropped.
     fn on_client_event(&mut self, client: ClientId, event: ClientEvent<'_>, cx: &mut Cx) {
         self.with_task(client.task, client.generation, cx, |task, env| {
             match env.links.clients.failed.contains(&client) {
@@ -610,6 +636,7 @@ impl Worker {
         }
     }
 
+    /// Reopens the lost connection to a store for the regions of `generation`.
     fn reconnect(&mut self, store: u16, generation: Generation, cx: &mut Cx) {
         self.with_tasks(cx, |tasks, env| {
             let link = &mut env.links.stores.links[usize::from(store)];
@@ -639,7 +666,8 @@ impl Worker {
                 }
             }
             Message::Deploy(deployment) => self.deploy(deployment, cx),
-            // Spared tasks outlive generations that fail before their deployment.
+            // Spared tasks (those of healthy regions) outlive generations that fail before they are
+            // deployed.
             Message::Cancel { generation, spared }
                 if generation == self.generation()
                     || generation > self.generation() && self.cluster.regions.are_several() =>
@@ -714,7 +742,8 @@ impl Worker {
         }
     }
 
-    /// Reports that tasks which a generation has spared no longer run.
+    /// Reports that tasks which the coordinator expects to survive a regional restart are no longer
+    /// running.
     fn report_spared_lost(&mut self, generation: Generation, cx: &mut Cx) {
         if let Some(control) = &mut self.control {
             control.send(Message::FailureReport { generation, peer: cx.me(), task: None }, cx);
@@ -733,14 +762,14 @@ impl Worker {
     /// Cancels the regions that are not spared, releases their connections and memory, and returns
     /// their tasks.
     fn cancel(&mut self, spared: &SparedTasks, cx: &mut Cx) -> Vec<Task> {
-        let ends = |region: &mut Region| {
+        let is_cancelled = |region: &mut Region| {
             region
                 .tasks
                 .first()
                 .is_none_or(|task| spared.get(task.runtime.id) != Some(region.generation))
         };
         let mut tasks = Vec::new();
-        for mut region in self.regions.extract_if(.., ends) {
+        for mut region in self.regions.extract_if(.., is_cancelled) {
             region.links.close(cx);
             for (store, suspicion) in region.links.stores.suspicion.iter() {
                 let highest = self.health.store_suspicion.entry(*store).or_default();
@@ -775,15 +804,18 @@ impl Worker {
             // source must fetch its positions again.
             tasks.retain(|task| !matches!(task.runtime.role, Role::Source(_)));
         }
-        let mut new = assignment.copies_at(cx.me(), recovery.copies());
+        // Only the assigned tasks that are not running here yet are created. If the coordinator
+        // believes that one of them was spared, this worker has lost it.
+        let mut new_tasks = assignment.copies_at(cx.me(), recovery.copies());
         self.load_stats = (self.cluster.control.scheduler == Scheduler::Load)
-            .then(|| LoadCounter::new(assignment.generation, new.iter().copied(), cx.now()));
-        new.retain(|task| self.task_index(*task, assignment.generation).is_none());
-        if new.iter().any(|task| deployment.spared.get(*task).is_some()) {
+            .then(|| LoadCounter::new(assignment.generation, new_tasks.iter().copied(), cx.now()));
+        new_tasks.retain(|task| self.task_index(*task, assignment.generation).is_none());
+        if new_tasks.iter().any(|task| deployment.spared.get(*task).is_some()) {
             return self.report_spared_lost(assignment.generation, cx);
         }
-        self.stage = if new.is_empty() { DeployStage::Initialized } else { DeployStage::Restoring };
-        if new.is_empty() {
+        self.stage =
+            if new_tasks.is_empty() { DeployStage::Initialized } else { DeployStage::Restoring };
+        if new_tasks.is_empty() {
             return;
         }
         let ReplacementSettings { deploy_cpu, first_deploy_cpu, .. } =
@@ -794,8 +826,8 @@ impl Worker {
         let mut previous_tasks =
             if self.cluster.recovery.keeps_tasks() { tasks } else { Vec::new() };
         let cluster = self.cluster.clone();
-        new.cold_sort_by_key(|task| cluster.regions.of(*task));
-        for tasks in new.chunk_by(|a, b| cluster.regions.of(*a) == cluster.regions.of(*b)) {
+        new_tasks.cold_sort_by_key(|task| cluster.regions.of(*task));
+        for tasks in new_tasks.chunk_by(|a, b| cluster.regions.of(*a) == cluster.regions.of(*b)) {
             self.deploy_region(tasks, &deployment, &mut previous_tasks, cx);
         }
     }
@@ -809,11 +841,11 @@ impl Worker {
         cx: &mut Cx,
     ) {
         let (assignment, regions) = (&deployment.assignment, &self.cluster.regions);
-        let others = regions.peers(regions.of(local_tasks[0]), cx.me(), assignment);
-        let peers: Vec<Link> = others.map(|node| Link::connect(node, cx)).collect();
+        let peer_nodes = regions.peers(regions.of(local_tasks[0]), cx.me(), assignment);
+        let peers: Vec<Link> = peer_nodes.map(|node| Link::connect(node, cx)).collect();
         let locate = |node: &NodeId| {
             let peer = peers.iter().position(|link| link.node == *node);
-            peer.map_or(TaskLocation::Local, |at| TaskLocation::Peer(at as u16))
+            peer.map_or(TaskLocation::Local, |position| TaskLocation::Peer(position as u16))
         };
         let locations = assignment.tasks.iter().map(locate).collect();
 
@@ -835,19 +867,21 @@ impl Worker {
         self.with_region(self.regions.len() - 1, cx, |tasks, env| {
             for &id in local_tasks {
                 let same = previous_tasks.iter().position(|task| task.runtime.id == id);
-                let previous = same.map(|at| previous_tasks.swap_remove(at).runtime);
+                let previous = same.map(|position| previous_tasks.swap_remove(position).runtime);
                 tasks.push(Task::deploy(id, previous, env));
             }
             Ok(())
         });
         let region = self.regions.last_mut().expect("just made");
-        for (at, task) in region.tasks.iter().enumerate() {
+        for (position, task) in region.tasks.iter().enumerate() {
             let index = &mut region.local_index[task.runtime.id.index()];
             assert!(index.is_none(), "a worker runs one copy of a task");
-            *index = Some(at as u16);
+            *index = Some(position as u16);
         }
     }
 
+    /// Advances the deployment once all new regions are ready: waits for the initialization time,
+    /// then reports the result to the coordinator.
     fn report_if_deployed(&mut self, cx: &mut Cx) {
         // With changelogs, the job runs while some tasks still restore.
         let awaits_state = self.cluster.recovery.commit_interval().is_none();
@@ -909,6 +943,7 @@ impl Worker {
         }
     }
 
+    /// Posts a copy of the message to the lane of each task that handles it.
     fn post_to_tasks(&mut self, message: &Message, generation: Generation, cx: &mut Cx) {
         for region in self.regions.iter().filter(|region| region.is_in(generation)) {
             for task in region.tasks.iter().filter(|task| task.handles(message)) {
@@ -926,8 +961,8 @@ impl Worker {
         cx: &mut Cx,
         f: impl FnOnce(&mut Task, &mut Env) -> TaskResult,
     ) {
-        if let Some((index, at)) = self.task_index(task, generation) {
-            self.with_region(index, cx, |tasks, env| tasks[at].handle(f, env));
+        if let Some((index, position)) = self.task_index(task, generation) {
+            self.with_region(index, cx, |tasks, env| tasks[position].handle(f, env));
         }
     }
 
@@ -935,8 +970,8 @@ impl Worker {
     /// generation.
     fn task_index(&self, task: TaskId, generation: Generation) -> Option<(usize, usize)> {
         self.regions.iter().enumerate().find_map(|(index, region)| {
-            let at = (*region.local_index.get(usize::from(task.0).wrapping_sub(1))?)?;
-            region.is_in(generation).then_some((index, at.into()))
+            let position = (*region.local_index.get(usize::from(task.0).wrapping_sub(1))?)?;
+            region.is_in(generation).then_some((index, position.into()))
         })
     }
 

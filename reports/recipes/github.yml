@@ -1,14 +1,14 @@
 # Tests and a campaign on every push and every night: four machines run seeds derived from the
 # commit or from the date, for ten minutes each.
 # The last job merges their results, shows the summary on the page of the workflow, and fails if an
-# invariant is broken.
+# invariant is violated.
 name: campaign
 on:
   push:
   schedule:
     - cron: "0 2 * * *"
 env:
-  # Set this variable of the repository to the path or address of the wheel.
+  # Set this repository variable to the path or address of the wheel.
   STORMGLASS_WHEEL: ${{ vars.STORMGLASS_WHEEL }}
   # Scripts, Flux files or scenarios.
   SCENARIOS: job.sql
@@ -43,7 +43,7 @@ jobs:
       - uses: actions/setup-python@v5
         with: { python-version: "3.12" }
       - run: pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt
-      # 1 (broken) and 2 (not judged) are results: the last job reports them.
+      # 1 (failed) and 2 (inconclusive) are results: the last job reports them.
       - run: >
           stormglass campaign ${{ env.SCENARIOS }}
           --seeds ${{ needs.seeds.outputs.first }}+100000 --shard ${{ matrix.shard }}/4

@@ -8,25 +8,25 @@ variables:
   # Scripts, Flux files or scenarios.
   SCENARIOS: job.sql
 
-.program:
+.binary:
   image: python:3.12-slim
   before_script:
     - pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt
 
 tests:
-  extends: .program
+  extends: .binary
   stage: campaign
   script:
     - pytest
 
 shard:
-  extends: .program
+  extends: .binary
   stage: campaign
   parallel: 4
   script:
     - first=commit:$CI_COMMIT_SHA
     - if [ "$CI_PIPELINE_SOURCE" = schedule ]; then first=day:${CI_PIPELINE_CREATED_AT%T*}; fi
-    # 1 (broken) and 2 (not judged) are results: the last job reports them.
+    # 1 (failed) and 2 (inconclusive) are results: the last job reports them.
     - >
       stormglass campaign $SCENARIOS
       --seeds $first+100000 --shard $CI_NODE_INDEX/$CI_NODE_TOTAL
@@ -37,7 +37,7 @@ shard:
     paths: ["shard-*"]
 
 merge:
-  extends: .program
+  extends: .binary
   stage: report
   when: always
   script:

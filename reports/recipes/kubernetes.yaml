@@ -13,8 +13,9 @@ spec:
   completions: 8
   parallelism: 8
   backoffLimitPerIndex: 5
-  # 1 (broken) and 2 (not judged) are results. 64 (usage) and 70 (internal error) would occur again;
-  # after 74 (output could not be written) the pod is started again, after an eviction always.
+  # 1 (failed) and 2 (inconclusive) are results. 64 (usage) and 70 (internal error) would occur
+  # again; after 74 (output could not be written) the pod is started again, after an eviction
+  # always.
   podFailurePolicy:
     rules:
       - action: Ignore
@@ -37,7 +38,7 @@ spec:
           args:
             - |
               pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt || exit
-              # The shell must not keep the signal of an eviction to itself.
+              # Forward the eviction signal to the campaign.
               trap 'kill -TERM $child; wait $child; exit 143' TERM
               stormglass campaign $SCENARIOS --seeds 0..100000 \
                 --shard $((JOB_COMPLETION_INDEX + 1))/8 \

@@ -8,7 +8,7 @@ permissions:
   contents: read
   security-events: write
 env:
-  # Set this variable of the repository to the path or address of the wheel.
+  # Set this repository variable to the path or address of the wheel.
   STORMGLASS_WHEEL: ${{ vars.STORMGLASS_WHEEL }}
 jobs:
   review:

@@ -8,7 +8,7 @@
 #         'stormglass merge campaign/shard-* --out campaign/whole'
 #
 # Run this in a folder that the nodes share. Export STORMGLASS_WHEEL as the path or address of the
-# wheel, and SCENARIOS as your scripts, Flux files or scenarios. STORMGLASS names another program.
+# wheel, and SCENARIOS as your scripts, Flux files or scenarios. STORMGLASS names another binary.
 # A task that is preempted is queued again, and resumes where it was stopped.
 #SBATCH --job-name=stormglass
 #SBATCH --array=1-8
@@ -22,5 +22,5 @@ ${STORMGLASS:-stormglass} campaign ${SCENARIOS:-job.sql} --seeds "${SEEDS:-0..10
     --shard "$SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT" \
     --resume "campaign/shard-$SLURM_ARRAY_TASK_ID"
 code=$?
-# 1 (broken) and 2 (not judged) are results.
+# 1 (failed) and 2 (inconclusive) are results.
 [ "$code" -le 2 ] || exit "$code"

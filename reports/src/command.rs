@@ -1,12 +1,11 @@
-//! The subcommands of this program alone, one module each. Those that work for every kind of job
-//! are in [`stormglass_harness::command`].
+//! The subcommands that only this binary has, one module each. Those that work for every kind of
+//! job are in [`stormglass_harness::command`].
 
 pub mod budget;
 pub mod flink;
 pub mod list;
 pub mod new;
 pub(crate) mod panics;
-pub mod query_state;
 pub mod result;
 pub mod studies;
 
@@ -47,6 +46,8 @@ fn load_setup(
     Setup::new(&scenario.into(), registry, &|name| files.load(name), seed)
 }
 
+/// Sets up the run of a saved case. If an input file cannot be loaded, the error explains that
+/// cases do not contain these files.
 pub(crate) fn case_setup(case: &Case, registry: &Registry) -> Result<Setup, Diagnostic> {
     let files = Files::of_case(case);
     files::note_missing_secrets(&case.scenario()?, registry);
@@ -55,8 +56,9 @@ pub(crate) fn case_setup(case: &Case, registry: &Registry) -> Result<Setup, Diag
         |name: &str| files.load(name).inspect_err(|_| lacks_file.store(true, Ordering::Relaxed));
     let setup = case.setup(registry, &load);
     let setup = setup.map_err(|problem| match lacks_file.load(Ordering::Relaxed) {
-        true if problem.source == "--set" => Diagnostic::new(&case.source, problem.message)
-            .help("a case holds no files of rows: use it in the working directory of its run"),
+        true if problem.source == "--set" => Diagnostic::new(&case.source, problem.message).help(
+            "a case does not contain its input files: use it in the working directory of its run",
+        ),
         _ => problem,
     })?;
     files::jar::complete_commands(&setup.scenario, registry);
@@ -69,6 +71,7 @@ pub(crate) fn scenario_argument<'a>(scenario: &'a Scenario, files: &Files) -> &'
     source.strip_suffix(".toml").filter(|_| *files == Files::Shipped).unwrap_or(source)
 }
 
+/// Returns the arguments of the `run` command that repeats a run.
 pub(crate) fn run_arguments(
     scenario: &str,
     seed: u64,

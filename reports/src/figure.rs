@@ -39,11 +39,11 @@ pub use input::FigureInput;
 pub fn calibration_note(scenario: &Scenario) -> String {
     match &scenario.calibration {
         Some(CalibrationFacts { measured, failures, error }) => format!(
-            "Costs of workers fitted to {measured}: recovery times of {} differ by {} on average.",
+            "Worker costs fitted to {measured}: recovery times of {} differ by {} on average.",
             plural((*failures).into(), "failure"),
             error.print()
         ),
-        None => "Costs of workers are not calibrated.".to_string(),
+        None => "Worker costs are not calibrated.".to_string(),
     }
 }
 
@@ -55,24 +55,29 @@ pub struct Preset {
     pub name: String,
     /// Question that the figure answers.
     pub asks: String,
+    /// Name of the shipped scenario that the figure runs.
     pub scenario: String,
     /// Settings that all cells share.
     #[serde(default)]
     pub set: Vec<String>,
     /// Default number of seeds per cell.
     pub seeds: u64,
+    /// The axes of the grid: first the x axis, then the lines, then the panels.
     pub vary: Vec<PresetAxis>,
+    /// The kind of plot.
     pub draw: Drawing,
+    /// How `plot` adapts the figure to another job.
     #[serde(default)]
     pub job: JobQuestion,
 }
 
-/// The way in which `plot` asks a figure's question of another job.
+/// How `plot` adapts a shipped figure to the user's job.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct JobQuestion {
     /// Key that the job must set. The job then runs as it is written, and not as a model.
     pub needs: Option<String>,
+    /// Settings to apply to the job, as `KEY=VALUE`.
     pub set: Vec<String>,
     /// Least duration of the input, if the figure shows no recovery.
     pub seconds: Option<f64>,
@@ -82,19 +87,26 @@ pub struct JobQuestion {
     pub note: Option<String>,
 }
 
-/// The meaning of an axis for another job.
+/// How `plot` adapts an axis of a shipped figure to the user's job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobAxis {
+    /// The axis is used unchanged.
     #[default]
     Same,
+    /// The axis is left out.
     Omitted,
+    /// Checkpoint intervals that are chosen for the job.
     Interval,
+    /// Input rates at which the job's busiest task has each load.
     Load,
+    /// Input rates at which the job's busiest task has each share of spare capacity.
     SpareCapacity,
     /// Sizes in the same ratios, with the job's own in the middle.
     State,
+    /// Each point's label becomes the delivery mode of all sinks.
     Sink,
+    /// Recovery mechanisms, each with the settings that it needs for the job.
     Mechanism,
 }
 
@@ -107,6 +119,7 @@ pub struct PresetAxis {
     /// `KEYS` and `VALUES`, as in `--vary`; both may be empty.
     #[serde(default)]
     pub keys: String,
+    /// The values of `keys`; empty if `points` lists all points.
     #[serde(default)]
     pub values: String,
     /// Unit of the numbers that `points` specify.
@@ -114,6 +127,7 @@ pub struct PresetAxis {
     /// Additional points, placed after `values`.
     #[serde(default)]
     pub points: Vec<GridPoint>,
+    /// How `plot` adapts the axis to another job.
     #[serde(default)]
     pub job: JobAxis,
 }
@@ -126,7 +140,7 @@ pub enum Drawing {
     Work,
     /// Recovery time, split into its phases.
     Phases,
-    /// Overhead and recovery time. No file asks for it.
+    /// Overhead and recovery time. Only `plot` and `advise` use it; figure files cannot.
     #[serde(skip)]
     TradeOff(trade_off::Annotations),
     /// A bar for each point of the only axis, in a panel for each usual measure.
@@ -136,6 +150,7 @@ pub enum Drawing {
     Lines {
         /// Measures to plot, each in its own panel.
         measures: Vec<Measure>,
+        /// Selects how the title is phrased; `None` for a generic title.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         says: Option<titles::TitleSubject>,
     },
@@ -154,11 +169,14 @@ const PRESET_FILES: &[&str] = &[
     include_str!("../figures/remote-or-local-state.toml"),
 ];
 
+/// Returns all shipped figures, parsed from `reports/figures`.
 pub fn presets() -> Vec<Preset> {
     let read = |text: &&str| toml::from_str(text).expect("a test reads all that are shipped");
     PRESET_FILES.iter().map(read).collect()
 }
 
+/// Returns the shipped figure with this name.
+///
 /// # Errors
 /// If no figure has this name.
 pub fn find(name: &str) -> Result<Preset, Diagnostic> {
@@ -223,7 +241,8 @@ impl Drawing {
                 Err(Diagnostic::new("--vary", message).help(help))
             }
             None => {
-                let help = "add one, e.g. --vary checkpoint.interval=500ms..60s:log12";
+                let help = "add e.g. --vary checkpoint.interval=500ms..60s:log12, or compare \
+                            variants with --against or --recovery";
                 Err(Diagnostic::new("", "a sweep needs a --vary").help(help))
             }
         }
@@ -243,10 +262,12 @@ impl Drawing {
         }
     }
 
+    /// Whether the plot shows the recovery time or one of its phases, so that runs must measure it.
     pub fn needs_recovery_time(&self) -> bool {
         self.measures().iter().any(|measure| measure.phases().is_some())
     }
 
+    /// Builds the plot from the results of a sweep.
     pub fn plot(&self, input: &FigureInput<'_>) -> Plot {
         match self {
             Drawing::Work => work::plot(input),

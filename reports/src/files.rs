@@ -1,4 +1,8 @@
 //! Reads and writes scenarios, plans and cases.
+//!
+//! A *scenario* describes a job, its input and its cluster. *Shipped* scenarios and their input
+//! files are compiled into the binary, in the *catalog*. A *case* is a saved run; it may come from
+//! someone else, so the files that it can read are restricted.
 
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read};
@@ -90,7 +94,7 @@ impl Files {
         Files::Folder(folder_of(scenario).to_path_buf())
     }
 
-    /// Completes a scenario by the keys that its input files imply.
+    /// Adds the keys that a scenario's input files imply.
     fn with_samples(self, scenario: Scenario) -> Result<(Scenario, Files), Diagnostic> {
         let folder = match &self {
             Files::Shipped => Path::new(""),
@@ -128,6 +132,8 @@ impl Files {
     }
 }
 
+/// Opens a file for streaming, or lists a folder. A large file or a pipe also gets a temporary
+/// store on disk.
 fn open_input(path: &Path) -> std::io::Result<InputFile> {
     if path.is_dir() {
         let names = path.read_dir()?.map(|entry| Ok(entry?.file_name().to_string_lossy().into()));
@@ -226,11 +232,13 @@ impl JobPath {
             return project.load(&settings, registry);
         }
         if project::has_settings(&settings) && !self.has_script && !script::is_script(name) {
-            let problem = Diagnostic::new(name, "this job has no script of SQL");
+            let problem = Diagnostic::new(name, "this job has no SQL script");
             return Err(
                 problem.help("remove --init, --catalog, --var, --exclude and further files")
             );
         }
+        // Reads a file that the scenario names. The catalog is the fallback for a missing file, and
+        // a script is assembled as a project.
         let read_file = |file: &str| {
             let path = folder_of(name).join(file);
             let shipped = catalog::file(file)
@@ -265,7 +273,7 @@ impl JobPath {
     }
 }
 
-/// Returns the statements `SET` of a job's script, if it can be loaded.
+/// Returns the `SET` statements of a job's script, if it can be loaded.
 pub(crate) fn script_sets(name: &str, settings: &[Override]) -> Option<Vec<TableOption>> {
     if PathFormat::of(name) == PathFormat::Project {
         return Some(Project::open(Path::new(""), name, settings).ok()?.sets());
@@ -274,7 +282,7 @@ pub(crate) fn script_sets(name: &str, settings: &[Override]) -> Option<Vec<Table
     Some(scenario.origin.script()?.script().settings().sets.clone())
 }
 
-/// Names the secrets for which the programs of a job would receive only stand-ins.
+/// Names the secrets for which the programs of a job would receive only substitutes.
 pub(crate) fn note_missing_secrets(scenario: &Scenario, registry: &Registry) {
     let Some(topology) = scenario.origin.document().and_then(|tree| tree.find("topology")) else {
         return;
@@ -298,7 +306,7 @@ fn read_settings(path: &Path) -> Result<Vec<Override>, Diagnostic> {
     let settings: Vec<&str> = lines.filter(|l| !l.is_empty() && !l.starts_with('#')).collect();
     match settings.iter().find(|line| line.starts_with('[') || !line.contains('=')) {
         Some(line) => {
-            let message = format!("`{line}` is no setting");
+            let message = format!("`{line}` is not a setting");
             let help = "write a setting per line: cluster.deploy-time = \"1s\"";
             Err(Diagnostic::new(&path.display().to_string(), message).help(help))
         }
@@ -312,7 +320,7 @@ pub(crate) fn read_case(path: &Path) -> Result<Case, Diagnostic> {
     Case::from_json(&file.text, &file.source)
 }
 
-/// Writes the case of a run, if the run is broken or a path is requested. Returns the path.
+/// Writes the case of a run, if the run has failed or a path is requested. Returns the path.
 pub(crate) fn save_case(
     scenario: &Scenario,
     outcome: &RunOutcome,
@@ -328,9 +336,9 @@ pub(crate) fn save_case(
     Ok(Some(path))
 }
 
-/// Returns the file of a case, stamped with the name of its kind and this program's version.
+/// Returns the file of a case, stamped with the name of its kind and the Stormglass version.
 pub(crate) fn case_text(mut case: Case, kind: &str) -> String {
-    (case.header.kind, case.header.program) = (kind.into(), version::program());
+    (case.header.kind, case.header.program) = (kind.into(), version::description());
     case.to_json()
 }
 

@@ -1,7 +1,7 @@
-//! The page of a stream job, in the frame of [`stormglass_harness::html`].
+//! The HTML report of a stream job's run, built on [`stormglass_harness::html`].
 //!
-//! `run` is the page, `data` fills its timeline, and `job` has its graph and rows. Their template
-//! and script are in the folder `web`.
+//! `run` assembles the page, `data` provides the timeline, and `job` the job graph and the rows.
+//! Their template and script are in the folder `web`.
 
 mod data;
 mod job;

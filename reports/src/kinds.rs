@@ -1,9 +1,9 @@
-//! The kinds of job of this program. Each is an adapter for the traits of
-//! [`stormglass_harness::job`], and so gets all commands that are written against those.
+//! The kinds of job that this binary supports. Each implements the traits of
+//! [`stormglass_harness::job`], and so supports all commands that use those traits.
 //!
 //! `classify` decides the kind of a path. `cluster` adapts the jobs that run on the simulated
 //! cluster, `application` those that run as processes of their own, and `finding` the cases of
-//! `check` and `upgrade`. A protocol is a kind of the program that has its code.
+//! `check` and `review`. A user's protocol is a kind only in the binary that contains its code.
 
 use std::rc::Rc;
 

@@ -25,18 +25,21 @@
 //! In reading order:
 //!
 //! - [`cli`]: arguments, exit codes, and the handling of internal errors.
-//! - [`kinds`]: the kinds of job, for which the harness has `run`, `campaign`, `replay` and more.
+//! - [`kinds`]: the kinds of job, for which the harness provides `run`, `campaign`, `replay` and
+//!   more.
 //! - [`command`]: one module for each other command, which turns arguments into a page of text.
 //! - [`files`]: scenario, plan and case files; [`pinned`]: cases kept as regression tests.
 //! - [`summary`]: the report of a run, with its failure, timeline and sparklines.
 //! - [`prelude`]: imports for a crate with its own topologies, and [`connector`] for its own
 //!   connectors; [`testing`]: simulations in that crate's tests.
-//! - [`text`]: verdicts, rows, observations and the lives of records, for people and for programs.
+//! - [`text`]: verdicts, rows, observations and the lineage of records, for people and for
+//!   programs.
 //! - [`html`]: pages for a browser.
 //! - [`figure`]: results of sweeps as plots, tables and pages; [`plot`]: plots as SVG and PNG.
 //!
-//! The parts that know no stream are in [`stormglass_harness`].
+//! The parts that are not specific to stream processing are in [`stormglass_harness`].
 
+#![warn(missing_docs)]
 // `eprintln!` panics if the pipe is closed.
 #![deny(clippy::print_stderr)]
 

@@ -28,7 +28,7 @@ use crate::page::Terminal;
 pub fn assert_kept(folder: impl AsRef<Path>, registry: &Registry) {
     let kinds = kinds::all(registry, &Default::default());
     match check_pinned(folder.as_ref(), &kinds, &Options::default(), &|_| {}) {
-        Ok(page) => assert!(page.verdict == Verdict::Holds, "{}", page.text(Terminal::NONE)),
+        Ok(page) => assert!(page.verdict == Verdict::Passed, "{}", page.text(Terminal::NONE)),
         Err(error) => panic!("{}", error.cause),
     }
 }

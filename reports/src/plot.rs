@@ -44,8 +44,11 @@ pub struct Plot {
 /// One pair of axes, with the layers drawn in it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Panel {
+    /// Heading of the panel; may be empty.
     pub title: String,
+    /// The horizontal axis.
     pub x: Axis,
+    /// The vertical axis.
     pub y: Axis,
     /// Layers, from back to front.
     pub layers: Vec<Layer>,
@@ -58,6 +61,7 @@ pub enum Layer {
     Line {
         /// `(x, y)`, from left to right.
         points: Vec<(f64, f64)>,
+        /// Colour, dash pattern and point markers.
         look: SeriesStyle,
         /// Label; may be empty.
         label: String,
@@ -66,12 +70,14 @@ pub enum Layer {
     Band {
         /// `(x, low, high)`, from left to right.
         points: Vec<(f64, f64, f64)>,
+        /// Only the colour is used, translucently.
         look: SeriesStyle,
     },
     /// Point markers with error bars.
     Marks {
         /// `(x, y, low, high)`, in any order.
         points: Vec<(f64, f64, f64, f64)>,
+        /// Colour and marker shape.
         look: SeriesStyle,
         /// Label next to the last marker; may be empty.
         label: String,
@@ -80,6 +86,7 @@ pub enum Layer {
     Bars {
         /// `(x, low, high)`, from left to right.
         points: Vec<(f64, f64, f64)>,
+        /// Colour and hatching.
         look: SeriesStyle,
         /// Label next to the last bar.
         label: String,
@@ -87,62 +94,107 @@ pub enum Layer {
     /// A horizontal bar from zero, with its name and its value written beside it, and an error bar.
     /// A panel with such bars has nothing else, and takes their unit from its horizontal axis.
     NamedBar {
+        /// Name to the left of the bar.
         name: String,
         /// `(value, low, high)`; `None` if it is unknown.
         value: Option<(f64, f64, f64)>,
+        /// Only the colour is used.
         look: SeriesStyle,
     },
     /// A horizontal line across the panel, labelled at its right end.
-    Horizontal { y: f64, look: SeriesStyle, label: String },
+    Horizontal {
+        /// Position, in the unit of the y axis.
+        y: f64,
+        /// Colour and dash pattern.
+        look: SeriesStyle,
+        /// Label of the line.
+        label: String,
+    },
     /// A vertical line through the panel, labelled above the panel.
-    Vertical { x: f64, look: SeriesStyle, label: String },
+    Vertical {
+        /// Position, in the unit of the x axis.
+        x: f64,
+        /// Colour and dash pattern.
+        look: SeriesStyle,
+        /// Label of the line.
+        label: String,
+    },
 }
 
 /// Style of a series. Dashes, marks and hatching distinguish series without relying on colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SeriesStyle {
+    /// Colour of lines, markers and fills.
     pub colour: Colour,
+    /// Dash pattern of lines.
     pub dash: Dash,
+    /// Marker at each data point.
     pub mark: Mark,
+    /// Hatching of bars.
     pub hatch: Hatch,
 }
 
 /// The colour-blind-safe Okabe-Ito palette, and two greys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Colour {
+    /// Okabe-Ito blue, the colour of the first series.
     Blue,
+    /// Okabe-Ito vermillion.
     Vermillion,
+    /// Okabe-Ito bluish green.
     Green,
+    /// Okabe-Ito reddish purple.
     Purple,
+    /// Okabe-Ito orange.
     Orange,
+    /// Okabe-Ito sky blue.
     Sky,
+    /// Dark grey, also used for titles.
     Ink,
+    /// Medium grey, also used for notes and axis labels.
     Muted,
 }
 
+/// Dash pattern of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dash {
+    /// An unbroken line.
     Solid,
+    /// Dashes of 10 pixels.
     Long,
+    /// Dashes of 5 pixels.
     Short,
+    /// Dots of 2 pixels.
     Dots,
 }
 
+/// Shape of the marker at a data point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
+    /// No marker.
     None,
+    /// A filled circle.
     Circle,
+    /// A filled square.
     Square,
+    /// A filled triangle that points up.
     Triangle,
+    /// A filled square, rotated by 45 degrees.
     Diamond,
 }
 
+/// Pattern of white lines across a bar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hatch {
+    /// No lines.
     Plain,
+    /// Diagonals that rise to the right.
     Rising,
+    /// Diagonals that fall to the right.
     Falling,
+    /// Horizontal lines.
     Horizontal,
+    /// Both diagonals.
     Crossed,
 }
 
@@ -159,6 +211,7 @@ impl SeriesStyle {
         SeriesStyle::new(Colour::Muted, Dash::Dots, Mark::Triangle, Hatch::Falling),
     ];
 
+    /// Creates a style from its parts.
     pub const fn new(colour: Colour, dash: Dash, mark: Mark, hatch: Hatch) -> SeriesStyle {
         SeriesStyle { colour, dash, mark, hatch }
     }
@@ -194,6 +247,7 @@ impl Panel {
 }
 
 impl Layer {
+    /// Returns the y values that the axis must cover, including the ends of bands and error bars.
     pub fn y_values(&self) -> Vec<f64> {
         match self {
             Layer::Line { points, .. } => points.iter().map(|&(_, y)| y).collect(),
@@ -209,6 +263,7 @@ impl Layer {
     }
 }
 
+/// Renders a plot as an SVG document, 1,000 pixels wide.
 pub fn svg(plot: &Plot) -> String {
     let mut text = String::new();
     let (width, height) =
@@ -224,6 +279,7 @@ pub fn svg(plot: &Plot) -> String {
     )
 }
 
+/// Renders a plot as a PNG file, 3,000 pixels wide.
 pub fn png(plot: &Plot) -> Vec<u8> {
     let (mut pixels, mut file) = (Vec::new(), Vec::new());
     let (width, height) = draw::draw(plot, PNG_SCALE, |(width, height)| {

@@ -24,9 +24,9 @@ use crate::text::{self, rows};
 pub(crate) mod assumptions;
 pub(crate) mod checkpoints;
 mod claim;
+mod deployments;
 pub mod failure;
 mod json;
-mod life;
 mod recovery;
 pub(crate) mod report;
 pub(crate) mod script_notes;
@@ -45,23 +45,25 @@ const MAX_LATE_LISTED: usize = 3;
 const MAX_SPAN_MILLIS: u64 = u64::MAX / 1_000_000;
 
 impl Report<'_> {
+    /// Returns the whole report: the short one, or the full one if the terminal is verbose.
     pub fn page(&self) -> Page {
         let mut page = self.contents();
         self.add_footer(&mut page);
         page
     }
 
+    /// Whether the last deployment started, which it may not if an upgrade failed.
     fn has_run(&self) -> bool {
         self.outcome.upgrades.last().is_none_or(|upgrade| upgrade.has_started)
     }
 
-    /// Returns all but the command.
+    /// Returns the report without its footer.
     pub(crate) fn contents(&self) -> Page {
         let mut page = self.headline();
         if self.terminal.is_verbose() || self.scenario.origin.script().is_none() {
             page.lead.verbatim(self.run_line());
         }
-        page.line(Urgency::Warning, "warning", self.broken_identities());
+        page.line(Urgency::Warning, "warning", self.violated_identities());
         page.extend([self.last_output_section(), self.loss_evidence_section()]);
         page.extend(self.upgrade_sections());
         page.add(self.submitted_section());
@@ -70,10 +72,13 @@ impl Report<'_> {
         } else {
             self.add_essentials(&mut page);
         }
-        page.extend(self.show_timeline.then(|| timeline::section(self)));
+        if self.show_timeline {
+            page.add(timeline::section(self));
+        }
         page
     }
 
+    /// Adds the sections of the verbose report.
     fn add_details(&self, page: &mut Page) {
         page.add(failure::section(self));
         if let Some(parsed) = self.scenario.origin.script() {
@@ -102,23 +107,23 @@ impl Report<'_> {
 
     /// Returns the output of statements such as `EXPLAIN`.
     fn statement_outputs(&self) -> Vec<PagePart> {
-        let all = self.scenario.origin.script().map(|parsed| explanations(parsed.script()));
-        let parts = all.iter().flatten().map(|(statement, text)| {
+        let outputs = self.scenario.origin.script().map(|parsed| explanations(parsed.script()));
+        let parts = outputs.iter().flatten().map(|(statement, text)| {
             PagePart::quoting(format!("Output of statement {statement}"), text)
         });
         parts.collect()
     }
 
     fn last_output_section(&self) -> PagePart {
-        let output = self.outcome.program_failure().map_or("", |(.., output)| &output.0);
-        PagePart::quoting("Last output of the child", output)
+        let output = self.outcome.subprocess_failure().map_or("", |(.., output)| &output.0);
+        PagePart::quoting("Last output of the subprocess", output)
     }
 
     /// Returns the verdict as one sentence, with its style.
     pub fn verdict_sentence(&self) -> (Style, String) {
         let (style, mut sentence) = self.verdict_without_engine();
         let loaded = job_of(self.topology);
-        let is_about_engine = loaded.is_some() || self.outcome.unjudged().is_none();
+        let is_about_engine = loaded.is_some() || self.outcome.inconclusive_reason().is_none();
         if self.scenario.origin.script().is_some() && is_about_engine {
             sentence += &format!("; on {}", text::script::engine(loaded));
         }
@@ -127,24 +132,26 @@ impl Report<'_> {
 
     fn verdict_without_engine(&self) -> (Style, String) {
         let RunOutcome { verdict, warnings, .. } = self.outcome;
-        let is_upgrade_damage = |warning| matches!(warning, &Warning::UpgradeDamage { .. });
+        let is_upgrade_anomaly = |warning| matches!(warning, &Warning::UpgradeAnomaly { .. });
         let violations = self.outcome.violations();
         match verdict {
-            Verdict::Holds if warnings.iter().any(is_upgrade_damage) => {
-                (Style::Yellow, self.allowed_upgrade_damage())
+            Verdict::Passed if warnings.iter().any(is_upgrade_anomaly) => {
+                (Style::Yellow, self.allowed_upgrade_anomalies())
             }
-            Verdict::Holds if let Some(claim) = self.claim_without_rows() => (Style::Yellow, claim),
-            Verdict::Holds => (Style::Green, self.claim()),
-            Verdict::Broken if self.misses_thresholds() => {
+            Verdict::Passed if let Some(claim) = self.claim_without_rows() => {
+                (Style::Yellow, claim)
+            }
+            Verdict::Passed => (Style::Green, self.claim()),
+            Verdict::Failed if self.misses_thresholds() => {
                 let names = self.names();
                 let missed = violations.iter().map(|missed| names.finding(&missed.finding));
                 (Style::Red, missed.collect::<Vec<_>>().join("; "))
             }
             Verdict::Hazard => {
                 let findings = violations.iter().map(|violation| &violation.finding);
-                let harms = findings.filter(|it| {
+                let harms = findings.filter(|violation| {
                     matches!(
-                        it,
+                        violation,
                         Finding::UpgradeRefused { .. }
                             | Finding::Submitted { .. }
                             | Finding::UpgradeHarmed { .. }
@@ -157,25 +164,50 @@ impl Report<'_> {
                 parts.extend(self.scenario.input_caveat());
                 (Style::Red, parts.join("; "))
             }
-            Verdict::Broken => {
-                let names = violations.iter().map(|it| self.invariant_name(it.invariant()));
-                let invariants = script_notes::distinct(names);
-                // A script that fails on its own rows cannot finish.
-                let is_stuck = self.scenario.origin.script().is_some()
-                    && matches!(violations, [only] if only.invariant() == Invariant::Progress);
-                match self.outcome.errors.last().filter(|_| is_stuck) {
-                    Some(last) => {
-                        (Style::Red, format!("progress, because the job fails: {}", last.error))
-                    }
-                    None => (Style::Red, invariants.join(", ")),
-                }
-            }
-            Verdict::CouldNotJudge => {
-                let doubt = self.outcome.unjudged().expect("the verdict has a reason");
-                let prefix = if doubt.cause == Cause::OutOfBudget { "out of budget: " } else { "" };
-                (Style::Yellow, format!("{prefix}{}", self.names().doubt(doubt)))
+            Verdict::Failed => (Style::Red, self.failure_sentence()),
+            Verdict::Inconclusive => {
+                let reason = self.outcome.inconclusive_reason().expect("the verdict has a reason");
+                let prefix = if reason.cause == Cause::OutOfBudget {
+                    "more faults than a cluster must tolerate (`list --fault-budget`): "
+                } else {
+                    ""
+                };
+                (Style::Yellow, format!("{prefix}{}", self.names().inconclusive_reason(reason)))
             }
         }
+    }
+
+    /// Returns the index of the violation in the headline: the first one that is about lost,
+    /// duplicated or wrong results, or else the first one.
+    fn headline_violation(&self) -> usize {
+        let index = self.outcome.violations().iter().position(|violation| {
+            matches!(
+                violation.invariant(),
+                Invariant::NoLoss
+                    | Invariant::NoDuplicate
+                    | Invariant::OutputEqualsOracle
+                    | Invariant::ExpectedRows
+                    | Invariant::SameRows
+            )
+        });
+        index.unwrap_or(0)
+    }
+
+    /// Describes one violation, and names all violated invariants.
+    fn failure_sentence(&self) -> String {
+        let violations = self.outcome.violations();
+        let mut sentence = self.names().finding(&violations[self.headline_violation()].finding);
+        // A script that fails on its own rows cannot finish.
+        if let Some(last) = self.outcome.errors.last()
+            && self.scenario.origin.script().is_some()
+            && matches!(violations, [only] if only.invariant() == Invariant::Progress)
+        {
+            sentence += &format!("; last error: {}", last.error);
+        }
+        let names =
+            script_notes::distinct(violations.iter().map(|violation| violation.invariant().name()));
+        let noun = if names.len() == 1 { "invariant" } else { "invariants" };
+        format!("{sentence} ({noun} `{}`)", names.join("`, `"))
     }
 
     /// Returns labelled lines for the checks that ran, the skipped checks with reasons, and the
@@ -200,7 +232,9 @@ impl Report<'_> {
         }
         ran.dedup();
         let mut lines = Vec::new();
-        lines.extend((!ran.is_empty()).then(|| ("checked", ran.join(", "))));
+        if !ran.is_empty() {
+            lines.push(("checked", ran.join(", ")));
+        }
         for (index, (group, why)) in skipped.iter().enumerate() {
             let label = if index == 0 { "not checked" } else { "" };
             lines.push((label, format!("{}: {}", group.join(", "), names.skip_reason(why))));
@@ -212,10 +246,12 @@ impl Report<'_> {
         lines
     }
 
+    /// Returns the first word of the report: the verdict, or `missed` if only thresholds failed.
     pub fn verdict_label(&self) -> &'static str {
-        if self.misses_thresholds() { "missed" } else { self.outcome.verdict.label() }
+        if self.misses_thresholds() { "missed" } else { self.outcome.verdict.name() }
     }
 
+    /// Returns a page with the verdict line and the notes directly below it.
     pub(crate) fn headline(&self) -> Page {
         let (style, sentence) = self.verdict_sentence();
         let mut page = Page::new(self.outcome.verdict, self.verdict_label(), sentence);
@@ -237,12 +273,17 @@ impl Report<'_> {
 
     /// Renders the evidence of permanent data loss.
     fn loss_evidence_section(&self) -> PagePart {
-        let proofs = self.outcome.unjudged().map_or(&[][..], |unjudged| &unjudged.proofs);
+        let proofs = self.outcome.inconclusive_reason().map_or(&[][..], |reason| &reason.proofs);
         let mut part = PagePart::titled("Evidence");
-        let of_fates = self.outcome.fates.rules.iter().flat_map(|fate| &fate.proofs);
+        let record_proofs = self
+            .outcome
+            .record_outcomes
+            .rules
+            .iter()
+            .flat_map(|record_outcome| &record_outcome.proofs);
         proofs
             .iter()
-            .chain(of_fates)
+            .chain(record_proofs)
             .for_each(|proof| part.paragraph(&text::describe_proof(proof)));
         part
     }
@@ -362,7 +403,7 @@ impl Report<'_> {
             line(
                 "scale",
                 format!(
-                    "1:{scale}, so the throughput stands for {real} records/s; times and sizes \
+                    "1:{scale}, so the throughput corresponds to {real} records/s; times and sizes \
                      are real"
                 ),
             );
@@ -383,21 +424,25 @@ impl Report<'_> {
         );
         line("latency", format_quantiles(&flow.latency, "from arrival to visible output"));
         let max_lag = plural(flow.max_lag, "record");
-        line("lag", format!("max {max_lag} (p99 before the faults: {})", count(flow.calm_lag)));
+        line("lag", format!("max {max_lag} (p99 before the faults: {})", count(flow.warm_up_lag)));
+        // Estimate the backlog of an overloaded job. If it far exceeds the lag, most of it waits
+        // inside the job, where the lag does not count it.
         let behind = self.outcome.shortfall.map_or(0.0, |rates| {
             flow.records as f64 * (1.0 - rates.most as f64 / rates.arrive.max(1) as f64)
         });
         if behind > 2.0 * flow.max_lag as f64 {
             line("", "this counts unread records; the backlog grows behind the sources".into());
         }
-        self.backlog().into_iter().for_each(|text| line("backlog", text));
+        if let Some(text) = self.backlog() {
+            line("backlog", text);
+        }
         self.add_late_records(&mut line);
         let refused = &self.outcome.refused;
         if !refused.is_empty() {
             let total = plural(refused.values().sum(), "message");
             let by_fault = refused.iter().map(|(fault, n)| format!("{} {fault}", count(*n)));
-            let by = by_fault.collect::<Vec<_>>().join(", ");
-            line("refused", format!("{total} between workers ({by})"));
+            let breakdown = by_fault.collect::<Vec<_>>().join(", ");
+            line("refused", format!("{total} between workers ({breakdown})"));
         }
         if let [first, ..] = &self.outcome.reopened[..] {
             let total = plural(self.outcome.reopened.len() as u64, "timer");
@@ -405,13 +450,15 @@ impl Report<'_> {
             line(
                 "reopened",
                 format!(
-                    "{total} fired behind a watermark that a restart had lost; the first: \
+                    "{total} fired late, after a restart had reset the watermark; the first: \
                      `{component}`, key {key}, at {time}"
                 ),
             );
         }
         self.add_checkpoints(&mut line);
-        self.bottleneck().into_iter().for_each(|text| line("bottleneck", text));
+        if let Some(text) = self.bottleneck() {
+            line("bottleneck", text);
+        }
         for (index, error) in self.outcome.errors.iter().enumerate() {
             let label = if index == 0 { "errors" } else { "" };
             line(label, self.describe_error(error));
@@ -425,9 +472,9 @@ impl Report<'_> {
                 if letters == 0 { "none".into() } else { plural(letters, "record") },
             );
         }
-        line("rare events", format_nonzero(&self.outcome.probes));
-        if !self.outcome.rare_events.is_empty() {
-            line("provoked", format_nonzero(&self.outcome.rare_events));
+        line("probes", format_nonzero(&self.outcome.probes));
+        if !self.outcome.buggify_points.is_empty() {
+            line("buggify", format_nonzero(&self.outcome.buggify_points));
         }
         lines
     }
@@ -440,8 +487,9 @@ impl Report<'_> {
 
     fn describe_error(&self, facts: &ErrorFacts) -> String {
         let ErrorFacts { component, record, text, times, error, .. } = facts;
-        let text = text::script::binary(text.as_bytes()).unwrap_or_else(|| format!("{text:?}"));
-        let (component, times) = (self.names().title(component), plural(*times, "time"));
+        let text =
+            text::script::hex_if_unreadable(text.as_bytes()).unwrap_or_else(|| format!("{text:?}"));
+        let (component, times) = (self.names().title(component), words::how_often(*times));
         format!("{component} fails on {record} ({text}), {times}: {error}")
     }
 
@@ -453,8 +501,7 @@ impl Report<'_> {
         let aborted = format!("{} aborted{reasons}{open}", count(facts.aborted.values().sum()));
         let completed = format!("{} of {}", count(facts.completed), count(facts.triggered));
         let size = words::bytes(facts.last_bytes);
-        let off =
-            if self.scenario.checkpoint.are_off() { "off; at a stop or the end, " } else { "" };
+        let off = if self.scenario.checkpoint.are_off() { "periodic ones are off; " } else { "" };
         line(
             "checkpoints",
             format!("{off}{completed} completed, {aborted}; the last one has {size}"),
@@ -480,9 +527,9 @@ impl Report<'_> {
         }
         let dropped = late.iter().filter(|late| late.dropped).map(|late| &late.record);
         let handling = match dropped.collect::<std::collections::BTreeSet<_>>().len() as u64 {
-            0 => "joined with the partners that were left".to_string(),
-            all if all == flow.late => "dropped".to_string(),
-            some => format!("{} of them dropped", count(some)),
+            0 => "joined with the rows that were still in state".to_string(),
+            every if every == flow.late => "dropped".to_string(),
+            part => format!("{} of them dropped", count(part)),
         };
         line("late", format!("{}, {handling}", plural(flow.late, "late record")));
         for LateRecord { component, record, time, watermark, .. } in
@@ -491,7 +538,7 @@ impl Report<'_> {
             let behind = words::span(Span::millis(watermark.abs_diff(*time).min(MAX_SPAN_MILLIS)));
             let lateness = match *watermark {
                 END => "came after the end of the input".to_string(),
-                _ => format!("was due {behind} before the watermark"),
+                _ => format!("was {behind} behind the watermark"),
             };
             let operator = self.names().script_operator(component, None);
             let owner =
@@ -503,6 +550,7 @@ impl Report<'_> {
         }
     }
 
+    /// Renders how the tasks of each component spent their time.
     fn time_section(&self) -> PagePart {
         let time = &self.outcome.time;
         let uses = ["new work", "repeated", "snapshots", "waiting", "down", "idle"];
@@ -514,14 +562,16 @@ impl Report<'_> {
             table.row([facts.component.clone()].into_iter().chain(cells));
         }
         let (from, until) = (words::instant(time.from), words::instant(time.until));
-        PagePart::of_table(format!("Time of tasks, from {from} to {until}"), table)
+        PagePart::of_table(format!("Task time by activity, from {from} to {until}"), table)
     }
 
-    fn broken_identities(&self) -> String {
+    /// Returns a warning if measurements that must agree with each other do not; otherwise an empty
+    /// string.
+    fn violated_identities(&self) -> String {
         let names =
-            Vec::from_iter(self.outcome.broken_identities.keys().map(|broken| broken.name()));
+            Vec::from_iter(self.outcome.violated_identities.keys().map(|identity| identity.name()));
         let text =
-            "measurements of this run disagree, which is a bug of Stormglass, not of the job: ";
+            "measurements of this run disagree, which is a bug in Stormglass, not in the job: ";
         words::unless_empty(text, &names.join(", "), "")
     }
 
@@ -536,14 +586,22 @@ impl Report<'_> {
     fn add_duplicates(&self, line: &mut impl FnMut(&'static str, String)) {
         let DuplicateFacts { updates, outputs, lost } = self.outcome.duplicates;
         if self.scenario.guarantee != Guarantee::ExactlyOnce {
-            let (updates, outputs) = (plural(updates, "update"), plural(outputs, "output"));
-            // After a replay, a bolt with state may emit a result again for another record.
+            let counts = [(updates, "state update"), (outputs, "output")].into_iter();
+            let counts = counts.filter(|(n, _)| *n > 0).map(|(n, noun)| plural(n, noun));
+            let counts = words::join_with_and(&Vec::from_iter(counts));
+            // After a replay, a bolt with state may emit a result again for another record. Such a
+            // duplicate is not detected, so the count is only a lower bound.
             let has_state =
                 self.topology.components().iter().any(|component| component.has_state());
-            let has_children = self.topology.externals().next().is_some();
-            let is_lower_bound = (has_state || has_children) && self.outcome.flow.replayed > 0;
+            let has_subprocesses = self.topology.externals().next().is_some();
+            let is_lower_bound = (has_state || has_subprocesses) && self.outcome.flow.replayed > 0;
             let prefix = if is_lower_bound { "at least " } else { "" };
-            line("duplicates", format!("{prefix}{updates} of state, {prefix}{outputs}"));
+            let text = if counts.is_empty() {
+                "none detected".into()
+            } else {
+                format!("{prefix}{counts}")
+            };
+            line("duplicates", text);
             if lost > 0 {
                 line("lost", plural(lost, "effect"));
             }
@@ -555,7 +613,7 @@ impl Report<'_> {
         let RunOutcome { leaders, detection, .. } = self.outcome;
         if self.outcome.coordinators > 1 {
             let elections = plural(leaders.elections, "election");
-            let changes = plural(leaders.changes, "change");
+            let changes = words::plural_or_no(leaders.changes, "change");
             line("leaders", format!("{elections}, {changes} of leader"));
             if leaders.leaderless.count > 0 {
                 let meaning = "from losing a leader to its successor's first commit";
@@ -570,7 +628,7 @@ impl Report<'_> {
         }
         if detection.suspicions > 0 {
             let workers = plural(detection.suspicions, "worker");
-            let wrong = plural(detection.wrong, "false positive");
+            let wrong = words::plural_or_no(detection.wrong, "false positive");
             line("detection", format!("{workers} suspected, {wrong}"));
             if detection.delay.count > 0 {
                 line("", format_quantiles(&detection.delay, "from the fault to suspicion"));
@@ -597,9 +655,9 @@ fn fault_row(fault: &FaultOutcome) -> [(String, Style); 6] {
         (true, true, 0) => "yes".to_string(),
         (true, true, lost) => format!("yes, {} affected", plural(lost, "message")),
     };
-    let effect = match fault.files_damaged {
+    let effect = match fault.files_affected {
         0 => effect,
-        files => format!("{effect}, {} damaged", plural(files, "file")),
+        files => format!("{effect}, {} affected", plural(files, "file")),
     };
     let style = if fault.took_effect { Style::Plain } else { Style::Yellow };
     let plain = |text: String| (text, Style::Plain);

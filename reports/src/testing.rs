@@ -6,7 +6,7 @@
 //! use stormglass::prelude::*;
 //!
 //! let registry = Registry::default().with("parcels", topology);
-//! Simulation::load("scenarios/faults.toml").with(registry).holds(0..50);
+//! Simulation::load("scenarios/faults.toml").with(registry).passes(0..50);
 //! ```
 //!
 //! If a seed fails, the test fails at this line. Its message explains the failure and ends with the
@@ -20,7 +20,7 @@
 //!
 //! [`Simulation::run`] returns the rows, the measurements and the report of one seed. Assert on its
 //! [rows](TestRun::rows), or keep its two snapshots with `insta::assert_snapshot!`:
-//! [`TestRun::rows_snapshot`] and [`TestRun::story_snapshot`].
+//! [`TestRun::rows_snapshot`] and [`TestRun::history_snapshot`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -74,13 +74,14 @@ pub struct Simulation {
     cases_dir: PathBuf,
 }
 
+/// The result of running one seed in a test.
 #[derive(Clone, Debug)]
 pub struct TestRun {
     /// Verdict and measurements.
     pub outcome: RunOutcome,
     /// The report that `stormglass run` prints, without colours.
     pub page: String,
-    story: String,
+    history: String,
     /// Warning messages, by kind of warning.
     warnings: BTreeMap<String, String>,
 }
@@ -136,7 +137,7 @@ impl Simulation {
         Simulation { cases_dir: folder.into(), ..self }
     }
 
-    /// Runs one seed, or the case that [`REPLAY`] names. Saves a case if an invariant is broken.
+    /// Runs one seed, or the case that [`REPLAY`] names. Saves a case if an invariant is violated.
     ///
     /// # Panics
     /// If the scenario names something that does not exist, such as a topology.
@@ -153,17 +154,17 @@ impl Simulation {
         })
     }
 
-    /// Runs seeds until one breaks an invariant. Each kind of warning, such as a result that was
+    /// Runs seeds until one violates an invariant. Each kind of warning, such as a result that was
     /// not compared, is written to standard error once, also if the test passes.
     ///
     /// # Panics
-    /// If a seed breaks an invariant, with the report and the command that replays the case. Also
-    /// if no seed could be judged, or none reaches a `sometimes`.
+    /// If a seed violates an invariant, with the report and the command that replays the case. Also
+    /// if all seeds are inconclusive, or none reaches a `sometimes`.
     #[track_caller]
-    pub fn holds(&self, seeds: Range<u64>) {
+    pub fn passes(&self, seeds: Range<u64>) {
         let is_replay = or_panic(self.replay_case()).is_some();
-        let mut unjudged_message = format!("there is no seed in {seeds:?}");
-        let (mut any_judged, mut warned) = (false, BTreeSet::new());
+        let mut inconclusive_message = format!("there is no seed in {seeds:?}");
+        let (mut any_passed, mut warned) = (false, BTreeSet::new());
         let mut reached = BTreeMap::<String, u64>::new();
         for seed in seeds.clone() {
             let TestRun { outcome, page, warnings, .. } =
@@ -177,12 +178,12 @@ impl Simulation {
                 *reached.entry(name.to_string()).or_default() += u64::from(*is_reached);
             }
             match outcome.verdict {
-                Verdict::Broken | Verdict::Hazard => {
+                Verdict::Failed | Verdict::Hazard => {
                     panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name)
                 }
-                Verdict::Holds => any_judged = true,
-                Verdict::CouldNotJudge => {
-                    unjudged_message = format!("no seed was judged\n\n{page}")
+                Verdict::Passed => any_passed = true,
+                Verdict::Inconclusive => {
+                    inconclusive_message = format!("all seeds are inconclusive\n\n{page}")
                 }
             }
             if is_replay {
@@ -190,8 +191,10 @@ impl Simulation {
                 break;
             }
         }
-        assert!(any_judged, "{unjudged_message}");
-        if let Some(gap) = never_reached(&reached).filter(|_| !is_replay) {
+        assert!(any_passed, "{inconclusive_message}");
+        if let Some(gap) = never_reached(&reached)
+            && !is_replay
+        {
             panic!("{gap} in the seeds {seeds:?} of {}: add seeds, input or faults", self.name);
         }
     }
@@ -223,8 +226,8 @@ impl Simulation {
         outputs.finish(&report, files, &mut result);
         let page = result.text + &result.notes;
         let warnings = report.names().warnings(&outcome);
-        let story = snapshot::story(&report);
-        Ok(TestRun { outcome, page, story, warnings })
+        let history = snapshot::history(&report);
+        Ok(TestRun { outcome, page, history, warnings })
     }
 
     fn try_run(
@@ -248,8 +251,8 @@ impl Simulation {
         let panic = panic.map_or(String::new(), |panic| format!("panic    {}\n", panic.location));
         let page = report.page().text(report.terminal) + &panic;
         let warnings = report.names().warnings(&outcome);
-        let story = snapshot::story(&report);
-        Ok(TestRun { outcome, page, story, warnings })
+        let history = snapshot::history(&report);
+        Ok(TestRun { outcome, page, history, warnings })
     }
 
     fn save_case(&self, scenario: &Scenario, outcome: &RunOutcome) -> Result<PathBuf, Diagnostic> {

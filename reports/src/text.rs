@@ -1,6 +1,6 @@
-//! Human-readable messages about verdicts: findings, reasons why a run is not judged, the origin of
-//! a run's input, and results of pinned cases. Only this module produces them, and no code parses
-//! them.
+//! Human-readable messages about verdicts: findings, reasons why a run is inconclusive, the origin
+//! of a run's input, and results of pinned cases. Only this module produces them, and no code
+//! parses them.
 
 use stormglass_format::plan::PlannedFault;
 use stormglass_studies::failure::regression::RegressionResult;
@@ -9,36 +9,37 @@ use crate::text::words::Names;
 
 pub(crate) mod difference;
 pub mod facts;
-pub(crate) mod fates;
 mod finding;
+mod inconclusive;
 pub mod json;
-pub(crate) mod lives;
+pub(crate) mod lineage;
 pub(crate) mod partition;
+pub(crate) mod record_outcomes;
 pub mod recovery;
 pub mod rows;
 pub(crate) mod script;
 #[cfg(test)]
 mod tests;
 mod topic;
-mod unjudged;
 pub mod words;
 
+pub use inconclusive::describe_proof;
 pub use topic::describe_topic;
-pub use unjudged::describe_proof;
 
+/// Describes the result of rerunning a pinned case.
 pub fn describe_pinned(result: &RegressionResult, names: &Names<'_>) -> String {
     match result {
         RegressionResult::Passed => "passes".to_string(),
         RegressionResult::Regressed { violation } => format!(
-            "breaks `{}` without any planted bug: {}",
+            "violates `{}` without any planted bug: {}",
             violation.invariant().name(),
             names.finding(&violation.finding)
         ),
         RegressionResult::Missed => {
-            "missed: its planted bug was reached, and no invariant was broken".to_string()
+            "missed: its planted bug was reached, and no invariant was violated".to_string()
         }
         RegressionResult::OtherInvariant { recorded, violation } => format!(
-            "its planted bug broke `{}`, not `{recorded}`: {}",
+            "its planted bug violated `{}`, not `{recorded}`: {}",
             violation.invariant().name(),
             names.finding(&violation.finding)
         ),
@@ -51,12 +52,12 @@ pub fn describe_pinned(result: &RegressionResult, names: &Names<'_>) -> String {
             format!("not reached: {}", missing.join("; "))
         }
         RegressionResult::Inconclusive { reason: why } => {
-            format!("not judged: {}", names.doubt(why))
+            format!("inconclusive: {}", names.inconclusive_reason(why))
         }
     }
 }
 
-/// Names the situations that have no run, if there are any.
+/// Names the `sometimes` assertions that no run reached, if there are any.
 pub(crate) fn never_reached(runs: &std::collections::BTreeMap<String, u64>) -> Option<String> {
     let names = Vec::from_iter(runs.keys().filter(|name| runs[*name] == 0).cloned());
     let verb = if names.len() == 1 { "is" } else { "are" };

@@ -1,9 +1,11 @@
 "use strict";
 // The views of a stream job: its graph, its tasks in the cluster, its rows of the timeline, its
-// charts, and the lives of its records.
-const J = D.job, PALETTE = [0, 2, 3, 4, 5, 7, 6]; // Series 1 is the colour of faults.
+// charts, and the lineage of its records.
+const J = D.job, PALETTE = [0, 2, 3, 4, 5, 7, 6]; // The colour of series 1 is reserved for faults.
 J.components.forEach((component, at) => Object.assign(component, { colour: "series-" + PALETTE[at % PALETTE.length], dash: at >= PALETTE.length ? [6, 4] : undefined }));
 const componentOf = D.tasks.map((_, task) => J.components.findIndex(one => task >= one.first && task < one.first + one.tasks));
+// A part is one task's share of a checkpoint. Its times are relative to the trigger, or negative
+// for a step that was not reached. `cut` is the time at which the task took its snapshot.
 for (const c of D.checkpoints) c.parts = c.parts.map(([task, aligning, cut, sent, uploading, acked, notified, bytes]) =>
   ({ task, aligning, cut, sent, uploading, acked, notified, bytes }));
 // A checkpoint without an end was lost with its generation.
@@ -71,13 +73,14 @@ function placeTasks(generation) {
   });
 }
 
+// Updates the graph for the slider's time: task placement, metrics, and barriers in flight.
 listen("time layout", () => {
   const generation = D.generations.findLast(g => g.granted <= now), sample = Math.max(J.times.findLastIndex(t => t <= now), 0);
   const checkpoint = D.checkpoints.findLast(c => c.triggered <= now && now < endOf(c));
   const done = D.checkpoints.findLast(c => c.ended >= 0 && c.ended <= now && !c.reason);
   // The times of a step in the checkpoint, for the tasks of a component.
   const times = (component, step) => (checkpoint?.parts ?? []).filter(part => componentOf[part.task] === component).map(part => part[step] < 0 ? Infinity : checkpoint.triggered + part[step]);
-  const isLost = task => generation && D.lives.some(life => life.node === generation.tasks[task] && life.until >= generation.granted && life.until <= now);
+  const isLost = task => generation && D.incarnations.some(incarnation => incarnation.node === generation.tasks[task] && incarnation.until >= generation.granted && incarnation.until <= now);
   placeTasks(generation);
   const lost = J.components.map(() => 0);
   chips.forEach((chip, task) => { lost[componentOf[task]] += chip.classList.toggle("lost", !!isLost(task)); });
@@ -103,11 +106,11 @@ listen("time layout", () => {
     barrier.setAttribute("cx", x); barrier.setAttribute("cy", y);
   }
   $("job-note").textContent = !generation ? "not deployed yet" : `generation ${generation.id}` + (generation.running < 0 || now < generation.running ? " starts" : "")
-    + (checkpoint ? `, checkpoint ${checkpoint.id} is under way` : done ? `, last checkpoint ${done.id}` : "");
+    + (checkpoint ? `, checkpoint ${checkpoint.id} is in progress` : done ? `, last checkpoint ${done.id}` : "");
 });
 slowMotion.push(...D.checkpoints.map(c => [c.triggered, c.triggered + Math.max(0, ...c.parts.map(part => part.cut))]));
 
-// The Raft leaders, and the sides of partitions. A deposed leader stays one until it steps down.
+// The Raft leaders, and the sides of partitions. A deposed leader is shown until it steps down.
 const badges = processes.map(box => box.insertBefore(element("div", { class: "badges" }), box.lastChild));
 const clusterState = $("cluster").appendChild(element("p", { id: "cluster-state", class: "soft" }));
 listen("time", () => {
@@ -115,7 +118,7 @@ listen("time", () => {
   const sentences = [];
   badges.forEach(box => box.replaceChildren());
   for (const [node, term, from, until] of D.leaders) {
-    const hasCrashed = D.lives.some(life => life.node === node && from <= life.until && life.until <= now);
+    const hasCrashed = D.incarnations.some(incarnation => incarnation.node === node && from <= incarnation.until && incarnation.until <= now);
     if (now < from || until >= 0 && until <= now || hasCrashed) continue;
     badge(node, `leader, term ${term}`, "election");
     sentences.push(`${D.nodes[node]} is the Raft leader of term ${term}.`);
@@ -130,7 +133,7 @@ listen("time", () => {
 });
 
 // Rows of the timeline.
-const PHASES = ["detection", "decision", "restore", "replay", "catch-up", "commit wait"];
+const PHASES = ["detection", "rescheduling", "restore", "replay", "catch-up", "commit wait"];
 function drawRecovery() {
   const { y, h } = rows.recovery;
   for (const recovery of D.recoveries) {
@@ -229,20 +232,20 @@ if (D.checkpoints.length) tracks.push({ name: "checkpoints", height: ROW + 6, dr
   chart("Outputs", times, [{ label: "visible so far", colour: "series-0", values: merged("visible", all => total += all.reduce((a, b) => a + b)) }], count, { steps: WHOLE });
 }
 
-// The lives of records are compressed, and unpacked at the first click.
+// The lineage of records is compressed, and unpacked at the first click.
 let unpacked;
-async function showLife(number) {
-  unpacked ??= new Response(new Blob([Uint8Array.from(atob(J.lives), c => c.charCodeAt(0))]).stream().pipeThrough(new DecompressionStream("gzip"))).json();
-  const { lines, lives } = await unpacked, [title, numbers] = lives[number];
-  $("life-title").textContent = title;
-  $("life-lines").replaceChildren(...numbers.map(at => lines[at]).map(line => element("li", { class: line.kind, tabindex: 0, "data-at": line.at_ns / 1e3, title: "Move the slider here" },
+async function showLineage(number) {
+  unpacked ??= new Response(new Blob([Uint8Array.from(atob(J.lineage), c => c.charCodeAt(0))]).stream().pipeThrough(new DecompressionStream("gzip"))).json();
+  const { lines, lineages } = await unpacked, [title, numbers] = lineages[number];
+  $("lineage-title").textContent = title;
+  $("lineage-lines").replaceChildren(...numbers.map(at => lines[at]).map(line => element("li", { class: line.kind, tabindex: 0, "data-at": line.at_ns / 1e3, title: "Move the slider here" },
     element("time", {}, seconds(line.at_ns / 1e3)), element("b", {}, line.place), element("span", {}, line.text))));
-  $("life").showModal();
+  $("lineage").showModal();
 }
 document.addEventListener("click", ({ target }) => {
-  const { life, at, checkpoint } = target.closest("[data-life], [data-at], [data-checkpoint]")?.dataset ?? {};
-  if (life) showLife(Number(life));
+  const { lineage, at, checkpoint } = target.closest("[data-lineage], [data-at], [data-checkpoint]")?.dataset ?? {};
+  if (lineage) showLineage(Number(lineage));
   if (checkpoint) showCheckpoint(D.checkpoints.find(c => c.id === Number(checkpoint)));
-  if (at || target === $("life")) $("life").close();
+  if (at || target === $("lineage")) $("lineage").close();
   if (at) { seek(Number(at)); $("job").scrollIntoView(); }
 });

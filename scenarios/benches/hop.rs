@@ -65,7 +65,7 @@ fn setup(name: &str, settings: &[&str], without_faults: bool) -> Setup {
 
 fn run_checked(setup: &Setup) -> RunOutcome {
     let outcome = setup.clone().run();
-    assert!(outcome.verdict.name() == "holds", "{:?}", outcome.findings);
+    assert!(outcome.verdict.name() == "passed", "{:?}", outcome.findings);
     outcome
 }
 
@@ -112,9 +112,9 @@ fn fork_micros(setup: &Setup) -> (f64, f64) {
 }
 
 fn main() {
-    let calm_words = setup("word-count", &["input.words.count=100_000"], true);
+    let fault_free_words = setup("word-count", &["input.words.count=100_000"], true);
     let rows = [
-        Row::new("word-count, calm, 100,000 words", &calm_words),
+        Row::new("word-count, no faults, 100,000 words", &fault_free_words),
         Row::new("word-count", &setup("word-count", &[], false)),
         Row::new("reference", &setup("reference", &[], false)),
         Row::new("flight-delays", &setup("flight-delays", &[], false)),

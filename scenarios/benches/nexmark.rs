@@ -116,7 +116,7 @@ fn median_seconds(query: Option<&str>) -> f64 {
     let measure = || {
         let began = cpu_time(start);
         let outcome = setup.clone().run();
-        assert!(outcome.verdict.name() == "holds", "{:?}", outcome.findings);
+        assert!(outcome.verdict.name() == "passed", "{:?}", outcome.findings);
         (cpu_time(start) - began).as_secs_f64()
     };
     let mut samples: Vec<f64> = (0..SAMPLES).map(|_| measure()).collect();

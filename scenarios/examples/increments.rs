@@ -92,8 +92,8 @@ fn measure(backend: StateBackend, incremental: bool) -> (u64, u64, Span) {
     scenario.checkpoint.interval = Span::secs(CHANGES);
     scenario.checkpoint.timeout = Span::secs(1_000);
     scenario.network.bandwidth = Some(Bandwidth(125_000_000));
-    scenario.network.patience = Span::secs(1_000);
-    scenario.phases.lull = Some(Span::secs(1_000));
+    scenario.network.tcp_timeout = Span::secs(1_000);
+    scenario.phases.recovery = Some(Span::secs(1_000));
     scenario.state.backend = backend;
     scenario.state.incremental = incremental;
     let setup = Setup::new(&Arc::new(scenario), &registry, &catalog::file, 1).expect("it is well");
@@ -122,7 +122,7 @@ fn measure(backend: StateBackend, incremental: bool) -> (u64, u64, Span) {
     let mut written = written.split_off(half);
     written.sort_unstable();
     let outcome = run.finish();
-    assert!(outcome.verdict.name() == "holds", "{:?}", outcome.findings);
+    assert!(outcome.verdict.name() == "passed", "{:?}", outcome.findings);
     (state_bytes, written[written.len() / 2], outcome.checkpoints.duration.p50)
 }
 

@@ -1,7 +1,7 @@
-//! Prints the verdict and the digest of each given seed of `general`, up to the first that is
-//! broken. The command `mutants` builds this program, because it needs no reports.
+//! Prints the verdict and the digest of each given seed of `general`, up to the first that fails.
+//! The command `mutants` builds this example, because it needs no reports.
 
-#![expect(clippy::disallowed_methods, clippy::disallowed_macros, reason = "it is a program")]
+#![expect(clippy::disallowed_methods, clippy::disallowed_macros, reason = "it is a binary")]
 
 use std::sync::Arc;
 
@@ -18,11 +18,12 @@ fn main() {
             Err(problem) => return println!("{seed} refused {:?}", problem.message),
         };
         if let Some(violation) = outcome.violations().first() {
-            return println!("{seed} broken {}", violation.finding.name());
+            return println!("{seed} failed {}", violation.finding.name());
         }
         let counts = outcome.audit_counts();
-        let is_audited =
-            outcome.unjudged().is_none() && counts.sinks > 0 && counts.unaudited_sinks == 0;
+        let is_audited = outcome.inconclusive_reason().is_none()
+            && counts.sinks > 0
+            && counts.unaudited_sinks == 0;
         let audit = if is_audited { " audited" } else { "" };
         println!("{seed} {} {}{audit}", outcome.verdict.name(), outcome.digest);
     }

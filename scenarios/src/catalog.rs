@@ -1,4 +1,4 @@
-//! The shipped scenarios, compiled in.
+//! The catalog of built-in scenarios and input files, which are compiled into the binary.
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
@@ -9,6 +9,7 @@ use stormglass_sim::settings::suggest;
 #[cfg(test)]
 mod tests;
 
+/// A built-in scenario.
 #[derive(Clone, Copy, Debug)]
 pub struct CatalogEntry {
     /// Name under which users select the scenario.

@@ -1,8 +1,8 @@
-//! Checkers: each reads observations and reports broken invariants.
+//! Checkers: each reads observations and reports violated invariants.
 //!
-//! [`checker`] has the interface, and [`stormglass_verdict`] the invariants and the ways to break
-//! them. Each checker is a file that states what it verifies and what it does not. They are grouped
-//! by what they check:
+//! [`checker`] defines the interface, and [`stormglass_verdict`] the invariants and findings. Each
+//! checker is a file that states what it verifies and what it does not. They are grouped by what
+//! they check:
 //!
 //! * [`delivery_guarantee`]: no record is lost or counted twice, under each recovery mechanism.
 //! * `control_plane`: Raft, the failure detector, restarts and fencing.
@@ -10,8 +10,12 @@
 //! * `data_plane`: tasks, queries and messages between workers.
 //! * `connectors`: the external systems.
 //!
-//! To add a checker, implement `Checker` in a new file and add a line to the list below. A
-//! checker receives all observations except the frequent ones, which it declares in `READS`.
+//! To add a checker, implement `Checker` in a new file and add a line to the list below. A checker
+//! receives all observations except the frequent ones, which it declares in `READS`.
+//!
+//! An *observation* is an event that a simulated process reports, and a *witness* is an observation
+//! with its time and process. `Checkers` owns all checkers of a run and routes observations to
+//! them. In the names of observations, a *cut* is a snapshot taken for a checkpoint.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,8 +52,8 @@ use crate::checkers::data_plane::{
     clocks, late_tuples, nonces, queryable_state, skipped_records, stall,
 };
 use crate::checkers::whole_input::{RunEnd, WholeInputCheck};
-use crate::outcome::fates::{Fate, FateRule};
-use crate::outcome::{ErrorFacts, LateRecord, Unjudged, Why};
+use crate::outcome::record_outcomes::{OutcomeRule, RecordOutcome};
+use crate::outcome::{ErrorFacts, InconclusiveReason, LateRecord, Why};
 
 pub mod checker;
 pub(crate) mod checkpoints;
@@ -77,6 +81,7 @@ use stormglass_verdict::pending::{Obstacle, Pending, UnfinishedRun};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 use succession::Succession;
 
+/// Whether checker `C` has declared in `READS` that it reads this kind of frequent observation.
 #[inline(always)]
 const fn reads<C: Checker>(kind: Frequent) -> bool {
     let declared = const { Frequent::bits(C::READS) };
@@ -204,6 +209,7 @@ checkers! {
     services: service_rules::ServiceRules,
 }
 
+/// All checkers of one deployment of a job, and their findings.
 #[derive(Clone, Debug)]
 pub(crate) struct Checkers {
     pub(crate) dataflow: Arc<Dataflow>,
@@ -214,14 +220,16 @@ pub(crate) struct Checkers {
     late: LateReports,
     /// The bolt task and the record of each failed tuple that nothing replays.
     pub(crate) failed_tuples: Vec<(TaskId, Root)>,
+    /// Whether each situation that code reports with `Sometimes` has occurred.
     sometimes: BTreeMap<&'static str, bool>,
     injected: FaultEffects,
     findings: Findings,
+    /// Whether the next deployment's checkers verify the transactions that are still open.
     defers_commits: bool,
     /// Unfinished work at the end of a run that could not make progress for a legitimate reason.
-    standstill: Option<UnfinishedRun>,
+    unfinished: Option<UnfinishedRun>,
     /// Proof that the input kept the run from finishing, if any.
-    input_excuse: Option<Unjudged>,
+    input_excuse: Option<InconclusiveReason>,
 }
 
 impl Checkers {
@@ -238,7 +246,7 @@ impl Checkers {
             injected: FaultEffects { clock_ppm: run.clock_ppm, ..FaultEffects::default() },
             findings: Findings::default(),
             defers_commits: false,
-            standstill: None,
+            unfinished: None,
             input_excuse: None,
         }
     }
@@ -260,7 +268,7 @@ impl Checkers {
         self.common.databases.inherit(log, snapshot.positions());
     }
 
-    /// Takes over what the checkers of the deployment before know about services and faults.
+    /// Inherits what the previous deployment's checkers know about services and faults.
     pub(crate) fn succeed(&mut self, old: Checkers, start: &Succession) {
         self.sometimes = old.sometimes();
         self.common.succeed(old.common, start);
@@ -274,7 +282,8 @@ impl Checkers {
     }
 
     /// Processes a report on a transaction of an earlier deployment, and returns the outputs that
-    /// become visible. `renumbered` is the same report with `heir` in place of the old task.
+    /// become visible. `renumbered` is the same report, with the old task replaced by its successor
+    /// `heir`.
     pub(crate) fn on_earlier_transaction(
         &mut self,
         deployment: usize,
@@ -290,6 +299,7 @@ impl Checkers {
         checker.on_earlier_transaction(deployment, heir, witness, &mut self.findings)
     }
 
+    /// Swaps the state of the service checks that jobs share with `other`.
     pub(crate) const fn swap_shared_tables(&mut self, other: &mut Self) {
         std::mem::swap(&mut self.common.services.shared, &mut other.common.services.shared);
     }
@@ -377,7 +387,9 @@ impl Checkers {
             _ => self.common.on_observation(&mut self.findings.begin_event(witness)),
         }
         self.audit.on_observation(node, observation);
-        self.whole_input.exact.iter_mut().for_each(|exact| exact.on_observation(observation));
+        if let Some(exact) = &mut self.whole_input.exact {
+            exact.on_observation(observation);
+        }
         self.recovery.on_observation(&mut self.findings.begin_event(witness));
     }
 
@@ -389,8 +401,8 @@ impl Checkers {
             self.recovery.on_late(*task, *root, *child);
         }
         match detail {
-            // The oracle finds late tuples itself. It stops only if the run is broken or has no
-            // verdict.
+            // An enabled oracle finds late tuples itself. It is disabled mid-run only if the run
+            // has failed or has no verdict.
             Detail::Late { .. } if self.recovery.oracle_results().is_some() => {}
             Detail::Late { task, execution, tuple } => self.late.add(*task, *execution, tuple),
             Detail::UntrackedFailed { task, root } => self.failed_tuples.push((*task, *root)),
@@ -413,7 +425,7 @@ impl Checkers {
             return;
         }
         if let Some(failure) = report.downcast_ref() {
-            return self.common.poison_input.on_child_failure(failure);
+            return self.common.poison_input.on_subprocess_failure(failure);
         }
         if let Some(expected) = &mut self.findings.expected
             && let Some(state) = report.downcast_ref()
@@ -426,23 +438,24 @@ impl Checkers {
     /// Returns whether each declared or reported situation was reached.
     pub(crate) fn sometimes(&self) -> BTreeMap<&'static str, bool> {
         let topology = &self.dataflow.topology;
-        let of_components = topology.components().iter().flat_map(|it| &it.sometimes);
-        let of_services = topology.services().iter().flat_map(|it| it.connector().sometimes());
-        let mut all = self.sometimes.clone();
+        let of_components = topology.components().iter().flat_map(|component| &component.sometimes);
+        let of_services =
+            topology.services().iter().flat_map(|service| service.connector().sometimes());
+        let mut reached = self.sometimes.clone();
         for &name in of_components.chain(of_services) {
-            all.entry(name).or_default();
+            reached.entry(name).or_default();
         }
-        all
+        reached
     }
 
-    /// Stops the audit and the second execution of user code, in a run whose verdict nobody reads.
+    /// Disables the audit and the re-execution of user code, in a run whose verdict is not used.
     pub(crate) fn disable_oracle(&mut self) {
         self.recovery.disable_oracle();
         self.audit.is_off = true;
         self.audit.auditor.forget_keys();
     }
 
-    /// Whether a checksum of results differs, so that the verdict needs a run with whole tables.
+    /// Whether a result checksum differs, so that the run must be repeated with whole tables.
     pub(crate) fn needs_tables(&self) -> bool {
         self.findings.needs_tables
     }
@@ -453,7 +466,7 @@ impl Checkers {
         self.recovery.on_fault(&self.injected);
     }
 
-    /// Handles a step of a fault, which names its machine.
+    /// Handles one step of a fault. Unlike the planned action, a step names the affected machine.
     pub(crate) fn on_fault_step(&mut self, step: &Fault) {
         self.common.local_recovery.on_fault_step(step);
     }
@@ -493,10 +506,12 @@ impl Checkers {
         self.findings.report(subject, finding, []);
     }
 
-    /// Keeps the expected steps and rows from now on, for a trace.
+    /// Starts recording the oracle's expected rows for a trace, and its steps too unless
+    /// `is_brief`.
     pub(crate) fn keep_expectations(&mut self, is_brief: bool) {
-        let kept = if is_brief { Expectations::without_steps() } else { Expectations::default() };
-        self.findings.expected = Some(Box::new(kept));
+        let expectations =
+            if is_brief { Expectations::without_steps() } else { Expectations::default() };
+        self.findings.expected = Some(Box::new(expectations));
     }
 
     pub(crate) fn expectations(&self) -> Option<&Expectations> {
@@ -505,7 +520,9 @@ impl Checkers {
 
     /// Runs the checks that need the whole run.
     pub(crate) fn finish(&mut self) {
-        if let Some(at) = self.aborted_at().filter(|_| !self.defers_commits) {
+        if let Some(at) = self.aborted_at()
+            && !self.defers_commits
+        {
             self.recovery.on_abandoned(at, self.findings.now);
         }
         self.common.finish(&mut self.findings);
@@ -582,17 +599,19 @@ impl Checkers {
         self.common.activity.killed_at()
     }
 
-    /// Returns the fates of the data that is provably gone.
-    pub(crate) fn destroyed_data(&self) -> Vec<Fate> {
-        let mut fates = self.recovery.destroyed_data();
-        if let Some(fate) = fates.iter_mut().rfind(|it| it.rule == FateRule::DestroyedCheckpoint) {
-            fate.proofs = self.common.data_loss.for_checkpoints();
+    /// Returns the record outcomes for the data that is provably gone.
+    pub(crate) fn destroyed_data(&self) -> Vec<RecordOutcome> {
+        let mut record_outcomes = self.recovery.destroyed_data();
+        if let Some(loss) =
+            record_outcomes.iter_mut().rfind(|loss| loss.rule == OutcomeRule::DestroyedCheckpoint)
+        {
+            loss.proofs = self.common.data_loss.for_checkpoints();
         }
         let committed = |partition| self.recovery.committed_offset(partition);
-        fates.extend(
+        record_outcomes.extend(
             self.common.poison_input.dropped_records(committed).filter(|_| !self.is_complete()),
         );
-        fates
+        record_outcomes
     }
 
     /// Returns the records that queues have removed, so that their spouts cannot read them.
@@ -630,57 +649,62 @@ impl Checkers {
     }
 
     /// Handles a run that cannot finish, because faults destroyed the topic that it reads.
-    pub(crate) fn on_input_destroyed(&mut self, what: UnfinishedRun, proofs: Vec<LossProof>) {
-        self.standstill = Some(what);
-        self.input_excuse = Some(Unjudged::out_of_budget(Why::Unfinished { what }, proofs));
+    pub(crate) fn on_input_destroyed(&mut self, unfinished: UnfinishedRun, proofs: Vec<LossProof>) {
+        self.unfinished = Some(unfinished);
+        self.input_excuse =
+            Some(InconclusiveReason::out_of_budget(Why::Unfinished { what: unfinished }, proofs));
     }
 
-    /// Handles a run that did not finish within `phases.lull`. Reports a violation unless the
-    /// standstill has a legitimate cause.
-    pub(crate) fn on_standstill(&mut self, mut standstill: UnfinishedRun) {
-        if self.common.activity.is_inactive() && standstill.pending != Pending::Stop {
-            standstill.obstacle = Some(Obstacle::Inactive);
+    /// Handles a run that did not finish within `phases.recovery`. Reports a violation unless the
+    /// stall has a legitimate cause.
+    pub(crate) fn on_unfinished(&mut self, mut unfinished: UnfinishedRun) {
+        if self.common.activity.is_inactive() && unfinished.pending != Pending::Stop {
+            unfinished.obstacle = Some(Obstacle::Inactive);
         }
         // Progress is impossible without a checkpoint to restore, a quorum of coordinators, or
         // usable input.
         let input = &self.common.poison_input;
         self.input_excuse = input
             .dropped_records(|partition| self.recovery.committed_offset(partition))
-            .map(|_| Unjudged::out_of_budget(Why::Unfinished { what: standstill }, Vec::new()))
+            .map(|_| {
+                InconclusiveReason::out_of_budget(Why::Unfinished { what: unfinished }, Vec::new())
+            })
             .or_else(|| input.proof())
             .or_else(|| input.replay_proof(self.findings.now));
-        let proof = self.common.data_loss.for_unfinished_run(&standstill).cloned();
+        let proof = self.common.data_loss.for_unfinished_run(&unfinished).cloned();
         if let Some(LossProof::Quorum { .. } | LossProof::Core { .. }) = proof {
             self.recovery.on_abandoned(self.findings.now, self.findings.now);
         }
         if proof.is_some() || self.recovery.is_state_lost() || self.input_excuse.is_some() {
-            self.standstill = Some(standstill);
+            self.unfinished = Some(unfinished);
             return;
         }
-        let subject = match (standstill.crash_loop, standstill.pending) {
+        let subject = match (unfinished.crash_loop, unfinished.pending) {
             (Some(failing), _) => Subject::Role(failing.role),
             (None, Pending::Outputs { task, .. }) => self.dataflow.subject(task),
             (None, Pending::RecordFails { component, .. }) => self.dataflow.subject_of(component),
             (None, _) => Subject::Cluster,
         };
-        self.findings.report(subject, Finding::Unfinished { what: standstill }, []);
+        self.findings.report(subject, Finding::Unfinished { what: unfinished }, []);
     }
 
     /// Returns the reason why the run has no verdict although no violation was found.
-    pub(crate) fn unjudged(&self) -> Option<Unjudged> {
+    pub(crate) fn inconclusive_reason(&self) -> Option<InconclusiveReason> {
         if let Some(why) = self.common.undecided() {
-            return Some(Unjudged::undecided(why.clone()));
+            return Some(InconclusiveReason::undecided(why.clone()));
         }
-        if let Some((_, why)) = self.failure().filter(|_| !self.defers_commits) {
-            return Some(Unjudged::job_failed(why.clone()));
+        if let Some((_, why)) = self.failure()
+            && !self.defers_commits
+        {
+            return Some(InconclusiveReason::job_failed(why.clone()));
         }
         let proofs = &self.common.data_loss;
-        let what = self.standstill?;
+        let what = self.unfinished?;
         let proofs = match proofs.for_unfinished_run(&what) {
             _ if self.recovery.is_state_lost() => proofs.for_checkpoints(),
             Some(proof) => vec![proof.clone()],
             None => return self.input_excuse.clone(),
         };
-        Some(Unjudged::out_of_budget(Why::Unfinished { what }, proofs))
+        Some(InconclusiveReason::out_of_budget(Why::Unfinished { what }, proofs))
     }
 }

@@ -1,4 +1,4 @@
-//! One run of a simulated cluster: its driver, its checkers and its outcome.
+//! Runs a scenario on a simulated cluster, checks its invariants, and returns the outcome.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -9,31 +9,35 @@
 //! let scenario = Arc::new(catalog::load("word-count", &["input.words.count=5000"]).unwrap());
 //! let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 7).unwrap();
 //! let outcome = setup.run();
-//! assert_eq!(outcome.verdict.name(), "holds");
+//! assert_eq!(outcome.verdict.name(), "passed");
 //! ```
 //!
-//! The crate promises:
+//! The crate guarantees:
 //!
-//! * **A run is a pure function** of scenario, seed and plan; whether it is recorded never changes
-//!   it.
-//! * **A run is a value.** World, plan and checkers together can be cloned, forked and sent between
-//!   any two events.
-//! * **Faults are data.** What a seed drew can be printed, edited and replayed; a trigger strikes
-//!   at the very observation that fired it.
-//! * **Checkers share no code with the engine**, but the traits, the values and the user's bolts.
+//! * **A run is a pure function** of scenario, seed and fault plan. Recording never changes it.
+//! * **A run is a value.** World, plan and checkers together can be cloned, forked and sent to
+//!   another thread between any two events.
+//! * **Faults are data.** The plan that a seed generates can be printed, edited and replayed. A
+//!   triggered fault is injected at exactly the observation that fired its trigger.
+//! * **Checkers share no code with the engine**, except the traits, the values and the user's
+//!   bolts.
 //!
-//! **Invariant:** it never prints and never reads the machine's clock or files; the caller hands
-//! in a loader.
+//! **Invariant:** this crate never prints, and never reads the machine's clock or files. The caller
+//! supplies a file loader.
 //!
 //! # Modules
 //!
-//! * The [`catalog`] has the shipped scenarios.
-//! * [`run`] builds the cluster and drives it. `observer` passes each observation to the
-//!   [`checkers`], the [`metrics`] and `protocol_state`. The checkers ask the oracles of
-//!   [`stormglass_reference`], and report the findings of [`stormglass_verdict`].
-//! * [`outcome`] is the result of a run, and a [`trace`] the way of each record through it.
+//! * The [`catalog`] has the built-in scenarios.
+//! * [`run`] builds the cluster and drives it. Its processes report events, called observations,
+//!   which `observer` passes to the [`checkers`], the [`metrics`] and `protocol_state`. The
+//!   checkers consult the oracles of [`stormglass_reference`], and report the findings of
+//!   [`stormglass_verdict`].
+//! * [`outcome`] is the result of a run, and a [`trace`] records the path of each record through
+//!   the job.
 //!
 //! Campaigns, shrinking and sweeps are in `stormglass-studies`.
+
+#![warn(missing_docs)]
 
 pub mod catalog;
 pub mod checkers;

@@ -1,4 +1,8 @@
 //! Metrics of a run, computed from observations and injected faults.
+//!
+//! `Metrics` tracks source offsets, lag, latency and checkpoints itself, and passes observations on
+//! to the trackers in the submodules. A `Root` identifies an input record by partition and offset.
+//! An `Identity` is a self-check that the simulator's own measurements must satisfy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -119,7 +123,7 @@ pub(crate) struct Metrics {
     pub(crate) account: Accountant,
     pub(crate) moved_state: MovedState,
     first_outputs: FirstOutputs,
-    pub(crate) broken_identities: SortedMap<Identity, u64>,
+    pub(crate) violated_identities: SortedMap<Identity, u64>,
     latency: Histogram,
     checkpoint_time: Histogram,
     last_checkpoint_time: Span,
@@ -194,7 +198,7 @@ impl Metrics {
             account: Accountant::new(run, fault_phase),
             moved_state: MovedState::new(&run.scenario, topology.tasks()),
             first_outputs: FirstOutputs::new(&topology, log.partitions.len()),
-            broken_identities: SortedMap::new(),
+            violated_identities: SortedMap::new(),
             open: SortedSet::new(),
             latency: Histogram::default(),
             checkpoint_time: Histogram::default(),
@@ -217,10 +221,11 @@ impl Metrics {
         }
     }
 
+    /// Records the first time at which a self-check fails.
     #[inline]
     pub(crate) fn check(&mut self, identity: Identity, holds: bool, now: Instant) {
         if !holds {
-            self.broken_identities.entry(identity).or_insert(now.nanos());
+            self.violated_identities.entry(identity).or_insert(now.nanos());
         }
     }
 
@@ -297,6 +302,7 @@ impl Metrics {
         }
     }
 
+    /// Passes each execution of a record to the time account, which recognizes replays.
     #[inline(never)]
     fn find_repeated_work(&mut self, batch: &[Observation]) {
         for observation in batch {
@@ -309,12 +315,13 @@ impl Metrics {
         }
     }
 
+    /// Passes the arrival times of a batch's records to the comparison with the fault-free run.
     #[inline(never)]
     fn record_execution_delay(&mut self, now: Instant, task: TaskId, batch: &[Observation]) {
         let Some(mut timeliness) = self.timeliness.take() else { return };
         let component = self.topology.component_of(task).id;
         let last_failure = self.restarts.last_failure_time();
-        // A record of the current bucket stands for the rest of its partition.
+        // One record in the current bucket represents the rest of its partition.
         let (bucket_start, mut recent) = (timeliness.bucket_start(now), None::<Root>);
         let arrivals = batch.iter().filter_map(root_of).filter_map(|root| {
             if recent.is_some_and(|first| first.partition() == root.partition() && first <= root) {
@@ -348,7 +355,7 @@ impl Metrics {
         let index = self.offset_index(task, first);
         let next = first.offset() + records;
         if self.account.mechanism == RecoveryMechanism::ActiveReplication {
-            // Of the copies of a task, only the one that is ahead counts.
+            // If a task is replicated, only the replica that is ahead counts.
             let ahead = self.positions[index].min(self.max_offsets[index]);
             records = records.min(next.saturating_sub(ahead));
         }
@@ -414,7 +421,9 @@ impl Metrics {
                 recorder.series.on_visible(now, Span::nanos(latency), outputs);
             }
         });
-        if let Some(timeliness) = self.timeliness.as_mut().filter(|_| !roots.is_empty()) {
+        if let Some(timeliness) = self.timeliness.as_mut()
+            && !roots.is_empty()
+        {
             let oldest = (!arrivals.is_empty()).then_some(oldest);
             // Outside of transactions, a restart repeats outputs that were on time before.
             let mut not_before = self.restarts.last_failure_time().filter(|_| !is_transaction);
@@ -597,10 +606,12 @@ impl Metrics {
         self.retained.push(savepoint, CheckpointKind::Savepoint, positions);
     }
 
-    /// Continues the measurements of the deployment before.
+    /// Continues the previous deployment's measurements.
     pub(crate) fn succeed(&mut self, old: Metrics, now: Instant) {
         self.account.succeed(&old.account, now);
-        self.after_upgrade.iter_mut().for_each(|catch_up| catch_up.start_at(now));
+        if let Some(catch_up) = &mut self.after_upgrade {
+            catch_up.start_at(now);
+        }
         let (furthest, partitions) = (Vec::from_iter(old.furthest_offsets()), self.arrived.len());
         for (spout, offsets) in
             self.topology.spouts().zip(self.earlier_offsets.chunks_mut(partitions))
@@ -624,15 +635,20 @@ impl Metrics {
         (self.latency, self.max_lag, self.catch_up) = (old.latency, old.max_lag, old.catch_up);
         (self.lag_samples, self.normal_lag) = (old.lag_samples, old.normal_lag);
         (self.checkpoints, self.checkpoint_time) = (old.checkpoints, old.checkpoint_time);
-        (self.open, self.broken_identities) = (old.open, old.broken_identities);
+        (self.open, self.violated_identities) = (old.open, old.violated_identities);
         (self.recorder, self.timeliness) = (old.recorder, old.timeliness);
         let components = self.topology.components().len();
-        self.timeliness.iter_mut().for_each(|timeliness| timeliness.grow_to(components));
+        if let Some(timeliness) = &mut self.timeliness {
+            timeliness.grow_to(components);
+        }
     }
 
     /// Returns the highest read positions of all deployments.
     fn furthest_offsets(&self) -> impl Iterator<Item = u64> {
-        self.max_offsets.iter().zip(&self.earlier_offsets).map(|(own, earlier)| *own.max(earlier))
+        self.max_offsets
+            .iter()
+            .zip(&self.earlier_offsets)
+            .map(|(current, earlier)| *current.max(earlier))
     }
 
     pub(crate) fn on_fault(&mut self, now: Instant, fault: &Fault, protocols: &ProtocolTracker) {
@@ -711,7 +727,7 @@ impl Metrics {
         self.restarts.on_sample(now, &self.positions, lag <= normal_lag);
     }
 
-    /// Takes the duration of the last checkpoint as that of the skipped ones.
+    /// Uses the last checkpoint's duration as the duration of skipped checkpoints.
     pub(crate) fn on_empty_checkpoint(&mut self) {
         self.empty_checkpoint_time = self.last_checkpoint_time;
     }
@@ -788,9 +804,8 @@ impl Metrics {
         {
             return Some(decision);
         }
-        let is_own_failure =
-            |(reason, _): &(&AbortReason, &u64)| **reason != AbortReason::Superseded;
-        let aborted = self.aborted.iter().filter(is_own_failure);
+        let is_failure = |(reason, _): &(&AbortReason, &u64)| **reason != AbortReason::Superseded;
+        let aborted = self.aborted.iter().filter(is_failure);
         let aborted = aborted.map(|(reason, times)| (*times, *reason)).max();
         let by_count = |(reason, times): (&Suspicion, &u64)| (*times, *reason);
         if let Some((times, reason)) = self.restarted.iter().map(by_count).max()
@@ -833,7 +848,7 @@ impl Metrics {
             hops: self.hops,
             records_per_second_milli: milli_per_second(records.saturating_sub(1), reading),
             latency: self.latency.quantiles(),
-            calm_lag: self.normal_lag.unwrap_or(0),
+            warm_up_lag: self.normal_lag.unwrap_or(0),
             max_lag: self.max_lag,
             late,
             kernel_events,

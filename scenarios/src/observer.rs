@@ -1,5 +1,9 @@
 //! The observer of a run: passes each observation to the checkers and the metrics, and fires the
 //! triggers of the fault plan.
+//!
+//! An *observation* is an event that a simulated process reports, and a *detail* is a report of any
+//! other type. The observer answers each observation with a `Watch`: continue, yield to the driver
+//! of the run after the current handler, or crash the reporting process at once.
 
 use std::sync::Arc;
 
@@ -19,7 +23,7 @@ use stormglass_cluster::raft::RaftPoint;
 use stormglass_cluster::services::locks::{HeldBack, LockWait};
 use stormglass_connectors::postgres::checker::SharedTableReport;
 use stormglass_engine::node::Node;
-use stormglass_external::ChildFailure;
+use stormglass_external::SubprocessFailure;
 use stormglass_format::plan::{PlannedFault, Resolved, Trigger};
 use stormglass_format::scenario::{EventKind, EventSubject, ProtocolPhases, Target};
 use stormglass_sim::fault::Fault;
@@ -66,8 +70,8 @@ pub(crate) struct RunObserver {
     pub(crate) checkers: Checkers,
     pub(crate) metrics: Metrics,
     pub(crate) activity: Activity,
-    /// Whether checkers and metrics get observations, which needs the whole input.
-    pub(crate) is_judging: bool,
+    /// Whether observations are passed to the checkers and metrics, which need the whole input.
+    pub(crate) is_checking: bool,
     /// Whether the checkers take the `Ended` of a batch after all of its executions.
     can_defer_ends: bool,
     /// Buffer for the executions of such a batch. Empty between batches.
@@ -75,6 +79,7 @@ pub(crate) struct RunObserver {
     decisions: DecisionDeduplicator,
     batches: BatchDeduplicator,
     triggers: Vec<PendingFault>,
+    /// Number of observations so far.
     count: u64,
     /// Number of observations so far, by event kind.
     counts: [u64; EVENT_KINDS],
@@ -82,6 +87,7 @@ pub(crate) struct RunObserver {
     next_total: u64,
     /// Count at which the next trigger fires, by event kind.
     next_by_kind: [u64; EVENT_KINDS],
+    /// Whether a trigger waits for a protocol to enter a phase.
     awaits_phase: bool,
     pub(crate) protocols: ProtocolTracker,
     layout: ClusterLayout,
@@ -116,7 +122,8 @@ pub(crate) struct RunObserver {
     pub(crate) sums: Option<SumValidator>,
     /// The longest wait for a lock of another job, and its service.
     pub(crate) lock_wait: Option<(Span, NodeId)>,
-    /// The oldest transaction of another job that has hidden committed records, and its broker.
+    /// The age of the oldest open transaction of another job that has hidden committed records, and
+    /// its broker.
     pub(crate) held_back: Option<(Span, NodeId)>,
     /// The last time at which such records were hidden.
     held_back_at: Instant,
@@ -152,7 +159,7 @@ pub(crate) enum CheckpointStorageEvent {
     Completed(CheckpointId),
     /// This attempt of a task acknowledged the checkpoint.
     Acked(CheckpointId, TaskId, Attempt),
-    ReplicaDamaged,
+    ReplicaCorrupt,
     Unreadable(CheckpointId),
 }
 
@@ -179,7 +186,7 @@ impl RunObserver {
         let mut observer = RunObserver {
             checkers: Checkers::new(run),
             metrics: Metrics::new(run, fault_phase),
-            is_judging: true,
+            is_checking: true,
             activity: Activity::default(),
             can_defer_ends: false,
             executions: Vec::new(),
@@ -234,15 +241,15 @@ impl RunObserver {
         self.submitted.iter_mut().for_each(Self::cancel_triggers);
     }
 
-    /// Returns the last time at which a killed or failed job may rightly have hidden records of
-    /// this one. Only the timeout ends its transactions.
+    /// Returns the last time at which a killed or failed job may legitimately have hidden this
+    /// job's records. Its open transactions end only by their timeout.
     pub(crate) fn blocked_at(&self) -> Instant {
         let expiry = |job: &Self| Some(job.checkers.aborted_at()? + job.transaction_timeout);
         let last = self.submitted.iter().filter_map(expiry).fold(Instant::ZERO, Ord::max);
         last.min(self.held_back_at)
     }
 
-    /// Changes places with the observer of another job, which then watches the world.
+    /// Swaps this observer with that of another job, which then watches the world.
     pub(crate) fn swap_with_submitted(&mut self, index: usize) {
         let mut others = std::mem::take(&mut self.submitted);
         std::mem::swap(self, &mut others[index]);
@@ -344,7 +351,7 @@ impl RunObserver {
                 self.storage_events.push(CheckpointStorageEvent::Acked(checkpoint, task, attempt));
             }
             Observation::Files(FileEvent::Flawed { .. } | FileEvent::InputFlawed { .. }) => {
-                self.storage_events.push(CheckpointStorageEvent::ReplicaDamaged)
+                self.storage_events.push(CheckpointStorageEvent::ReplicaCorrupt)
             }
             Observation::CheckpointUnreadable { checkpoint } => {
                 self.storage_events.push(CheckpointStorageEvent::Unreadable(checkpoint));
@@ -404,6 +411,8 @@ impl RunObserver {
         self.fire_on_event(at, kind, EventSubject::of(observation), is_repeat)
     }
 
+    /// Fires the triggers that an event completes, and resolves their targets. Returns `Stop` if a
+    /// fault kills the reporting process, and `Yield` if any other fault has fired.
     #[cold]
     fn fire_on_event(
         &mut self,
@@ -449,7 +458,7 @@ fn trigger_condition(
     planned: &PlannedFault,
     targets: &TargetResolver<'_>,
 ) -> Option<TriggerCondition> {
-    // Input and output have no such numbers, so their triggers are evaluated again.
+    // I/O steps have no observation numbers, so their triggers are evaluated again.
     let is_io = matches!(&planned.trigger, Trigger::On(on) if on.is_io());
     match (planned.resolved.as_ref().filter(|_| !is_io), &planned.trigger) {
         (Some(Resolved { observation, .. }), _) => observation.map(TriggerCondition::OfAll),
@@ -494,7 +503,7 @@ impl Watcher<Node> for RunObserver {
                 self.awaits_phase
             }
             Observation::Heard { node, generation, .. } => {
-                if self.is_judging {
+                if self.is_checking {
                     if *generation == self.protocols.generations.generation {
                         self.metrics.restarts.on_heartbeat(at.time, *node);
                     }
@@ -505,19 +514,19 @@ impl Watcher<Node> for RunObserver {
                 self.counts[heard] == self.next_by_kind[heard] || self.awaits_phase
             }
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
-                if self.is_judging {
+                if self.is_checking {
                     self.checkers.on_snapshots(at.time, at.node, batch);
                 }
                 self.awaits_phase
             }
             Observation::Stepped { .. } => {
-                if self.is_judging {
+                if self.is_checking {
                     self.checkers.on_frequent(Frequent::Stepped, at.time, at.node, batch);
                 }
                 return self.track_checkpoint(at, observation);
             }
             Observation::Accepted { .. } => {
-                if self.is_judging {
+                if self.is_checking {
                     self.checkers.on_frequent(Frequent::Accepted, at.time, at.node, batch);
                 }
                 return self.count_and_fire(at, observation, self.awaits_phase);
@@ -557,7 +566,7 @@ impl Watcher<Node> for RunObserver {
             {
                 self.on_staged(at, observations)
             }
-            Some(Observation::GroupCut { .. }) if can_batch && self.is_judging => {
+            Some(Observation::GroupCut { .. }) if can_batch && self.is_checking => {
                 self.checkers.on_snapshots(at.time, at.node, observations);
             }
             _ => {
@@ -594,7 +603,7 @@ impl Watcher<Node> for RunObserver {
 
     fn on_detail(&mut self, at: Stamp, detail: &dyn std::any::Any) {
         // The most frequent types come first, because each test of a type is a dynamic call.
-        if self.is_judging && self.submitted.is_empty() && detail.is::<AuditEvent>() {
+        if self.is_checking && self.submitted.is_empty() && detail.is::<AuditEvent>() {
             return self.checkers.on_report(at.time, at.node, detail);
         }
         if let Some(spent) = detail.downcast_ref()
@@ -621,10 +630,16 @@ impl Watcher<Node> for RunObserver {
             return;
         }
         if let Some(message) = detail.downcast_ref() {
-            return self.trace.iter_mut().for_each(|trace| trace.on_client_message(at, message));
+            if let Some(trace) = &mut self.trace {
+                trace.on_client_message(at, message);
+            }
+            return;
         }
         if let Some(step) = detail.downcast_ref() {
-            return self.trace.iter_mut().for_each(|trace| trace.on_step(at, step));
+            if let Some(trace) = &mut self.trace {
+                trace.on_step(at, step);
+            }
+            return;
         }
         if let Some(Detail::OperationRequested(_)) = detail.downcast_ref() {
             self.request_times.push(at.time);
@@ -646,7 +661,7 @@ impl Watcher<Node> for RunObserver {
             return self.metrics.moved_state.on_restored(at.node, task, bytes, generations);
         }
         match detail.downcast_ref() {
-            _ if !self.is_judging => {}
+            _ if !self.is_checking => {}
             Some(&Detail::Increment { request, incarnation, table, key, number }) => {
                 let Some(table) = self.storage_owner(table) else { return };
                 let detail = Detail::Increment { request, incarnation, table, key, number };
@@ -669,7 +684,7 @@ impl Watcher<Node> for RunObserver {
             self.activity.on_work(at.time);
         }
         if let Some(failure) = fatal_failure {
-            self.checkers.on_report(at.time, at.node, &ChildFailure::from(failure));
+            self.checkers.on_report(at.time, at.node, &SubprocessFailure::from(failure));
         }
         if let (Ok(effects), Some(history)) = (&call.answer, self.checkers.recovery.history_mut()) {
             history.hosted.insert(effects.fingerprint(), Arc::clone(effects));
@@ -701,18 +716,21 @@ impl Watcher<Node> for RunObserver {
 impl RunObserver {
     #[inline]
     fn add_to_trace(&mut self, at: Stamp, observations: &[Observation]) {
-        self.trace.iter_mut().for_each(|trace| trace.on_observations(at, observations));
+        if let Some(trace) = &mut self.trace {
+            trace.on_observations(at, observations);
+        }
     }
 
     #[inline]
     fn on_executed(&mut self, at: Stamp, batch: &[Observation]) {
-        if self.is_judging {
+        if self.is_checking {
             self.checkers.on_executed(at.time, at.node, batch);
             self.metrics.on_executed(at, batch, &self.protocols.generations);
         }
         if let Some(Observation::Executed { task, root, .. }) = batch.last() {
             self.last_executed = Some((*task, *root, at.event));
-            // A hosted task also executes for each checkpoint, so its calls count instead.
+            // A task that runs JVM code also executes for each checkpoint, so `on_call` records its
+            // activity instead.
             if self.host.is_none() || !self.topology.component_of(*task).is_hosted() {
                 self.activity.on_executed(at.time, *task);
             }
@@ -727,7 +745,7 @@ impl RunObserver {
             batch.iter().filter(|observation| matches!(observation, Observation::Executed { .. })),
         );
         self.on_executed(at, &executions);
-        if self.is_judging
+        if self.is_checking
             && let Some(history) = self.checkers.recovery.history_mut()
         {
             history.on_ends(batch, executions.len());
@@ -739,7 +757,7 @@ impl RunObserver {
     /// Handles outputs that were staged in one transaction.
     #[inline]
     fn on_staged(&mut self, at: Stamp, batch: &[Observation]) {
-        if self.is_judging {
+        if self.is_checking {
             self.checkers.on_staged(at.time, at.node, batch);
         }
         self.protocols.transactions.on_staged(batch);
@@ -759,7 +777,7 @@ impl RunObserver {
             rows.on_observation(at.time, observation);
         }
         self.add_to_trace(at, std::slice::from_ref(observation));
-        if self.is_judging {
+        if self.is_checking {
             self.checkers.on_other(at.time, at.node, observation);
             self.metrics.on_observation(at, observation, &self.protocols);
         }
@@ -790,12 +808,12 @@ impl RunObserver {
         if let Some(rows) = &mut self.rows {
             rows.on_observation(at.time, observation);
         }
-        if self.is_judging {
+        if self.is_checking {
             self.checkers.on_observation(at.time, at.node, observation);
         }
         self.protocols.on_observation(at.time, at.node, observation);
         self.activity.on_observation(at.time, observation);
-        if self.is_judging {
+        if self.is_checking {
             self.metrics.on_observation(at, observation, &self.protocols);
             self.metrics.abort_orphans(at, observation, &mut self.protocols);
         }

@@ -1,14 +1,14 @@
 //! The result of a run, as plain data. It does not depend on the host: equal inputs give
 //! byte-identical outcomes.
 //!
-//! Verdicts, suspicions and faults are typed; `stormglass` formats them as text.
+//! Verdicts, suspicions and faults are typed values; the `stormglass` crate formats them as text.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 use stormglass_api::ids::{ComponentId, Root, TaskId};
-use stormglass_audit::hard_input::HardInputCounts;
+use stormglass_audit::edge_case::EdgeCaseCounts;
 use stormglass_cluster::observation::{AbortReason, Observation};
 use stormglass_cluster::raft::Term;
 use stormglass_format::budget::{LossProof, Name};
@@ -38,11 +38,11 @@ use crate::trace::Trace;
 pub mod account;
 pub mod assumptions;
 pub mod audit;
-pub mod fates;
 mod findings;
 pub mod journal;
 mod no_checkpoints;
 pub(crate) mod overload;
+pub mod record_outcomes;
 pub mod recording;
 mod recovery;
 pub mod results;
@@ -50,21 +50,23 @@ pub mod rows;
 mod thresholds;
 mod upgrade;
 
-pub use findings::{Findings, RefusedFate};
+pub use findings::{Findings, RefusedOutcome};
 pub use overload::{Overload, Shortfall};
 pub use recovery::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
 pub use stormglass_runner::verdict::Verdict;
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped, Warning};
 pub use upgrade::{UpgradeEffect, UpgradeFacts, UpgradedState};
 
-/// Share of the time, in millionths, from which a busy task counts as a bottleneck.
+/// Utilization, in millionths, from which a task counts as a bottleneck.
 pub const BOTTLENECK_PPM: u64 = 500_000;
 
 /// Name of the sink that gets the records that cannot be parsed.
 pub const DEAD_LETTERS: &str = "dead-letters";
 
+/// The result of one run: its verdict, findings and metrics. Times are virtual.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RunOutcome {
+    /// Name of the scenario.
     pub scenario: String,
     /// The seed. Serialized as text, because JSON has no 64-bit integers.
     #[serde(serialize_with = "as_text")]
@@ -74,24 +76,30 @@ pub struct RunOutcome {
     /// The scenario's alternatives drawn for this seed: the chosen label, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub drew: BTreeMap<String, String>,
+    /// Names of the planted bugs that were enabled.
     pub bugs: Vec<String>,
     /// The verdict. `reports` adds it to the JSON, with its messages.
     #[serde(skip)]
     pub verdict: Verdict,
+    /// The violations and inconclusive reasons from which the verdict follows.
     #[serde(skip)]
     pub findings: Findings,
     /// The checks that ran, and those that did not. `reports` adds them and the warnings to JSON.
     #[serde(skip)]
     pub checks: Vec<CheckFacts>,
+    /// Problems that do not affect the verdict.
     #[serde(skip)]
     pub warnings: Vec<Warning>,
+    /// Digest of the run's events. Runs that behave identically have the same digest.
     #[serde(serialize_with = "as_text")]
     pub digest: Digest,
     /// Virtual time at which the run ended.
     #[serde(rename = "ended_ns", serialize_with = "instant")]
     pub ended: Instant,
+    /// Size and duration of the input.
     pub input: InputFacts,
-    pub fates: fates::Fates,
+    /// What became of the input records: processed, filtered, pending, lost, altered or duplicated.
+    pub record_outcomes: record_outcomes::RecordOutcomes,
     /// The parts of the job that were not tested.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub assumptions: Vec<Assumed>,
@@ -101,17 +109,19 @@ pub struct RunOutcome {
     /// The topologies that were submitted to the running cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub submitted: Vec<SubmittedFacts>,
-    /// The steps between deployments. Load, resources and leaders are those of the last deployment.
+    /// One entry per upgrade. Load, resources and leaders describe only the last deployment.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub upgrades: Vec<UpgradeFacts>,
     /// The faults of the plan, in order.
     pub faults: Vec<FaultOutcome>,
+    /// Every restart of the job, planned or after a failure, in order.
     pub restarts: Vec<RestartFacts>,
     /// Each recovery, in order; empty unless the recovery time was measured.
     pub recoveries: Vec<RecoveryFacts>,
     /// The time of the longest recovery.
     #[serde(flatten)]
     pub recovery_time: RecoveryTime,
+    /// Counts, durations and sizes of checkpoints.
     pub checkpoints: CheckpointFacts,
     /// Throughput, latency and lag.
     pub flow: FlowFacts,
@@ -120,12 +130,15 @@ pub struct RunOutcome {
     pub shortfall: Option<Shortfall>,
     /// CPU, network, disk and memory used by the cluster, except in skipped quiet time.
     pub resources: ResourceFacts,
+    /// The quiet time that was skipped instead of simulated.
     #[serde(skip_serializing_if = "QuietFacts::is_empty")]
     pub quiet: QuietFacts,
+    /// How the tasks spent their time.
     pub time: TimeAccount,
-    /// Defects of the simulator, each with the time in nanoseconds at which it was first seen.
+    /// Failed self-checks of the simulator, each with the time in nanoseconds at which it first
+    /// failed.
     #[serde(skip_serializing_if = "SortedMap::is_empty")]
-    pub broken_identities: SortedMap<Identity, u64>,
+    pub violated_identities: SortedMap<Identity, u64>,
     /// Load of each component, in name order.
     pub components: Vec<ComponentFacts>,
     /// Records on which a spout or bolt returned an error, the most frequent first.
@@ -133,7 +146,7 @@ pub struct RunOutcome {
     pub errors: Vec<ErrorFacts>,
     /// Duplicate and lost effects, where the guarantee allows them.
     pub duplicates: DuplicateFacts,
-    /// The SQL sinks that were compared with the meaning of their queries.
+    /// The SQL sinks that were compared with the batch result of their queries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub results: Vec<ResultFacts>,
     /// Windows that reopened after a restart because checkpoints do not include event time.
@@ -156,34 +169,34 @@ pub struct RunOutcome {
     pub refused: SortedMap<&'static str, u64>,
     /// The plan with the resolved time and target of each fault. A saved case is built from it.
     pub plan: Plan,
-    /// The operations whose request has left in time for their step.
+    /// The operations that wait for a protocol step, and whose request was sent in time for it.
     #[serde(skip)]
     pub aimed: Vec<PlannedOperation>,
     /// Whether each `sometimes` of the user's code was reached.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub sometimes: BTreeMap<&'static str, bool>,
-    /// Hits of the probes that are symptoms of failures, by the processes of this job.
+    /// Number of times that this job's processes hit a probe that indicates a failure.
     #[serde(skip)]
     pub failure_symptoms: u64,
     /// Hits of each probe, in their fixed order.
     pub probes: Vec<(&'static str, u64)>,
-    /// Number of occurrences of each enabled rare event.
+    /// Number of times that each enabled buggify point fired.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub rare_events: Vec<(&'static str, u64)>,
+    pub buggify_points: Vec<(&'static str, u64)>,
     /// Number of times that each enabled planted bug was reached.
     pub reached: Vec<(&'static str, u64)>,
     /// Number of times that each disabled planted bug was reached, if requested. Bugs that were
     /// never reached are omitted.
     #[serde(skip)]
     pub bug_occasions: Vec<(&'static str, u64)>,
-    /// The hard inputs that have arrived at built-in operators. Empty unless requested.
+    /// The edge cases that have arrived at built-in operators. Empty unless requested.
     #[serde(skip)]
-    pub hard_inputs: HardInputCounts,
+    pub edge_cases: EdgeCaseCounts,
     /// Control-plane observations for a timeline, at most the first 100,000. Empty unless
     /// requested.
     #[serde(skip)]
     pub control_events: Vec<(Stamp, Observation)>,
-    /// The topology that each of `upgrades` has ended.
+    /// For each entry of `upgrades`: the topology that it replaced.
     #[serde(skip)]
     pub old_topologies: Vec<FindingTopology>,
     /// The cause of each kernel event, by event number. `None` unless requested.
@@ -195,9 +208,9 @@ pub struct RunOutcome {
     /// The steps of all tasks. `None` unless requested.
     #[serde(skip)]
     pub trace: Option<Arc<Trace>>,
-    /// The dialogues with child processes.
+    /// The recorded messages of multilang subprocesses.
     #[serde(skip)]
-    pub children: Journals,
+    pub subprocesses: Journals,
 }
 
 /// Facts about the upstream topic that an input was read from.
@@ -212,14 +225,18 @@ pub struct TopicFacts {
     /// The findings of the upstream run.
     #[serde(skip)]
     pub findings: Findings,
+    /// The parts of the upstream job that were not tested.
     #[serde(skip)]
     pub assumptions: Vec<Assumed>,
+    /// What became of the upstream job's input records.
     #[serde(skip)]
-    pub fates: fates::Fates,
-    /// The dialogues with its child processes.
+    pub record_outcomes: record_outcomes::RecordOutcomes,
+    /// The recorded messages of the upstream job's subprocesses.
     #[serde(skip)]
-    pub children: Journals,
+    pub subprocesses: Journals,
+    /// Name of the upstream sink that writes the topic.
     pub sink: String,
+    /// Name of the isolation level at which the topic is read.
     pub isolation: &'static str,
     /// Records of aborted transactions, which the job wrote again.
     pub aborted: u64,
@@ -243,15 +260,20 @@ pub struct TopicFacts {
 /// A topology that was submitted to the running cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct SubmittedFacts {
+    /// Name of the topology.
     pub topology: String,
+    /// Time of the submission.
     #[serde(rename = "at_ns", serialize_with = "instant")]
     pub at: Instant,
+    /// Time at which it was killed, if it was.
     #[serde(rename = "killed_ns", serialize_with = "optional_instant")]
     pub killed: Option<Instant>,
+    /// Number of distinct records that it read.
     pub records: u64,
     /// Records that came too late for one of its bolts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub late: Vec<LateRecord>,
+    /// Number of times that it restarted.
     pub restarts: usize,
     /// The verdict, with its reason.
     pub verdict: String,
@@ -260,19 +282,22 @@ pub struct SubmittedFacts {
 /// An error of a spout, bolt or sink, with the input that causes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CodeFailure {
+    /// The component that returned the error.
     pub component: ComponentId,
+    /// The error message.
     pub error: UserText,
     /// The record and the beginning of its text, if one record is to blame.
     pub record: Option<(Root, UserText)>,
-    /// Whether the error needs a record that comes twice.
+    /// Whether the error occurs only if a record is delivered twice.
     pub needs_replay: bool,
-    /// The last output, if the code runs in a child process.
-    pub child_output: Option<UserText>,
+    /// The last output, if the code runs in a subprocess.
+    pub subprocess_output: Option<UserText>,
 }
 
 impl CodeFailure {
+    /// Creates a failure that is not attributed to any record.
     pub fn new(component: ComponentId, error: UserText) -> CodeFailure {
-        CodeFailure { component, error, record: None, needs_replay: false, child_output: None }
+        CodeFailure { component, error, record: None, needs_replay: false, subprocess_output: None }
     }
 }
 
@@ -282,11 +307,12 @@ impl From<CodeFailure> for Why {
     }
 }
 
-/// The reason why a run is not judged, with evidence.
+/// The reason why a run is inconclusive, with evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unjudged {
+pub struct InconclusiveReason {
     /// Category of the reason, by which campaigns count.
     pub cause: Cause,
+    /// The specific reason, with its details.
     pub why: Why,
     /// Proofs of permanent data loss, if that is the reason.
     pub proofs: Vec<LossProof>,
@@ -297,12 +323,12 @@ pub struct Unjudged {
 }
 
 named! {
-    /// The reason why a run is not judged.
+    /// The reason why a run is inconclusive.
     Why:
     /// No fault of the plan took effect.
     NeverDisturbed:
-        "no fault of the plan took effect",
-    /// The operators or the plan before a sink could not be judged. Its checks say why.
+        "no injected fault took effect",
+    /// The operators or the plan before a sink could not be checked. Its checks say why.
     Unaudited { sink: Name, reason: Name }:
         "the result in {sink} could not be audited ({reason}); `--allow unaudited:{sink}` accepts \
         that",
@@ -323,28 +349,28 @@ named! {
     Unfinished { what: UnfinishedRun },
     /// User code has an error that no restart can get past.
     CodeFails { failure: Box<CodeFailure> },
-    /// A second child does not give the answers of the first.
+    /// A second subprocess gives different replies from the first.
     NotRepeatable { component: ComponentId, why: UserText }:
         "runs do not repeat because of {component}: {why}",
-    /// The rows of a job have no reference, or differ from it by order, clock or chance.
+    /// The job's rows have no reference, or depend on order, time or randomness.
     RowsNotComparable { why: UserText }: "{why}",
     /// Two runs without faults have different rows.
     TimingDecides { sink: Name, key: Name }:
-        "the rows of {sink} depend on the timing, even without faults; if only the last row of \
+        "the rows of {sink} depend on timing, even without faults; if only the last row of \
          each key counts, name its fields in `{key}`",
-    /// The fates of the records do not add up, although no check has found a loss.
-    RecordsWithoutFate { records: u64 }: "the fate of {records:record} is unknown",
+    /// The record outcomes do not add up, although no check has found a loss.
+    RecordsUnaccounted { records: u64 }: "{records:record} cannot be accounted for",
     /// The job failed more often than its restart strategy allows. `last` is the last failure.
     JobFailed { failures: u64, strategy: Name, last: Witness },
     /// The job before an upgrade did not stop, or has left no readable state.
     NoSavepoint { error: Option<Name> }:
         "the job was not upgraded, because {error|it did not stop with a readable savepoint}",
-    /// A setting, option, hint or function bears on the result, and had no effect.
+    /// A setting, option, hint or function affects the result, but is not simulated.
     NotSimulated { reason: Name }:
         "{reason}",
 }
 
-/// Category of reasons why a run cannot be judged.
+/// Category of reasons why a run is inconclusive.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a cause", plural = "causes")]
 pub enum Cause {
@@ -360,32 +386,37 @@ pub enum Cause {
     JobFailed,
     /// The run reached its limit on events or memory.
     LimitReached,
-    /// An input that bears on the result had no effect.
+    /// Something that affects the result is not simulated.
     NotSimulated,
 }
 
-impl Unjudged {
-    pub fn new(cause: Cause, why: Why) -> Unjudged {
-        Unjudged { cause, why, proofs: Vec::new(), job: None, is_fault_free: false }
+impl InconclusiveReason {
+    /// Creates a reason that concerns this job and has no proofs of data loss.
+    pub fn new(cause: Cause, why: Why) -> InconclusiveReason {
+        InconclusiveReason { cause, why, proofs: Vec::new(), job: None, is_fault_free: false }
     }
     /// Faults destroyed more than the fault budget allows.
-    pub fn out_of_budget(why: Why, proofs: Vec<LossProof>) -> Unjudged {
-        Unjudged { proofs, ..Unjudged::new(Cause::OutOfBudget, why) }
+    pub fn out_of_budget(why: Why, proofs: Vec<LossProof>) -> InconclusiveReason {
+        InconclusiveReason { proofs, ..InconclusiveReason::new(Cause::OutOfBudget, why) }
     }
-    pub fn job_failed(why: Why) -> Unjudged {
-        Unjudged::new(Cause::JobFailed, why)
+    /// The job exhausted its restart strategy, or its code fails every time.
+    pub fn job_failed(why: Why) -> InconclusiveReason {
+        InconclusiveReason::new(Cause::JobFailed, why)
     }
-    pub fn undecided(why: Why) -> Unjudged {
-        Unjudged::new(Cause::Undecided, why)
+    /// The checkers could not reach a decision.
+    pub fn undecided(why: Why) -> InconclusiveReason {
+        InconclusiveReason::new(Cause::Undecided, why)
     }
 }
 
+/// Size and duration of a run's input.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct InputFacts {
     /// Number of real records that one simulated record stands for, if the run is scaled down.
     /// All counts and rates of an outcome are those of simulated records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scale: Option<u64>,
+    /// Number of input records.
     pub records: u64,
     /// Time until the last record arrives.
     #[serde(rename = "duration_ns", serialize_with = "span")]
@@ -393,9 +424,10 @@ pub struct InputFacts {
     /// By table: the origin of its arrival times, if the input keeps a recorded pace.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub pace: BTreeMap<String, PaceSource>,
-    /// Time that such an input has taken in reality.
+    /// Real time over which such an input was recorded.
     #[serde(skip)]
     pub recorded: Span,
+    /// Number of input partitions.
     pub partitions: u16,
     /// Time at which a job that has finished had caught up with `input.backlog`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -405,10 +437,12 @@ pub struct InputFacts {
     pub digest: Option<Digest>,
 }
 
+/// A planned fault, and what it did in the run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct FaultOutcome {
     /// Number of the fault in the plan, from 1. The faults of upstream jobs follow the plan.
     pub number: usize,
+    /// The fault's action, target and trigger.
     #[serde(flatten, serialize_with = "planned")]
     pub planned: PlannedFault,
     /// Name of the target process, such as `worker-2`; the planned target if the fault was never
@@ -423,25 +457,31 @@ pub struct FaultOutcome {
     /// Protocol role of the target at the injection; `None` if there was no target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub part: Option<ProtocolRole>,
+    /// Whether the fault affected anything. Crashing a process that is already down does not.
     pub took_effect: bool,
     /// Number of records read but not yet covered by a completed checkpoint at the injection.
     pub in_flight: u64,
     /// Number of in-flight messages that the fault dropped or delayed.
     pub messages_lost: u64,
-    pub files_damaged: u64,
+    /// Number of durable files that the fault corrupted or destroyed.
+    pub files_affected: u64,
     /// The links that a partition of this job has cut, as sender and receiver.
     #[serde(skip)]
     pub partition: Arc<[(MachineId, MachineId)]>,
 }
 
+/// Counts, durations and sizes of a run's checkpoints.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct CheckpointFacts {
+    /// Number of checkpoints that were triggered. Each ends up completed, aborted or open.
     pub triggered: u64,
     /// Number of completed checkpoints, including savepoints.
     pub completed: u64,
+    /// Number of completed savepoints.
     pub savepoints: u64,
     /// Number of generations that restored a checkpoint.
     pub restored: u64,
+    /// Number of aborted checkpoints, by reason.
     #[serde(serialize_with = "aborted")]
     pub aborted: SortedMap<AbortReason, u64>,
     /// Number of checkpoints that were in progress when the run ended.
@@ -461,6 +501,7 @@ pub struct CheckpointFacts {
 /// The quiet time that a run has skipped (`phases.skip-quiet`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct QuietFacts {
+    /// Total time that was skipped.
     #[serde(rename = "skipped_ns", serialize_with = "span")]
     pub skipped: Span,
     /// Number of empty checkpoints in that time. [`CheckpointFacts`] includes them.
@@ -470,13 +511,16 @@ pub struct QuietFacts {
 }
 
 impl QuietFacts {
+    /// Whether no time was skipped.
     pub const fn is_empty(&self) -> bool {
         self.skipped.is_zero()
     }
 }
 
+/// One change of an adaptive checkpoint interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct IntervalFact {
+    /// Time of the change.
     #[serde(rename = "at_ns", serialize_with = "instant")]
     pub at: Instant,
     /// New time between two triggers.
@@ -487,6 +531,7 @@ pub struct IntervalFact {
 /// A record on which a spout or bolt returned an error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ErrorFacts {
+    /// Name of the spout or bolt.
     pub component: String,
     /// The record: its partition and offset, such as `p0@33`.
     pub record: String,
@@ -494,6 +539,7 @@ pub struct ErrorFacts {
     pub text: String,
     /// The error that the component returned last.
     pub error: String,
+    /// Number of times that the component failed on this record.
     pub times: u64,
     /// Whether the job is generated, and a legal replay explains the error.
     #[serde(skip)]
@@ -503,6 +549,7 @@ pub struct ErrorFacts {
 /// A record that reached a bolt behind its watermark.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LateRecord {
+    /// Name of the bolt.
     pub component: String,
     /// The source record of the late tuple.
     pub record: String,
@@ -512,7 +559,7 @@ pub struct LateRecord {
     /// Whether it was dropped or sent to a side output. Otherwise it was joined, but may have
     /// missed matches.
     pub dropped: bool,
-    /// Event time in milliseconds since 1970; in a window of SQL, that of the window.
+    /// Event time in milliseconds since 1970. For a SQL window, this is the window's time.
     #[serde(rename = "time_ms")]
     pub time: i64,
     /// The bolt's watermark when the record arrived.
@@ -523,7 +570,9 @@ pub struct LateRecord {
 /// Load of one component, from the first record to the last execution.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ComponentFacts {
+    /// Name of the component.
     pub component: String,
+    /// Its parallelism.
     pub tasks: u16,
     /// All tasks together: counts are summed, `busy` and `wait` are averaged, and `back_pressured`
     /// is the maximum.
@@ -536,6 +585,7 @@ pub struct ComponentFacts {
     pub by_task: Vec<LoadFacts>,
 }
 
+/// Throughput, utilization and queueing of one task, or of all tasks of a component.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LoadFacts {
     /// Tuples executed, replays included.
@@ -569,15 +619,17 @@ pub struct FlowFacts {
     /// Executions of tuples by bolts and sinks, replays and zombies included.
     pub hops: u64,
     /// Records per virtual second, in thousandths, from the first arrival to the last read of a new
-    /// record. For an overloaded job, at most the rate that it manages.
+    /// record. For an overloaded job, at most the rate that it can sustain.
     pub records_per_second_milli: u64,
     /// From a record's arrival to the instant at which its output is visible.
     pub latency: Quantiles,
     /// 99th percentile of the lag (records arrived but not read) before the fault phase.
-    pub calm_lag: u64,
+    pub warm_up_lag: u64,
+    /// Highest sampled lag, in records.
     pub max_lag: u64,
     /// Records that came too late for a bolt; each counts once.
     pub late: u64,
+    /// Number of events that the simulator processed, which is a measure of the run's cost.
     pub kernel_events: u64,
 }
 
@@ -608,18 +660,23 @@ pub struct DuplicateFacts {
     pub lost: u64,
 }
 
+/// One coordinator's term as the Raft leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderTerm {
+    /// The coordinator.
     pub node: NodeId,
+    /// The Raft term that it won.
     pub term: Term,
+    /// Time at which it won the election.
     pub elected: Instant,
-    /// `None` if it has led until a crash, or until the end of the run.
+    /// Time at which it stepped down; `None` if it led until it crashed or the run ended.
     pub stepped_down: Option<Instant>,
 }
 
-/// The coordinators of a run, and the clients of the metadata.
+/// Leader elections among the coordinators, and the response times that metadata clients saw.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LeaderFacts {
+    /// Number of elections that were won, including the first.
     pub elections: u64,
     /// The winner of each election, also in earlier deployments.
     #[serde(skip)]
@@ -631,10 +688,13 @@ pub struct LeaderFacts {
     pub leaderless: Quantiles,
     /// Number of metadata operations that clients requested.
     pub operations: u64,
+    /// Number of those operations that received a reply.
     pub answered: u64,
+    /// Time from the request of an operation to its reply.
     pub response: Quantiles,
 }
 
+/// Accuracy and delay of the failure detector.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct DetectionFacts {
     /// Number of suspicions, for any reason.
@@ -649,13 +709,18 @@ pub struct DetectionFacts {
 /// A distribution in five numbers; all zero without a sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Quantiles {
+    /// Number of samples.
     pub count: u64,
+    /// The median.
     #[serde(rename = "p50_ns", serialize_with = "span")]
     pub p50: Span,
+    /// The 95th percentile.
     #[serde(rename = "p95_ns", serialize_with = "span")]
     pub p95: Span,
+    /// The 99th percentile.
     #[serde(rename = "p99_ns", serialize_with = "span")]
     pub p99: Span,
+    /// The largest sample.
     #[serde(rename = "max_ns", serialize_with = "span")]
     pub max: Span,
 }
@@ -671,9 +736,11 @@ impl RunOutcome {
     pub fn rows_of(&self, sink: &str) -> Option<&SinkRows> {
         self.rows.iter().find(|rows| rows.sink == sink)
     }
+    /// Returns the number of faults that took effect.
     pub fn effective_faults(&self) -> usize {
         self.faults.iter().filter(|fault| fault.took_effect).count()
     }
+    /// Returns the number of restarts that restored a checkpoint.
     pub fn restored_checkpoints(&self) -> u64 {
         self.restarts.iter().filter(|restart| restart.checkpoint.is_some()).count() as u64
     }
@@ -681,10 +748,12 @@ impl RunOutcome {
     pub fn failovers(&self) -> Vec<&RestartFacts> {
         self.restarts.iter().filter(|restart| restart.reason.is_failure()).collect()
     }
+    /// Returns the recovery that determines the recovery time; `None` if that time is not known.
     pub fn longest_recovery(&self) -> Option<&RecoveryFacts> {
         let time = self.recovery_time.known()?;
         self.recoveries.iter().find(|recovery| recovery.length() == time)
     }
+    /// Returns the number of checkpoints that were aborted for any reason.
     pub fn aborted_checkpoints(&self) -> u64 {
         self.checkpoints.aborted.values().sum()
     }
@@ -696,20 +765,21 @@ impl RunOutcome {
     pub fn is_vacuous(&self) -> bool {
         self.own_faults().next().is_some() && self.own_faults().all(|fault| !fault.took_effect)
     }
-    /// Returns the error of this job's own code, if that is why the run is not judged.
+    /// Returns the error of this job's own code, if that is why the run is inconclusive.
     pub fn code_failure(&self) -> Option<&CodeFailure> {
-        match self.unjudged()? {
-            Unjudged { why: Why::CodeFails { failure }, job: None, .. } => Some(failure),
+        match self.inconclusive_reason()? {
+            InconclusiveReason { why: Why::CodeFails { failure }, job: None, .. } => Some(failure),
             _ => None,
         }
     }
-    /// Returns the component whose child has ended the run, the error, and the child's last output.
-    pub fn program_failure(&self) -> Option<(ComponentId, &UserText, &UserText)> {
-        if let Some(CodeFailure { component, error, child_output, .. }) = self.code_failure() {
-            return Some((*component, error, child_output.as_ref()?));
+    /// Returns the component whose subprocess has ended the run, the error, and the subprocess's
+    /// last output.
+    pub fn subprocess_failure(&self) -> Option<(ComponentId, &UserText, &UserText)> {
+        if let Some(CodeFailure { component, error, subprocess_output, .. }) = self.code_failure() {
+            return Some((*component, error, subprocess_output.as_ref()?));
         }
         match &self.violations().first()?.finding {
-            Finding::ProgramFailed { component, error, output } => {
+            Finding::SubprocessFailed { component, error, output } => {
                 Some((*component, error, output))
             }
             _ => None,
@@ -753,6 +823,7 @@ pub(crate) fn span<S: Serializer>(span: &Span, to: S) -> Result<S::Ok, S::Error>
 }
 
 impl RunOutcome {
+    /// Adds an assumption to the outcome.
     pub fn assume(&mut self, assumed: Assumed) {
         if !self.assumptions.contains(&assumed) {
             self.assumptions.push(assumed);
@@ -761,10 +832,10 @@ impl RunOutcome {
 
     /// Returns the assumptions for the report of another job, in which this one is named `job`.
     pub(crate) fn assumptions_as(&self, job: &str) -> Vec<Assumed> {
-        let mut all = self.assumptions.clone();
+        let mut assumptions = self.assumptions.clone();
         // The warnings name each sink without rows.
-        all.retain(|assumed| !matches!(assumed, Assumed::NoRows { .. }));
-        for assumed in &mut all {
+        assumptions.retain(|assumed| !matches!(assumed, Assumed::NoRows { .. }));
+        for assumed in &mut assumptions {
             if let Assumed::Source { source: name }
             | Assumed::Sink { sink: name, .. }
             | Assumed::OpenRows { sink: name, .. }
@@ -774,7 +845,7 @@ impl RunOutcome {
                 *name = format!("{job}/{name}");
             }
         }
-        all
+        assumptions
     }
 
     /// Adds a check for each threshold. Call it once the verdict is known.
@@ -813,7 +884,7 @@ impl RunOutcome {
                 self.skipped(CheckKind::Outputs).filter(|_| !is_compared)
             })
     }
-    /// Returns the rows of all sinks that differ from the meaning, by their causes.
+    /// Returns the rows of all sinks that differ from the batch result, by their causes.
     pub fn deviations(&self) -> impl Iterator<Item = &Deviation> {
         self.results.iter().flat_map(|result| &result.deviations)
     }

@@ -1,20 +1,27 @@
-//! The driver of one run: builds a world from a [`Setup`], runs it to the end and checks it.
+//! The driver of one run: builds a simulated world from a [`Setup`], runs it to the end and checks
+//! it.
 //!
-//! A [`Run`] is a value: everything that decides its future is in it, `clone` continues the same
-//! future, and it can be sent to another thread between two steps.
+//! A [`Run`] holds all state that determines its future. A clone continues identically, and a run
+//! can be sent to another thread between two steps.
 //!
-//! This file has the loop. The parts, in the order in which a run needs them:
+//! This file has the main loop. The other modules, in the order in which a run needs them:
 //!
-//! * Before: `prepare` makes the `setup`; `upstream` adds the job that publishes the input, and
-//!   `joined` learns its records; [`boot`] puts the processes of the `cluster` on machines.
-//! * During: a `topology_run` injects `faults`, does `service_restarts`, samples `termination` and
-//!   `load`, and lets `inspect` and `checkpoint_files` find what no process reports. `submitted`
-//!   has the other jobs of the world, and a `topic_sealer` ends a topic between two of them.
-//!   `limits` ends a run that takes too much, and `overload` tests one that stands still.
-//!   `life` replaces one deployment by the next, and `hand_over` decides which state is kept.
-//!   `quiet` skips the time in which all jobs wait. `twins` has the plainer runs beside this one.
-//! * After: `conclusion` builds the outcome, with `loss_proofs`, `sink_rows`, the [`host`],
-//!   `repetition`, `warnings` and the recovery time from `baseline`.
+//! * Before the run: `prepare` creates the `setup`. `upstream` adds the job that publishes the
+//!   input, and `joined` finds that job's records in a preliminary run. [`boot`] starts the
+//!   processes of the `cluster` on its machines.
+//! * During the run: a `topology_run` injects `faults`, performs `service_restarts`, and samples
+//!   `termination` and `load`. `inspect` and `checkpoint_files` look for problems that no process
+//!   reports. `submitted` drives the other jobs in the world, and a `topic_sealer` ends a topic
+//!   that connects two jobs. `limits` stops a run that uses too many events or too much memory, and
+//!   `overload` tests whether a stalled job is merely overloaded. `lifecycle` replaces one
+//!   deployment with the next, and `redeploy` decides which state is kept. `quiet` skips time in
+//!   which all jobs are idle. `reference_runs` checks such shortcuts against runs without them.
+//! * After the run: `conclusion` builds the outcome, using `loss_proofs`, `sink_rows`, the
+//!   [`host`], `repetition`, `warnings` and the recovery time from `baseline`.
+//!
+//! The *world* is the simulator with all machines and processes. A *fork* is a copy of a run with
+//! other random numbers from then on. A *branch* is a copy without the later faults, against which
+//! recovery times are measured.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -23,6 +30,7 @@ use cluster::{JobRole, ProcessFile, SimulatedCluster};
 use inspect::quiet::{self, QuietPeriod};
 use inspect::repetition;
 use limits::Limits;
+use reference_runs::baseline;
 use stormglass_api::ids::TaskId;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
@@ -42,7 +50,6 @@ use stormglass_verdict::checks::{CheckFacts, CheckKind};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violation};
 use stormglass_verdict::layout::ClusterLayout;
 use topology_run::TopologyRun;
-use twins::baseline;
 
 use crate::metrics::series::SAMPLE_INTERVAL;
 use crate::observer::RunObserver;
@@ -55,41 +62,43 @@ use crate::run::other_jobs::topic_sealer::{RehearsalMismatch, TopicSealer, broke
 pub mod boot;
 mod cluster;
 mod conclusion;
-mod fates;
 mod fault_steps;
 mod faults;
 pub mod host;
 mod inspect;
-mod life;
+mod lifecycle;
 mod limits;
 mod other_jobs;
 mod prepare;
+mod record_accounting;
+mod reference_runs;
 pub mod savepoint;
 mod setup;
 mod sink_rows;
 mod termination;
 mod topology_run;
-mod twins;
 mod warnings;
 
 pub use crate::run::inspect::state_tables::{ComponentTable, TablesAndRows};
-pub use inspect::assumptions::stand_ins;
+pub use inspect::assumptions::stubs;
 pub use inspect::endless::{ReleasedRows, SpareTasks, add_stuck_rows, states_partitions};
+pub use reference_runs::branches::FaultBranches;
 pub use setup::{RecordOptions, Setup, Submission, UpgradeSetup, Upstream, UpstreamNotes};
-pub use twins::branches::FaultBranches;
 pub use warnings::component_name;
 
 type PanicPayload = Box<dyn std::any::Any + Send>;
 
 impl Setup {
+    /// Runs the setup to its end, and returns the outcome.
     pub fn run(self) -> RunOutcome {
         Run::new(self).finish()
     }
 }
 
+/// A run in progress: the simulated world, its fault plan and its checkers.
 #[derive(Clone, Debug)]
 pub struct Run {
-    /// The scenario's own topology, whose cluster has the world.
+    /// The scenario's own topology, whose cluster owns the world.
     first: TopologyRun,
     submitted: SubmittedRuns,
     limits: Limits,
@@ -100,16 +109,16 @@ pub struct Run {
     skip_retry: Option<Instant>,
     /// Cached result of `is_over` from the driver's last action.
     has_ended: bool,
-    /// Time at which the run without faults will branch off.
+    /// Time at which the fault-free baseline run will be forked from this one.
     baseline_at: Option<Instant>,
-    /// The run without faults, from its branching off until it is needed.
+    /// The forked baseline run, which is paused until it is needed.
     branch: Option<Arc<Run>>,
     /// The setup with all forks so far, if the run may have to be repeated.
     origin: Option<Arc<Setup>>,
-    /// The twin that has simulated all time since the first skip after the last disturbance.
+    /// A reference run that has skipped no time since the first skip after the last disturbance.
     unskipped: Option<Arc<Run>>,
-    /// Whether a skip or a branch was compared with its twin.
-    has_met_twin: bool,
+    /// Whether a skip or a branch was compared with its reference run.
+    has_compared_reference: bool,
 }
 
 impl Run {
@@ -120,12 +129,12 @@ impl Run {
         let uses_checksums = setup.uses_checksums();
         let origin = (uses_checksums
             || expires
-            || setup.scenario.twins
+            || setup.scenario.reference_runs
             || setup.upstream.is_some()
             || repetition::is_checked(&setup))
         .then(|| Arc::new(setup.clone()));
         let needs_baseline = setup.needs_recovery_time();
-        let baseline_at = match setup.scenario.twins {
+        let baseline_at = match setup.scenario.reference_runs {
             true => baseline::first_timed_fault(&setup),
             false => baseline::branch_time(&setup).filter(|_| needs_baseline),
         };
@@ -140,14 +149,15 @@ impl Run {
         Run::start_publishing(setup, None)
     }
 
-    /// Builds the world of a `chain` of jobs, of which each reads the topic of the next, and of the
-    /// topologies that the first one submits. Another run reads `published`.
+    /// Builds the world for a `chain` of jobs, in which each job reads the topic of the next, and
+    /// for the topologies that the first job submits. `published` is a topic that another run
+    /// reads.
     fn build(mut chain: Vec<Setup>, published: Option<PublishedTopic>) -> Run {
         let (limits, forks) = (Limits::new(&chain[0]), chain[0].plan.forks.clone());
         chain[0].select_deployment(0);
         let submissions = std::mem::take(&mut chain[0].submitted);
-        let rare_events: Vec<_> =
-            chain.iter().flat_map(|setup| setup.plan.rare_events.clone()).collect();
+        let buggify_points: Vec<_> =
+            chain.iter().flat_map(|setup| setup.plan.buggify_points.clone()).collect();
         let (chain_len, rows) = (chain.len(), chain[0].record.rows);
         let mut start_times = vec![Instant::ZERO; chain_len];
         let mut jobs = chain;
@@ -160,6 +170,7 @@ impl Run {
         let mut layouts = ClusterLayout::of_jobs(&placed);
         let mut sealers = vec![TopicSealer::default(); jobs.len()];
         let mut topic_logs: Vec<Vec<ProcessFile>> = vec![Vec::new(); jobs.len()];
+        // Connect each job that publishes a topic to the job that reads it.
         for writer in 0..chain_len {
             let reader = writer.checked_sub(1).and_then(|reader| jobs[reader].upstream.clone());
             let Some(topic) = reader.as_ref().map(|reader| reader.topic).or(published) else {
@@ -177,13 +188,16 @@ impl Run {
                     .collect();
                 let service = topology.service(service).clone();
                 layouts[writer - 1].read_topic(service, brokers.clone(), upstream.duration);
-                // Rare events are those of the world, and must end in time for the writer.
-                jobs[writer].plan.rare_events.clone_from(&rare_events);
+                // Buggify points apply to the whole world, and must end in time for the writer to
+                // finish.
+                jobs[writer].plan.buggify_points.clone_from(&buggify_points);
             }
             sealers[writer] = TopicSealer::new(brokers, reader.and_then(|reader| reader.seal));
         }
         let faults: Vec<_> = jobs.iter().map(|job| job.plan.faults.clone()).collect();
         let names: Vec<_> = jobs.iter().map(|job| job.scenario.name.clone()).collect();
+        // Create each job's driver. Its plan lists its own faults, followed by those of the other
+        // jobs.
         let mut runs = (0..).zip(jobs).zip(layouts).zip(sealers).map(|job| {
             let (((index, mut setup), layout), sealer): (((usize, Setup), _), _) = job;
             let others = faults.iter().enumerate().filter(|(other, _)| *other != index);
@@ -204,9 +218,9 @@ impl Run {
         let mut first = runs.next().expect("a chain has a job");
         let SimulatedCluster { world, setup, .. } = &mut first.cluster;
         world.limit_work(limits.world_limit(Instant::ZERO));
-        rare_events
+        buggify_points
             .iter()
-            .for_each(|event| world.enable_rare_event(*event, event.probability_ppm()));
+            .for_each(|event| world.enable_buggify_point(*event, event.probability_ppm()));
         world.watcher_mut().queue =
             published.and_then(|published| QueueReader::new(&setup.topology, published));
         let mut submitted = SubmittedRuns::default();
@@ -238,7 +252,7 @@ impl Run {
             branch: None,
             origin: None,
             unskipped: None,
-            has_met_twin: false,
+            has_compared_reference: false,
         }
     }
 
@@ -252,7 +266,9 @@ impl Run {
         let fault_free = (setup.has_faults() && baseline::branch_time(&setup).is_none())
             .then(|| start(setup.clone().without_faults()));
         let mut run = start(setup);
-        fault_free.into_iter().for_each(|fault_free| run.take_baseline_from(fault_free));
+        if let Some(fault_free) = fault_free {
+            run.take_baseline_from(fault_free);
+        }
         run
     }
 
@@ -271,8 +287,8 @@ impl Run {
         });
     }
 
-    /// Runs the branch without faults as far as the recoveries of this ended run depend on it.
-    /// Returns the time at which it was left, if that is before its end.
+    /// Advances the fault-free branch until it determines the recoveries of this finished run.
+    /// Returns the time at which the branch was abandoned, if it did not run to its end.
     fn compare_with_branch(&mut self) -> Option<Instant> {
         let mut branch = Arc::unwrap_or_clone(self.branch.take()?);
         for horizon in baseline::horizons(&self.first) {
@@ -320,7 +336,7 @@ impl Run {
         // A fork triggers no other action, so that a planned fork equals a call of `Run::fork`.
         let fork = self.forks.first().copied().filter(|fork| fork.at <= until);
         if let Some(Fork { at, n }) = fork.filter(|fork| fork.at <= self.now()) {
-            assert!(at == self.now(), "no instant is passed over");
+            assert!(at == self.now(), "no instant is skipped");
             self.first.cluster.world = self.first.cluster.world.fork(n);
             self.forks.remove(0);
             return;
@@ -364,9 +380,9 @@ impl Run {
             self.submitted.sample(&mut self.first.cluster, now);
         }
         self.submitted.submit_due(&mut self.first.cluster);
-        if self.first.is_hand_over_due() {
+        if self.first.is_redeployment_due() {
             let outcome = self.check_all().unwrap_or_else(|panic| self.cut_short(Some(*panic)));
-            self.first.hand_over(outcome);
+            self.first.redeploy(outcome);
         } else if (is_sample || is_retry) && self.first.quiet.is_on {
             self.skip_quiet_time();
         }
@@ -378,8 +394,9 @@ impl Run {
         let now = self.now();
         let mut period = Some(QuietPeriod::before(self.submitted.next_due()));
         self.for_each_job(&mut |run| {
-            let own = run.quiet.sample(&mut run.cluster, &run.faults, &run.progress);
-            period = own.zip(period).map(|(own, all)| all.shared_with(own))
+            let job_period = run.quiet.sample(&mut run.cluster, &run.faults, &run.progress);
+            period =
+                job_period.zip(period).map(|(job_period, common)| common.shared_with(job_period))
         });
         let Some(period) = period else { return };
         let Some(limit) = period.end(now) else { return };
@@ -405,18 +422,20 @@ impl Run {
         self.submitted.for_each_begun(&mut self.first.cluster, act);
     }
 
+    /// Whether the run ends now: at a violation with `fail_fast`, after an upgrade that could not
+    /// start, when input is lost, or when all jobs are over.
     fn is_over(&self) -> bool {
         let observer = self.observer();
         let mut observers = observer.submitted.iter().chain([observer]);
         let fail_fast = self.first.cluster.setup.fail_fast;
         fail_fast && observers.any(|observer| !observer.checkers.violations().is_empty())
             || self.first.cluster.setup.old_run().is_some_and(|old| !old.facts.has_started)
-            || self.is_input_broken()
+            || self.has_lost_input()
             || self.submitted.are_over() && self.first.is_over()
     }
 
-    fn is_input_broken(&self) -> bool {
-        self.first.is_input_broken() || self.submitted.is_input_broken()
+    fn has_lost_input(&self) -> bool {
+        self.first.has_lost_input() || self.submitted.has_lost_input()
     }
 
     /// Runs to the end and returns the outcome. A panic in the engine or in user code is a
@@ -468,11 +487,11 @@ impl Run {
     fn conclude(mut self, panicked: Option<PanicPayload>) -> RunOutcome {
         let panic = panicked.map(|payload| self.panic_violation(&*payload));
         self.compare_with_branch();
-        let mut judged = match panic {
+        let mut checked = match panic {
             // The world stopped in the middle of a handler, so the final checks would raise false
             // alarms.
             None if self.first.cluster.world.exceeded().is_some() => Ok(self.cut_short(None)),
-            None if self.is_input_broken() => {
+            None if self.has_lost_input() => {
                 let mut outcome = self.cut_short(None);
                 self.submitted.merge_violations(&self.first.cluster, &mut outcome);
                 Ok(outcome)
@@ -480,23 +499,30 @@ impl Run {
             None => self.check_all(),
             Some(panic) => Err(Box::new(panic)),
         };
+        // Repeat the run with whole tables, to find the rows behind a wrong checksum, or as the
+        // reference run for one that checked only samples.
         if let Some(setup) = self.unsampled() {
             let again = setup.run();
-            let Some(finding) = self.difference_of_sample(judged.as_ref().ok(), &again) else {
+            let Some(finding) = self.difference_of_sample(checked.as_ref().ok(), &again) else {
                 return again;
             };
-            judged = Err(Box::new(self.violation(Subject::Cluster, finding)));
+            checked = Err(Box::new(self.violation(Subject::Cluster, finding)));
         }
-        let mut outcome = judged.unwrap_or_else(|panic| self.cut_short(Some(*panic)));
-        if self.first.cluster.setup.next_hand_over().is_some() {
-            self.first.hand_over(outcome);
+        let mut outcome = checked.unwrap_or_else(|panic| self.cut_short(Some(*panic)));
+        if self.first.cluster.setup.next_redeployment().is_some() {
+            self.first.redeploy(outcome);
             outcome = self.cut_short(None);
         }
         if self.first.cluster.setup.record.asserts_identities && outcome.bugs.is_empty() {
-            let RunOutcome { scenario, seed, broken_identities: broken, .. } = &outcome;
-            assert!(broken.is_empty(), "{scenario} breaks identities with seed {seed}: {broken:?}");
+            let RunOutcome { scenario, seed, violated_identities: violated, .. } = &outcome;
+            assert!(
+                violated.is_empty(),
+                "{scenario} violates identities with seed {seed}: {violated:?}"
+            );
         }
-        outcome.checks.extend(self.has_met_twin.then(|| CheckFacts::new(CheckKind::Twin, Ok(()))));
+        if self.has_compared_reference {
+            outcome.checks.push(CheckFacts::new(CheckKind::ReferenceRun, Ok(())));
+        }
         if let Some(origin) = &self.origin {
             repetition::check(origin, &mut outcome);
         }
@@ -512,21 +538,21 @@ impl Run {
 
     /// Runs the final checks of all topologies. These execute user code again, which may panic.
     fn check_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
-        let judged = catch_unwind(AssertUnwindSafe(|| {
+        let checked = catch_unwind(AssertUnwindSafe(|| {
             self.check_scale();
             self.check_fault_branch();
             let deployment = self.first.cluster.setup.deployment();
             let without_expiry = || {
-                let life = self.origin.as_ref().map(|life| life.until_deployment(deployment));
-                life.and_then(twins::results_without_expiry).unwrap_or_default()
+                let setup = self.origin.as_ref().map(|origin| origin.until_deployment(deployment));
+                setup.and_then(reference_runs::results_without_expiry).unwrap_or_default()
             };
             let mut outcome = conclusion::final_checks(&mut self.first, &without_expiry);
-            // The findings of other jobs explain none of this one.
+            // Decide now, because the findings of other jobs cannot explain those of this job.
             outcome.decide();
             self.submitted.final_checks(&mut self.first.cluster, &mut outcome);
             outcome
         }));
-        judged.map_err(|payload| Box::new(self.check_panicked(&*payload)))
+        checked.map_err(|payload| Box::new(self.check_panicked(&*payload)))
     }
 
     fn check_panicked(&self, payload: &(dyn std::any::Any + Send)) -> Violation {
@@ -547,6 +573,8 @@ impl Run {
             stormglass_connectors::KINDS.iter().all(|shipped| shipped.name != service.kind)
                 && process.is_some_and(|process| nodes.contains(&process))
         });
+        // Blame a task's code or a user-defined service if one was running. Any other panic is a
+        // failed assertion of Stormglass.
         let (subject, finding) = match (observer.panicked_task, users_service) {
             _ if payload.is::<RehearsalMismatch>() => (None, Finding::RehearsalDiffers { seed }),
             (Some(task), _) => {
@@ -611,14 +639,17 @@ impl Run {
         }
     }
 
+    /// Returns the digest of all events so far.
     pub fn digest(&self) -> Digest {
         self.first.cluster.world.digest()
     }
 
+    /// Returns the simulated world, for inspecting its processes and machines.
     pub fn world(&self) -> &World<Node, impl stormglass_sim::watch::Watcher<Node> + Clone + use<>> {
         &self.first.cluster.world
     }
 
+    /// Returns the cluster layout, which gives the role and name of each process.
     pub fn layout(&self) -> &ClusterLayout {
         &self.first.cluster.layout
     }
@@ -635,13 +666,15 @@ impl Run {
         inspect::state_tables::tables(&self.first.cluster)
     }
 
-    /// Returns all that the tasks of the newest generation wait for, except input.
+    /// Returns what each task of the newest generation is waiting for, other than input.
     pub fn waits(&self) -> Vec<(TaskId, Wait)> {
         let (cluster, mut waits) = (&self.first.cluster, Vec::new());
         for task in (1..=cluster.setup.topology.tasks()).map(TaskId) {
-            let own = cluster.current_workers().find_map(|(_, worker)| worker.waits_of(task));
-            waits
-                .extend(own.unwrap_or(vec![Wait::Deployment]).into_iter().map(|wait| (task, wait)));
+            let task_waits =
+                cluster.current_workers().find_map(|(_, worker)| worker.waits_of(task));
+            waits.extend(
+                task_waits.unwrap_or(vec![Wait::Deployment]).into_iter().map(|wait| (task, wait)),
+            );
         }
         waits
     }

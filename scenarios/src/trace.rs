@@ -1,11 +1,15 @@
-//! The trace of a run: each step of each task with its values and state, and the observations
-//! about records. It is made only if [`RecordOptions::trace`](crate::run::RecordOptions::trace) is
-//! set, and has no effect on the run.
+//! The trace of a run: each step of each task with its values and state, and the observations about
+//! records. It is made only if [`RecordOptions::trace`](crate::run::RecordOptions::trace) is set,
+//! and has no effect on the run.
 //!
-//! In reading order: the types here, in `step` and in `concern`; `recorder`, which fills them
-//! within a budget; [`difference`], which finds the first step or table that differs from the
-//! oracle's; [`gauges`], the load of components over time; `fingerprints`, which finds keys and
+//! In reading order: the types in this file, `step` and `concern`; `recorder`, which fills them
+//! within a memory budget; [`difference`], which finds the first step or table that differs from
+//! the oracle's; [`gauges`], the load of components over time; `fingerprints`, which finds keys and
 //! outputs.
+//!
+//! A step is one action of a task, such as reading a record, executing a tuple or firing a timer. A
+//! `Root` identifies an input record. Once the budget is spent the trace is full, and it keeps
+//! mainly the steps that its `Focus` selects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,12 +43,16 @@ use stormglass_verdict::expectations::{WrongState, WrongTable};
 pub const MAX_LATER_RESULTS: usize = 3;
 /// Number of rows of each sink that the trace of a long run follows.
 pub const TRACED_ROWS: usize = 200;
-/// Number of records without a tuple that a page lists. A filter in a source can drop most records.
+/// Number of records without a tuple that a report lists. A filter in a source can drop most
+/// records.
 pub const TRACED_FILTERED: usize = 1_000;
 
+/// The recorded steps and record-related observations of one deployment.
 #[derive(Clone, Debug)]
 pub struct Trace {
+    /// The topology of the deployment.
     pub topology: Arc<Topology>,
+    /// Its input.
     pub log: InputLog,
     /// In the order in which they happened. An index in this list identifies an entry.
     pub entries: Arc<Vec<TraceEntry>>,
@@ -52,18 +60,19 @@ pub struct Trace {
     pub keys: Vec<(ComponentId, Vec<Value>)>,
     /// The requests of sinks and their replies, in order. A long run has only the first ones.
     pub messages: Vec<(Instant, ClientMessage)>,
-    /// Time at which the budget of memory was spent, or a brief trace had its rows. Later steps are
-    /// only those of the [`Focus`], and reads that emit nothing.
+    /// Time at which the memory budget ran out, or a brief trace had its first rows. After it, only
+    /// steps in the [`Focus`] and reads that emit nothing are kept.
     pub full_at: Option<Instant>,
     /// Time from which reads that emit nothing are missing, too.
     pub filtered_until: Option<Instant>,
-    /// Whether it lacks the oracle's steps, and may have ended with the first rows.
+    /// Whether this is a brief trace, which lacks the oracle's steps and may end after the first
+    /// rows.
     pub is_brief: bool,
     /// Whether a broker has removed records that the job had not finished.
     pub has_removed_records: bool,
     /// Time from which even the steps of the focus are missing.
     pub ends_at: Option<Instant>,
-    /// The records behind steps in focus whose own steps were not kept.
+    /// Records that contributed to steps in focus, but whose own steps were not kept.
     pub missed: BTreeSet<Root>,
     /// Whether the job continues from the savepoint of another run.
     pub is_resumed: bool,
@@ -78,7 +87,9 @@ pub struct Trace {
     pub divergence: Option<StepDivergence>,
     /// The tables of sinks that differ from their references.
     pub tables: Vec<WrongTable>,
+    /// The key and the values behind a state violation, if they were found.
     pub wrong_state: Option<WrongState>,
+    /// Samples of each component's load, watermark and state size, in chronological order.
     pub gauges: Vec<GaugeSample>,
 }
 
@@ -88,25 +99,32 @@ impl PartialEq for Trace {
     }
 }
 
+/// One event in a trace.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TraceEntry {
+    /// True virtual time of the event.
     pub at: Instant,
+    /// The process in which it happened.
     pub node: NodeId,
+    /// What happened.
     pub event: TraceEvent,
 }
 
+/// The content of a trace entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TraceEvent {
     /// A step, and the index of the step that emitted its tuple.
     Step(Arc<TracedStep>, Option<usize>),
     /// The error with which the previous step ended.
     Error(String),
+    /// An observation that concerns the lineage of records.
     Observed(Observation),
 }
 
 /// The steps that a trace keeps even if it is full, together with their consequences.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Focus {
+    /// Input records whose steps are kept.
     pub records: BTreeSet<Root>,
     /// Keys that start with these values, as [`key_text`] writes them.
     pub keys: BTreeSet<String>,
@@ -120,6 +138,7 @@ impl Trace {
         self.earlier.iter().map(|trace| &**trace).chain([self])
     }
 
+    /// Returns the decoded step of the entry at `index`; `None` if that entry is not a step.
     pub fn step(&self, index: usize) -> Option<&TaskStep> {
         self.traced(index).map(TracedStep::get)
     }
@@ -132,11 +151,13 @@ impl Trace {
         }
     }
 
+    /// Returns all steps with their entry indices, without decoding their values.
     pub fn traced_steps(&self) -> impl DoubleEndedIterator<Item = (usize, &TracedStep)> {
         (0..self.entries.len()).filter_map(|index| Some((index, self.traced(index)?)))
     }
 
-    /// Decodes each step that it visits, unlike [`Trace::traced_steps`].
+    /// Returns all steps with their entry indices. It decodes each step that it visits, unlike
+    /// [`Trace::traced_steps`].
     pub fn steps(&self) -> impl DoubleEndedIterator<Item = (usize, &TaskStep)> {
         self.traced_steps().map(|(index, step)| (index, step.get()))
     }
@@ -148,12 +169,15 @@ impl Trace {
             if step.has_held_tuples {
                 steps.extend(step.get().held_roots().map(|root| (root, index)));
             }
-            steps.extend((step.outline == StepOutline::Read).then_some((step.root, index)));
+            if step.outline == StepOutline::Read {
+                steps.push((step.root, index));
+            }
         }
         steps.sort();
         steps
     }
 
+    /// Returns an input record by its id; `None` if the log does not have it.
     pub fn record(&self, root: Root) -> Option<Record> {
         self.log.partitions.get(usize::from(root.partition().0))?.record(root.offset())
     }
@@ -179,11 +203,12 @@ pub fn key_text(topology: &Topology, step: &TaskStep) -> Option<String> {
 }
 
 impl Focus {
+    /// Whether the focus selects nothing.
     pub fn is_empty(&self) -> bool {
         self.records.is_empty() && self.keys.is_empty() && self.values.is_empty()
     }
 
-    /// Whether the key of a step is one of [`Focus::keys`], or has further values behind it.
+    /// Whether the key of a step equals one of [`Focus::keys`], or starts with one.
     pub fn has_key_of(&self, topology: &Topology, step: &TaskStep) -> bool {
         !self.keys.is_empty()
             && key_text(topology, step).is_some_and(|text| {

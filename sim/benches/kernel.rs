@@ -83,7 +83,9 @@ impl Peer {
         let pick = cx.below(NODES - 1);
         let to = pick + u64::from(pick >= u64::from(cx.me().machine.0));
         if self.mode == PeerMode::CancelledTimers {
-            self.timer.take().map(|timer| cx.cancel_timer(timer));
+            if let Some(timer) = self.timer.take() {
+                cx.cancel_timer(timer);
+            }
             self.timer = Some(cx.set_timer(Lane(0), Span::secs(30), 0));
         }
         cx.send(NodeId::new(to as u16, 0), packet);
@@ -95,7 +97,7 @@ impl Protocol for Peer {
     type Observation = NoObservation;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = NoName;
     type Image = Self;
 }

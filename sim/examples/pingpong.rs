@@ -86,7 +86,7 @@ impl Protocol for Peer {
     type Observation = NoObservation;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = NoName;
     type Image = Self;
 }

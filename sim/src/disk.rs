@@ -4,6 +4,10 @@
 //! and changes the files only then, so a crash sees the exact state of the device. The blocking API
 //! cannot wait. It works on a *speculative* copy of the files (shared pages, copied on write),
 //! which replaces the real files when the log is empty.
+//!
+//! An operation *departs* when its process hands it to the device, which is later than `now` if the
+//! handler has already spent time. An *armed* failure waits for a matching operation, and a *hit*
+//! is counted each time that it takes effect.
 
 use alloc::borrow::Cow;
 use alloc::collections::VecDeque;
@@ -24,7 +28,7 @@ use crate::time::{Instant, Span};
 
 pub(crate) mod blocking;
 pub(crate) mod content;
-pub(crate) mod damage;
+pub(crate) mod data_loss;
 pub(crate) mod draws;
 pub(crate) mod failure;
 pub(crate) mod files;
@@ -106,7 +110,7 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(crate) fn new(spec: DiskSpec, draws: Draws) -> Self {
-        assert!(spec.bytes_per_second > 0, "a disk has some speed");
+        assert!(spec.bytes_per_second > 0, "disk speed must be positive");
         Disk {
             spec,
             files: Arc::new(Files::default()),
@@ -220,13 +224,13 @@ impl Disk {
         if took_effect {
             self.hits.push(failure.id);
         }
-        let at = self.armed.iter().position(|a| a.id == failure.id);
-        let at = at.expect("it waits for what has met it");
-        let armed = &mut self.armed[at];
+        let index = self.armed.iter().position(|a| a.id == failure.id);
+        let index = index.expect("a matched failure stays armed until its operation ends");
+        let armed = &mut self.armed[index];
         armed.pending -= 1;
         armed.remaining += u32::from(!took_effect);
         if armed.remaining == 0 && armed.pending == 0 {
-            self.armed.remove(at);
+            self.armed.remove(index);
         }
     }
 
@@ -260,7 +264,7 @@ impl Disk {
         ticket: u64,
         op: DiskOp,
     ) -> Instant {
-        assert!(departs >= now, "nothing leaves before now");
+        assert!(departs >= now, "an operation cannot depart in the past");
         self.advance_to(now);
         let action = Action::Op(op);
         let completes = self.reserve(departs, &action);
@@ -275,6 +279,7 @@ impl Disk {
         completes
     }
 
+    /// Performs an operation on the speculative copy, and stores the result in `entry`.
     fn perform_speculatively(&mut self, entry: &mut PendingOp) -> DiskResult {
         let speculative = self.speculative.as_mut().expect("the copy was made");
         let (outcome, took_effect) = entry.perform(Arc::make_mut(speculative), self.spec.capacity);
@@ -410,6 +415,8 @@ impl Disk {
         }
     }
 
+    /// Completes the operations that are due. If that is all of them, the speculative copy becomes
+    /// the real files, so none is performed twice.
     fn complete_until(&mut self, now: Instant) {
         if self.log.back().is_some_and(|e| e.completes <= now)
             && let Some(speculative) = self.speculative.take()
@@ -445,8 +452,8 @@ impl Disk {
     /// Returns the state of an asynchronous operation at `now`. A result is returned only once.
     pub(crate) fn poll(&mut self, now: Instant, ticket: u64) -> OpStatus {
         self.advance_to(now);
-        if let Some(at) = self.finished.iter().position(|(other, _)| *other == ticket) {
-            let (_, result) = self.finished.swap_remove(at);
+        if let Some(index) = self.finished.iter().position(|(other, _)| *other == ticket) {
+            let (_, result) = self.finished.swap_remove(index);
             return OpStatus::Done(result);
         }
         match self.log.iter().find(|e| e.ticket == Some(ticket)) {
@@ -506,7 +513,7 @@ impl Disk {
     /// Limits the throughput of operations that start before `until`. Returns whether the limit is
     /// below the disk's own speed.
     pub(crate) fn throttle(&mut self, now: Instant, until: Instant, bytes_per_second: u64) -> bool {
-        assert!(bytes_per_second > 0, "a disk has some speed");
+        assert!(bytes_per_second > 0, "disk speed must be positive");
         self.throttles.retain(|(end, _)| *end > now);
         self.throttles.push((until, bytes_per_second));
         until > now && bytes_per_second < self.spec.bytes_per_second
@@ -546,7 +553,7 @@ impl Disk {
     }
 
     pub(crate) fn arm(&mut self, now: Instant, armed: ArmedFailure) {
-        assert!(armed.remaining > 0, "an armed failure has something left");
+        assert!(armed.remaining > 0, "an armed failure must have a positive count");
         self.armed.retain(|a| a.until > now || a.pending > 0);
         self.armed.push(armed);
     }
@@ -557,15 +564,15 @@ impl Disk {
         let sync = DiskOp::Sync { file: file.clone() };
         for op in [DiskOp::Write { file, data }, sync, DiskOp::SyncDir] {
             let done = files.perform(&Action::Op(op), None, u64::MAX, Instant::ZERO).0;
-            assert_eq!(done, Ok(DiskReply::Done), "nothing strikes a disk before the run");
+            assert_eq!(done, Ok(DiskReply::Done), "no fault is active before the run");
         }
     }
 
     /// Erases all files and returns the number of bytes lost.
     pub(crate) fn wipe(&mut self, now: Instant) -> u64 {
         self.advance_to(now);
-        for at in 0..self.log.len() {
-            let injection = core::mem::replace(&mut self.log[at].injection, Injection::NoDevice);
+        for index in 0..self.log.len() {
+            let injection = core::mem::replace(&mut self.log[index].injection, Injection::NoDevice);
             self.record_injection(&injection, false);
         }
         self.speculative = None;
@@ -574,10 +581,10 @@ impl Disk {
         lost
     }
 
-    /// Erases all files on purpose, so that no damage is on record.
+    /// Erases all files on purpose, so that no data loss is recorded.
     pub(crate) fn format(&mut self, now: Instant) {
         self.wipe(now);
-        Arc::make_mut(&mut self.files).forget_damage();
+        Arc::make_mut(&mut self.files).forget_data_losses();
     }
 
     /// Removes the device, and replaces it with an empty one at `until`. Returns the number of

@@ -59,7 +59,7 @@ pub trait Draw: Rng {
     /// # Panics
     /// If `n` is zero.
     fn below(&mut self, n: u64) -> u64 {
-        assert!(n > 0, "nothing is below zero");
+        assert!(n > 0, "the range 0..0 is empty");
         // Lemire's method: take the high half of the product, and reject the biased products.
         let excess = n.wrapping_neg() % n;
         loop {

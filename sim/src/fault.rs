@@ -24,13 +24,21 @@ pub use network::{Break, Impairment, Links, Party};
 pub enum Fault {
     /// Crashes a process. The page cache survives, peers receive resets after a link delay, and the
     /// parent receives [`Exited`](crate::node::Event::Exited).
-    Crash { node: NodeId },
+    Crash {
+        /// The process to crash.
+        node: NodeId,
+    },
     /// Restarts a booted process that is down. Its machine must be up.
-    Start { node: NodeId },
+    Start {
+        /// The process to restart.
+        node: NodeId,
+    },
     /// Crashes a process `after` from now and again `after` each start, `times` times in total. An
     /// incarnation that ends in another way does not count. Armed: each crash is a hit.
     CrashLoop {
+        /// The process to crash.
         node: NodeId,
+        /// Number of crashes; at least one.
         times: u32,
         /// Lifetime of each incarnation, in true time.
         after: Span,
@@ -40,39 +48,67 @@ pub enum Fault {
     },
     /// Suspends a process: its events wait, and its pending work and effects are delayed.
     /// Overlapping pauses end with the latest one.
-    Pause { node: NodeId, duration: Span },
+    Pause {
+        /// The process to suspend.
+        node: NodeId,
+        /// Length of the pause, in true time.
+        duration: Span,
+    },
     /// Scales the duration of CPU work that starts during the fault. If several overlap, the
     /// slowest applies.
     SlowCpu {
+        /// The machine whose cores slow down.
         machine: MachineId,
         /// Percentage of the usual duration: 200 is half the speed, and less than 100 is faster.
         factor_percent: u32,
+        /// Length of the fault, in true time.
         duration: Span,
     },
     /// Cuts a machine's power. Its processes die without notifying peers, unsynced data may be lost
     /// (see [`PowerLoss`]), and a scheduled start is cancelled.
-    CrashMachine { machine: MachineId },
+    CrashMachine {
+        /// The machine that loses power.
+        machine: MachineId,
+    },
     /// Starts a machine that is down, together with its booted processes.
-    StartMachine { machine: MachineId },
+    StartMachine {
+        /// The machine to start.
+        machine: MachineId,
+    },
     /// Cuts the power of all machines in a failure domain at once, and cancels their scheduled
     /// starts.
-    CrashDomain { domain: Domain },
+    CrashDomain {
+        /// The rack or zone that loses power.
+        domain: Domain,
+    },
     /// Starts the machines of a failure domain that are down, in order of their ids. The first
     /// starts now.
     StartDomain {
+        /// The rack or zone to start.
         domain: Domain,
         /// Delay between consecutive starts; zero starts all at once.
         stagger: Span,
     },
     /// Steps a machine's wall clock. The monotonic clock is not affected.
-    StepClock { machine: MachineId, step: ClockStep },
+    StepClock {
+        /// The machine whose clock jumps.
+        machine: MachineId,
+        /// Direction and size of the jump.
+        step: ClockStep,
+    },
     /// Sets a machine's wall clock to true time plus `offset`; the clock keeps its rate. A zero
     /// offset models a correction by a time service.
-    SetClock { machine: MachineId, offset: ClockStep },
+    SetClock {
+        /// The machine whose clock is set.
+        machine: MachineId,
+        /// Distance of the new reading from true time.
+        offset: ClockStep,
+    },
     /// Makes both clocks of a machine run faster or slower than true time, and then return to their
     /// usual rate. The clocks never jump, and every timer fires when the clock reaches its
     /// deadline, even if it was set earlier. A drift replaces an active one.
     DriftClock {
+        /// The machine whose clocks drift.
         machine: MachineId,
         /// Rate relative to true time, in parts per million; negative is slower.
         ppm: i32,
@@ -82,6 +118,7 @@ pub enum Fault {
     /// Stops a machine's wall clock. Steps still move it. A new freeze first ends an active one,
     /// according to that one's [`Thaw`].
     FreezeClock {
+        /// The machine whose clock stops.
         machine: MachineId,
         /// Measured in true time.
         duration: Span,
@@ -91,6 +128,7 @@ pub enum Fault {
     /// Spreads a step of a machine's wall clock evenly over a duration, as time services smear leap
     /// seconds. Smears, strobes and steps add up.
     SmearClock {
+        /// The machine whose clock is adjusted.
         machine: MachineId,
         /// Total step. A backward step must be shorter than `duration`, so that the clock keeps
         /// advancing.
@@ -99,8 +137,9 @@ pub enum Fault {
         duration: Span,
     },
     /// Steps a machine's wall clock forward now, and then back and forward in turn after each
-    /// period. No offset remains at the end.
+    /// period. No offset remains at the end. Modelled on Jepsen's `strobe-time!`.
     StrobeClock {
+        /// The machine whose clock is strobed.
         machine: MachineId,
         /// Size of each step.
         delta: Span,
@@ -112,6 +151,7 @@ pub enum Fault {
     /// Refuses a process's next requests for more memory at a site. Armed until used up, across
     /// restarts.
     RefuseMemory {
+        /// The process whose requests are refused.
         node: NodeId,
         /// The index of the site among the [`Site`](crate::node::Protocol::Site)s.
         site: u16,
@@ -123,60 +163,105 @@ pub enum Fault {
     /// [`OutOfMemory`](crate::node::Exit::OutOfMemory). If several limits overlap, the lowest
     /// applies. Armed: each death is a hit.
     LimitMemory {
+        /// The process to limit.
         node: NodeId,
         /// Maximum total over all sites.
         bytes: u64,
+        /// Length of the fault, in true time.
         duration: Span,
     },
     /// Blocks all packets on the links, including those in flight. Datagrams are lost, and messages
     /// of connections wait. A link with overlapping cuts works again when the last one ends. Armed:
     /// each blocked packet is a hit.
-    Cut { links: Links, duration: Span },
+    Cut {
+        /// The links to cut.
+        links: Links,
+        /// Time until the links heal.
+        duration: Span,
+    },
     /// Delays, drops, duplicates, reorders or corrupts packets that are sent on the links during
     /// the fault. Each affected packet is a hit; see
     /// [`World::armed_hits`](crate::world::World::armed_hits).
-    Impair { links: Links, impairment: Impairment, duration: Span },
+    Impair {
+        /// The links to degrade.
+        links: Links,
+        /// What happens to their packets.
+        impairment: Impairment,
+        /// Length of the fault, in true time.
+        duration: Span,
+    },
     /// Ends all cuts and impairments of the links now. Packets that are already delayed stay
     /// delayed.
-    Heal { links: Links },
-    /// Limits the bandwidth of a machine's network card in each direction. Data that is still
+    Heal {
+        /// The links to heal.
+        links: Links,
+    },
+    /// Limits the bandwidth of a machine's NIC in each direction. Data that is still
     /// queued at the end continues at the usual speed. If several limits overlap, the lowest
-    /// applies. Each message that passes the card is a hit.
-    SlowCard {
+    /// applies. Each message that passes the NIC is a hit.
+    SlowNic {
+        /// The machine whose NIC is limited.
         machine: MachineId,
         /// Bytes per second. Zero holds all messages until the fault ends.
         speed: u64,
+        /// Length of the fault, in true time.
         duration: Span,
     },
     /// Breaks the connections between two parties without crashing either.
     Break {
         /// With [`Break::HalfOpen`], the party that forgets the connections.
         one: Party,
+        /// The party at the other end of the connections.
         other: Party,
+        /// What each end notices.
         how: Break,
     },
     /// Applies an action to one message between two processes. Armed until that message is sent.
     Message {
+        /// The sender.
         from: NodeId,
+        /// The receiver.
         to: NodeId,
         /// Position of the message, where 1 is the next. Both datagrams and messages of connections
         /// count.
         nth: u64,
+        /// What happens to the message.
         action: MessageAction,
     },
     /// Multiplies the duration of disk operations that start during the fault by `factor`. If
     /// several overlap, the slowest applies.
-    SlowDisk { machine: MachineId, factor: u32, duration: Span },
+    SlowDisk {
+        /// The machine whose disk slows down.
+        machine: MachineId,
+        /// Slowdown factor; at least one.
+        factor: u32,
+        /// Length of the fault, in true time.
+        duration: Span,
+    },
     /// Limits the throughput of disk operations that start during the fault, which mainly delays
     /// large ones. If several limits overlap, the lowest applies.
-    ThrottleDisk { machine: MachineId, bytes_per_second: u64, duration: Span },
+    ThrottleDisk {
+        /// The machine whose disk is throttled.
+        machine: MachineId,
+        /// Maximum throughput; not zero.
+        bytes_per_second: u64,
+        /// Length of the fault, in true time.
+        duration: Span,
+    },
     /// Suspends a machine's disk. Pending operations are delayed by `duration`, and so are the
     /// later effects of a process that waits for one in the blocking API.
-    StallDisk { machine: MachineId, duration: Span },
+    StallDisk {
+        /// The machine whose disk stalls.
+        machine: MachineId,
+        /// Length of the stall, in true time.
+        duration: Span,
+    },
     /// Makes the next matching operations on a machine's disk fail. Armed until used up. An
     /// operation on which the failure has no effect does not count and is not a hit.
     FailDisk {
+        /// The machine whose disk fails.
         machine: MachineId,
+        /// Which operations fail, and how.
         kind: DiskFailure,
         /// Restricts the failure to files whose names start with this prefix. A directory sync
         /// matches if such a name has changed. A listing matches if its own prefix starts with this
@@ -190,12 +275,21 @@ pub enum Fault {
     /// Removes a machine's disk with all its data, and installs an empty one after `duration`.
     /// Until then all operations fail with an I/O error, including pending ones. A process that
     /// waits in the blocking API crashes.
-    LoseDisk { machine: MachineId, duration: Span },
+    LoseDisk {
+        /// The machine that loses its disk.
+        machine: MachineId,
+        /// Time until the empty replacement is available.
+        duration: Span,
+    },
     /// Erases all files of a machine, cached and durable. Pending operations fail, and a process
     /// that waits in the blocking API crashes.
-    WipeDisk { machine: MachineId },
+    WipeDisk {
+        /// The machine whose disk is erased.
+        machine: MachineId,
+    },
     /// Flips a bit of a file at rest, in the page cache and on the device.
     RotFile {
+        /// The machine that stores the file.
         machine: MachineId,
         /// Name prefix of the candidate files.
         prefix: FileName,
@@ -206,7 +300,12 @@ pub enum Fault {
     },
     /// Overrides the [`DiskSpec`](crate::machine::spec::DiskSpec)'s mode for a machine's next power
     /// loss. The latest override wins. Armed: the power loss is a hit if there was unsynced data.
-    NextPowerLoss { machine: MachineId, mode: PowerLoss },
+    NextPowerLoss {
+        /// The machine whose next power loss is affected.
+        machine: MachineId,
+        /// Which unsynced data survives.
+        mode: PowerLoss,
+    },
 }
 
 /// The kind of disk operation that fails, and the way it fails.
@@ -223,8 +322,9 @@ pub enum DiskFailure {
     Syncs,
     /// Syncs report success but make nothing durable. A later sync still can.
     LyingSyncs,
-    /// File syncs fail and the page cache drops the unsynced data, as on Linux ("fsyncgate"). A
-    /// later sync succeeds without that data.
+    /// File syncs fail and the page cache drops the unsynced data, as on Linux ("fsyncgate";
+    /// Rebello et al., Can Applications Recover from fsync Failures?, 2020). A later sync succeeds
+    /// without that data.
     ForgetfulSyncs,
     /// Writes and appends fail for lack of space and change nothing.
     Full,
@@ -246,7 +346,7 @@ pub enum DiskFailure {
 
 /// The unsynced file contents and directory changes that survive a power loss.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Names)]
-#[names(what = "a remainder", plural = "remainders")]
+#[names(what = "a power loss mode", plural = "modes")]
 pub enum PowerLoss {
     /// Each sector, directory change and new file length survives or not, independently and at
     /// random. A later write may survive although an earlier one is lost.
@@ -285,7 +385,7 @@ impl ClockStep {
 
 /// Behaviour of a wall clock after a freeze.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
-#[names(what = "a way to go on", plural = "ways to go on")]
+#[names(what = "a way to unfreeze", plural = "ways to unfreeze")]
 pub enum Thaw {
     /// The clock jumps to the time that it would have shown.
     Jumps,
@@ -298,6 +398,7 @@ pub enum Thaw {
 pub enum MessageAction {
     /// A datagram is lost; a message of a connection is retransmitted.
     Drop,
+    /// The message arrives later by this time.
     Delay(Span),
     /// A datagram arrives twice, the copy with a latency of its own. A connection drops the copy.
     Duplicate,
@@ -314,6 +415,7 @@ pub enum MessageAction {
     /// transport. Applies only to byte strings: messages that implement
     /// [`Message::corrupt`](crate::node::Message::corrupt).
     Tamper {
+        /// The change to the message.
         how: Tampering,
         /// Index of the bit to flip, or number of bytes to cut off, modulo the message's length.
         at: u64,
@@ -353,20 +455,21 @@ pub struct Effect {
     pub names_lost: u64,
 }
 
-/// Damage to file contents that were durable, or were acknowledged as durable.
+/// Corruption or loss of file contents that were durable, or were acknowledged as durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Damage {
+pub struct DataLoss {
     /// Current name of the file, or its last name if it was removed.
     pub file: FileName,
-    pub kind: DamageKind,
-    /// Time of the damage. For a lost write this is the sync that acknowledged it; for a lying
+    /// Cause of the loss.
+    pub kind: DataLossKind,
+    /// Time of the loss. For a lost write this is the sync that acknowledged it; for a lying
     /// sync, the power loss.
     pub at: Instant,
 }
 
-/// Cause of a [`Damage`].
+/// Cause of a [`DataLoss`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DamageKind {
+pub enum DataLossKind {
     /// A bit flipped.
     Rotted,
     /// A misdirected write overwrote the contents.
@@ -386,6 +489,7 @@ pub struct ArmedId(pub u32);
 /// Reason why a fault cannot be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultError {
+    /// The world has no machine with this id.
     UnknownMachine(MachineId),
     /// Nothing was ever started at this address.
     UnknownNode(NodeId),
@@ -410,13 +514,15 @@ impl fmt::Display for FaultError {
         match self {
             FaultError::UnknownMachine(machine) => write!(f, "there is no machine {machine}"),
             FaultError::UnknownNode(node) => write!(f, "no process was ever started at {node}"),
-            FaultError::NotBooted(node) => write!(f, "{node} is started by its parent only"),
+            FaultError::NotBooted(node) => write!(f, "{node} can only be started by its parent"),
             FaultError::MachineDown(machine) => write!(f, "machine {machine} is down"),
-            FaultError::UnknownDomain(domain) => write!(f, "no machine stands in {domain}"),
+            FaultError::UnknownDomain(domain) => write!(f, "no machine is in {domain}"),
             FaultError::UnknownSite(site) => write!(f, "there is no memory site {site}"),
-            FaultError::Zero => f.write_str("a count or factor of zero has no meaning"),
-            FaultError::InvalidLatency => f.write_str("no latency is in that range"),
-            FaultError::InvalidClockRate => f.write_str("a clock runs on, and not backwards"),
+            FaultError::Zero => {
+                f.write_str("counts, factors, speeds and periods must be above zero")
+            }
+            FaultError::InvalidLatency => f.write_str("the latency distribution is invalid"),
+            FaultError::InvalidClockRate => f.write_str("the clock would stop or run backwards"),
         }
     }
 }

@@ -34,11 +34,13 @@ const fn fold(x: u64, y: u64) -> u64 {
 }
 
 impl Mixer {
+    /// Creates a hash of empty input.
     #[inline]
     pub const fn new() -> Self {
         Mixer { a: 0x243f_6a88_85a3_08d3, b: 0x1319_8a2e_0370_7344 }
     }
 
+    /// Hashes one word.
     #[inline(always)]
     pub const fn word(&mut self, x: u64) {
         self.a = fold(self.a ^ x, K0) ^ self.b.rotate_left(17);
@@ -109,7 +111,8 @@ impl Mixer {
         self.word(input.len() as u64);
         let mut lanes = [QuickMixer::new(0), QuickMixer::new(1)];
         let (mut words, _) = input.as_chunks();
-        // A pattern needs no call, also where little is inlined, as in the profile `dev`.
+        // A slice pattern needs no function call, even in the `dev` profile, where little is
+        // inlined.
         while let [a, b, c, d, later @ ..] = words {
             lanes[0].add(u64::from_le_bytes(*a), u64::from_le_bytes(*b));
             lanes[1].add(u64::from_le_bytes(*c), u64::from_le_bytes(*d));

@@ -59,7 +59,7 @@
 //!     type Observation = Acknowledged;
 //!     type Probe = NoName;
 //!     type PlantedBug = NoName;
-//!     type RareEvent = NoName;
+//!     type BuggifyPoint = NoName;
 //!     type Site = NoName;
 //!     type Image = Self;
 //! }
@@ -160,6 +160,8 @@
 //!   (connections) and fault injection. It records intermediate digests and the causes of each
 //!   event, and finds the first point at which two runs differ.
 //! * Private: `disk` (device, files, contents and disk faults).
+
+#![warn(missing_docs)]
 #![no_std]
 extern crate alloc;
 // Derived code refers to this crate by name.

@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 
 use crate::disk::Disk;
 use crate::machine::slowdown::{Slowdown, slowest};
-use crate::net::card::Card;
+use crate::net::nic::Nic;
 use crate::shared_server::SharedServer;
 use crate::sorted::SortedMap;
 use crate::time::{Instant, Span};
@@ -41,12 +41,14 @@ pub struct Usage {
 pub enum Device {
     /// All cores together.
     Cpu,
+    /// The disk.
     Disk,
-    /// The network card, in its busier direction.
+    /// The NIC, in its busier direction.
     Network,
 }
 
 impl Device {
+    /// All devices, in declaration order.
     pub const ALL: [Device; 3] = [Device::Cpu, Device::Disk, Device::Network];
 }
 
@@ -65,7 +67,7 @@ pub(crate) struct Machine {
     cpu_time: Span,
     pub(crate) bytes_sent: u64,
     pub(crate) clock: Clock,
-    pub(crate) card: Card,
+    pub(crate) nic: Nic,
     pub(crate) disk: Disk,
     pub(crate) server: Option<SharedServer>,
     /// Index of the process at each port.
@@ -76,7 +78,7 @@ pub(crate) struct Machine {
 
 impl Machine {
     pub(crate) fn new(spec: MachineSpec, disk: Disk) -> Self {
-        assert!(spec.cores > 0, "a machine has a core");
+        assert!(spec.cores > 0, "a machine needs at least one core");
         Machine {
             up: true,
             pending_start: None,
@@ -86,7 +88,7 @@ impl Machine {
             cpu_time: Span::ZERO,
             bytes_sent: 0,
             clock: Clock::new(spec.clock_ppm, spec.wall_offset),
-            card: Card::new(spec.nic),
+            nic: Nic::new(spec.nic),
             disk,
             server: None,
             ports: SortedMap::new(),
@@ -95,7 +97,7 @@ impl Machine {
         }
     }
 
-    /// Returns the slot of the process at `port`.
+    /// Returns the slot of the process at `port`: its index among the processes of the world.
     #[inline]
     pub(crate) fn slot_at(&self, port: u16) -> Option<u32> {
         if let Some(slot) = self.low_ports.get(usize::from(port)) {
@@ -120,6 +122,8 @@ impl Machine {
         let start = if is_short { free.min(from + TIME_SLICE) } else { free };
         let percent = slowest(&self.slowdowns, start);
         let scaled = if percent == 100 { duration } else { duration.scale(percent, 100) };
+        // Short work may start before the core is free, but still adds its full duration to the
+        // core's queue.
         *core = free + scaled;
         self.working_until = self.working_until.max(*core);
         self.cpu_time += duration;
@@ -131,13 +135,13 @@ impl Machine {
     }
 
     /// Whether a device has pending work. The CPU counts only if all cores are busy, and the disk
-    /// and the network card only if no fault slows them down.
+    /// and the NIC only if no fault slows them down.
     #[inline]
     pub(crate) fn is_busy(&self, now: Instant, device: Device) -> bool {
         match device {
             Device::Cpu => self.cores.iter().all(|free| *free > now),
             Device::Disk => self.disk.is_busy(now),
-            Device::Network => self.card.is_busy(now),
+            Device::Network => self.nic.is_busy(now),
         }
     }
 
@@ -150,7 +154,7 @@ impl Machine {
     /// Whether no core works and no device is busy.
     #[inline]
     pub(crate) fn is_idle(&self, now: Instant) -> bool {
-        let is_transferring = self.card.limited && self.card.is_busy(now);
+        let is_transferring = self.nic.limited && self.nic.is_busy(now);
         !self.is_working(now) && !self.disk.is_busy(now) && !is_transferring
     }
 
@@ -160,12 +164,14 @@ impl Machine {
         self.slowdowns.push(slowdown);
     }
 
-    /// Marks the machine as down, and drops the work of its cores and network card.
+    /// Marks the machine as down, and drops the work of its cores and NIC.
     pub(crate) fn power_off(&mut self, now: Instant) {
         self.up = false;
         self.cores.fill(now);
         self.working_until = now;
-        self.card.clear();
-        self.server.iter_mut().for_each(|server| server.busy_until.clear());
+        self.nic.clear();
+        if let Some(server) = &mut self.server {
+            server.busy_until.clear();
+        }
     }
 }

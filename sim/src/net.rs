@@ -3,6 +3,9 @@
 //! A link is an ordered pair of machines. Links are created on first use, so the cost grows with
 //! the links in use and not with the square of the machines. Datagrams and connections both travel
 //! over links; `conn` holds the state of connections.
+//!
+//! A cut blocks a link until it heals. An impairment adds delay, loss, duplication or corruption
+//! for a time. A fault counts a hit for each packet that it affects.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -14,10 +17,10 @@ use crate::node::MachineId;
 use crate::sorted::SortedMap;
 use crate::time::{Instant, Span};
 
-pub(crate) mod card;
 pub(crate) mod conn;
 pub(crate) mod impairment;
 mod latency;
+pub(crate) mod nic;
 #[cfg(test)]
 mod tests;
 
@@ -53,7 +56,8 @@ pub struct NetworkSpec {
     pub checksums: bool,
     /// Bytes of unacknowledged data that a connection accepts in each direction.
     pub send_buffer: u64,
-    /// A connection's first retransmission timeout; it doubles with each loss of the same message.
+    /// A connection's first retransmission timeout. It doubles with each loss of the same message,
+    /// as in TCP (RFC 6298, 5.5).
     pub retransmit: Span,
     /// Maximum time for which data may stay unacknowledged before a connection times out.
     pub ack_timeout: Span,
@@ -87,13 +91,16 @@ impl Default for NetworkSpec {
 
 impl NetworkSpec {
     /// The default, with latencies drawn uniformly from `min` to `max`.
+    ///
+    /// # Panics
+    /// If `min` exceeds `max`.
     pub fn uniform(min: Span, max: Span) -> Self {
-        assert!(min <= max, "a range of latencies is not empty");
+        assert!(min <= max, "the latency range must be valid");
         NetworkSpec { latency: Latency::Uniform { min, max }, ..NetworkSpec::default() }
     }
 }
 
-// Aspects of the random draws for one packet.
+// Keys that keep the random choices for one packet independent of each other.
 const LATENCY: u64 = 0;
 const LOSS: u64 = 1;
 const DUPLICATE: u64 = 2;
@@ -187,7 +194,7 @@ const fn hash(pair: u32) -> usize {
 
 impl Net {
     pub(crate) fn new(spec: NetworkSpec) -> Self {
-        assert!(spec.latency.is_valid(), "a range of latencies is not empty");
+        assert!(spec.latency.is_valid(), "the latency range must be valid");
         assert!(!spec.retransmit.is_zero(), "retransmission takes time");
         let impaired_until = if spec.corrupt_ppm > 0 { Instant::FAR } else { Instant::ZERO };
         Net {
@@ -207,7 +214,8 @@ impl Net {
 
     pub(crate) fn speed_up(&mut self, factor: u64) {
         let spec = &mut self.spec;
-        // A loss costs the time of a timer, so only fewer losses cost less.
+        // A loss costs a retransmission timeout, which does not scale, so reduce the loss rate
+        // instead.
         spec.loss_ppm = (u64::from(spec.loss_ppm) / factor) as u32;
         let (Latency::Uniform { min, max }
         | Latency::Exponential { min, max, .. }
@@ -229,12 +237,12 @@ impl Net {
     #[inline(always)]
     pub(crate) fn find_link(&self, from: MachineId, to: MachineId) -> Option<u32> {
         let (mask, key) = (self.index.len() - 1, link_key(from, to));
-        let mut at = hash(key) & mask;
+        let mut bucket = hash(key) & mask;
         loop {
-            match self.index[at] {
+            match self.index[bucket] {
                 (found, id) if found == key => return Some(id),
                 EMPTY => return None,
-                _ => at = (at + 1) & mask,
+                _ => bucket = (bucket + 1) & mask,
             }
         }
     }
@@ -277,6 +285,7 @@ impl Net {
             sent: 0,
             zone_latency,
         });
+        // Double the index once it is two thirds full.
         if self.links.len() * 3 > self.index.len() * 2 {
             self.index = vec![EMPTY; self.index.len() * 2];
             for old in 0..=id {
@@ -291,24 +300,24 @@ impl Net {
     fn add_to_index(&mut self, id: u32) {
         let link = &self.links[id as usize];
         let (mask, key) = (self.index.len() - 1, link_key(link.from, link.to));
-        let mut at = hash(key) & mask;
-        while self.index[at] != EMPTY {
-            at = (at + 1) & mask;
+        let mut bucket = hash(key) & mask;
+        while self.index[bucket] != EMPTY {
+            bucket = (bucket + 1) & mask;
         }
-        self.index[at] = (key, id);
+        self.index[bucket] = (key, id);
     }
 
     /// Adds a cut to a link.
-    pub(crate) fn cut(&mut self, id: u32, by: ArmedId) {
+    pub(crate) fn cut(&mut self, id: u32, fault: ArmedId) {
         self.links[id as usize].cuts += 1;
-        self.cut_by.entry(id).or_default().push(by);
+        self.cut_by.entry(id).or_default().push(fault);
         self.cuts += 1;
     }
 
     /// Removes one cut from a link. Returns true if it was the last.
     pub(crate) fn heal(&mut self, id: u32, now: Instant) -> bool {
         let link = &mut self.links[id as usize];
-        assert!(link.cuts > 0, "what heals was cut");
+        assert!(link.cuts > 0, "only a cut link can heal");
         link.cuts -= 1;
         self.cuts -= 1;
         if link.cuts == 0 {

@@ -5,6 +5,10 @@
 //! [`Context`] can host a [`Process`]: the simulated [`World`](crate::world::World) does, and so
 //! does a small harness in the tests.
 //!
+//! A process has one or more *lanes* (threads), and each of its starts is an *incarnation*. The
+//! *watcher* is the code outside the simulation, such as the checkers, that receives the
+//! observations of all processes.
+//!
 //! # Time inside a handler
 //!
 //! A handler is atomic: its state changes and observations happen at the instant at which it runs.
@@ -22,7 +26,7 @@ use crate::payload::Payload;
 pub use crate::shared_server::SharedServer;
 use crate::time::{Instant, Span};
 
-/// Id of a machine, counted from zero. A machine owns a disk, a network card, cores and clocks.
+/// Id of a machine, counted from zero. A machine owns a disk, a NIC, cores and clocks.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MachineId(pub u16);
 
@@ -32,7 +36,9 @@ pub struct MachineId(pub u16);
 // This field order lets the frequent comparisons of ids read both fields as one word.
 #[repr(C)]
 pub struct NodeId {
+    /// Distinguishes the processes of one machine.
     pub port: u16,
+    /// The machine that the process runs on.
     pub machine: MachineId,
 }
 
@@ -88,7 +94,7 @@ pub trait Observation: Clone + fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// A closed set of names (probes, rare events, sites): an enum that can list itself.
+/// A closed set of names (probes, buggify points, sites): an enum that can list itself.
 pub trait Name: Copy + fmt::Debug + Eq + Send + Sync + 'static {
     /// Every variant, each at its own index.
     const ALL: &'static [Self];
@@ -98,7 +104,7 @@ pub trait Name: Copy + fmt::Debug + Eq + Send + Sync + 'static {
     fn name(self) -> &'static str;
 }
 
-/// The empty set of names, for protocols without probes, planted bugs, rare events or sites.
+/// The empty set of names, for protocols without probes, planted bugs, buggify points or sites.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoName {}
 impl Name for NoName {
@@ -126,14 +132,16 @@ impl<T: Name> BugId for T {
 
 /// The types that the processes of a cluster share.
 pub trait Protocol: 'static {
+    /// The messages that processes exchange.
     type Message: Message;
+    /// The events that processes report to the watcher.
     type Observation: Observation;
     /// Rare situations that a process can report having reached.
     type Probe: Name;
-    /// Defects that a test world may switch on.
+    /// Deliberate bugs that a test world may enable.
     type PlantedBug: BugId;
     /// Legal but rare paths that a test world may make likely.
-    type RareEvent: Name;
+    type BuggifyPoint: Name;
     /// Allocation sites at which processes reserve memory.
     type Site: Name;
     /// Initial state of a child process, see [`Context::launch`].
@@ -158,13 +166,20 @@ pub trait Process: Sized + fmt::Debug + 'static {
     );
 }
 
+/// The message type of a process.
 pub type MessageOf<P> = <<P as Process>::Protocol as Protocol>::Message;
+/// The observation type of a process.
 pub type ObservationOf<P> = <<P as Process>::Protocol as Protocol>::Observation;
+/// The probe type of a process.
 pub type ProbeOf<P> = <<P as Process>::Protocol as Protocol>::Probe;
+/// The planted bug type of a process.
 pub type BugOf<P> = <<P as Process>::Protocol as Protocol>::PlantedBug;
-pub type RareEventOf<P> = <<P as Process>::Protocol as Protocol>::RareEvent;
+/// The buggify point type of a process.
+pub type BuggifyPointOf<P> = <<P as Process>::Protocol as Protocol>::BuggifyPoint;
+/// The allocation site type of a process.
 pub type SiteOf<P> = <<P as Process>::Protocol as Protocol>::Site;
 
+/// Reason why a connection ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CloseReason {
     /// No process listens at the address.
@@ -198,32 +213,76 @@ pub enum Exit {
 pub enum Event<M> {
     /// The first event of every incarnation.
     Start,
+    /// A datagram arrived; see [`Context::send`].
     Datagram {
         /// The sender's address; it may have died since.
         from: NodeId,
+        /// The contents.
         message: M,
     },
     /// A connection that this process initiated is open.
-    Opened { conn: ConnId, peer: NodeId },
+    Opened {
+        /// The id that [`Context::connect`] returned.
+        conn: ConnId,
+        /// The process that accepted the connection.
+        peer: NodeId,
+    },
     /// Another process opened a connection to this one.
-    Accepted { conn: ConnId, peer: NodeId },
+    Accepted {
+        /// The new connection.
+        conn: ConnId,
+        /// The process that opened it.
+        peer: NodeId,
+    },
     /// The next message of a connection, in the order it was written.
-    Received { conn: ConnId, peer: NodeId, message: M },
+    Received {
+        /// The connection that carried the message.
+        conn: ConnId,
+        /// The sender.
+        peer: NodeId,
+        /// The contents.
+        message: M,
+    },
     /// A connection that refused a write has buffer space again.
-    Writable { conn: ConnId },
+    Writable {
+        /// The connection that accepts writes again.
+        conn: ConnId,
+    },
     /// A connection is gone; its id will not be seen again.
-    Closed { conn: ConnId, peer: NodeId, reason: CloseReason },
+    Closed {
+        /// The connection that ended.
+        conn: ConnId,
+        /// The process at the other end.
+        peer: NodeId,
+        /// Why it ended.
+        reason: CloseReason,
+    },
     /// A message that this process posted to one of its own lanes.
-    Posted { message: M },
+    Posted {
+        /// The value passed to [`Context::post`].
+        message: M,
+    },
+    /// A timer fired.
     Timer {
+        /// The id that [`Context::set_timer`] returned.
         timer: TimerId,
         /// The value passed to [`Context::set_timer`].
         token: u64,
     },
     /// A disk operation completed.
-    Disk { ticket: DiskTicket, result: Result<DiskReply, DiskError> },
+    Disk {
+        /// The ticket that [`Context::disk`] returned.
+        ticket: DiskTicket,
+        /// The data that was read, or the error.
+        result: Result<DiskReply, DiskError>,
+    },
     /// A child of this process ended.
-    Exited { node: NodeId, exit: Exit },
+    Exited {
+        /// The address of the child.
+        node: NodeId,
+        /// Why it ended.
+        exit: Exit,
+    },
 }
 
 /// A refused write, with the message that was not sent.
@@ -242,21 +301,48 @@ pub type FileName = Arc<str>;
 #[derive(Clone, Debug)]
 pub enum DiskOp {
     /// Reads a whole file; [`DiskReply::Data`].
-    Read { file: FileName },
+    Read {
+        /// The file to read.
+        file: FileName,
+    },
     /// Replaces a file's contents in the page cache, creating the file if necessary.
-    Write { file: FileName, data: Payload },
+    Write {
+        /// The file to write.
+        file: FileName,
+        /// The new contents.
+        data: Payload,
+    },
     /// Appends to a file in the page cache, creating the file if necessary.
-    Append { file: FileName, data: Payload },
+    Append {
+        /// The file to extend.
+        file: FileName,
+        /// The data to append.
+        data: Payload,
+    },
     /// Makes a file's contents durable. Its *name* needs [`DiskOp::SyncDir`] if it is new.
-    Sync { file: FileName },
+    Sync {
+        /// The file to sync.
+        file: FileName,
+    },
     /// Renames a file, replacing any file named `to`; durable after [`DiskOp::SyncDir`].
-    Rename { from: FileName, to: FileName },
+    Rename {
+        /// The current name.
+        from: FileName,
+        /// The new name.
+        to: FileName,
+    },
     /// Removes a file; durable after [`DiskOp::SyncDir`].
-    Remove { file: FileName },
+    Remove {
+        /// The file to remove.
+        file: FileName,
+    },
     /// Makes the names of all files durable: creations, renames and removals.
     SyncDir,
     /// Lists the files whose names start with a prefix, in order; [`DiskReply::Names`].
-    List { prefix: FileName },
+    List {
+        /// Name prefix; empty for all files.
+        prefix: FileName,
+    },
 }
 
 /// Result of a successful disk operation.
@@ -266,10 +352,11 @@ pub enum DiskReply {
     Done,
     /// A file's contents.
     Data(Payload),
+    /// The file names of a listing, in ascending order.
     Names(Vec<FileName>),
 }
 
-/// Input or output of a process, which the kernel reports for it.
+/// An I/O step of a process, which the kernel reports to the watcher.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum IoStep {
     /// A read or a listing of files has completed.
@@ -295,13 +382,16 @@ impl IoStep {
     }
 }
 
+/// Reason why a disk operation failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskError {
+    /// The file does not exist.
     NotFound,
     /// The device failed. After a failed sync, the durable contents are unknown.
     Io,
     /// No space is left.
     Full,
+    /// A read extends past the end of the file.
     PastEnd,
 }
 
@@ -322,21 +412,45 @@ impl core::error::Error for DiskError {}
 /// Each call returns at once in the simulation. Its device time occupies the lane and delays the
 /// effects that follow in the handler, like [`Context::spend`] but without using a core.
 pub trait BlockingDisk {
-    /// Length in bytes.
+    /// Returns the length of a file in bytes.
+    ///
+    /// # Errors
+    /// If the file does not exist, or the device fails.
     fn len(&mut self, file: &str) -> Result<u64, DiskError>;
     /// Fills `out` from `offset`.
+    ///
+    /// # Errors
+    /// If the file does not exist or is too short, or the device fails.
     fn read_at(&mut self, file: &str, offset: u64, out: &mut [u8]) -> Result<(), DiskError>;
     /// Writes at `offset`, creating the file or extending it with zeros if necessary.
+    ///
+    /// # Errors
+    /// If the device fails or is full.
     fn write_at(&mut self, file: &str, offset: u64, data: &[u8]) -> Result<(), DiskError>;
     /// Truncates the file, or extends it with zeros, to `len` bytes.
+    ///
+    /// # Errors
+    /// If the device fails or is full.
     fn set_len(&mut self, file: &str, len: u64) -> Result<(), DiskError>;
     /// As [`DiskOp::Sync`].
+    ///
+    /// # Errors
+    /// If the file does not exist, or the device fails.
     fn sync(&mut self, file: &str) -> Result<(), DiskError>;
     /// As [`DiskOp::Rename`].
+    ///
+    /// # Errors
+    /// If `from` does not exist, or the device fails.
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError>;
     /// As [`DiskOp::Remove`].
+    ///
+    /// # Errors
+    /// If the file does not exist, or the device fails.
     fn remove(&mut self, file: &str) -> Result<(), DiskError>;
     /// As [`DiskOp::SyncDir`].
+    ///
+    /// # Errors
+    /// If the device fails.
     fn sync_dir(&mut self) -> Result<(), DiskError>;
 }
 
@@ -370,6 +484,9 @@ pub trait Context<P: Protocol> {
     /// once and are sent when the connection is open.
     fn connect(&mut self, to: NodeId) -> ConnId;
     /// Writes into a connection's bounded buffer.
+    ///
+    /// # Errors
+    /// If the buffer is full or the connection is closed. The error returns the message.
     fn write(&mut self, conn: ConnId, message: P::Message) -> Result<(), WriteError<P::Message>>;
     /// Closes a connection gracefully. Earlier writes still arrive, and then the peer receives
     /// [`CloseReason::Closed`]. This end receives no further events for the connection.
@@ -415,12 +532,13 @@ pub trait Context<P: Protocol> {
     /// event, wait until the work ends.
     fn spend(&mut self, lane: Lane, duration: Span);
 
-    /// Returns the server of which this process is a [part](crate::world::World::share_server).
+    /// Returns the state that this process shares with the others on its machine, if they form
+    /// [one server](crate::world::World::share_server).
     fn shared_server(&mut self) -> Option<&mut SharedServer> {
         let machine = self.me().machine;
         self.shared_server_at(machine)
     }
-    /// Returns the server of any machine, also while that is down.
+    /// Returns the shared server state of any machine, even while that machine is down.
     fn shared_server_at(&mut self, _machine: MachineId) -> Option<&mut SharedServer> {
         None
     }
@@ -428,8 +546,8 @@ pub trait Context<P: Protocol> {
     /// Blocks `lane` as [`Context::spend`] does, but uses no core.
     fn sleep(&mut self, lane: Lane, duration: Span);
 
-    /// Whether the disk has requests and transfers nothing, as Linux's `/proc/diskstats` shows.
-    /// Tells a disk that hangs from one that works on a large request.
+    /// Whether the disk has pending requests but transfers nothing, as Linux's `/proc/diskstats`
+    /// would show. Distinguishes a hung disk from one that works on a large request.
     fn disk_hangs(&self) -> bool {
         false
     }
@@ -468,14 +586,14 @@ pub trait Context<P: Protocol> {
     /// Reports a value that does not fit into an observation, such as a text or a row. The value is
     /// not part of the run's digest, and no trigger can wait for it.
     fn detail(&mut self, _detail: &dyn core::any::Any) {}
-    /// Calls a program outside of the world through the watcher, which writes the answer into
-    /// `call`. The answer must be a function of the calls so far. A crashed process gets none.
+    /// Calls code outside the simulation through the watcher, which writes the answer into `call`.
+    /// The answer must be a function of the calls so far. A crashed process gets no answer.
     fn call_outside(&mut self, _call: &mut dyn core::any::Any) {}
     /// The factor of [`World::speed_up`](crate::world::World::speed_up), normally 1.
     fn speed(&self) -> u64 {
         1
     }
-    /// Returns the duration at that speed, for work that a process models by a timer.
+    /// Scales a duration by [`Context::speed`], for work that a process models with a timer.
     fn work_time(&self, normal: Span) -> Span {
         match self.speed() {
             0 | 1 => normal,
@@ -487,18 +605,18 @@ pub trait Context<P: Protocol> {
     fn is_traced(&self) -> bool {
         false
     }
-    /// Whether those details need copies of values, and not only counts.
+    /// Whether traced details must include copies of values, and not only counts.
     fn traces_values(&self) -> bool {
         false
     }
-    /// Whether checkers still read details. Once false, it stays so.
+    /// Whether any checker still reads [details](Context::detail). Once false, it stays false.
     fn is_audited(&self) -> bool {
         true
     }
     /// Marks that a rare situation was reached.
     fn probe(&mut self, probe: P::Probe);
-    /// Returns whether a rare event happens here. Always false outside a test world.
-    fn rare(&mut self, event: P::RareEvent) -> bool;
+    /// Returns whether a buggify point fires here. Always false outside a test world.
+    fn buggify(&mut self, event: P::BuggifyPoint) -> bool;
     /// Returns whether a planted bug acts here, and counts the occasion. Always false outside a
     /// test world.
     fn bug(&mut self, bug: P::PlantedBug) -> bool;
@@ -518,7 +636,7 @@ pub trait Context<P: Protocol> {
     }
 }
 
-/// Work of the real machine that runs the simulation.
+/// Work done by the real machine that runs the simulation, as opposed to simulated work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Work {
     /// Number of events, or of steps that cost about as much.
@@ -528,6 +646,7 @@ pub struct Work {
 }
 
 impl NodeId {
+    /// Creates the address of `port` on the machine with this number.
     pub const fn new(machine: u16, port: u16) -> Self {
         NodeId { machine: MachineId(machine), port }
     }

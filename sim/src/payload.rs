@@ -97,9 +97,10 @@ impl Payload {
         let size = parts.iter().map(Payload::size).sum();
         match (parts, Payload::sliced_from(parts)) {
             ([only], _) => only.clone(),
+            // The parts are exactly one payload again, so reuse its bytes and its checksum.
             (_, Some(whole)) if let Some(sum) = whole.checksum => {
-                let all = Bytes::Slice(whole.clone(), 0..whole.bytes().len());
-                Payload::from_parts(all, sum, Some(sum)).with_logical_size(size)
+                let whole_range = Bytes::Slice(whole.clone(), 0..whole.bytes().len());
+                Payload::from_parts(whole_range, sum, Some(sum)).with_logical_size(size)
             }
             _ => {
                 Payload::with_size(Vec::from_iter(parts.iter().map(Payload::bytes)).concat(), size)
@@ -119,10 +120,12 @@ impl Payload {
         (end == whole.bytes().len()).then_some(whole)
     }
 
+    /// Creates a payload without bytes, of logical size zero.
     pub fn empty() -> Self {
         Payload::new(Vec::new())
     }
 
+    /// Returns the actual bytes, whose length may differ from the logical size.
     #[inline]
     pub fn bytes(&self) -> &[u8] {
         self.contents.bytes()
@@ -149,8 +152,8 @@ impl Payload {
             contents.checksum = checksum;
             return self;
         }
-        let all = Bytes::Slice(self.contents.clone(), 0..self.bytes().len());
-        let cached = Payload::from_parts(all, self.fingerprint(), checksum);
+        let whole_range = Bytes::Slice(self.contents.clone(), 0..self.bytes().len());
+        let cached = Payload::from_parts(whole_range, self.fingerprint(), checksum);
         cached.with_logical_size(self.logical_size)
     }
 }

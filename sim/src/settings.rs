@@ -25,9 +25,9 @@
 //! assert_eq!(flow, Flow { flush: Span::secs(2), batch_size: 100 });
 //! assert_eq!(flow.write().to_string(), r#"{ flush = "2s", batch-size = 100 }"#);
 //!
-//! let mistake = Flow::read(&TreeNode::table(vec![TreeEntry::new("flsh", "2s")])).unwrap_err();
-//! assert_eq!(mistake.message, "unknown key `flsh`");
-//! assert_eq!(mistake.help, "did you mean `flush`?");
+//! let error = Flow::read(&TreeNode::table(vec![TreeEntry::new("flsh", "2s")])).unwrap_err();
+//! assert_eq!(error.message, "unknown key `flsh`");
+//! assert_eq!(error.help, "did you mean `flush`?");
 //! ```
 //!
 //! # Why not `#[serde(flatten)]`

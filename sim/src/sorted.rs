@@ -44,12 +44,15 @@ impl<K, V> SortedMap<K, V> {
     pub const fn new() -> Self {
         SortedMap { entries: Vec::new() }
     }
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
+    /// Whether the map has no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
+    /// Removes all entries, and keeps the allocation.
     pub fn clear(&mut self) {
         self.entries.clear();
     }
@@ -91,18 +94,18 @@ impl<K: Ord, V> SortedMap<K, V> {
     {
         // Most keys are inserted in ascending order, and the last keys are looked up most often.
         let rest = self.entries.len().saturating_sub(LAST);
-        for at in (rest..self.entries.len()).rev() {
-            match self.entries[at].0.borrow().cmp(key) {
+        for index in (rest..self.entries.len()).rev() {
+            match self.entries[index].0.borrow().cmp(key) {
                 Ordering::Greater => {}
-                Ordering::Equal => return Ok(at),
-                Ordering::Less => return Err(at + 1),
+                Ordering::Equal => return Ok(index),
+                Ordering::Less => return Err(index + 1),
             }
         }
         // In a map that grows during a run, most lookups are for recent keys.
         let newest = rest.saturating_sub(NEWEST);
         let from = if newest > 0 && self.entries[newest].0.borrow() <= key { newest } else { 0 };
-        let at = self.entries[from..rest].binary_search_by(|(k, _)| k.borrow().cmp(key));
-        at.map(|at| from + at).map_err(|at| from + at)
+        let index = self.entries[from..rest].binary_search_by(|(k, _)| k.borrow().cmp(key));
+        index.map(|index| from + index).map_err(|index| from + index)
     }
     /// The entries from a key on, in ascending order.
     pub(crate) fn entries_from<Q: Ord + ?Sized>(&self, key: &Q) -> &[(K, V)]
@@ -112,18 +115,21 @@ impl<K: Ord, V> SortedMap<K, V> {
         let (Ok(from) | Err(from)) = self.find(key);
         &self.entries[from..]
     }
+    /// Returns the value of a key, if present.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
         self.find(key).ok().map(|at| &self.entries[at].1)
     }
+    /// Returns the mutable value of a key, if present.
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
     {
         self.find(key).ok().map(|at| &mut self.entries[at].1)
     }
+    /// Whether the map contains a key.
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,
@@ -156,6 +162,7 @@ impl<K: Ord, V> SortedMap<K, V> {
     {
         self.find(key).ok().map(|at| self.entries.remove(at).1)
     }
+    /// Returns the entry of a key, for insertion or update with a single lookup.
     pub fn entry(&mut self, key: K) -> MapEntry<'_, K, V> {
         let position = self.find(&key);
         MapEntry { entries: &mut self.entries, key, position }
@@ -259,12 +266,14 @@ impl<T> SortedSet<T> {
     pub const fn new() -> Self {
         SortedSet { elements: Vec::new() }
     }
+    /// Removes all elements, and keeps the allocation.
     pub fn clear(&mut self) {
         self.elements.clear();
     }
 }
 
 impl<T: Ord> SortedSet<T> {
+    /// Whether the set contains an element. Takes O(log n).
     pub fn contains(&self, element: &T) -> bool {
         self.elements.binary_search(element).is_ok()
     }
@@ -331,12 +340,15 @@ impl<T: Ord> FromIterator<T> for SortedSet<T> {
 /// Stable sorts for code that does not run for each tuple. They share one compiled copy of the
 /// standard library's sort, at the price of an allocation and of an indirect call per comparison.
 pub trait ColdSort<T> {
+    /// Sorts with a comparator, like `slice::sort_by`.
     fn cold_sort_by(&mut self, compare: impl Fn(&T, &T) -> Ordering);
 
+    /// Sorts by a key, like `slice::sort_by_key`.
     fn cold_sort_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K) {
         self.cold_sort_by(|a, b| key(a).cmp(&key(b)));
     }
 
+    /// Sorts in ascending order, like `slice::sort`.
     fn cold_sort(&mut self)
     where
         T: Ord,
@@ -348,12 +360,12 @@ pub trait ColdSort<T> {
 impl<T> ColdSort<T> for [T] {
     fn cold_sort_by(&mut self, compare: impl Fn(&T, &T) -> Ordering) {
         let mut targets = sorted_positions(self.len(), &|a, b| compare(&self[a], &self[b]));
-        for at in 0..targets.len() {
+        for index in 0..targets.len() {
             // Each swap moves one element to its final position.
-            while targets[at] != at {
-                let target = targets[at];
-                self.swap(at, target);
-                targets.swap(at, target);
+            while targets[index] != index {
+                let target = targets[index];
+                self.swap(index, target);
+                targets.swap(index, target);
             }
         }
     }

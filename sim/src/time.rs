@@ -37,26 +37,34 @@ impl Instant {
 }
 
 impl Span {
+    /// The empty duration.
     pub const ZERO: Span = Span(0);
 
+    /// Creates a span of `n` nanoseconds.
     pub const fn nanos(n: u64) -> Span {
         Span(n)
     }
+    /// Creates a span of `n` microseconds.
     pub const fn micros(n: u64) -> Span {
         Span(n * 1_000)
     }
+    /// Creates a span of `n` milliseconds.
     pub const fn millis(n: u64) -> Span {
         Span(n * 1_000_000)
     }
+    /// Creates a span of `n` seconds.
     pub const fn secs(n: u64) -> Span {
         Span(n * 1_000_000_000)
     }
+    /// Creates a span of `n` minutes.
     pub const fn mins(n: u64) -> Span {
         Span::secs(n * 60)
     }
+    /// Creates a span of `n` hours.
     pub const fn hours(n: u64) -> Span {
         Span::mins(n * 60)
     }
+    /// Returns the length in nanoseconds.
     #[inline]
     pub const fn as_nanos(self) -> u64 {
         self.0
@@ -70,6 +78,7 @@ impl Span {
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1e9
     }
+    /// Whether the span has no length.
     pub const fn is_zero(self) -> bool {
         self.0 == 0
     }

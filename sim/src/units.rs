@@ -21,14 +21,17 @@ mod signed;
 pub use signed::{Drift, SignedSpan};
 pub use stormglass_derive::Names;
 
+/// An error in parsing a quantity or a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnitError {
+    /// What is wrong with the text.
     pub message: String,
     /// Suggested fix.
     pub help: String,
 }
 
 impl UnitError {
+    /// Creates an error from a message and a suggested fix, which may be empty.
     pub fn new(message: impl Into<String>, help: impl Into<String>) -> Self {
         UnitError { message: message.into(), help: help.into() }
     }
@@ -69,6 +72,7 @@ pub trait Text: Sized {
 /// A closed range from which each run draws one value; a constant if both ends are equal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Between<T> {
+    /// The lower end, inclusive.
     pub min: T,
     /// Invariant: not less than `min`.
     pub max: T,
@@ -81,6 +85,7 @@ impl<T: Copy> Between<T> {
     }
 }
 impl Between<u32> {
+    /// The range of all `u32` values.
     pub const ANY: Self = Between { min: 0, max: u32::MAX };
 }
 impl<T: Copy> From<T> for Between<T> {
@@ -110,6 +115,7 @@ impl Rate {
     pub const fn per_second(records: u64) -> Self {
         Rate { records, per: Span::secs(1) }
     }
+    /// Returns the rate in records per second.
     pub fn as_per_second(self) -> f64 {
         self.records as f64 / self.per.as_secs_f64()
     }
@@ -160,6 +166,7 @@ impl Text for Seed {
 pub struct Share(pub u32);
 
 impl Share {
+    /// Creates a share of `n` percent.
     pub const fn percent(n: u32) -> Self {
         Share(n * 10_000)
     }
@@ -281,8 +288,8 @@ impl Text for Span {
         let span = parse_quantity::<Self>(text, TIME, 1, "nanoseconds").map(Span::nanos)?;
         match span > MAX_SPAN {
             true => Err(UnitError::new(
-                format!("`{text}` is too long: a run takes minutes or days"),
-                format!("write at most \"{MAX_DAYS}d\", which no run outlasts"),
+                format!("`{text}` is too long for a run"),
+                format!("write at most \"{MAX_DAYS}d\""),
             )),
             false => Ok(span),
         }
@@ -312,7 +319,7 @@ impl Text for Bandwidth {
     const PATTERN: &'static str = r"^[0-9]+(\.[0-9]+)? *([kMG]?bit/s|[kMG]?B/s|[KMG]iB/s)$";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
-        parse_quantity::<Self>(text, BANDWIDTH, 8, "bytes a second").map(Bandwidth)
+        parse_quantity::<Self>(text, BANDWIDTH, 8, "bytes per second").map(Bandwidth)
     }
     fn print(&self) -> String {
         in_units(self.0, &[("B/s", 1), ("kB/s", 1_000), ("MB/s", 1_000_000)])

@@ -19,6 +19,7 @@ pub struct Stamp {
 /// A watcher's response to an observation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Watch {
+    /// Continues the run.
     Continue,
     /// Finishes the handler and then pauses the run, so that the driver can act at this instant.
     Yield,
@@ -31,6 +32,7 @@ pub enum Watch {
 ///
 /// A watcher influences the run only through its return values and its answers to calls.
 pub trait Watcher<P: Process> {
+    /// Receives an observation that a process [reports](crate::node::Context::observe).
     fn on_observation(&mut self, at: Stamp, observation: &ObservationOf<P>) -> Watch;
     /// Receives a batch of observations, in order, up to the first [`Watch::Stop`].
     fn on_observations(&mut self, at: Stamp, observations: &[ObservationOf<P>]) -> Watch {
@@ -38,8 +40,8 @@ pub trait Watcher<P: Process> {
     }
     /// Receives a message that a process has accepted and [shows](crate::node::Context::show).
     fn on_message(&mut self, _at: Stamp, _message: &MessageOf<P>) {}
-    /// Receives a step of input or output, except on a blocking disk. Returns whether the run
-    /// pauses after the handler that belongs to the step, as with [`Watch::Yield`].
+    /// Receives an I/O step, except those of the blocking disk API. Returns whether the run pauses
+    /// after the step's handler, as with [`Watch::Yield`].
     fn on_io(&mut self, _at: Stamp, _step: IoStep) -> bool {
         false
     }

@@ -3,6 +3,11 @@
 //! A world is plain data that can be cloned between any two events. The original and the clone then
 //! have the same history, in any order and on any thread. Bulk data is shared and copied on write,
 //! so a clone costs little more than its processes and pending events.
+//!
+//! The kernel holds the simulated state, and its queue holds the pending events as *envelopes*. The
+//! *watcher* receives what processes observe, and can yield to the *driver*, the code that steps
+//! the world and injects faults. A *slot* is the index of a process's address in the kernel, and a
+//! *lane* is one of its threads.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -15,7 +20,7 @@ use context::HandlerContext;
 use kernel::{Envelope, Kernel};
 pub use limits::ExceededLimit;
 use limits::WorkMeter;
-use planted::{PlantedBugs, RareEvents};
+use planted::{BuggifyPoints, PlantedBugs};
 
 pub use crate::disk::files::FileVersion;
 use crate::disk::files::Files;
@@ -26,8 +31,8 @@ use crate::machine::{Device, Domain, Machine, MachineSpec, Usage};
 use crate::net::conn::{Conns, SegmentBody};
 use crate::net::{CorruptionStats, Net, NetworkSpec};
 use crate::node::{
-    BugOf, Event, Exit, FileName, Lane, MachineId, MessageOf, Name, NodeId, ProbeOf, Process,
-    RareEventOf, SiteOf, Work,
+    BugOf, BuggifyPointOf, Event, Exit, FileName, Lane, MachineId, MessageOf, Name, NodeId,
+    ProbeOf, Process, SiteOf, Work,
 };
 use crate::payload::Payload;
 use crate::time::Instant;
@@ -66,6 +71,7 @@ pub struct World<P: Process, W> {
     causal_log: Option<Box<CausalLog>>,
 }
 
+/// Result of [`World::step`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorldStep {
     /// One event was handled.
@@ -113,7 +119,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             crash_loops: vec![],
             armed_hits: vec![],
             bugs: PlantedBugs::new(),
-            rare: RareEvents::new::<RareEventOf<P>>(&RngRoot::new(seed)),
+            buggify: BuggifyPoints::new::<BuggifyPointOf<P>>(&RngRoot::new(seed)),
             memory: 0,
             probes: vec![Default::default(); ProbeOf::<P>::ALL.len()],
             last_advance: (Instant::ZERO, 0),
@@ -126,8 +132,8 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
     /// Adds a running machine. Ids are assigned in call order.
     ///
     /// # Panics
-    /// If the specification has no core, a disk or card without speed, or a clock that stands
-    /// still; or for the 65,537th machine.
+    /// If the specification has no cores, a disk or NIC speed of zero, or a clock rate that is not
+    /// positive; or for the 65,537th machine.
     pub fn add_machine(&mut self, spec: MachineSpec) -> MachineId {
         let id = MachineId(u16::try_from(self.kernel.machines.len()).expect("too many machines"));
         let draws = self.kernel.rng.draws(Purpose::Disk, u64::from(id.0));
@@ -137,8 +143,8 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         id
     }
 
-    /// Makes the processes of a machine the parts of one server: their lanes with the same number
-    /// are one thread, and they see each other's locks.
+    /// Makes the processes of a machine act as one server: their lanes with the same number are one
+    /// thread, and they see each other's locks.
     pub fn share_server(&mut self, machine: MachineId) {
         self.kernel.machine(machine).server.get_or_insert_default();
     }
@@ -155,7 +161,10 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         self.boot_with(node, image, P::clone);
     }
 
-    /// Like [`World::boot`], for a process that cannot be cloned: `start` makes each incarnation.
+    /// Like [`World::boot`], for a process that cannot be cloned: `start` creates each incarnation.
+    ///
+    /// # Panics
+    /// If there is no such machine, or the address is in use.
     pub fn boot_with(&mut self, node: NodeId, image: P, start: fn(&P) -> P) {
         let machine = self.kernel.machines.get(usize::from(node.machine.0));
         let up = machine.expect("a process runs on a machine that exists").up;
@@ -374,6 +383,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         let mut step = WorldStep::Handled;
         if state.busy_until <= now {
             let mut next = None;
+            // Skip the timers that were cancelled while they waited.
             while let Some(handle) = state.backlog.pop_front() {
                 if kernel.queue.get(handle).is_some() {
                     if let Some(log) = &mut self.causal_log {
@@ -437,6 +447,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         let me = node.id;
         let owner = ProcessId { slot, incarnation: node.incarnation };
         let mut process = node.process.take().expect("a living process is not in a handler");
+        // Add the time, the receiver and the event to the digest of the run.
         let mixer = &mut kernel.mixer;
         let address = (me.word() << 16) | u64::from(lane.0);
         mixer.fast_pair(now.0, (run_digest::kind(&event) << 56) | address);
@@ -508,18 +519,19 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
 }
 
 impl<P: Process, W> World<P, W> {
-    /// Continues with the random streams of [`World::fork`] `n`, in place.
+    /// Switches this world to the random streams that [`World::fork`] would use for `n`.
     pub fn reseed(&mut self, n: u64) {
         self.kernel.reseed(n);
     }
-    /// Makes all later work of threads, disks and the network `factor` times as fast. Timers and
-    /// faults keep their times. For an experiment on a copy: no replay has the change.
+    /// Makes all later CPU, disk and network work `factor` times as fast. Timers and faults keep
+    /// their times. Meant for experiments on a clone, because a replay would not include the
+    /// change.
     pub fn speed_up(&mut self, factor: u64) {
         self.kernel.speed *= factor;
         self.kernel.net.speed_up(factor);
         for machine in &mut self.kernel.machines {
             machine.disk.speed_up(factor);
-            machine.card.speed_up(factor);
+            machine.nic.speed_up(factor);
         }
     }
     /// True time.
@@ -539,6 +551,7 @@ impl<P: Process, W> World<P, W> {
     pub fn lifecycle_changes(&self) -> u64 {
         self.kernel.lifecycle_changes
     }
+    /// Number of events in the queue.
     pub fn pending_events(&self) -> usize {
         self.kernel.queue.len()
     }
@@ -558,9 +571,11 @@ impl<P: Process, W> World<P, W> {
     pub fn corrupted(&self) -> CorruptionStats {
         self.kernel.net.corrupted
     }
+    /// The seed with which the world was created.
     pub fn seed(&self) -> u64 {
         self.kernel.rng.seed()
     }
+    /// Returns the watcher.
     pub fn watcher(&self) -> &W {
         &self.watcher
     }
@@ -572,7 +587,8 @@ impl<P: Process, W> World<P, W> {
     pub fn process(&self, node: NodeId) -> Option<&P> {
         self.kernel.node(node)?.process.as_deref()
     }
-    /// As [`World::process`], for a cache or an experiment on a copy. No replay has the change.
+    /// Mutable version of [`World::process`]. Meant for caches and for experiments on a clone,
+    /// because a replay would not include the change.
     pub fn process_mut(&mut self, node: NodeId) -> Option<&mut P> {
         let slot = self.kernel.slot(node)?;
         self.kernel.nodes[slot as usize].process.as_deref_mut()
@@ -599,7 +615,7 @@ impl<P: Process, W> World<P, W> {
         self.kernel.machines.get(usize::from(machine.0)).map(|m| &m.spec)
     }
     /// Whether a device of a machine has pending work. The CPU counts only if all cores are busy,
-    /// and the disk and the network card only if no fault slows them down.
+    /// and the disk and the NIC only if no fault slows them down.
     pub fn is_busy(&self, machine: MachineId, device: Device) -> bool {
         let machine = self.kernel.machines.get(usize::from(machine.0));
         machine.is_some_and(|machine| machine.is_busy(self.kernel.now, device))
@@ -654,6 +670,7 @@ impl<P: Process, W> World<P, W> {
     pub fn memory_in_use(&self) -> u64 {
         self.kernel.memory
     }
+    /// Number of machines, whether up or down.
     pub fn machine_count(&self) -> usize {
         self.kernel.machines.len()
     }
@@ -692,7 +709,7 @@ impl<P: Process, W> World<P, W> {
     pub fn cached_file(&self, machine: MachineId, file: &str) -> Option<Payload> {
         self.files(machine)?.content(file).map(|c| c.read())
     }
-    /// Returns the checksum of [`World::cached_file`], and the version that has it.
+    /// Returns the checksum of [`World::cached_file`], and the file version that it belongs to.
     pub fn file_checksum(&self, machine: MachineId, file: &str) -> Option<(u64, FileVersion)> {
         self.files(machine)?.checksum(file)
     }
@@ -705,7 +722,7 @@ impl<P: Process, W> World<P, W> {
         self.files(machine).is_some_and(|files| files.content(file).is_some())
     }
     /// Returns a counter that grows whenever a file on the machine is written, renamed, removed or
-    /// damaged.
+    /// corrupted.
     pub fn disk_edits(&self, machine: MachineId) -> u64 {
         self.files(machine).map_or(0, |files| files.edits())
     }
@@ -713,11 +730,11 @@ impl<P: Process, W> World<P, W> {
     pub fn enable_bug(&mut self, bug: BugOf<P>) {
         self.kernel.bugs.enable(bug);
     }
-    /// Enables a rare event with a probability of `ppm` millionths per occasion. The draw depends
-    /// on the seed, the event's name, the process, and the number of that process's earlier
+    /// Enables a buggify point with a probability of `ppm` millionths per occasion. The draw
+    /// depends on the seed, the point's name, the process, and the number of that process's earlier
     /// occasions. This is FoundationDB's `BUGGIFY`, keyed by name instead of source line.
-    pub fn enable_rare_event(&mut self, event: RareEventOf<P>, ppm: u32) {
-        self.kernel.rare.enable(event, ppm);
+    pub fn enable_buggify_point(&mut self, event: BuggifyPointOf<P>, ppm: u32) {
+        self.kernel.buggify.enable(event, ppm);
     }
     /// Makes all components report every occasion of a planted bug, enabled or not,
     /// so that [`World::bug_occasions`] is complete. Does not otherwise change the run.
@@ -735,9 +752,9 @@ impl<P: Process, W> World<P, W> {
         let counts = self.kernel.bugs.iter().map(|(bug, state)| (bug, state.occasions));
         counts.filter(|(_, occasions)| *occasions > 0)
     }
-    /// Number of times that a rare event happened.
-    pub fn rare_event_fired(&self, event: RareEventOf<P>) -> u64 {
-        self.kernel.rare.fired(event)
+    /// Number of times that a buggify point fired.
+    pub fn buggify_point_fired(&self, event: BuggifyPointOf<P>) -> u64 {
+        self.kernel.buggify.fired(event)
     }
     /// Number of times that a probe was reached.
     pub fn probe_hits(&self, probe: ProbeOf<P>) -> u64 {
@@ -745,8 +762,8 @@ impl<P: Process, W> World<P, W> {
     }
     /// Number of times that the selected processes have reached a probe.
     pub fn probe_hits_of(&self, probe: ProbeOf<P>, selects: &dyn Fn(NodeId) -> bool) -> u64 {
-        let all = self.kernel.probes[probe.index()].iter();
-        all.filter(|(node, _)| selects(**node)).map(|(_, hits)| *hits).sum()
+        let by_process = self.kernel.probes[probe.index()].iter();
+        by_process.filter(|(node, _)| selects(**node)).map(|(_, hits)| *hits).sum()
     }
     /// Turns recording of the last handled event's text on or off. Never changes the digest.
     pub fn describe_events(&mut self, on: bool) {
@@ -796,6 +813,6 @@ impl<P: Process> Kernel<P> {
             let owner = node.id.word() | (u64::from(node.incarnation) << 32);
             node.draws = rng.draws(Purpose::Process, owner);
         }
-        self.rare.reseed::<RareEventOf<P>>(&rng);
+        self.buggify.reseed::<BuggifyPointOf<P>>(&rng);
     }
 }

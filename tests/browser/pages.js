@@ -14,17 +14,17 @@ const RUNS = {
   "word-count": ["run word-count --set input.words.count=8000", 0],
   sql: ["run shop.sql", 0],
   large: ["run word-count --set input.words.count=8000 --set cluster.workers=200 --set topology.max-parallelism=256 --set topology.parallelism.count=200", 0],
-  broken: ["run shop.sql --bug retraction-ignored", 1],
+  failed: ["run shop.sql --bug retraction-ignored", 1],
   long: ["run word-count --set input.words.count=150 --set input.rate=2/min --set checkpoint.interval=5min", 0],
 };
 const FOLDERS = {
-  compare: ["compare word-count --recovery checkpoints,changelog,micro-batches --seeds 6 --set input.words.count=8000", 0],
+  compare: ["sweep word-count --recovery checkpoints,changelog,micro-batches --seeds 6 --set input.words.count=8000", 0],
   campaign: ["campaign storm --bug zombie-accepted --seeds 2 --no-shrink", 1],
   sweep: ["sweep word-count --vary checkpoint.interval=1s,2s --seeds 2 --set input.words.count=8000", 0],
 };
 
-function run(words, code, program = process.env.STORMGLASS) {
-  const { status, stderr } = spawnSync(program, words.split(" "), { encoding: "utf8" });
+function run(words, code, binary = process.env.STORMGLASS) {
+  const { status, stderr } = spawnSync(binary, words.split(" "), { encoding: "utf8" });
   assert.equal(status, code, stderr);
 }
 
@@ -82,7 +82,7 @@ for (const [name, [words, code]] of Object.entries(RUNS)) test(name, async () =>
     const { triggered, parts } = data.checkpoints.find(one => one.bytes);
     await slide(triggered + Math.max(...parts.map(part => part[2])) - 1);
     assert.ok(await page.locator(".barrier:visible").count(), "a barrier travels");
-    await slide(data.lives.find(life => life.until >= 0 && data.nodes[life.node].startsWith("worker")).until);
+    await slide(data.incarnations.find(incarnation => incarnation.until >= 0 && data.nodes[incarnation.node].startsWith("worker")).until);
     assert.ok(await page.locator("#processes .down").count(), "a worker is down");
 
     await slide(0);
@@ -90,14 +90,14 @@ for (const [name, [words, code]] of Object.entries(RUNS)) test(name, async () =>
     await page.waitForFunction(() => $("slider").value > 0);
     await page.click("#play");
 
-    await page.click("tr[data-life] td");
+    await page.click("tr[data-lineage] td");
     assert.match(await page.textContent("dialog[open]"), /arrives.*reads.*executes/s);
-    await check("-life", false);
+    await check("-lineage", false);
     const at = await page.getAttribute("dialog li:last-child", "data-at");
     await page.click("dialog li:last-child");
     assert.ok(Math.abs(await page.inputValue("#slider") - at) <= 1, "a line moves the slider");
 
-    await page.evaluate(() => showStory(S.w.findIndex(words => words.includes(" complete, "))));
+    await page.evaluate(() => showHistoryEntry(S.w.findIndex(words => words.includes(" complete, "))));
     assert.ok(await page.locator("ol.causes li").count() > 2, "an event has its causes");
   });
 });
@@ -108,7 +108,7 @@ for (const [name, [words, code]] of Object.entries(FOLDERS)) test(name, async ()
   await inEachView(name, name + "/index.html", async page => {
     if (name !== "campaign") return assert.ok((await page.locator("figure svg").boundingBox()).width > 800, "the figure can be read");
     await page.click("#failures a");
-    await page.waitForSelector("#broken");
+    await page.waitForSelector("#violations");
   });
 });
 

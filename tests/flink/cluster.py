@@ -69,7 +69,7 @@ def start_task_manager():
     name = f"tm{len(processes)}"
     processes[name] = java("org.apache.flink.runtime.taskexecutor.TaskManagerRunner",
                            "--configDir", ".", f"-Dtaskmanager.resource-id={name}")
-    wait(lambda: any(of["id"] == name for of in ask("/taskmanagers")["taskmanagers"]))
+    wait(lambda: any(manager["id"] == name for manager in ask("/taskmanagers")["taskmanagers"]))
 
 
 def caught_up(since, on_time_ms=ON_TIME_MS):

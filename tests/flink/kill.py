@@ -17,7 +17,7 @@ from pathlib import Path
 from cluster import (ADDRESS, REST, ask, caught_up, cluster, java, kill_task_manager,
                      latest_checkpoint, running_job, start_task_manager, wait)
 
-PROGRAM, JOB = Path(sys.argv[1]).resolve(), Path(__file__).resolve().with_name("Trips.java")
+EXECUTABLE, JOB = Path(sys.argv[1]).resolve(), Path(__file__).resolve().with_name("Trips.java")
 INTERVALS = 10, 40
 
 
@@ -29,9 +29,9 @@ def submit(interval):
 
 def kill(job, interval, phase):
     """Returns the seconds from a kill until the job has caught up."""
-    calm = wait(lambda: caught_up(0))
+    caught_up_at = wait(lambda: caught_up(0))
     latest = lambda: latest_checkpoint(job)
-    wait(lambda: latest()["trigger_timestamp"] > calm * 1000)
+    wait(lambda: latest()["trigger_timestamp"] > caught_up_at * 1000)
     time.sleep((latest()["latest_ack_timestamp"] / 1000 + phase * interval - time.time()) % interval)
     killed = kill_task_manager(job)
     seconds = wait(lambda: caught_up(killed + 2)) - killed
@@ -43,10 +43,10 @@ def kill(job, interval, phase):
 def predict():
     wait(lambda: caught_up(0))
     time.sleep(50)  # Rates are those of the last minute, which must not include the start.
-    subprocess.run([PROGRAM, "import", "flink", ADDRESS, "--out", "trips"], check=True)
-    advise = [PROGRAM, "advise", "trips/scenario.toml", "--mtbf", "2d", "--json", "--set"]
-    advice = {of: json.loads(subprocess.check_output([*advise, f"checkpoint.interval={of}s"])) for of in INTERVALS}
-    return {of: advice[of]["today"]["recovery"]["mean"] for of in INTERVALS}
+    subprocess.run([EXECUTABLE, "import", "flink", ADDRESS, "--out", "trips"], check=True)
+    advise = [EXECUTABLE, "advise", "trips/scenario.toml", "--mtbf", "2d", "--json", "--set"]
+    advice = {interval: json.loads(subprocess.check_output([*advise, f"checkpoint.interval={interval}s"])) for interval in INTERVALS}
+    return {interval: advice[interval]["today"]["recovery"]["mean"] for interval in INTERVALS}
 
 
 with cluster(JOB):
@@ -60,5 +60,5 @@ with cluster(JOB):
             real.append(kill(job, interval, phase))
         ratios.append(predicted[interval] / statistics.mean(real))
         print(f"interval {interval} s: predicted {predicted[interval]:.1f} s, real",
-              ", ".join(f"{of:.1f}" for of in real), f"s, ratio of the means {ratios[-1]:.2f}", flush=True)
+              ", ".join(f"{seconds:.1f}" for seconds in real), f"s, ratio of the means {ratios[-1]:.2f}", flush=True)
 sys.exit(any(abs(ratio - 1) > 0.2 for ratio in ratios))

@@ -83,7 +83,7 @@ def campaign_seconds(options, case, seeds, folder):
             "max-records": RECORDS, "backend": case["backend"], "buffer-timeout": BUFFER_TIMEOUT}
     lines = [f"topology.jar.{key} = {json.dumps(value)}\n" for key, value in keys.items() if value]
     Path(folder, "speed.toml").write_text(FAULTS + "".join(lines))
-    command = [options.program, "campaign", "speed.toml", "--flink", options.flink]
+    command = [options.binary, "campaign", "speed.toml", "--flink", options.flink]
     command += ["--allow-programs", "--seeds", str(seeds), "--jobs", "1", "--no-shrink"]
     for topic, records in case["topics"].items():
         Path(folder, f"{topic}.txt").write_text("\n".join(records) + "\n")
@@ -94,7 +94,7 @@ def campaign_seconds(options, case, seeds, folder):
     return seconds
 
 
-def measure_turn(options, case, folder):
+def measure_round(options, case, folder):
     """Returns the cost of a seed, as a share of the cost of a run in the mini cluster."""
     runs = options.warm_up + options.runs
     short, long = (campaign_seconds(options, case, n, folder) for n in (options.warm_up, runs))
@@ -120,7 +120,7 @@ def parse_options():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add, path = parser.add_argument, os.path.abspath
-    add("program", type=path)
+    add("binary", type=path)
     add("jar", type=path)
     add("arguments", nargs="*", help="of the job, with absolute paths")
     add("--flink", type=path, required=True)
@@ -129,9 +129,9 @@ def parse_options():
     add("--input", action="append", default=[], metavar="TOPIC=FILE")
     add("--replace", action="append", default=[], metavar="SINK")
     add("--backend", choices=["heap", "rocksdb"], help="default: both")
-    add("--turns", type=int, default=3)
-    add("--warm-up", type=int, default=10, help="runs per turn that are not measured")
-    add("--runs", type=int, default=30, help="measured runs per turn")
+    add("--rounds", type=int, default=3)
+    add("--warm-up", type=int, default=10, help="runs per round that are not measured")
+    add("--runs", type=int, default=30, help="measured runs per round")
     return parser.parse_intermixed_args()
 
 
@@ -140,11 +140,11 @@ def main():
     with tempfile.TemporaryDirectory() as folder:
         compile_driver(options.flink, folder)
         case = record_case(options, folder)
-        # The program compiles its host at first use.
+        # The binary compiles its host at first use.
         campaign_seconds(options, case | {"backend": "heap"}, 1, folder)
         for backend in [options.backend] if options.backend else ["heap", "rocksdb"]:
             case["backend"] = backend
-            ratios = [measure_turn(options, case, folder) for _ in range(options.turns)]
+            ratios = [measure_round(options, case, folder) for _ in range(options.rounds)]
             medians.append(statistics.median(ratios))
             print(f"{backend}: median ratio {medians[-1]:.2f}", flush=True)
     sys.exit(max(medians) > 1)

@@ -3,7 +3,7 @@
 #
 #     tests/multilang/quickstart.sh target/release/stormglass [SEEDS]
 set -euo pipefail
-export PYTHONPATH=$("$(dirname "$0")/../../.ci/libraries") program=$(realpath "$1")
+export PYTHONPATH=$("$(dirname "$0")/../../.ci/libraries") stormglass=$(realpath "$1")
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
@@ -25,7 +25,7 @@ streams:
 YAML
 for pass in first second; do
   for seed in $(seq "${2:-100}"); do
-    "$program" run topology.yaml --seed "$seed" --case "$pass.json" --json || (($? == 1))
+    "$stormglass" run topology.yaml --seed "$seed" --case "$pass.json" --json || (($? == 1))
   done > $pass &
 done
 wait -n && wait -n
@@ -33,7 +33,7 @@ cmp first second
 python3 - <<'PYTHON'
 import json
 runs = json.loads("[" + open("first").read().replace("}\n{", "},{") + "]")
-lost = sum("`count_bolt` keeps state in the memory of its child, and lost" in str(of) for of in runs)
+lost = sum("`count_bolt` keeps state in the memory of its subprocess, and lost" in str(of) for of in runs)
 print(len(runs), "seeds are equal in both runs;", lost, "report the lost counts")
 assert lost
 PYTHON

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the CPU time of a tuple through one pystorm bolt, child included, in turns with that of
+"""Measures the CPU time of a tuple through one pystorm bolt, subprocess included, alternating with that of
 a bare driver in C which sends the same tuples and heartbeats.
 
     PYTHONPATH=$(.ci/libraries) tests/multilang/speed.py target/release/stormglass
@@ -52,7 +52,7 @@ def bare():
 
 
 def simulated():
-    subprocess.run([PROGRAM, "run", "job.toml", "--allow-programs"], check=True, stdout=-1)
+    subprocess.run([EXECUTABLE, "run", "job.toml", "--allow-programs"], check=True, stdout=-1)
 
 
 def cpu(run):
@@ -61,7 +61,7 @@ def cpu(run):
     return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
 
 
-PROGRAM = os.path.abspath(sys.argv[1])
+EXECUTABLE = os.path.abspath(sys.argv[1])
 with tempfile.TemporaryDirectory() as folder:
     os.chdir(folder)
     for name, text in FILES.items():

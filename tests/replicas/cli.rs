@@ -1,10 +1,10 @@
-//! The command line of a protocol.
+//! Tests of the command line of a protocol's binary, on the `replicas` template.
 
 use std::process::Command;
 
 use tempfile::{TempDir, tempdir};
 
-/// Returns both outputs of a command that must end with `code`.
+/// Runs a command, asserts that it exits with `code`, and returns its stdout and stderr.
 #[track_caller]
 fn run(folder: &TempDir, code: i32, arguments: &str) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_replicas"));
@@ -19,7 +19,7 @@ fn a_run_is_saved_replayed_shrunk_explained_and_pinned() {
     let folder = &tempdir().unwrap();
     assert_eq!(
         run(folder, 1, "run --bug no-sync --case a.json")
-            + "reproduced: same digest, same verdict\n",
+            + "reproduced: same digest (hash of all events), same verdict\n",
         run(folder, 1, "replay a.json")
     );
     run(folder, 1, "shrink a.json");
@@ -72,7 +72,7 @@ fn shards_merge_to_the_whole_campaign() {
     }
     assert_eq!(run(folder, 0, "merge 2 1 --out both"), whole);
     assert_eq!(read("both/rows.jsonl"), read("whole/rows.jsonl"));
-    assert!(run(folder, 2, "merge 1 --out half").contains("no result of seeds 1, 3, 5"));
+    assert!(run(folder, 2, "merge 1 --out half").contains("no results for seeds 1, 3, 5"));
     assert!(run(folder, 0, &format!("{campaign} --resume whole")).starts_with(&whole));
     let other = run(folder, 64, "campaign --seeds 12 --resume whole");
     assert!(other.contains("its settings of replicas are clients=2, not none"), "{other}");
@@ -85,14 +85,16 @@ fn medium_a_failure_of_a_shard_is_in_junit_and_on_the_page() {
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
     run(folder, 1, "campaign --bug no-sync --seeds 1 --no-shrink --shard 1/2 --out shard");
     run(folder, 1, "merge shard --out all --junit junit.xml");
-    let (junit, name) = (read("junit.xml"), "linearizable after crash-machine");
+    let (junit, name) =
+        (read("junit.xml"), "invariant `linearizable` violated after injecting crash-machine");
     assert!(junit.contains(&format!(r#"<testcase name="{name}" classname="replicas""#)), "{junit}");
     assert!(read("all/index.html").contains(name));
     assert!(read("all/replicas-0-no-sync.min.html").contains("completes operation"));
     run(folder, 1, "replay all/replicas-0-no-sync.min.case.json");
 }
 
-/// Without faults no write is repeated. Other shards may reach what one shard does not.
+/// Without faults, `repeated-write` is never reached. A single shard still passes, because other
+/// shards might reach it.
 #[test]
 fn only_the_whole_campaign_must_reach_each_sometimes() {
     let folder = &tempdir().unwrap();
@@ -100,7 +102,7 @@ fn only_the_whole_campaign_must_reach_each_sometimes() {
     run(folder, 0, &format!("{campaign} --shard 1/2 --out 1"));
     run(folder, 0, &format!("{campaign} --shard 2/2 --out 2"));
     let merged = run(folder, 1, "merge 1 2 --out both --junit junit.xml");
-    assert!(merged.starts_with("broken: `repeated-write` is not reached in 2 runs"), "{merged}");
+    assert!(merged.starts_with("failed: `repeated-write` is not reached in 2 runs"), "{merged}");
     let junit = std::fs::read_to_string(folder.path().join("junit.xml")).unwrap();
     assert!(junit.contains("`repeated-write` is not reached"), "{junit}");
 }

@@ -1,4 +1,4 @@
-//! The guide shows what this package's program prints.
+//! Checks that the guide shows the actual output of this package's binary.
 //!
 //! In a `shell` block, each line `$ PACKAGE ..` is followed by its standard output.
 
@@ -9,13 +9,13 @@ use std::process::Command;
 mod stored;
 
 #[test]
-fn the_guide_shows_the_output_of_the_program() {
+fn the_guide_shows_the_output_of_the_binary() {
     let path =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../reports/guide/test-your-protocol.md");
     let (page, folder) = (std::fs::read_to_string(&path).unwrap(), tempfile::tempdir().unwrap());
     let (mut lines, mut now, mut commands) = (page.lines().peekable(), String::new(), 0);
-    // The program is in the folder above that of this test.
-    let programs = std::env::current_exe().unwrap().with_file_name("..");
+    // The binary is in the folder above that of this test.
+    let binaries = std::env::current_exe().unwrap().with_file_name("..");
     while let Some(line) = lines.next() {
         now += &format!("{line}\n");
         if line.starts_with(concat!("$ ", env!("CARGO_PKG_NAME"), " ")) {
@@ -24,7 +24,7 @@ fn the_guide_shows_the_output_of_the_program() {
                 .is_some()
             {}
             let mut shell = Command::new("sh");
-            shell.args(["-c", &format!("PATH=\"$0:$PATH\"; {}", &line[2..])]).arg(&programs);
+            shell.args(["-c", &format!("PATH=\"$0:$PATH\"; {}", &line[2..])]).arg(&binaries);
             let output =
                 shell.current_dir(&folder).env_remove("CARGO_MANIFEST_DIR").output().unwrap();
             assert!(

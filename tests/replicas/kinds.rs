@@ -1,4 +1,4 @@
-//! The rows of the protocol and of the toy in the table of kinds of job.
+//! Runs the command tests that all job kinds share on the protocol kind and on the `toy` kind.
 
 use table::Row;
 
@@ -10,7 +10,7 @@ fn a_protocol_has_all_commands() {
     let folder = tempfile::tempdir().unwrap();
     let row = Row {
         kind: "protocol",
-        program: env!("CARGO_BIN_EXE_replicas"),
+        executable: env!("CARGO_BIN_EXE_replicas"),
         folder: folder.path(),
         variables: &[],
         job: "--bug no-sync",
@@ -30,7 +30,7 @@ fn a_kind_in_one_short_file_has_all_commands() {
     let folder = tempfile::tempdir().unwrap();
     let row = Row {
         kind: "toy",
-        program: env!("CARGO_BIN_EXE_toy"),
+        executable: env!("CARGO_BIN_EXE_toy"),
         folder: folder.path(),
         variables: &[],
         job: "counter",

@@ -1,6 +1,7 @@
-//! A whole kind of job, to show what the commands need: a counter that is saved every 10 records.
+//! A minimal but complete job kind, which shows what the commands require: a counter that is saved
+//! every 10 records.
 //!
-//! The fault `crash counter at N` makes it forget what it has not saved after record N.
+//! The fault `crash counter at N` loses the unsaved count after record N.
 
 use std::process::ExitCode;
 
@@ -57,7 +58,7 @@ impl JobKind for ToyKind {
 }
 
 struct ToyJob {
-    /// Written crashes, which replace those that a seed draws.
+    /// Explicit crashes, which replace the random ones of a seed.
     crashes: Option<Vec<u64>>,
     words: Vec<String>,
 }
@@ -80,7 +81,7 @@ impl Job for ToyJob {
     }
 }
 
-/// A case, and also its run. One record arrives each second.
+/// Serves as both the case and its run. One record arrives each second.
 #[derive(Clone)]
 struct Counter {
     seed: u64,
@@ -92,7 +93,7 @@ impl Counter {
         RECORDS.saturating_sub(self.crashes.iter().map(|record| record % 10).sum())
     }
     fn verdict(&self) -> Verdict {
-        if self.count() == RECORDS { Verdict::Holds } else { Verdict::Broken }
+        if self.count() == RECORDS { Verdict::Passed } else { Verdict::Failed }
     }
 }
 
@@ -119,9 +120,9 @@ impl Run for Counter {
     }
     fn contents(&self, _: Terminal) -> Page {
         let sentence = format!("{} of {RECORDS} records are counted", self.count());
-        Page::new(self.verdict(), self.verdict().label(), sentence)
+        Page::new(self.verdict(), self.verdict().name(), sentence)
     }
-    fn story(&self) -> String {
+    fn history(&self) -> String {
         self.crashes.iter().map(|record| format!("crash after record {record}\n")).collect()
     }
     fn rows(&self, _: bool) -> SinkRows {

@@ -1,10 +1,13 @@
-//! Searches for the covering array: the choices by which the first seeds cover all alternatives,
-//! and the pairs of `pairs`. A seed is the number of a large job here.
+//! Computes the covering array of generated jobs: the choices with which the first seeds cover
+//! every alternative, and the pairs of alternatives listed in `pairs`. Here a seed is the number of
+//! a large job.
 //!
-//! The search is greedy, one seed after the other, as in AETG (Cohen et al., 1997). Libraries for
-//! this need all dimensions and constraints in advance. Here both show only while jobs are drawn.
+//! The search is greedy, one seed after the other, as in AETG (Cohen et al., 1997). Existing
+//! libraries need all dimensions and constraints in advance, whereas here both are discovered only
+//! while jobs are drawn.
 //!
-//! A pair *can meet* if an accepted job had it. Before a pair is given up, jobs are forced to it.
+//! A pair is feasible (it *can meet*) if some valid job had it. Before a pair is considered
+//! infeasible, the search tries to force jobs to have it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -15,24 +18,25 @@ use stormglass_generators::jobs::GeneratedJob;
 use stormglass_generators::jobs::choice::ArrayRow;
 
 use self::coverage::{Coverage, Pair, Strategy};
-pub use self::mend::add_alternatives;
 use self::pairs::GROUPS;
 pub use self::pairs::paired_dimensions;
 pub use self::ranking::FIRST_SEEDS;
 use self::ranking::{Aim, Greedy, URGENT_FROM};
+pub use self::repair::add_alternatives;
 use crate::Fallible;
 use crate::sources::root;
 
 mod coverage;
-mod mend;
 mod pairs;
 mod ranking;
+mod repair;
 
 /// Number of seeds that the array steers.
 const ARRAY_SEEDS: u64 = 1_000;
 /// Maximum number of seeds that aim at one missing alternative or pair.
 const SEEDS_PER_TARGET: u32 = 3;
-/// Maximum number of jobs in one try to force a pair. It ends when both alternatives were offered.
+/// Maximum number of jobs in one attempt to force a pair. The attempt ends once both alternatives
+/// were offered.
 const DRAWS_PER_TRY: u32 = 3;
 
 const ARRAY_FILE: &str = "scenarios/generators/src/jobs/array.txt";
@@ -42,10 +46,13 @@ const HEADER: &str =
 const GUIDE_FILE: &str = "reports/guide/find-a-bug.md";
 const TABLE_START: &str = "| pairs | all | can meet |";
 
-/// Draws some thousand jobs, and runs none. Writes the array, and its table in the guide.
+/// Draws a few thousand jobs without running them. Writes the array, and its table in the guide.
+///
+/// # Errors
+/// If a file cannot be written, or a draw gives no valid job.
 pub fn refresh() -> Fallible<()> {
     let mut search = Search::default();
-    // A rehearsal shows the alternatives, and most of the pairs that can meet.
+    // A first pass discovers the alternatives, and most of the feasible pairs.
     for seed in 0..FIRST_SEEDS {
         search.steer(seed, &[]);
         search.coverage.record_job(Some(seed));
@@ -128,7 +135,7 @@ impl Search {
         (*seeds <= SEEDS_PER_TARGET).then_some(targets)
     }
 
-    /// Forces the wanted pairs that have not met.
+    /// Tries to force the wanted pairs that no job has had yet.
     fn force_pairs(&mut self, is_wanted: fn(&Pair) -> bool) {
         let pairs = &self.coverage.pairs;
         let wanted = Vec::from_iter((0..pairs.len()).filter(|at| is_wanted(&pairs[*at])));

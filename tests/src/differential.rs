@@ -1,7 +1,7 @@
-//! Differential tests of our SQL engine against Flink.
+//! Differential tests of the built-in SQL engine against Flink.
 //!
 //! `scripts` draws a [`case`] with its `rows`. [`recorder`] adds the outputs of a hosted Flink,
-//! [`comparison`] sets ours against them, and [`shrink`] reduces a case that differs. [`command`]
+//! [`comparison`] compares ours with them, and [`shrink`] reduces a case that differs. [`command`]
 //! does all that for many seeds.
 
 pub mod case;

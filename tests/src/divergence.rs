@@ -31,7 +31,7 @@ pub fn describe_divergence(left: &Run, right: &Run) -> String {
             break;
         }
         if at > HORIZON || l.now() < at {
-            return "the two never part".to_string();
+            return "the runs never diverge".to_string();
         }
         (left, right) = (l, r);
     }
@@ -46,9 +46,9 @@ pub fn describe_divergence(left: &Run, right: &Run) -> String {
     }
     let (same, at) = (left.now(), left.now() + Span::nanos(1));
     let (l, r) = (advanced_to(&left, at), advanced_to(&right, at));
-    let mut text = format!("they are the same until {same}");
+    let mut text = format!("the runs are identical until {same}");
     let (before, events) = (left.world().events(), (l.world().events(), r.world().events()));
-    write!(text, ", event {before}, and part at {at}, by event {} and {}", events.0, events.1)
+    write!(text, ", event {before}, and diverge at {at}, by event {} and {}", events.0, events.1)
         .expect("a string takes all");
     if let Some(found) = first_divergence(left.world().clone(), right.world().clone(), at) {
         let [one, two] = [found.left.text, found.right.text]

@@ -8,29 +8,29 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 
 use stormglass::text::words::{Names, instant};
-use stormglass_audit::hard_input::HardInput;
+use stormglass_audit::edge_case::EdgeCase;
 use stormglass_format::plan::Trigger;
 use stormglass_format::problem::Diagnostic;
 use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::outcome::audit::{AuditCounts, declared_hard_inputs};
+use stormglass_scenarios::outcome::audit::{AuditCounts, declared_edge_cases};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 use stormglass_verdict::layout::ClusterLayout;
 
 /// Environment variable that selects the seeds, such as `5000` or `17..18`.
 pub const SEEDS: &str = "GENERATED_JOBS";
-/// Limits the time that a probe costs which never fires.
+/// Limits the time spent on a probe that never fires.
 const MAX_FURTHER_JOBS: u64 = 100;
 
-/// Verdict and description of a run that does not hold.
+/// Verdict and description of a run that does not pass.
 #[derive(Clone, Debug)]
 pub enum JobFailure {
-    /// An invariant is broken.
-    Broken(String),
-    /// The run is not judged.
-    NotJudged(String),
+    /// An invariant is violated.
+    Failed(String),
+    /// The run is inconclusive.
+    Inconclusive(String),
     /// Stormglass panicked outside the run, or refused a scenario that it had accepted before.
     Internal(String),
 }
@@ -40,55 +40,55 @@ pub enum JobFailure {
 pub struct JobCounts {
     /// Number of jobs that ran.
     pub jobs: u64,
-    /// Number of jobs that hold and published output.
+    /// Number of jobs that passed and published output.
     pub published: u64,
     /// Number of refused draws, which do not count as jobs.
     pub refused: u64,
-    /// Jobs that do not hold, by seed.
+    /// Jobs that do not pass, by seed.
     pub failures: BTreeMap<u64, JobFailure>,
-    /// Of all jobs, whatever their verdict.
+    /// Audit counts of all jobs, whatever their verdict.
     pub audit: AuditCounts,
     offered: BTreeSet<Feature>,
-    /// Features of the jobs that were judged.
-    judged: BTreeSet<Feature>,
-    /// The probes of drawn alternatives, and whether each has fired in a judged job with its
+    /// Features of the jobs that passed or failed.
+    checked: BTreeSet<Feature>,
+    /// The probes of the drawn alternatives, and whether each has fired in a checked job with that
     /// alternative.
     probes: BTreeMap<(Feature, &'static str), bool>,
-    /// The hard inputs that have arrived at an operator in a job that holds.
-    hard_inputs: BTreeSet<HardInput>,
+    /// The edge cases that have arrived at an operator in a job that passes.
+    edge_cases: BTreeSet<EdgeCase>,
 }
 
 impl JobCounts {
-    /// Returns the numbers of broken jobs, jobs not judged, and internal errors.
+    /// Returns the numbers of failed jobs, inconclusive jobs, and internal errors.
     pub fn verdicts(&self) -> [u64; 3] {
         let mut counts = [0; 3];
         for failure in self.failures.values() {
             counts[match failure {
-                JobFailure::Broken(_) => 0,
-                JobFailure::NotJudged(_) => 1,
+                JobFailure::Failed(_) => 0,
+                JobFailure::Inconclusive(_) => 1,
                 JobFailure::Internal(_) => 2,
             }] += 1;
         }
         counts
     }
 
-    /// Returns the alternatives that never led to the hard case for which they stand.
+    /// Returns the alternatives whose probe never fired.
     pub fn silent_probes(&self) -> Vec<(Feature, &'static str)> {
         self.probes.iter().filter(|(_, has_fired)| !**has_fired).map(|(probe, _)| *probe).collect()
     }
 
-    /// Returns the declared hard inputs that have not arrived at their operator.
-    pub fn missing_hard_inputs(&self) -> Vec<String> {
-        let mut missing = declared_hard_inputs();
-        missing.retain(|input| !self.hard_inputs.contains(input));
-        missing.iter().map(HardInput::to_string).collect()
+    /// Returns the declared edge cases that have not arrived at their operator.
+    pub fn missing_edge_cases(&self) -> Vec<String> {
+        let mut missing = declared_edge_cases();
+        missing.retain(|input| !self.edge_cases.contains(input));
+        missing.iter().map(EdgeCase::to_string).collect()
     }
 
-    /// Runs those jobs of further seeds that have an alternative that was never judged, or whose
-    /// probe is silent, until there is none or `MAX_FURTHER_JOBS` have run. First it runs all
-    /// while a hard input is missing: which job brings one depends on its records.
+    /// Runs jobs of further seeds to close gaps in coverage, up to `MAX_FURTHER_JOBS`. While an
+    /// edge case is missing, it runs every job, because any job's records may produce one. Then it
+    /// runs only jobs with an alternative that was never checked or whose probe never fired.
     pub fn complete(&mut self, mut seeds: Range<u64>) {
-        while !self.missing_hard_inputs().is_empty()
+        while !self.missing_edge_cases().is_empty()
             && let Some(seed) = seeds.next()
         {
             self.run_further(seed);
@@ -96,7 +96,7 @@ impl JobCounts {
         let max_jobs = self.jobs + MAX_FURTHER_JOBS;
         for seed in seeds {
             let silent = self.silent_probes().into_iter().map(|(feature, _)| feature);
-            let missing = Vec::from_iter(silent.chain(self.never_judged()));
+            let missing = Vec::from_iter(silent.chain(self.never_checked()));
             if missing.is_empty() || self.jobs == max_jobs {
                 return;
             }
@@ -113,22 +113,22 @@ impl JobCounts {
         self.add(seed, job.as_ref(), run);
     }
 
-    /// Returns the offered alternatives that appeared in no judged job.
-    pub fn never_judged(&self) -> Vec<Feature> {
-        self.offered.difference(&self.judged).copied().collect()
+    /// Returns the offered alternatives that appeared in no checked job.
+    pub fn never_checked(&self) -> Vec<Feature> {
+        self.offered.difference(&self.checked).copied().collect()
     }
 }
 
 impl fmt::Display for JobCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let JobCounts { jobs, published, refused, .. } = self;
-        let [broken, not_judged, internal] = self.verdicts();
+        let [failed, inconclusive, internal] = self.verdicts();
         write!(
             f,
-            "jobs={jobs} holds={} broken={broken} not-judged={not_judged} internal={internal} \
+            "jobs={jobs} passed={} failed={failed} inconclusive={inconclusive} internal={internal} \
              with-output={published} refused-draws={refused} alternatives={}/{}",
             jobs - self.failures.len() as u64,
-            self.judged.len(),
+            self.checked.len(),
             self.offered.len(),
         )
     }
@@ -144,10 +144,10 @@ pub fn setup_of(job: &GeneratedJob, settings: &[&str]) -> Result<Setup, Diagnost
     Ok(setup.recording(|record| record.asserts_identities = true))
 }
 
-/// Runs a setup, and returns the number of outputs if it holds.
+/// Runs a setup, and returns the number of outputs if it passes.
 ///
 /// # Errors
-/// If the run does not hold.
+/// If the run does not pass.
 pub fn run_and_check(setup: Setup) -> Result<u64, JobFailure> {
     checked_outcome(setup, &mut AuditCounts::default())
         .map(|outcome| outcome.published.values().sum())
@@ -173,12 +173,12 @@ fn checked_outcome(setup: Setup, audit: &mut AuditCounts) -> Result<RunOutcome, 
     let (names, outcome) =
         (Names { places, topology: &topology, trace: None, script: None }, setup.run());
     *audit += outcome.audit_counts();
-    match (outcome.violations(), outcome.unjudged()) {
+    match (outcome.violations(), outcome.inconclusive_reason()) {
         ([], None) => Ok(outcome),
-        ([], Some(unjudged)) => Err(JobFailure::NotJudged(names.doubt(unjudged))),
+        ([], Some(reason)) => Err(JobFailure::Inconclusive(names.inconclusive_reason(reason))),
         ([first, ..], _) => {
             let (name, at) = (first.finding.name(), instant(first.at));
-            Err(JobFailure::Broken(format!("{name} at {at}: {}", names.finding(&first.finding))))
+            Err(JobFailure::Failed(format!("{name} at {at}: {}", names.finding(&first.finding))))
         }
     }
 }
@@ -216,7 +216,7 @@ fn run_one(seed: u64) -> (Option<GeneratedJob>, JobRun) {
         let setup = setup_of(drawn.insert(GeneratedJob::draw(seed)), &[]);
         let mut setup = setup.map_err(|problem| JobFailure::Internal(problem.to_string()))?;
         setup.record.disabled_bugs = true;
-        setup.record.hard_inputs = true;
+        setup.record.edge_cases = true;
         setup.record.recovery_time = true;
         checked_outcome(setup, &mut audit)
     }));
@@ -233,7 +233,7 @@ impl JobCounts {
         self.jobs += 1;
         self.audit += audit;
         if let Ok(outcome) = &verdict {
-            self.hard_inputs.extend(outcome.hard_inputs.keys());
+            self.edge_cases.extend(outcome.edge_cases.keys());
         }
         self.published += u64::from(
             verdict
@@ -247,14 +247,14 @@ impl JobCounts {
                 *self.probes.entry(*probe).or_default() |=
                     verdict.as_ref().is_ok_and(|outcome| has_fired(probe.1, outcome));
             }
-            if matches!(verdict, Ok(_) | Err(JobFailure::Broken(_))) {
-                self.judged.extend(&job.features);
+            if matches!(verdict, Ok(_) | Err(JobFailure::Failed(_))) {
+                self.checked.extend(&job.features);
             }
         }
         let Err(failure) = verdict else { return };
         let (verdict, text) = match &failure {
-            JobFailure::Broken(text) => ("broken", text),
-            JobFailure::NotJudged(text) => ("not judged", text),
+            JobFailure::Failed(text) => ("failed", text),
+            JobFailure::Inconclusive(text) => ("inconclusive", text),
             JobFailure::Internal(text) => ("internal error", text),
         };
         _ = writeln!(

@@ -1,5 +1,5 @@
-//! Helpers shared by the workspace's integration tests. `tests/tests/it` has those by subject, and
-//! `tests/tests/conformance` the traces that were recorded from real systems.
+//! Helpers shared by the workspace's integration tests. `tests/tests/it` contains those tests by
+//! subject, and `tests/tests/conformance` replays traces that were recorded from real systems.
 //!
 //! In reading order: [`runs`] sets up runs that are short enough for a test; [`divergence`] finds
 //! where two runs diverge; [`sources`] reads the source tree; [`generated`] runs generated jobs;
@@ -7,10 +7,10 @@
 //!
 //! The tools of `cargo xtask`:
 //!
-//! * [`refresh`] writes the stored texts, among them the [`covering_array`] of generated jobs.
+//! * [`refresh`] regenerates checked-in files, among them the [`covering_array`] of generated jobs.
 //! * [`self_test`] searches for the planted bugs, and [`pins`] keeps a seed that catches each.
 //! * [`differential`] runs generated scripts on our engine and on Flink, and compares them.
-//! * [`mutants`] runs the small changes of the engine that [`mutation`] finds.
+//! * [`mutants`] runs mutation tests with the engine changes that [`mutation`] generates.
 
 pub mod covering_array;
 pub mod differential;

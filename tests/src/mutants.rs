@@ -1,5 +1,5 @@
-//! The command `mutants`: measures how many random changes of the engine the scenario `general`
-//! catches. It needs `git`, `sh` and `timeout`.
+//! The command `mutants`: mutation testing. It measures how many random changes to the engine the
+//! scenario `general` catches, and needs `git`, `sh` and `timeout`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,14 +16,14 @@ use crate::Fallible;
 use crate::mutation::{Mutant, exempt_ranges, mutants_of};
 
 /// Draws mutants of the engine, builds them into one copy of the tree, and runs seeds of `general`
-/// with each. Read the survivors: each is harmless, or a miss.
+/// with each. Review the survivors: each is either harmless or a gap in the tests.
 #[derive(clap::Args)]
 pub struct MutantsArgs {
     /// Seed of the sample.
     #[arg(required_unless_present = "coverage")]
     sample: Option<u64>,
-    /// Instead, print the share of the same code that runs with an audited result execute. It needs
-    /// `llvm-profdata` and `llvm-cov` of the compiler's version of LLVM.
+    /// Instead, print the code coverage of the runs whose result is audited. Needs `llvm-profdata`
+    /// and `llvm-cov` for the compiler's LLVM version.
     #[arg(long, conflicts_with = "sample")]
     coverage: bool,
     /// Number of mutants to draw. Those that do not compile are left out.
@@ -34,8 +34,8 @@ pub struct MutantsArgs {
     seeds: u64,
 }
 
-/// Modules of `engine` that are checks, that neither run in a cluster nor plan a query, or that
-/// serve other programs, which `general` cannot start.
+/// Modules of `engine` that are not mutated: checkers, code that neither runs in a cluster nor
+/// plans a query, and hosts for external processes, which `general` cannot start.
 const EXCLUDED: &[&str] = &[
     "tests",
     "benches",
@@ -56,7 +56,8 @@ const EXCLUDED: &[&str] = &[
     "function_calls",
 ];
 
-/// The parts of the engine. A file belongs to the first that has a piece of its path.
+/// The areas of the engine. A file belongs to the first area with a pattern that occurs in its
+/// path.
 const AREAS: &[(&str, &[&str])] = &[
     ("SQL", &["engine/sql/"]),
     ("other operators", &["engine/api/"]),
@@ -77,7 +78,8 @@ fn is_in_scope(path: &str) -> bool {
         && !EXCLUDED.iter().any(|name| module.contains(&format!("/{name}/")))
 }
 
-/// Appended to the crate `sim`. Mutants are numbered from 1. Each says when it is first reached.
+/// Code that is appended to the crate `sim` to select a mutant. Mutants are numbered from 1, and
+/// each reports when it is first reached.
 const SWITCH: &str = r#"
 #[inline(never)]
 pub fn mutant(number: usize) -> bool {
@@ -159,7 +161,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Returns a command of Cargo for the program `verdicts` of the copy, with a target folder.
+    /// Returns a command of Cargo for the example `verdicts` of the copy, with a target folder.
     fn cargo(&self, command: &str, folder: &str) -> Command {
         let mut cargo = Command::new("cargo");
         cargo
@@ -261,9 +263,9 @@ impl Tree {
     fn run(&self, mutant: usize, seeds: &[u64], limit: Duration) -> std::io::Result<Output> {
         let seconds = limit.as_secs();
         let seeds = Vec::from_iter(seeds.iter().map(u64::to_string)).join(" ");
-        let program = "target/release/examples/verdicts";
+        let binary = "target/release/examples/verdicts";
         let script =
-            format!("ulimit -v 3000000; MUTANT={mutant} timeout {seconds} {program} {seeds}");
+            format!("ulimit -v 3000000; MUTANT={mutant} timeout {seconds} {binary} {seeds}");
         Command::new("sh").args(["-c", &script]).current_dir(&self.copy).output()
     }
 }
@@ -278,7 +280,7 @@ fn failure(run: &Output) -> Option<String> {
     let lines = String::from_utf8_lossy(&run.stdout);
     match (run.status.code(), lines.lines().last()) {
         (Some(0), last) => last
-            .filter(|line| line.contains(" broken ") || line.contains(" refused "))
+            .filter(|line| line.contains(" failed ") || line.contains(" refused "))
             .map(|line| format!("seed {line}")),
         (Some(124), _) => Some("it hangs".into()),
         _ => Some("it panics or aborts outside of a run".into()),
@@ -301,7 +303,8 @@ fn share(part: u32, whole: u32) -> String {
     format!("{part} of {whole}, {percent:.0} % ({low:.0} to {high:.0})")
 }
 
-/// Reach measures the generator. Catch measures the checkers, on the mutants that are reached.
+/// Formats two rates. Reach measures the generator; catch measures the checkers, on the mutants
+/// that are reached.
 fn reach_and_catch(results: &BTreeMap<&str, u32>) -> String {
     let count = |result: &str| results.get(result).copied().unwrap_or(0);
     let all: u32 = results.values().sum();
@@ -309,6 +312,10 @@ fn reach_and_catch(results: &BTreeMap<&str, u32>) -> String {
     format!("reach {}; catch {}", share(reached, all), share(count(CAUGHT), reached))
 }
 
+/// Runs the command `mutants`.
+///
+/// # Errors
+/// If the tree cannot be copied or built.
 pub fn measure(MutantsArgs { sample, count, seeds, .. }: MutantsArgs) -> Fallible<()> {
     let tree = Tree::read(&crate::sources::root())?;
     let Some(sample) = sample else { return tree.print_coverage(seeds) };

@@ -1,5 +1,6 @@
-//! Small changes of Rust code that a switch turns on at run time (mutant schemata; Untch, Offutt
-//! and Harrold, 1993). `cargo-mutants` needs a build for each mutant, which takes minutes here.
+//! Generates mutants: small changes to Rust code that a switch turns on at run time (mutant
+//! schemata; Untch, Offutt and Harrold, 1993). `cargo-mutants` needs one build per mutant, which
+//! takes minutes here.
 
 use std::ops::Range;
 
@@ -10,13 +11,17 @@ use syn::{Attribute, BinOp, Block, Expr, ImplItem, Item, Stmt};
 /// A change of one expression, or of one or two statements.
 #[derive(Clone, Debug)]
 pub struct Mutant {
+    /// The mutation operator, such as "off by one".
     pub kind: &'static str,
-    /// Counted from 1.
+    /// Line number, counted from 1.
     pub line: usize,
+    /// Byte range of the original code in its file.
     pub bytes: Range<usize>,
+    /// The mutated code, for reports.
     pub replacement: String,
-    /// Code for `bytes` that is changed if [`SWITCH`] is true. A condition evaluates the switch
-    /// only if that changes its value, so that runs without this case need not be repeated.
+    /// Replacement for `bytes` that behaves as the mutant if [`SWITCH`] is true. A condition
+    /// evaluates the switch only if that changes its value, so that runs which never hit this case
+    /// need not be repeated.
     schema: String,
 }
 
@@ -68,7 +73,9 @@ impl ExemptCode<'_> {
 
 impl<'ast> Visit<'ast> for ExemptCode<'_> {
     fn visit_impl_item_fn(&mut self, item: &'ast syn::ImplItemFn) {
-        self.diagnostics.extend((item.sig.ident == "fmt").then(|| item.span().byte_range()));
+        if item.sig.ident == "fmt" {
+            self.diagnostics.push(item.span().byte_range());
+        }
         visit::visit_impl_item_fn(self, item);
     }
 
@@ -137,7 +144,7 @@ impl<'a> Finder<'a> {
         }
     }
 
-    /// Replaces a condition that is no `let`, `&&` or `||` by a constant.
+    /// Replaces a condition other than `let`, `&&` or `||` with a constant.
     fn drop_condition(&mut self, condition: &Expr, constant: &str) {
         match condition {
             Expr::Let(_) => {}
@@ -215,7 +222,10 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_expr(&mut self, expression: &'ast Expr) {
         match expression {
             Expr::If(branch) if is_planted(self.code(&branch.cond)) => {
-                return branch.else_branch.iter().for_each(|(_, other)| self.visit_expr(other));
+                if let Some((_, other)) = &branch.else_branch {
+                    self.visit_expr(other);
+                }
+                return;
             }
             Expr::If(branch) => self.drop_condition(&branch.cond, "false"),
             Expr::Binary(binary) => {

@@ -1,4 +1,4 @@
-//! Free choices in the grammar of SQL, which no covering array steers.
+//! Random choices for the SQL grammar that are not steered by a covering array.
 
 use stormglass_generators::grammar::{GrammarChoices, Production};
 use stormglass_sim::draw::{Draw, RandomStream};

@@ -1,4 +1,5 @@
-//! The command `refresh`. Most stored texts are written by the tests that compare with them.
+//! The command `refresh`, which regenerates checked-in files. Most are written by the tests that
+//! compare against them.
 
 use std::process::Command;
 
@@ -9,11 +10,11 @@ use crate::{Fallible, covering_array, pins};
 
 // Parts of the names of the tests.
 const DIALOGUES: &str = "what_the_dialogues_say";
-const DIGESTS: &str = "pinned_digests_hold";
+const DIGESTS: &str = "pinned_digests_match";
 const REFERENCE: &str = "the_reference_is_that_of_the_code";
-const GUIDE: &str = "the_output_of_the_program";
+const GUIDE: &str = "the_output_of_the_binary";
 
-/// Writes stored texts anew. Read the difference before you commit it.
+/// Regenerates checked-in files. Review the diff before you commit it.
 #[derive(clap::Args)]
 pub struct RefreshArgs {
     /// By default all but `pairs` and `alternatives`.
@@ -22,13 +23,13 @@ pub struct RefreshArgs {
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum TextKind {
-    /// The covering array of generated jobs. It takes minutes, and gives seeds other jobs.
+    /// The covering array of generated jobs. This takes minutes, and changes the job of each seed.
     Pairs,
-    /// The few rows of that array that give new alternatives a job.
+    /// Only the rows of that array that are needed to cover new alternatives.
     Alternatives,
     /// The seeds of planted bugs, where they no longer catch their bug.
     Pins,
-    /// The dialogues of the engine's processes and of Raft.
+    /// The recorded message exchanges of the engine's processes and of Raft.
     Dialogues,
     /// The digests of runs.
     Digests,
@@ -38,10 +39,14 @@ enum TextKind {
     Guide,
     /// The outputs of `tests/raft-rs` in the guide. That package has a build of its own.
     RaftRs,
-    /// The snapshots of `insta`. Those within the code then need `cargo insta accept`.
+    /// The `insta` snapshots. Inline snapshots then need `cargo insta accept`.
     Snapshots,
 }
 
+/// Runs the command `refresh`.
+///
+/// # Errors
+/// If a file cannot be regenerated.
 pub fn run(RefreshArgs { mut kinds }: RefreshArgs) -> Fallible<()> {
     if kinds.is_empty() {
         kinds.extend(

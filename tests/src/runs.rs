@@ -55,10 +55,10 @@ pub fn setup_with(scenario: &Arc<Scenario>, registry: &Registry, seed: u64) -> S
 /// Asserts that every invariant held.
 ///
 /// # Panics
-/// If the verdict is not "holds". The message has the scenario, the seed and the verdict.
-pub fn assert_holds(outcome: &RunOutcome) {
+/// If the verdict is not "passed". The message has the scenario, the seed and the verdict.
+pub fn assert_passes(outcome: &RunOutcome) {
     assert!(
-        outcome.verdict.name() == "holds",
+        outcome.verdict.name() == "passed",
         "{} is {} with seed {}: {:#?}",
         outcome.scenario,
         outcome.verdict.name(),
@@ -69,14 +69,14 @@ pub fn assert_holds(outcome: &RunOutcome) {
     assert!(skipped.all(|why| why.name() != "already-decided"), "{:?}", outcome.checks);
 }
 
-/// Asserts that a run holds, and that clones taken at twenty instants finish exactly like the
+/// Asserts that a run passes, and that clones taken at twenty instants finish exactly like the
 /// original, whichever of the two runs first.
 ///
 /// # Panics
-/// If an invariant is broken, or two outcomes differ.
+/// If an invariant is violated, or two outcomes differ.
 pub fn assert_clones_share_its_future(setup: &Setup) {
     let expected = setup.clone().run();
-    assert_holds(&expected);
+    assert_passes(&expected);
     let end = expected.ended.since(Instant::ZERO).as_nanos();
     let mut instants: Vec<u64> = (0..20).map(|n| draw("clones", n, end)).collect();
     instants.sort_unstable();
@@ -96,8 +96,8 @@ pub fn assert_clones_share_its_future(setup: &Setup) {
     assert_eq!(original.finish(), expected, "a run that was cloned twenty times");
 }
 
-/// Whether a clone that is taken halfway, and the original after it, end like a run without a
-/// clone. They do unless spouts or bolts share state between clones.
+/// Whether a clone taken halfway, and then the original, both end like a run that was never cloned.
+/// They do unless spouts or bolts share state between clones.
 pub fn clones_are_independent(setup: &Setup) -> bool {
     let expected = setup.clone().run().digest;
     let mut original = Run::new(setup.clone());

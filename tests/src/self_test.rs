@@ -14,18 +14,18 @@ use stormglass_verdict::finding::Invariant;
 use crate::Fallible;
 use crate::runs::{map_in_parallel, scenario, setup};
 
-/// Seeds within which its own scenario catches each harmful bug.
+/// Each harmful bug's own scenario must catch it within these seeds.
 pub const SEEDS: Range<u64> = 0..300;
 /// Maximum number of seeds for a harmless bug.
 const HARMLESS_SEEDS: usize = 10;
 
-/// Searches for planted bugs. Each must break an expected invariant, in a seed that passes without
-/// the bug.
+/// Searches for planted bugs. Each must violate an expected invariant, in a seed that passes
+/// without the bug.
 #[derive(clap::Args)]
 pub struct SelfTestArgs {
     /// Names of the bugs, by default all.
     bugs: Vec<String>,
-    /// Search in this shipped scenario, e.g. `general`, and not in that of each bug.
+    /// Search in this shipped scenario, such as `general`, instead of each bug's own.
     #[arg(long)]
     scenario: Option<String>,
     /// N or A..B, by default the first 300.
@@ -33,6 +33,10 @@ pub struct SelfTestArgs {
     seeds: Option<Range<u64>>,
 }
 
+/// Runs the command `self-test`.
+///
+/// # Errors
+/// If a bug name is unknown, or a bug is missed.
 pub fn run(args: &SelfTestArgs) -> Fallible<()> {
     let mut bugs = Vec::new();
     for name in &args.bugs {
@@ -53,7 +57,11 @@ pub fn run(args: &SelfTestArgs) -> Fallible<()> {
         let name = bug.planted.name();
         match &result {
             Ok(Some(Catch { seed, invariant })) => {
-                println!("{name}: breaks {} in seed {seed} of {}", invariant.name(), bug.scenario);
+                println!(
+                    "{name}: violates {} in seed {seed} of {}",
+                    invariant.name(),
+                    bug.scenario
+                );
             }
             Ok(None) => println!("{name}: harmless: {}", bug.harmless.unwrap_or_default()),
             Err(problem) => println!("{problem}"),
@@ -66,9 +74,12 @@ pub fn run(args: &SelfTestArgs) -> Fallible<()> {
     }
 }
 
+/// A seed that catches a planted bug.
 #[derive(Clone, Copy, Debug)]
 pub struct Catch {
+    /// The seed.
     pub seed: u64,
+    /// The first invariant that its run violates.
     pub invariant: Invariant,
 }
 
@@ -78,22 +89,25 @@ pub fn setup_with_bug(bug: &Bug, seed: u64) -> Setup {
     Setup { bugs: vec![bug.planted], fail_fast: true, ..clean }
 }
 
-pub fn first_broken(outcome: &RunOutcome) -> Option<Invariant> {
+/// Returns the invariant of a run's first violation.
+pub fn first_violated(outcome: &RunOutcome) -> Option<Invariant> {
     outcome.violations().first().map(|violation| violation.invariant())
 }
 
+/// Searches for seeds that catch planted bugs.
 #[derive(Default)]
 pub struct BugSearch {
-    /// Descriptions of the runs that have passed without a bug. Many bugs share one.
+    /// Descriptions of the runs that have passed without a bug. They are cached because many bugs
+    /// share one.
     passed: Mutex<BTreeSet<String>>,
 }
 
 impl BugSearch {
-    /// Returns the first seed in which an expected invariant breaks first, or `None` for a harmless
-    /// bug that is reached and breaks nothing.
+    /// Returns the first seed in which an expected invariant is violated first, or `None` for a
+    /// harmless bug that is reached and violates nothing.
     ///
     /// # Errors
-    /// If the bug is missed, or a seed that counts is also broken without it.
+    /// If the bug is missed, or a seed that counts also fails without it.
     pub fn run(&self, bug: &Bug, seeds: Range<u64>) -> Result<Option<Catch>, String> {
         let is_harmless = bug.harmless.is_some();
         let mut reached = 0;
@@ -103,7 +117,7 @@ impl BugSearch {
             if outcome.reached.iter().any(|(_, times)| *times > 0) {
                 reached += 1;
             }
-            if let Some(invariant) = first_broken(&outcome) {
+            if let Some(invariant) = first_violated(&outcome) {
                 if bug.invariants.contains(&invariant) {
                     self.check_without_bug(bug, seed)?;
                     return Ok(Some(Catch { seed, invariant }));
@@ -119,7 +133,7 @@ impl BugSearch {
         let name = bug.planted.name();
         let mut problem = format!("{name}: MISSED in {}: {reached} seeds reach it", bug.scenario);
         for (invariant, seed) in unexpected {
-            problem += &format!("; seed {seed} breaks {invariant}, which is not expected");
+            problem += &format!("; seed {seed} violates {invariant}, which is not expected");
         }
         Err(problem)
     }
@@ -131,9 +145,12 @@ impl BugSearch {
             return Ok(());
         }
         let outcome = setup(&scenario(bug.scenario, bug.settings), seed).run();
-        if let Some(invariant) = first_broken(&outcome) {
+        if let Some(invariant) = first_violated(&outcome) {
             let name = bug.planted.name();
-            return Err(format!("{name}: {} breaks WITHOUT the bug in {run}", invariant.name()));
+            return Err(format!(
+                "{name}: {} is violated WITHOUT the bug in {run}",
+                invariant.name()
+            ));
         }
         passed().insert(run);
         Ok(())

@@ -8,12 +8,13 @@ use std::path::{Path, PathBuf};
 pub struct Source {
     /// Path from the workspace root, with forward slashes.
     pub path: String,
+    /// Content of the file.
     pub text: String,
 }
 
 /// Returns the workspace root.
 pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the rooms share a folder").to_path_buf()
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the crates share a folder").to_path_buf()
 }
 
 /// Returns all text files, sorted by path. Skips build and run artifacts.
@@ -53,6 +54,7 @@ impl Source {
     pub fn new(path: &str, text: &str) -> Source {
         Source { path: path.to_string(), text: text.to_string() }
     }
+    /// Whether the file is Rust source.
     pub fn is_rust(&self) -> bool {
         self.path.ends_with(".rs")
     }

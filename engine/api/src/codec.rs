@@ -1,10 +1,13 @@
-//! Serialization and digests of values, both derived from their list of fields.
+//! Binary serialization and digests, both derived from a type's fields.
 //!
 //! A type derives [`Encode`] to write its fields in order to a [`Sink`]. A `Vec<u8>` stores them
 //! little-endian with fixed widths, and a [`DigestSink`] packs them into words. A type that also
 //! derives `Decode` can be read back from the bytes.
 //!
-//! `postcard` cannot feed a digest from the same fields, with a fingerprint in place of bulk data.
+//! A *digest* is a running hash, with which two runs are compared.
+//!
+//! `postcard` is not used because it cannot feed a digest from the same fields, with a fingerprint
+//! in place of bulk data.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -32,8 +35,9 @@ const INITIAL_CAPACITY: usize = 256;
 pub trait Sink {
     /// Writes a number that is `bytes` wide (1 to 8).
     fn number(&mut self, n: u64, bytes: usize);
-    /// Writes the items of a list, without their number.
+    /// Writes the items of a list, without a length prefix.
     fn items(&mut self, items: &[impl Encode]);
+    /// Writes a byte string together with its length.
     fn bytes(&mut self, data: &[u8]);
     /// Writes a large value. A digest calls only `fingerprint`, and a byte buffer only `write`.
     fn bulk(&mut self, fingerprint: impl FnOnce() -> u64, write: impl FnOnce(&mut Vec<u8>));
@@ -62,6 +66,7 @@ pub trait Decode: Encode + Sized {
     /// Reads a value from the front of `reader`; `None` if the bytes are malformed.
     fn take(reader: &mut Reader<'_>) -> Option<Self>;
 
+    /// Serializes the value to a new buffer, in the format that [`Decode::decode`] reads.
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(INITIAL_CAPACITY);
         self.put(&mut out);
@@ -119,14 +124,14 @@ impl Sink for DigestSink {
     // When inlined, the number of free bits in the word is a constant, so the branches vanish.
     #[inline(always)]
     fn number(&mut self, n: u64, bytes: usize) {
-        // The remainder lets the compiler see that nothing overflows.
+        // `bits` is already below 64, but `% 64` lets the compiler see that nothing overflows.
         let before = self.bits % 64;
         let end = before + 8 * bytes;
         self.word |= n << before;
         self.bits = end % 64;
         if end >= 64 {
             self.mixer.word(self.word);
-            // Carry over the bits that did not fit.
+            // Carry the bits that did not fit. Two shifts avoid a shift by 64 if `before` is 0.
             self.word = n >> 1 >> (63 - before);
         }
     }
@@ -153,6 +158,7 @@ impl Sink for DigestSink {
 pub struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
+    /// Reads the next `len` bytes. Returns `None` and consumes nothing if fewer remain.
     #[inline]
     pub fn take(&mut self, len: usize) -> Option<&'a [u8]> {
         let (head, rest) = self.0.split_at_checked(len)?;
@@ -166,6 +172,7 @@ impl<'a> Reader<'a> {
         word[..bytes].copy_from_slice(self.take(bytes)?);
         Some(u64::from_le_bytes(word))
     }
+    /// Reads a four-byte number. Returns `None` if fewer bytes remain.
     #[inline]
     pub fn u32(&mut self) -> Option<u32> {
         self.number(4).map(|n| n as u32)
@@ -212,6 +219,9 @@ macro_rules! numbers {
     )*};
 }
 
+// Each entry gives a type, its width in bytes, and its conversions to and from `u64`. Among the
+// ids, a `Lane` is a thread of a simulated process, a `Root` is an input record, a `Child` is a
+// tuple that descends from such a record, and a `Tree` is the tuple tree of one read of a record.
 numbers! {
     bool, 1: |value| u64::from(*value), |n| [false, true].get(n as usize).copied();
     u16, 2: |n| u64::from(*n), |n| Some(n as u16);
@@ -247,7 +257,7 @@ numbers! {
         });
 }
 
-/// Only for digests: [`CommitNumber::WHOLE`] is left out.
+/// Used only for digests. [`CommitNumber::WHOLE`] writes nothing.
 impl Encode for CommitNumber {
     fn put(&self, to: &mut impl Sink) {
         if *self != CommitNumber::WHOLE {
@@ -357,7 +367,8 @@ impl Decode for Arc<[u8]> {
     }
 }
 
-/// The logical size, then the bytes.
+/// The logical size, then the bytes. The logical size is the one that the simulation accounts for,
+/// and may differ from the number of bytes.
 impl Encode for Payload {
     #[inline]
     fn put(&self, to: &mut impl Sink) {

@@ -4,6 +4,10 @@
 //! the value that was given to the topology builder, and everything written to fields since then is
 //! lost. Data that must survive a failure belongs in declared state, see
 //! [`state`](crate::state).
+//!
+//! A `Root` identifies a source record by partition and offset. A *cell* is the stored form of one
+//! declared state. A *hosted* bolt runs in another process, its host. The *audit* checks calls of
+//! built-in operators against their specification.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -42,13 +46,14 @@ pub use record_text::RecordText;
 pub struct ComponentError(pub String);
 
 impl ComponentError {
-    /// Returns the error that [`BoltContext::fail`] causes in modes where it restarts the job.
+    /// Returns the error that [`BoltContext::fail`] raises under recovery mechanisms that restart
+    /// the job for a failed tuple.
     #[cold]
     pub fn failed() -> ComponentError {
         ComponentError("it failed the tuple".into())
     }
 
-    /// Returns the error for a record that has `found` in the field of its event time.
+    /// Returns the error for a record whose event-time field holds `found` instead of a timestamp.
     #[cold]
     pub fn no_event_time(field: &str, found: &Value) -> ComponentError {
         ComponentError(alloc::format!(
@@ -68,38 +73,44 @@ pub type Outcome<T = ()> = Result<T, ComponentError>;
 
 /// Emits tuples; the part of the context that spouts and bolts share.
 ///
-/// Use [`Collector::now`] and [`Collector::random`] in place of the clock and random numbers of the
-/// platform: a replay must give the same results.
+/// Use [`Collector::now`] and [`Collector::random`] instead of the operating system's clock and
+/// random numbers. Their results are recorded, so the oracle (the checker that executes the
+/// component again to verify state and output) sees the same values.
 pub trait Collector {
     /// Emits a tuple on the default stream: one value per declared field.
     fn emit(&mut self, values: &[Value]);
+    /// Emits a tuple on a stream that was declared with [`Declarer::named_stream`].
     fn emit_to(&mut self, stream: &str, values: &[Value]);
     /// Emits a tuple on a direct stream to one task. Ignored if that task does not subscribe.
     fn emit_direct(&mut self, task: TaskId, stream: &str, values: &[Value]);
-    /// The task that executes this component.
+    /// Returns the task that executes this component.
     fn task(&self) -> TaskId;
     /// Reads the monotonic clock of the simulated machine. The result is recorded for the oracle.
     fn now(&mut self) -> Instant;
     /// Reads the wall clock of the simulated machine, in nanoseconds since 1970. The result is
-    /// recorded for the oracle. A context with only one clock reads that one.
+    /// recorded for the oracle. The default implementation reads [`Collector::now`].
     fn wall_clock(&mut self) -> i64 {
         self.now().nanos() as i64
     }
     /// Draws a random number. The result is recorded for the oracle.
     fn random(&mut self) -> u64;
-    /// Fails the run unless `condition` is true.
+    /// Asserts an invariant of the job. `name` identifies it in the report.
+    ///
+    /// # Panics
+    /// If `condition` is false. The run then ends as *failed*.
     #[track_caller]
     fn always(&mut self, name: &'static str, condition: bool) {
         always(name, condition);
     }
-    /// Reports whether a situation is reached. A campaign fails unless some seed reaches it. See
-    /// [`Declarer::sometimes`] for a call that may never run.
+    /// Asserts that `condition` is true at least once in a campaign, which shows that the tests
+    /// reach the situation called `name`. If this call itself may never run, also declare the name
+    /// with [`Declarer::sometimes`].
     fn sometimes(&mut self, name: &'static str, condition: bool) {
         if let Some(host) = self.host() {
             host.report(&Sometimes { name, condition });
         }
     }
-    /// Returns the interface for external components; `None` outside of a cluster.
+    /// Returns the extended interface that external components use; `None` outside a cluster.
     fn host(&mut self) -> Option<&mut dyn TaskHost> {
         None
     }
@@ -111,23 +122,26 @@ pub fn always(name: &str, condition: bool) {
     assert!(condition, "`{name}` must always be true");
 }
 
-/// The report of [`Collector::sometimes`].
+/// The report that one call of [`Collector::sometimes`] sends to the checkers.
 #[derive(Clone, Copy, Debug)]
 pub struct Sometimes {
+    /// Name of the situation, which identifies it across the runs of a campaign.
     pub name: &'static str,
+    /// Whether this call reached the situation.
     pub condition: bool,
 }
 
 /// Context of a spout while it turns a record into tuples.
 pub trait SpoutContext: Collector {
-    /// State of the current record's partition; null until it is set. The state is checkpointed,
-    /// and moves with the partition to the task that reads it next.
+    /// Returns the state of the current record's partition, which is null until it is set. The
+    /// state is checkpointed, and moves with the partition to the task that reads it next.
     ///
     /// # Panics
     /// If the spout has not declared it with
     /// [`Declarer::partition_state`](crate::topology::stream::Declarer::partition_state).
     fn state(&mut self) -> &mut Value;
-    /// Partition and offset of the current record. The first partition of the topic is 0.
+    /// Returns the partition and offset of the current record. Partitions are numbered from 0
+    /// within the spout's topic.
     fn position(&self) -> Root;
     // The effects of the current record, if it is audited.
     #[doc(hidden)]
@@ -150,7 +164,7 @@ pub trait SpoutContext: Collector {
 /// without time-to-live. All other kinds of state have methods of their own, see
 /// [`state`](crate::state); the remaining methods here exist for them.
 pub trait BoltContext: Collector {
-    /// The value of a state for the current key.
+    /// Returns the current key's value of a state, or `None` if it is not set.
     ///
     /// # Panics
     /// If the state has a time-to-live: use [`ValueState::get`], which checks whether it has
@@ -160,11 +174,12 @@ pub trait BoltContext: Collector {
     ///
     /// # Panics
     /// If the bolt has not declared the state, or it has a time-to-live. The run then ends as
-    /// *broken* and names the component.
+    /// *failed* and names the component.
     fn put(&mut self, state: ValueState, value: Value);
     /// Deletes all state of the current key, except its timers.
     fn clear(&mut self);
-    /// Contents of a state of the current key or, for operator and broadcast state, of this task.
+    /// Returns the stored form of a state for the current key or, for operator and broadcast state,
+    /// for this task. Returns `None` if the state is empty.
     fn cell(&self, cell: &Cell) -> Option<&Value>;
     /// Changes the contents of a state in place; null means empty. Calls `change` once.
     ///
@@ -172,23 +187,27 @@ pub trait BoltContext: Collector {
     /// If the bolt has not declared the state; if it is keyed and the tuple has no key; if it is
     /// broadcast state and the tuple came from an input that is not grouped by `all`.
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value));
-    /// Wall clock of the machine in nanoseconds, stored with state that has a time-to-live. The
-    /// clock is read at most once per execution, and recorded for the oracle.
+    /// Returns the machine's wall clock in nanoseconds since 1970, which is the write timestamp of
+    /// state with a time-to-live. The clock is read at most once per execution, and recorded for
+    /// the oracle.
     fn stamp(&mut self) -> i64;
-    /// Returns the latest [`BoltContext::stamp`] that has expired under `ttl`.
+    /// Returns the expiry cutoff for `ttl`: state whose [`BoltContext::stamp`] is at or before it
+    /// has expired.
     fn horizon(&mut self, ttl: Ttl) -> i64;
-    /// Names the event-time timers whose results include the current tuple. This only tells
-    /// explanations which records a row comes from; without it they list all records of the key.
-    /// A range up to [`END`](super::time::END) means the first of them that emits, as in a session.
+    /// Declares the range of event-time timers whose results will include the current tuple. This
+    /// only improves the lineage that `explain` shows, which otherwise lists all records of the
+    /// key. A range that ends at [`END`](super::time::END) means the first timer in it that emits a
+    /// result, as for a session window.
     fn feeds_timers(&mut self, _times: &dyn Fn() -> core::ops::RangeInclusive<i64>) {}
-    /// Sets or deletes a timer for the current key. Prefer [`BoltContext::set_timer`] and its
-    /// siblings.
+    /// Sets a timer for the current key, or deletes it if `sets` is false. Prefer
+    /// [`BoltContext::set_timer`] and the related methods.
     ///
     /// # Panics
     /// If the bolt has not declared such timers, or the tuple has no key.
     fn change_timer(&mut self, domain: TimeDomain, at: i64, sets: bool);
-    /// Sets an event-time timer for the current key. The timer fires once the watermark has reached
-    /// `at`, but not before the watermark next advances. Setting it twice has no effect.
+    /// Sets an event-time timer for the current key, at `at` milliseconds since 1970. The timer
+    /// fires once the watermark has reached `at`, but not before the watermark next advances.
+    /// Setting it twice has no effect.
     ///
     /// # Panics
     /// If the bolt has not declared timers, or the tuple has no key.
@@ -218,7 +237,8 @@ pub trait BoltContext: Collector {
     fn delete_processing_timer(&mut self, at: i64) {
         self.change_timer(TimeDomain::Processing, at, false);
     }
-    /// The watermark of this task: tuples with a time up to it are late.
+    /// Returns this task's watermark in milliseconds since 1970. Tuples with an event time up to it
+    /// are late.
     fn watermark(&self) -> i64;
     /// Reports a late tuple, which the run counts and lists. A bolt with timers need not call this
     /// for tuples that it emits on the stream [`LATE`](crate::operators::window::LATE).
@@ -231,34 +251,36 @@ pub trait BoltContext: Collector {
     /// Fails a tuple: its record is replayed immediately. With checkpoints this is a bolt error,
     /// which restarts the job. With at-most-once the tuple is dropped.
     fn fail(&mut self, tuple: MessageId);
-    /// Emits a tuple on a named stream with an explicit anchor, or with none. If the tuple is lost,
-    /// the anchor's record is replayed. Emit before you ack the anchor.
+    /// Emits a tuple on a named stream, anchored to the given input tuple or unanchored. With
+    /// acking, the anchor's source record is replayed if the new tuple is lost. Emit before you ack
+    /// the anchor.
     fn emit_anchored(&mut self, anchor: Option<MessageId>, stream: &str, values: &[Value]);
-    /// Emits a tuple with any number of anchors, as a join or a batch does. If it is lost or fails,
-    /// the records of all of them are replayed.
+    /// Emits a tuple that is anchored to several input tuples, such as the result of a join. If it
+    /// is lost or fails, the source records of all anchors are replayed.
     fn emit_with_anchors(&mut self, anchors: &[MessageId], stream: &str, values: &[Value]) {
         self.emit_anchored(anchors.first().copied(), stream, values);
     }
-    /// Emits a tuple on the default stream without an anchor: with acking it may be lost. With
-    /// checkpoints it is like any other.
+    /// Emits a tuple on the default stream without an anchor. With acking it is not tracked and may
+    /// be lost; with checkpoints anchors make no difference.
     fn emit_unanchored(&mut self, values: &[Value]) {
         self.emit_anchored(None, DEFAULT_STREAM, values);
     }
-    /// Returns the answer to the current tuple's [`Bolt::request`]: the values of a row, or `None`
-    /// if there is no row or no request. The answer is recorded for the oracle. A tuple that is
-    /// replayed after a failure may get another one.
+    /// Returns the row that the current tuple's [`Bolt::request`] found, or `None` if there is no
+    /// such row or there was no request. The result is recorded for the oracle. A tuple that is
+    /// replayed after a failure may get a different result.
     fn looked_up(&mut self) -> Option<Vec<Value>> {
         None
     }
-    /// Reads a state of another component, under the key that the declared fields of the tuple
-    /// form. See [`foreign`](crate::state::foreign) for the consistency guarantees.
+    /// Reads another component's keyed state. The key consists of the current tuple's fields that
+    /// were named in the declaration. See [`foreign`](crate::state::foreign) for the consistency
+    /// guarantees.
     ///
     /// # Panics
     /// If the bolt has not declared it with
     /// [`Declarer::reads`](crate::topology::stream::Declarer::reads), or the tuple lacks the
     /// fields.
     fn read(&mut self, component: &str, _state: ValueState) -> Option<Value> {
-        panic!("there is no state of `{component}` here that could be read")
+        panic!("this context cannot read the state of `{component}`")
     }
     /// Writes to a state of another component. The owner's [`Bolt::on_write`] applies the value; by
     /// default it replaces the old one. The write has the delivery guarantee of an emitted tuple:
@@ -269,13 +291,18 @@ pub trait BoltContext: Collector {
     /// [`Declarer::writes`](crate::topology::stream::Declarer::writes), or the state has a
     /// time-to-live.
     fn write(&mut self, component: &str, key: &[Value], state: ValueState, value: Value) {
-        assert!(state.ttl.is_none(), "state `{}` expires: only its owner writes it", state.name);
+        assert!(
+            state.ttl.is_none(),
+            "state `{}` has a TTL: only its owner may write it",
+            state.name
+        );
         let values: Vec<Value> =
             key.iter().cloned().chain([Value::Int(state.slot.into()), value]).collect();
         self.emit_to(&write_stream_name(component), &values);
     }
-    // Only for SQL: as `update` without a closure, or `None` if the cell is empty. The caller
-    // reports a longer list by `count_added_items`, and a cell that it has emptied by an `update`.
+    // For SQL only: like `update`, but without a closure. Returns `None` if the cell is empty. The
+    // caller must call `count_added_items` after it has grown a list, and `update` after it has
+    // emptied the cell.
     #[doc(hidden)]
     fn value_mut(&mut self, state: &ValueState) -> Option<&mut Value>;
     #[doc(hidden)]
@@ -297,20 +324,20 @@ pub trait BoltContext: Collector {
     }
 }
 
-/// A task of a cluster, for components that are [external](Declarer::external).
+/// Extended task context for [external](Declarer::external) components, such as multilang bolts.
 pub trait TaskHost: BoltContext {
-    // Read by `Topology::of_host`: a topology knows its components, and not the reverse.
+    // Use `Topology::of_host`. The type is erased because topologies depend on components.
     #[doc(hidden)]
     fn any_topology(&self) -> &dyn Any;
-    /// The task that has emitted the current tuple; this task if the input is no tuple.
+    /// Returns the task that emitted the current tuple, or this task if the input is not a tuple.
     fn sender(&self) -> TaskId;
-    /// The record at the root of the current input.
+    /// Returns the source record from which the current input derives.
     fn root(&self) -> Root;
-    /// The current tuple or record, as an anchor.
+    /// Returns the id of the current tuple or record, for use as an anchor.
     fn current(&self) -> MessageId;
-    /// Applies the groupings of a stream to a tuple, without emitting it.
+    /// Returns the tasks to which the stream's groupings route a tuple, without emitting it.
     fn choose_tasks(&mut self, stream: &str, values: &[Value]) -> Vec<TaskId>;
-    /// Emits a tuple to those of the tasks that subscribe to the stream.
+    /// Emits a tuple to the given tasks, skipping those that do not subscribe to the stream.
     fn emit_to_tasks(
         &mut self,
         tasks: Vec<TaskId>,
@@ -330,19 +357,22 @@ pub trait TaskHost: BoltContext {
 /// Fields are scratch space that is lost at a restore. Data that must survive belongs in the
 /// partition's state, see [`SpoutContext::state`].
 pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
+    /// Declares the output streams, and partition state if the spout keeps any. Called when the
+    /// topology is built.
     fn declare(&self, declarer: &mut Declarer);
     /// Emits the tuples of one record.
     ///
     /// # Errors
-    /// An error restarts the worker, which then reads the record again, so the run ends and names
-    /// the record. Skip records that cannot be parsed, or emit them on a stream of their own.
+    /// An error restarts the worker, which reads the same record again. The run therefore ends, and
+    /// the report names the record. Skip records that cannot be parsed, or emit them on a separate
+    /// stream.
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome;
-    /// Announces records that are read next, so that the spout can parse them as a batch. The
-    /// partition counts as in [`SpoutContext::position`]. This is only a hint, which not all
-    /// records get: it must not change the tuples of any.
+    /// Announces the records that will be read next, so that the spout can parse them as a batch.
+    /// Partitions are numbered as in [`SpoutContext::position`]. This is only a hint: it is not
+    /// called for every record, and it must not affect the emitted tuples.
     fn read_ahead(&mut self, _partition: Partition, _records: &RecordRange) {}
-    /// Returns the fields that the spout expects if its records come from a CSV file. By default,
-    /// a record is a row as the file has it.
+    /// Returns the columns that the spout expects if its records come from a CSV file. By default,
+    /// each row is passed on unchanged.
     fn record_layout(&self) -> Option<RecordLayout> {
         None
     }
@@ -359,8 +389,8 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     fn check_record(&self, _record: &Record) -> Outcome {
         Ok(())
     }
-    /// Returns each column that is needed and has no value in any of the records, with the likely
-    /// cause. The report warns about these.
+    /// Returns the columns that the spout needs but that are empty in all `records`, each with the
+    /// likely cause. The report shows them as warnings.
     fn empty_columns(&self, _records: &mut dyn Iterator<Item = Record>) -> Vec<(String, String)> {
         Vec::new()
     }
@@ -368,13 +398,13 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     fn ack(&mut self, _root: Root) {}
     /// Called when the tuple tree of a record fails or times out (at-least-once mode).
     fn fail(&mut self, _root: Root) {}
-    /// Whether a record whose tuple tree is complete is to fail, and so be read again.
+    /// Whether to fail and replay a record even though its tuple tree is complete.
     fn wants_again(&mut self, _root: Root) -> bool {
         false
     }
     /// Called when the topology is deactivated, and when it is activated again.
     fn set_active(&mut self, _is_active: bool) {}
-    /// As [`Bolt::definition`], for built-in steps that are chained to the spout.
+    /// Like [`Bolt::definition`], for built-in operators that are chained to the spout.
     fn definition(&self) -> Option<&dyn Any> {
         None
     }
@@ -410,7 +440,7 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
 /// }
 /// ```
 pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
-    /// Declares the output streams and the states.
+    /// Declares the output streams, states and timers. Called when the topology is built.
     fn declare(&self, declarer: &mut Declarer);
     /// Called before the first tuple, and again after each restart.
     fn prepare(&mut self, _task: TaskId) {}
@@ -426,7 +456,7 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     fn on_timer(&mut self, _timer: &Timer<'_>, _cx: &mut dyn BoltContext) -> Outcome {
         Ok(())
     }
-    /// Called at the period of [`Declarer::ticks`]. There is no current key.
+    /// Called periodically if the bolt declares [`Declarer::ticks`]. There is no current key.
     ///
     /// # Errors
     /// As [`Bolt::execute`].
@@ -450,17 +480,18 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
         cx.update(write.state, &mut |value| *value = write.value.clone());
         Ok(())
     }
-    /// Returns the look-up that a tuple needs. The bolt must declare
-    /// [`Declarer::table`](crate::topology::stream::Declarer::table), and have a service.
+    /// Returns the asynchronous look-up that a tuple needs, if any. The bolt must declare
+    /// [`Declarer::table`](crate::topology::stream::Declarer::table), and be bound to a service.
     ///
-    /// Called when the tuple arrives, ahead of its execution, which waits for the answer: see
-    /// [`BoltContext::looked_up`]. Of the tuple's id, only the generation is set at this point.
-    /// Fields that this method changes must not influence outputs or state.
+    /// Called when the tuple arrives. Its execution waits for the result, which
+    /// [`BoltContext::looked_up`] returns. At this point only the generation of the tuple's id is
+    /// set. Fields of the bolt that this method changes must not influence outputs or state.
     fn request(&mut self, _tuple: &Tuple<'_>) -> Option<LookupRequest> {
         None
     }
-    /// Returns the settings of a built-in operator, from which the audit derives its specification.
-    /// A user's bolt has none.
+    /// Returns the configuration of a built-in operator, which the
+    /// [`audit`](crate::operators::audit) uses to check the operator against its specification.
+    /// User-defined bolts return `None`.
     fn definition(&self) -> Option<&dyn Any> {
         None
     }
@@ -469,9 +500,10 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
 /// A request for one row of a table in a service.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LookupRequest {
-    /// Name of the table. In a database or a distributed table, that is the component that writes
-    /// it, usually an idempotent sink.
+    /// Name of the table. In a database or a distributed table, a table is named after the
+    /// component that writes it, usually an idempotent sink.
     pub table: SmolStr,
+    /// Values of the row's key fields.
     pub key: Vec<Value>,
     /// Change to make first, if the bolt declares
     /// [`TableAccess::Updates`](crate::topology::stream::TableAccess::Updates).
@@ -484,8 +516,8 @@ impl LookupRequest {
         LookupRequest { table: table.into(), key: key.to_vec(), update: None }
     }
 
-    /// Creates a request that changes the row. The change is no part of any checkpoint: a replayed
-    /// tuple makes it again.
+    /// Creates a request that changes the row. Checkpoints do not cover the change, so a replayed
+    /// tuple applies it again.
     pub fn update(table: &str, key: &[Value], update: TableUpdate) -> Self {
         LookupRequest { update: Some(update), ..LookupRequest::row(table, key) }
     }
@@ -495,8 +527,8 @@ impl LookupRequest {
 /// even though it may have taken effect.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TableUpdate {
-    /// Adds to a counter; the answer is its value. A retried request may count twice. With 0 the
-    /// counter is only read. Counters and other rows do not share keys.
+    /// Adds to a counter and returns its value; adding 0 only reads it. A retried request may count
+    /// twice. Counters and ordinary rows have separate key spaces.
     Add(i64),
     /// Writes the row if it has the expected values (compare-and-set, Cassandra's `IF`); the answer
     /// is the row afterwards, or `None` after two timeouts. All conditional writes of a row are
@@ -505,6 +537,7 @@ pub enum TableUpdate {
     WriteIf {
         /// Values that the row must have; `None` if the row must not exist.
         expected: Option<Vec<Value>>,
+        /// New values of the row.
         values: Vec<Value>,
     },
     /// Writes `(key, values)` rows atomically: eventually all or none are applied, unless a later
@@ -518,7 +551,9 @@ pub enum TableUpdate {
 pub struct StateWrite<'a> {
     /// Written key, which is also the current key.
     pub key: &'a [Value],
+    /// The state that was written.
     pub state: &'a Cell,
+    /// The value that the other component sent.
     pub value: &'a Value,
 }
 
@@ -529,6 +564,7 @@ pub struct GroupingContext<'a> {
     pub task: TaskId,
     /// The subscribing component.
     pub target: &'a str,
+    /// Field names of the stream that is routed.
     pub fields: &'a Fields,
     /// Target tasks in the same worker as the emitting task, ascending.
     pub local_targets: &'a [TaskId],
@@ -545,7 +581,8 @@ pub trait CustomStreamGrouping: CustomStreamGroupingClone + fmt::Debug + Send + 
     /// Returns the targets of a tuple that `task` emits: at least one, each at most once. To drop
     /// tuples, use a bolt.
     fn choose_tasks(&mut self, task: TaskId, values: &[Value]) -> Vec<TaskId>;
-    /// Returns the fields, if this is a fields grouping with a hash of its own.
+    /// Returns the names of the key fields if this grouping partitions by key with a custom hash.
+    /// The default is `None`.
     fn grouped_fields(&self) -> Option<&[String]> {
         None
     }
@@ -558,6 +595,7 @@ macro_rules! cloneable {
     ($visibility:vis $object:ident: $clone:ident) => {
         /// Cloning behind the trait object; implemented for every `Clone` type.
         $visibility trait $clone {
+            /// Returns a boxed copy of the value.
             fn clone_box(&self) -> alloc::boxed::Box<dyn $object>;
         }
         impl<T: $object + Clone + 'static> $clone for T {

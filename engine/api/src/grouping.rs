@@ -1,11 +1,14 @@
-//! Routing: which tasks get an emitted tuple.
+//! Stream groupings at run time: choosing the tasks that receive an emitted tuple.
 //!
-//! The rules follow Storm's `GrouperFactory` and Flink's partitioners. Keyed tasks are chosen by
-//! [key group](crate::state::key_groups::KeyGroups), as in Flink: `task = group * tasks /
+//! The rules follow Storm 2.8's `GrouperFactory` and Flink's partitioners. Keyed tasks are chosen
+//! by [key group](crate::state::key_groups::KeyGroups), as in Flink: `task = group * tasks /
 //! max_parallelism`.
 //!
 //! `load_aware` implements the load-aware shuffle; `choice` implements partial key, range and
 //! custom groupings.
+//!
+//! Each emitting task has one `Router` per subscription. A `Child` is a tuple's id among the tuples
+//! that derive from the same source record.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -21,7 +24,8 @@ mod choice;
 use choice::{Custom, PartialKey, Ranges};
 use stormglass_sim::hash::split_mix;
 
-/// The task, counted from 0, that owns a key group.
+/// Returns the index (from 0) of the task that owns a key group, as in Flink 1.20's
+/// `KeyGroupRangeAssignment`.
 #[inline]
 pub const fn owner(group: u16, tasks: u16, max_parallelism: u16) -> u16 {
     let product = group as u32 * tasks as u32;
@@ -40,6 +44,7 @@ pub enum Locality {
     Host,
     /// In the same rack: every machine, as with Storm's default network topography.
     Rack,
+    /// Anywhere in the cluster.
     Everything,
 }
 
@@ -48,7 +53,9 @@ pub const FULL_LOAD: u32 = 1_000_000;
 
 /// Information about the emitting task that routers need when it is deployed.
 pub struct RouterContext<'a> {
+    /// The emitting task.
     pub task: TaskId,
+    /// Generation in which the task runs; part of the seed of shuffle orders.
     pub generation: Generation,
     /// Returns the locality of a target relative to the emitting task.
     pub locality: &'a dyn Fn(TaskId) -> Locality,
@@ -59,13 +66,15 @@ pub struct RouterContext<'a> {
 /// The routing state of one subscription, as one emitting task keeps it for one attempt.
 #[derive(Clone, Debug)]
 pub struct Router {
+    /// The stream whose tuples this router distributes.
     pub stream: StreamId,
     first_task: u16,
     tasks: u16,
     /// Index of the subscriber's first subscription to the emitting component.
     input: u16,
     /// Whether one tuple may go to several tasks and needs a distinct id at each. False for
-    /// watermarks, because tasks take turns to number the tuples that they emit for a watermark.
+    /// watermarks, because tasks use interleaved numbers for the tuples that they emit for a
+    /// watermark.
     numbers_copies: bool,
     groups: KeyGroups,
     rule: Rule,
@@ -79,9 +88,11 @@ pub enum Route {
     /// To this task, with its index among the targets, chosen at random or by load. The choice must
     /// be reported as an observation, because checkers cannot derive it.
     Random(TaskId, u16),
+    /// To each of these tasks. Empty for a direct grouping, where the emitter chooses the task.
     Several(Vec<TaskId>),
 }
 
+/// A grouping with its run-time state.
 #[derive(Clone, Debug)]
 #[repr(u8)]
 enum Rule {
@@ -105,7 +116,9 @@ enum Rule {
 }
 
 impl Rule {
-    /// Out of line, because more cases would give [`Router::route_common`] a slow jump table.
+    /// Returns the target index of a forward or global grouping; `None` for other groupings.
+    ///
+    /// Not inlined, because more cases would give [`Router::route_common`] a slow jump table.
     #[inline(never)]
     fn unshuffled_target(&mut self) -> Option<u16> {
         match self {
@@ -220,7 +233,9 @@ impl Router {
         Some(match &mut self.rule {
             Rule::Fields(fields) => {
                 let hash = match fields[..] {
-                    [at] => java::deep_hash_code(core::iter::once(&values[usize::from(at)])),
+                    [position] => {
+                        java::deep_hash_code(core::iter::once(&values[usize::from(position)]))
+                    }
                     _ => hash_of_several(fields, values),
                 };
                 (owner(self.groups.group_of(hash), self.tasks, self.groups.count), hash)
@@ -234,6 +249,7 @@ impl Router {
         })
     }
 
+    /// Returns the subscriber's task with this index, counted from 0.
     #[inline]
     pub fn target(&self, index: u16) -> TaskId {
         TaskId(self.first_task + index)
@@ -244,6 +260,7 @@ impl Router {
         matches!(self.rule, Rule::Direct) && self.has_target(task)
     }
 
+    /// Whether `task` is one of the subscriber's tasks.
     pub fn has_target(&self, task: TaskId) -> bool {
         (self.first_task..self.first_task + self.tasks).contains(&task.0)
     }
@@ -269,9 +286,10 @@ impl Router {
     }
 }
 
+/// Returns the Java hash code of the values at the positions `fields`.
 #[inline(never)]
 fn hash_of_several(fields: &[u16], values: &[Value]) -> i32 {
-    java::deep_hash_code(fields.iter().map(|at| &values[usize::from(*at)]))
+    java::deep_hash_code(fields.iter().map(|position| &values[usize::from(*position)]))
 }
 
 fn new_rng(context: &mut RouterContext<'_>) -> java::Random {
@@ -291,8 +309,8 @@ pub fn shuffle_order(
     let mut choices: Vec<u16> = (0..tasks).collect();
     for last in (1..choices.len()).rev() {
         let word = split_mix(&mut seed);
-        let at = ((u128::from(word) * (last as u128 + 1)) >> 64) as usize;
-        choices.swap(last, at);
+        let chosen = ((u128::from(word) * (last as u128 + 1)) >> 64) as usize;
+        choices.swap(last, chosen);
     }
     choices
 }

@@ -1,4 +1,8 @@
-//! Identifiers, with one type for each kind.
+//! Typed identifiers of components, tasks, checkpoints, partitions, records and tuples.
+//!
+//! As in Storm, an input record and the tuples that derive from it form a *tuple tree*. A `Root`
+//! identifies the record, a `Child` one tuple within the tree, and a `Tree` one reading of the
+//! record.
 
 use core::fmt;
 use core::num::NonZeroU16;
@@ -35,7 +39,8 @@ number!(
     StreamId(u16), "s"
 );
 number!(
-    /// An assignment of tasks to workers. Every re-assignment has a higher one; 0 is "none yet".
+    /// Number of an assignment of tasks to workers, which also serves as a fencing token. Every
+    /// restart or reassignment starts a higher generation; 0 means "none yet".
     Generation(u32), "g"
 );
 number!(
@@ -83,13 +88,14 @@ impl TaskId {
 }
 
 impl ServiceId {
+    /// Returns the position among the topology's services, from 0.
     pub const fn index(self) -> usize {
         self.0 as usize
     }
 }
 
 impl CommitNumber {
-    /// The commit of a whole transaction as it was pre-committed, which needs no number.
+    /// Marks a commit that publishes a whole pre-committed transaction, and so needs no number.
     pub const WHOLE: CommitNumber = CommitNumber(0);
 }
 
@@ -102,14 +108,15 @@ impl Tree {
     /// No tree: the tuple is not tracked.
     pub const NONE: Tree = Tree(0);
 
-    /// The tree of a source task's `number`-th reading of a record, from 1.
+    /// Returns the tree for the `number`-th time (from 1) that a source task reads a record.
     pub const fn new(source: TaskId, number: u16) -> Tree {
         Tree((source.0 as u32) << 16 | number as u32)
     }
+    /// Returns the source task that read the record and tracks the tree.
     pub const fn source(self) -> TaskId {
         TaskId((self.0 >> 16) as u16)
     }
-    /// Returns the number of the reading, from 1.
+    /// Returns how often the source task had read the record when it started this tree, from 1.
     pub const fn number(self) -> u16 {
         self.0 as u16
     }
@@ -121,7 +128,7 @@ impl Tree {
 pub struct Sender(Option<NonZeroU16>);
 
 impl Sender {
-    /// The broker, or the medium that replaces it.
+    /// The sender of input records: the broker, or whichever service the spout reads.
     pub const BROKER: Sender = Sender(None);
 
     /// The sending task; `None` for the broker.
@@ -152,11 +159,12 @@ impl fmt::Debug for Sender {
     }
 }
 
-/// Tasks of a worker that a message is for.
+/// The tasks of a worker to which a message is addressed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Addressee {
     /// Every task that handles this kind of message. The worker posts a copy to each.
     AllTasks,
+    /// A single task.
     Task(TaskId),
 }
 
@@ -165,10 +173,12 @@ pub enum Addressee {
 pub enum ControlSender {
     /// The coordinator, which also runs the checkpoint spout.
     Coordinator,
+    /// A task of the job.
     Task(TaskId),
 }
 
 impl Child {
+    /// Id of the source record itself, at the root of its tuple tree.
     pub const ROOT: Child = Child(0);
 
     /// Id of a source task's `number`-th tick: an execution without a record, which reports event
@@ -228,10 +238,12 @@ impl Root {
     pub const fn is_timer(self) -> bool {
         self.0 >> 48 == u16::MAX as u64
     }
+    /// Returns the record's partition, numbered over all topics of the input.
     #[inline]
     pub const fn partition(self) -> Partition {
         Partition((self.0 >> 48) as u16)
     }
+    /// Returns the record's offset within its partition, from 0.
     #[inline]
     pub const fn offset(self) -> u64 {
         self.0 & ((1 << 48) - 1)

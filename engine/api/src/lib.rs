@@ -1,18 +1,22 @@
-//! The API for jobs: spouts, bolts and sinks, their topology, their state and their values.
+//! The API for writing jobs: spouts, bolts, topologies, state, event time and built-in operators.
 //!
-//! The crate knows no cluster. A job that is written against it runs in the runtime
-//! (`stormglass-engine`), or alone in a [`test_driver`].
+//! This crate is independent of the cluster runtime. A job that is written against it runs in the
+//! runtime (`stormglass-engine`), or in a unit test with the [`test_driver`]. Start with
+//! [`topology`], which has a complete word count.
 //!
 //! # Modules
 //!
 //! * Data: a [`value`], a [`tuple`](mod@tuple), and the input [`log`](mod@log) of records.
-//! * A [`component`] is a spout or a bolt. It has [`state`] and event [`time`] with timers.
+//! * A [`component`] is a spout or a bolt. A bolt can keep [`state`], and set timers in event
+//!   [`time`].
 //! * A [`topology`] connects components by streams, and a [`grouping`] routes their tuples.
 //! * [`operators`] are built-in bolts: windows, joins, patterns and others.
 //! * [`test_driver`] runs components in unit tests.
-//! * For hosts of components: [`state_table`] holds the state of a task, and a [`storage_engine`]
-//!   keeps it on a disk.
+//! * For code that executes components: a [`state_table`] holds the state of a task, and a
+//!   [`storage_engine`] stores it on disk.
 //! * Shared with the runtime: [`ids`], the [`codec`] for bytes and digests, and [`planted`] bugs.
+
+#![warn(missing_docs)]
 #![no_std]
 extern crate alloc;
 // Derived code refers to this crate by name.

@@ -1,4 +1,4 @@
-//! The input log: partitions of records with their arrival times, and the retries of producers.
+//! The input log: Kafka-like partitions of records with arrival times, and producer retries.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -20,17 +20,17 @@ pub use segment::{PartitionWriter, RecordRange, SEGMENT_RECORDS, SegmentStore};
 /// Invariant: arrival times never decrease.
 #[derive(Clone, Debug, Default)]
 pub struct PartitionLog {
-    /// All but the last have [`SEGMENT_RECORDS`] records.
+    /// Every segment except the last has [`SEGMENT_RECORDS`] records.
     segments: Arc<[Segment]>,
     len: u64,
-    /// The records from which a service has made these.
+    /// The original records, if a service has derived this log from them.
     origin: Option<Arc<PartitionLog>>,
     /// Offset of the first record. Zero, except in a reply that has only a part of the partition.
     first: u64,
     end: PartitionEnd,
 }
 
-/// The way in which a reader learns that a partition of a bounded input has ended.
+/// How a reader learns that a partition of a bounded input has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PartitionEnd {
     /// The end is known from the start, and so takes effect with the last record.
@@ -42,8 +42,8 @@ pub enum PartitionEnd {
     Sealed,
 }
 
-/// Time for which producers have written before a run starts. No instant lies before the start,
-/// so these records arrive in its first millisecond, in their order.
+/// Length of time for which producers wrote before the run started. Virtual time cannot be
+/// negative, so these records are compressed into the first millisecond of the run, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InitialBacklog(pub Span);
 
@@ -51,7 +51,8 @@ impl InitialBacklog {
     /// Latest arrival of a record of the backlog.
     pub const END: Instant = Instant(1_000_000);
 
-    /// Returns the arrival of a record that is `written` this long after producers began.
+    /// Returns the arrival time of a record that was produced `written` after the producers
+    /// started.
     pub fn arrival(self, written: Span) -> Instant {
         match written < self.0 {
             true => Instant::ZERO + written.scale(Self::END.nanos(), self.0.as_nanos()),
@@ -59,7 +60,7 @@ impl InitialBacklog {
         }
     }
 
-    /// Returns the age that a record has at its arrival.
+    /// Returns how old a record is when it arrives; zero for records after the backlog.
     pub fn age_at(self, arrival: Instant) -> Span {
         self.0.scale(Self::END.since(arrival).as_nanos(), Self::END.nanos())
     }
@@ -82,6 +83,7 @@ pub struct InputLog {
 pub struct ProducerRetry {
     /// Arrival time of the retry, after the record's first arrival.
     pub at: Instant,
+    /// Offset of the original record in its partition.
     pub offset: u64,
 }
 
@@ -99,8 +101,8 @@ impl InputLog {
     /// If the retries of a partition are not in time order.
     #[must_use]
     pub fn with_repeats(self, repeats: Vec<Vec<ProducerRetry>>) -> Self {
-        for of_partition in &repeats {
-            assert!(of_partition.is_sorted_by_key(|repeat| repeat.at), "time goes forward");
+        for retries in &repeats {
+            assert!(retries.is_sorted_by_key(|repeat| repeat.at), "time goes forward");
         }
         InputLog { repeats: repeats.into(), ..self }
     }
@@ -132,8 +134,8 @@ impl InputLog {
             let mut records = Vec::from_iter(log.records());
             for repeat in self.repeats.get(partition).into_iter().flatten() {
                 let Some(record) = log.record(repeat.offset) else { continue };
-                let at = records.partition_point(|record| record.arrival <= repeat.at);
-                records.insert(at, record.arriving_at(repeat.at));
+                let index = records.partition_point(|record| record.arrival <= repeat.at);
+                records.insert(index, record.arriving_at(repeat.at));
             }
             records
         };
@@ -146,6 +148,7 @@ impl InputLog {
     pub fn len(&self) -> u64 {
         self.partitions.iter().map(PartitionLog::len).sum()
     }
+    /// Whether no partition has a record.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -200,14 +203,14 @@ impl PartitionLog {
     /// Returns the records from an offset to the end of its segment; `None` past the last record.
     pub fn read_from(&self, offset: u64) -> Option<RecordRange> {
         let number = offset.checked_sub(self.first)?;
-        let (segment, at) = self.locate(number)?;
-        // The broker needs the next index soon, and nothing has read it since the start.
-        if at == 0
+        let (segment, index) = self.locate(number)?;
+        // The broker will soon need the next segment's index, which is not in the CPU cache.
+        if index == 0
             && let Some(next) = self.segments.get(number as usize / SEGMENT_RECORDS + 1)
         {
             next.prefetch_index();
         }
-        Some(segment.read_from(at, offset))
+        Some(segment.read_from(index, offset))
     }
     /// Returns one record. For consecutive ones, [`PartitionLog::read`] is faster.
     pub fn record(&self, offset: u64) -> Option<Record> {
@@ -218,6 +221,7 @@ impl PartitionLog {
     pub fn arrival(&self, offset: u64) -> Option<Instant> {
         self.locate(offset).map(|(segment, at)| segment.arrivals[at])
     }
+    /// Returns the arrival times of all records in offset order, without loading the records.
     pub fn arrivals(&self) -> impl DoubleEndedIterator<Item = Instant> {
         self.segments.iter().flat_map(|segment| &segment.arrivals).copied()
     }
@@ -228,6 +232,7 @@ impl PartitionLog {
         let index = number as usize % SEGMENT_RECORDS;
         (index < segment.arrivals.len()).then_some((segment, index))
     }
+    /// Returns how readers learn that the partition has ended.
     pub const fn end(&self) -> PartitionEnd {
         self.end
     }
@@ -235,7 +240,8 @@ impl PartitionLog {
     pub fn sealed_end(&self) -> Option<u64> {
         (self.end == PartitionEnd::Sealed).then(|| self.first + self.len())
     }
-    /// Returns a log with the records that a service makes from those of [`PartitionLog::origin`].
+    /// Returns a log of `records` that a service has derived from this one, such as change events.
+    /// The new log keeps the same [`PartitionLog::origin`].
     ///
     /// # Panics
     /// If arrival times decrease.
@@ -244,21 +250,24 @@ impl PartitionLog {
         let origin = self.origin.clone().unwrap_or_else(|| Arc::new(self.clone()));
         PartitionLog { origin: Some(origin), ..PartitionLog::from_iter(records) }
     }
-    /// Returns the records as the scenario's file or generator has them.
+    /// Returns the original records from the scenario's file or generator.
     pub fn origin(&self) -> &PartitionLog {
         self.origin.as_deref().unwrap_or(self)
     }
+    /// Returns a copy of each record, in offset order.
     pub fn records(&self) -> impl Iterator<Item = Record> {
-        self.ranges().flat_map(|range| (0..range.len()).map(move |at| range[at].clone()))
+        self.ranges().flat_map(|range| (0..range.len()).map(move |index| range[index].clone()))
     }
     /// Returns all records in their segments, without copying them.
     pub fn ranges(&self) -> impl Iterator<Item = RecordRange> {
         self.read(self.first..self.first + self.len)
     }
+    /// Returns the number of records, including those that have not arrived yet.
     #[inline]
     pub fn len(&self) -> u64 {
         self.len
     }
+    /// Whether the partition has no records at all.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.len == 0
@@ -274,6 +283,8 @@ impl PartitionLog {
     pub fn end_within(&self, from: u64, limit: u64, at: Instant) -> u64 {
         let has_reached =
             |end: u64| end == 0 || self.arrival(end - 1).is_some_and(|arrival| arrival <= at);
+        // Avoid the binary search if all requested records have arrived, or if a scan can start at
+        // `from`.
         match from.saturating_add(limit) {
             end if has_reached(end) => end,
             _ if has_reached(from) => self.end_after(from, at),
@@ -309,10 +320,11 @@ impl PartitionLog {
         self.bytes_before(self.len)
     }
 
+    /// Returns the total size in bytes of the first `number` records.
     fn bytes_before(&self, number: u64) -> u64 {
         let Some(last) = number.checked_sub(1) else { return 0 };
-        let (segment, at) = self.locate(last).expect("the log has the offset");
-        segment.bytes_through(at)
+        let (segment, index) = self.locate(last).expect("the log has the offset");
+        segment.bytes_through(index)
     }
 }
 

@@ -2,15 +2,16 @@
 //!
 //! * [`basic`]: filter, map, deduplicate, aggregate by key, enrich from a table.
 //! * [`window`], [`join`] and [`pattern`]: operators on event time, with the rules of Flink.
-//! * [`changes`]: tables as streams of changes.
-//! * [`event_sourcing`]: state that follows from the events of a key.
+//! * [`changes`]: conversions between retract and upsert streams.
+//! * [`event_sourcing`]: per-key state that is derived from a journal of events.
 //!
-//! Each bolt is its own [`definition`](crate::component::Bolt::definition): its specification in
-//! the crate `stormglass-audit` reads the public settings, and calls only the user's functions.
+//! Each bolt returns itself as its [`definition`](crate::component::Bolt::definition). The
+//! independent specification in the crate `stormglass-audit` reads the bolt's public fields, and
+//! shares no code with it except user-supplied functions.
 //!
 //! The operators of SQL are in the crate `stormglass-sql-operators`.
 //!
-//! A [`recorder`] reports their steps for the [`audit`].
+//! A [`recorder`] reports each call of an operator to the [`audit`].
 
 pub mod audit;
 pub mod basic;

@@ -1,8 +1,10 @@
-//! Planted bugs, which prove that the checkers detect defects, and rare events.
+//! Planted bugs, which prove that the checkers detect defects, and buggify points, which force rare
+//! but legal code paths.
 //!
-//! Each is one line in the engine: `cx.bug(bugs::NAME)` or `cx.rare(RareEvent::NAME)` returns true
-//! where it takes effect. A bug is declared with `planted_bugs!` in the `bugs.rs` beside that line.
-//! The matrix in `stormglass-scenarios` lists the bugs of all crates, and says how to catch each.
+//! Each is a one-line condition in the engine: `cx.bug(bugs::NAME)` or
+//! `cx.buggify(BuggifyPoint::NAME)` returns true when it should take effect. A bug is declared with
+//! `planted_bugs!` in the `bugs.rs` next to the code that uses it. The matrix in
+//! `stormglass-studies` lists the bugs of all crates, and how to catch each.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -33,18 +35,21 @@ macro_rules! planted_bugs {
                     description: $description,
                 });
         )+
+        /// All planted bugs of this module.
         pub const ALL: &[$crate::planted::PlantedBug] = &[$($bug),+];
     };
 }
 
-/// A defect. It is off unless a run switches it on.
+/// A deliberate defect in the engine, which is disabled unless a run enables it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PlantedBug {
     /// Hash of the name, computed at compile time.
     id: u64,
+    /// The bug's name, source and description.
     pub declaration: &'static BugDeclaration,
 }
 
+/// Static description of a planted bug, as written in a `bugs.rs`.
 #[derive(PartialEq, Eq, Debug)]
 pub struct BugDeclaration {
     /// Name, as accepted by `--bug` and stored in cases.
@@ -56,6 +61,7 @@ pub struct BugDeclaration {
 }
 
 impl PlantedBug {
+    /// Creates the handle for a declaration. Its id is a hash of the name.
     pub const fn new(declaration: &'static BugDeclaration) -> Self {
         let (mut mixer, mut bytes) = (Mixer::new(), declaration.name.as_bytes());
         while let [byte, rest @ ..] = bytes {
@@ -65,6 +71,7 @@ impl PlantedBug {
         PlantedBug { id: mixer.finish64(), declaration }
     }
 
+    /// Returns the name that `--bug` accepts.
     pub const fn name(self) -> &'static str {
         self.declaration.name
     }
@@ -83,11 +90,11 @@ impl fmt::Debug for PlantedBug {
     }
 }
 
-/// A legal code path that is rarely taken. It is off unless a run enables it. A correct engine
-/// keeps its invariants however often the path is taken.
+/// A legal code path that is rarely taken, like FoundationDB's `BUGGIFY`. It is off unless a run
+/// enables it. A correct engine keeps its invariants however often the path is taken.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
-#[names(what = "a rare event", plural = "rare events")]
-pub enum RareEvent {
+#[names(what = "a buggify point", plural = "buggify points")]
+pub enum BuggifyPoint {
     /// A broker answers a fetch with one record per partition.
     FetchShort,
     /// A task sends a batch before it is full or its flush interval is over.
@@ -100,7 +107,7 @@ pub enum RareEvent {
     LocalStateForgotten,
     /// A store fails to read a file, but can read it later.
     ReadRefused,
-    /// The receiver is too busy to commit.
+    /// The sink system is too busy to commit.
     CommitBusy,
     /// A checkpoint gets a tenth of its timeout.
     CheckpointHurried,
@@ -112,20 +119,20 @@ pub enum RareEvent {
     LogCompactedEarly,
 }
 
-impl RareEvent {
+impl BuggifyPoint {
     /// Returns the probability per opportunity, in millionths.
     pub const fn probability_ppm(self) -> u32 {
         match self {
-            RareEvent::FetchShort | RareEvent::HeartbeatSkipped => 250_000,
-            RareEvent::LocalStateForgotten
-            | RareEvent::CommitBusy
-            | RareEvent::NoticeTwice
-            | RareEvent::ReadRefused => 200_000,
-            RareEvent::BatchLeavesEarly
-            | RareEvent::CheckpointHurried
-            | RareEvent::LeadershipPassedOn => 100_000,
-            RareEvent::LogCompactedEarly => 50_000,
-            RareEvent::PartDeclined => 5_000,
+            BuggifyPoint::FetchShort | BuggifyPoint::HeartbeatSkipped => 250_000,
+            BuggifyPoint::LocalStateForgotten
+            | BuggifyPoint::CommitBusy
+            | BuggifyPoint::NoticeTwice
+            | BuggifyPoint::ReadRefused => 200_000,
+            BuggifyPoint::BatchLeavesEarly
+            | BuggifyPoint::CheckpointHurried
+            | BuggifyPoint::LeadershipPassedOn => 100_000,
+            BuggifyPoint::LogCompactedEarly => 50_000,
+            BuggifyPoint::PartDeclined => 5_000,
         }
     }
 }
@@ -139,8 +146,10 @@ pub struct BugSwitches {
 }
 
 impl BugSwitches {
+    /// No bug is enabled or reported.
     pub const NONE: BugSwitches = BugSwitches { enabled: Vec::new(), reports_all: false };
 
+    /// Enables these bugs. Only their sites are reported.
     pub fn new(enabled: impl IntoIterator<Item = PlantedBug>) -> Self {
         BugSwitches { enabled: enabled.into_iter().collect(), reports_all: false }
     }
@@ -149,14 +158,17 @@ impl BugSwitches {
     pub fn with_reports_all(self, reports_all: bool) -> Self {
         BugSwitches { reports_all, ..self }
     }
+    /// Whether `bug` is enabled.
     #[must_use]
     pub fn has(&self, bug: PlantedBug) -> bool {
         self.enabled.contains(&bug)
     }
+    /// Whether reaching the site of `bug` should be reported.
     #[must_use]
     pub fn reports(&self, bug: PlantedBug) -> bool {
         self.reports_all || self.has(bug)
     }
+    /// Whether any bug is enabled.
     #[must_use]
     pub fn any(&self) -> bool {
         !self.enabled.is_empty()

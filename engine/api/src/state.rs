@@ -1,4 +1,4 @@
-//! State of bolts: survives failures, because checkpoints contain it.
+//! Managed state of bolts, which is checkpointed and therefore survives failures.
 //!
 //! A state is described by a constant: its slot, name and kind. A bolt declares it, and accesses it
 //! through the context:

@@ -1,7 +1,8 @@
-//! Keyed state, by key group.
+//! The in-memory table that holds a task's keyed state, and its snapshots by key group.
 //!
-//! A key's row holds one value for each declared cell. All rows are in one table, and a snapshot
-//! encodes only the rows that changed since the previous one.
+//! A *cell* stores one declared state, and its *slot* is its index in a row. A key's row holds one
+//! value for each declared cell. All rows are in one table, and a snapshot encodes only the rows
+//! that changed since the previous one.
 //!
 //! Canonical encoding of a group: the number of keys as `u32`, then for each key in order its
 //! values (`u16` count, then each value's encoding) and its row (in the same format, with null for
@@ -55,6 +56,7 @@ use timers::Timers;
 /// A key: the values of the grouping fields.
 pub type Key = Vec<Value>;
 
+/// The cached encoding of one key group.
 #[derive(Clone, Debug, Default)]
 struct GroupCache {
     /// Last encoding of the group's rows; `None` if there is none.
@@ -89,10 +91,13 @@ pub struct KeyedState {
     timers: Option<Timers>,
 }
 
+/// The encoded rows of one key group, or a delta of them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode)]
 #[hot]
 pub struct GroupSnapshot {
+    /// The key group.
     pub group: KeyGroup,
+    /// Number of keys in `data`.
     pub keys: u32,
     /// Canonical encoding of the group.
     pub data: Payload,
@@ -108,11 +113,12 @@ impl Decode for GroupSnapshot {
 
 /// Inserts a group's snapshot into a list that is sorted by key group.
 pub fn insert_group(groups: &mut Vec<GroupSnapshot>, new: GroupSnapshot) {
-    let at = groups.partition_point(|group| group.group < new.group);
-    groups.insert(at, new);
+    let index = groups.partition_point(|group| group.group < new.group);
+    groups.insert(index, new);
 }
 
 impl KeyedState {
+    /// Creates an empty state for the key groups in `range`, with `cells` cells per row.
     pub fn new(range: Range<u16>, key_groups: KeyGroups, cells: u16) -> Self {
         KeyedState {
             first_group: range.start,
@@ -143,6 +149,7 @@ impl KeyedState {
         self
     }
 
+    /// Starts recording changed keys for [`KeyedState::take_changes`], discarding earlier records.
     pub fn track_changes(&mut self) {
         self.changes = Some(Keys::new());
         self.is_change_noted = false;
@@ -160,25 +167,26 @@ impl KeyedState {
         self.rows.len() as u64
     }
 
-    /// Returns all keys and rows, in unspecified order.
+    /// Returns each key followed by its row. The order of keys is unspecified.
     pub fn values(&self) -> impl Iterator<Item = &[Value]> {
         self.rows.entries().flat_map(|(_, key, row)| [key, row])
     }
 
-    /// Returns a key that has state but no timer in this slot.
-    pub fn key_without_timer(&self, timers: usize) -> Option<&[Value]> {
+    /// Returns a key that has state but no timer, given the slot of the timer cell. Used to detect
+    /// leaks.
+    pub fn key_without_timer(&self, timer_slot: usize) -> Option<&[Value]> {
         let is_set = |value: &Value| *value != Value::Null;
         let mut rows = self.rows.entries().filter(|(.., row)| row.iter().any(is_set));
-        rows.find(|(.., row)| !row.get(timers).is_some_and(is_set)).map(|(_, key, _)| key)
+        rows.find(|(.., row)| !row.get(timer_slot).is_some_and(is_set)).map(|(_, key, _)| key)
     }
 
     /// Returns the row of any key of this task, if it has one.
     #[inline]
     pub fn row(&self, key: &[Value]) -> Option<&[Value]> {
-        if let Some(at) = self.position.filter(|at| *at < self.rows.len())
-            && rows_equal(self.rows.key(at), key)
+        if let Some(position) = self.position.filter(|position| *position < self.rows.len())
+            && rows_equal(self.rows.key(position), key)
         {
-            return Some(self.rows.row(at));
+            return Some(self.rows.row(position));
         }
         Some(self.rows.row(self.rows.find(java::deep_hash_code(key.iter()), key)?))
     }
@@ -187,6 +195,7 @@ impl KeyedState {
     /// misses overlap instead of stalling each tuple.
     #[inline(never)]
     pub fn prefetch(&mut self, hashes: impl Iterator<Item = i32>) {
+        // A single miss has nothing to overlap with.
         if hashes.size_hint().1 != Some(1) {
             self.rows.prefetch(hashes);
         }
@@ -197,7 +206,7 @@ impl KeyedState {
         self.key_groups
             .group_of(hash)
             .checked_sub(self.first_group)
-            .filter(|at| usize::from(*at) < self.groups.len())
+            .filter(|index| usize::from(*index) < self.groups.len())
     }
 
     /// Makes the key with this hash the current one and returns its group.
@@ -222,9 +231,9 @@ impl KeyedState {
         self.hash = hash;
         clear_row(&mut self.key);
         push_row(&mut self.key, key);
-        let foreign =
+        let panic_not_owned =
             || panic!("key group {} belongs to another task", self.key_groups.group_of(hash));
-        self.local_group(hash).unwrap_or_else(foreign)
+        self.local_group(hash).unwrap_or_else(panic_not_owned)
     }
 
     /// Returns a key's row without changing the current key. The row is empty if the key has none,
@@ -244,7 +253,8 @@ impl KeyedState {
         (!matches!(value, Value::Null)).then_some(value)
     }
 
-    /// As [`KeyedState::get`], for a change. Only [`KeyedState::update`] removes an empty row.
+    /// Like [`KeyedState::get`], but mutable, and marks the row as changed. Unlike
+    /// [`KeyedState::update`], it does not remove a row that becomes empty.
     #[inline(always)]
     pub fn get_mut(&mut self, slot: u16) -> Option<&mut Value> {
         self.get(slot)?;
@@ -315,7 +325,11 @@ impl KeyedState {
     #[inline]
     fn remove_if_empty(&mut self, position: usize) {
         // Without a branch for each cell, because the CPU cannot predict which are set.
-        if self.rows.row(position).iter().fold(true, |all, cell| all & matches!(cell, Value::Null))
+        if self
+            .rows
+            .row(position)
+            .iter()
+            .fold(true, |is_empty, cell| is_empty & matches!(cell, Value::Null))
         {
             self.clear();
         }
@@ -337,12 +351,14 @@ impl KeyedState {
             return;
         }
         self.note_change();
+        // A row with pending timers stays, and only its other cells are cleared.
         if let Some(slot) = self.timers_cell().filter(|slot| self.get(*slot).is_some()) {
             let rest = (0..self.cells).filter(|other| *other != slot);
             return rest.for_each(|other| self.put(other, Value::Null));
         }
         if let Some(position) = self.position.take() {
             self.groups[usize::from(self.current_group)].changed = true;
+            // The key stays current, so copy it before its row is removed.
             self.hash = self.rows.hash(position);
             clear_row(&mut self.key);
             push_row(&mut self.key, self.rows.key(position));
@@ -375,7 +391,8 @@ impl KeyedState {
             return Arc::clone(last);
         }
         let changed = (0..=u16::MAX).zip(&self.groups).filter(|(_, group)| group.changed);
-        self.rows.prefetch_changes(changed.map(|(at, _)| at));
+        self.rows.prefetch_changes(changed.map(|(index, _)| index));
+        // Update the previous snapshot in place if nothing else refers to it.
         if let Some(mut last) = self.last_snapshot.take()
             && Arc::get_mut(&mut last).is_some_and(|last| self.update_snapshot(last))
         {
@@ -402,15 +419,16 @@ impl KeyedState {
                 return true;
             }
             let group = KeyGroup(self.first_group + local_group);
-            let found = snapshots.binary_search_by_key(&group, |snapshot| snapshot.group);
-            let (Ok(at), keys @ 1..) = (found, self.rows.key_count(local_group)) else {
+            let search = snapshots.binary_search_by_key(&group, |snapshot| snapshot.group);
+            let (Ok(index), keys @ 1..) = (search, self.rows.key_count(local_group)) else {
                 return false;
             };
-            snapshots[at] = GroupSnapshot { group, keys, data: self.encode(local_group) };
+            snapshots[index] = GroupSnapshot { group, keys, data: self.encode(local_group) };
             true
         })
     }
 
+    /// Returns a group's encoding, from the cache unless its rows have changed.
     fn encode(&mut self, local_group: u16) -> Payload {
         let group = &self.groups[usize::from(local_group)];
         let last = match &group.encoded {
@@ -455,13 +473,19 @@ impl KeyedState {
     }
 
     fn restore_rows(&mut self, snapshot: &GroupSnapshot, mapping: Option<&Mapping>) -> bool {
-        let at = snapshot.group.0.checked_sub(self.first_group);
-        let Some(at) = at.filter(|at| usize::from(*at) < self.groups.len()) else { return false };
-        if !self.rows.decode(at, snapshot.data.bytes(), mapping) {
+        let local_group = snapshot.group.0.checked_sub(self.first_group);
+        let Some(local_group) =
+            local_group.filter(|local_group| usize::from(*local_group) < self.groups.len())
+        else {
+            return false;
+        };
+        if !self.rows.decode(local_group, snapshot.data.bytes(), mapping) {
             return false;
         }
-        let encoded = mapping.is_none().then(|| self.apply_size(at, snapshot.data.clone()));
-        self.groups[usize::from(at)] = GroupCache { changed: encoded.is_none(), encoded };
+        // The snapshot can serve as the cached encoding only if its rows were not converted.
+        let encoded =
+            mapping.is_none().then(|| self.apply_size(local_group, snapshot.data.clone()));
+        self.groups[usize::from(local_group)] = GroupCache { changed: encoded.is_none(), encoded };
         (self.position, self.last_snapshot) = (None, None);
         self.invalidate_timer_index();
         true

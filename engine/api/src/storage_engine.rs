@@ -19,6 +19,7 @@ pub type StoredEntry = (Vec<u8>, Vec<u8>);
 /// A put or a delete of one key.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct EntryChange {
+    /// The encoded key.
     pub key: Vec<u8>,
     /// New value; `None` deletes the key.
     pub value: Option<Vec<u8>>,
@@ -27,6 +28,7 @@ pub struct EntryChange {
 /// A range of keys, in the order of their bytes.
 pub type KeyRange = Range<Vec<u8>>;
 
+/// Failure of a [`StorageEngine`] operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StorageError {
     /// The file does not exist.
@@ -42,7 +44,7 @@ impl fmt::Display for StorageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StorageError::Missing => f.write_str("there is no store"),
-            StorageError::Corrupt => f.write_str("the store is broken"),
+            StorageError::Corrupt => f.write_str("the store is corrupt"),
             StorageError::Disk(error) => write!(f, "the disk failed: {error:?}"),
         }
     }

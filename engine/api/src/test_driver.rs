@@ -1,4 +1,5 @@
-//! One task of a bolt without a cluster, for unit tests (as Flink's operator test harness).
+//! Unit test harnesses that run one bolt or a whole topology without a cluster, like Flink's
+//! operator test harnesses.
 //!
 //! ```
 //! use stormglass_api::test_driver::BoltHarness;
@@ -86,9 +87,12 @@ mod topology;
 pub use bundle::BundlePolicy;
 pub use topology::{TopologyHarness, TopologySnapshot};
 
+/// A tuple that the bolt under test has emitted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Emitted {
+    /// Name of the stream.
     pub stream: String,
+    /// The tuple's values.
     pub values: Vec<Value>,
     /// Number of the anchor tuple; `None` if unanchored.
     pub anchor: Option<u64>,
@@ -115,15 +119,17 @@ pub struct BoltHarness {
     recorder: Option<Box<Recorder>>,
 }
 
-/// Receives the steps of the built-in operators in a harness.
+/// Receives the calls of the built-in operators in a harness, so that the audit can check them
+/// against their specification.
 pub trait AuditListener: core::fmt::Debug {
+    /// Handles one audit event.
     fn on_event(&self, event: &AuditEvent);
 }
 
 /// Tuples that the bolt has emitted, acked, failed or reported as late.
 #[derive(Debug, Default)]
 struct BoltOutput {
-    /// For the emitted tuples up to the last timer: the fingerprint of the key of their timer.
+    /// For each emitted tuple up to the last timer firing, the fingerprint of the timer's key.
     timer_keys: Vec<u64>,
     emitted: Vec<Emitted>,
     acked: Vec<u64>,
@@ -207,6 +213,7 @@ impl BoltHarness {
         BoltHarness::for_component(topology, id)
     }
 
+    /// Creates a task for the bolt `id` that owns all key groups.
     fn for_component(topology: Topology, id: ComponentId) -> Self {
         let component = topology.component(id);
         let bolt = instantiate_bolt(component);
@@ -238,6 +245,7 @@ impl BoltHarness {
         }
     }
 
+    /// Returns the topology around the bolt, in which a stub spout represents each input.
     pub fn topology(&self) -> &Topology {
         &self.topology
     }
@@ -281,7 +289,9 @@ impl BoltHarness {
             clock
         });
         (self.keyed, self.operator) = (keyed, operator);
-        self.recorder.iter_mut().for_each(|recorder| recorder.on_restored());
+        if let Some(recorder) = &mut self.recorder {
+            recorder.on_restored();
+        }
     }
 
     /// Returns the tuples emitted since the last call, in order.
@@ -320,7 +330,7 @@ impl BoltHarness {
         self.answer = Some(row.to_vec());
     }
 
-    /// Executes a tuple of an input.
+    /// Executes a tuple on the input with this index, from 0.
     ///
     /// # Errors
     /// If the bolt returns an error.
@@ -329,7 +339,8 @@ impl BoltHarness {
         let subscription = &component.inputs[input];
         let emitter = self.topology.component(subscription.from);
         if let (Some(state), Grouping::Fields(keys)) = (&mut self.keyed, &subscription.grouping) {
-            let key: Key = keys.iter().map(|at| values[usize::from(*at)].clone()).collect();
+            let key: Key =
+                keys.iter().map(|position| values[usize::from(*position)].clone()).collect();
             state.select(java::deep_hash_code(key.iter()), &key);
         }
         self.executed += 1;
@@ -391,11 +402,12 @@ impl BoltHarness {
         self.on_mark(input, channel, status)
     }
 
-    fn on_mark(&mut self, input: usize, channel: u16, mark: WatermarkEvent) -> Outcome {
+    /// Passes a watermark or an idleness change to the task, and fires the timers that become due.
+    fn on_mark(&mut self, input: usize, channel: u16, event: WatermarkEvent) -> Outcome {
         let component = self.topology.component(self.component_id);
         let first_task = self.topology.component(component.inputs[input].from).first_task;
         let Some(clock) = &mut self.clock else { return Ok(()) };
-        match clock.on_event(TaskId(first_task.0 + channel), mark, |_| false) {
+        match clock.on_event(TaskId(first_task.0 + channel), event, |_| false) {
             (Some(now), _) => self.fire_timers(TimeDomain::Event, now),
             (None, _) => Ok(()),
         }
@@ -416,13 +428,15 @@ impl BoltHarness {
             answer: None,
         };
         let mut key = Vec::new();
-        while let Some(at) = cx.keyed.as_mut().and_then(|all| all.pop_timer(domain, now, &mut key))
+        while let Some(at) =
+            cx.keyed.as_mut().and_then(|state| state.pop_timer(domain, now, &mut key))
         {
             let timer = Timer { domain, at, key: &key };
             match &mut self.recorder {
                 Some(recorder) => recorder.on_timer(&mut *self.bolt, &timer, &mut cx)?,
                 None => self.bolt.on_timer(&timer, &mut cx)?,
             }
+            // Attribute the newly emitted tuples to this timer's key.
             cx.output.timer_keys.resize(cx.output.emitted.len(), fingerprint(&key));
         }
         if let Some(recorder) = &mut self.recorder {
@@ -495,7 +509,9 @@ impl RecordingHost for HarnessContext<'_> {
         self.wall_clock.saturating_mul(1_000_000)
     }
     fn report_audit(&mut self, event: &AuditEvent) {
-        self.output.listener.iter().for_each(|listener| listener.on_event(event));
+        if let Some(listener) = &self.output.listener {
+            listener.on_event(event);
+        }
     }
 }
 
@@ -560,9 +576,10 @@ impl BoltContext for HarnessContext<'_> {
         self.answer.clone()
     }
     fn read(&mut self, component: &str, state: ValueState) -> Option<Value> {
-        let at = self.component.reads.iter().position(|read| read.name == component);
-        let row =
-            at.and_then(|at| self.foreign_rows.get(at)).expect("the bolt declares what it reads");
+        let index = self.component.reads.iter().position(|read| read.name == component);
+        let row = index
+            .and_then(|index| self.foreign_rows.get(index))
+            .expect("the bolt declares what it reads");
         row.get(usize::from(state.slot)).filter(|value| **value != Value::Null).cloned()
     }
 }

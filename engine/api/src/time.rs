@@ -65,10 +65,10 @@ pub const WATERMARKS: &str = "watermarks";
 pub struct WatermarkStrategy {
     /// Maximum out-of-orderness within a partition. Records that are delayed by more may be late.
     pub disorder: Span,
-    /// Progress of event time after which the next watermark is sent.
+    /// Minimum advance of the watermark, in event time, before the next one is sent.
     pub every: Span,
-    /// Length of a mini-batch in event time. At most one watermark of each is sent, as through
-    /// Flink's `RowTimeMiniBatchAssginerOperator`.
+    /// Length of a mini-batch in event time. At most one watermark is sent per mini-batch, as by
+    /// Flink 1.20's `RowTimeMiniBatchAssginerOperator`.
     pub batch: Option<Span>,
     /// Idleness timeout: a partition without a new record for this long no longer holds back the
     /// watermark. With `None` it holds it back indefinitely.
@@ -80,8 +80,9 @@ pub struct WatermarkStrategy {
 }
 
 impl WatermarkStrategy {
-    /// Bounded out-of-orderness of `disorder`. Emits a watermark every 200 ms of event time; no
-    /// partition is ever idle.
+    /// Creates a strategy for bounded out-of-orderness: the watermark lags the highest timestamp by
+    /// `disorder` plus 1 ms. A watermark is sent every 200 ms of event time, and no partition is
+    /// ever idle.
     pub const fn bounded(disorder: Span) -> Self {
         WatermarkStrategy {
             disorder,
@@ -102,7 +103,8 @@ impl WatermarkStrategy {
     pub const fn aligned_within(self, drift: Span) -> Self {
         WatermarkStrategy { drift: Some(drift), ..self }
     }
-    /// Whether a watermark is held back, because it ends no mini-batch since the one last `sent`.
+    /// Whether `watermark` is in the same mini-batch as the last one `sent`, and is therefore
+    /// suppressed.
     pub fn is_in_batch(&self, sent: i64, watermark: i64) -> bool {
         self.batch.is_some_and(|length| {
             let number = |time: i64| time.saturating_add(1).div_euclid(length.as_millis().max(1));
@@ -123,23 +125,29 @@ pub enum TimeDomain {
 /// A timer that has fired.
 #[derive(Clone, Copy, Debug)]
 pub struct Timer<'a> {
+    /// The clock on which the timer was set.
     pub domain: TimeDomain,
     /// Time for which the timer was set, in milliseconds since 1970.
     pub at: i64,
+    /// The key for which the timer was set, which is also the current key.
     pub key: &'a [Value],
 }
 
-/// The place of the event time in the tuples of a spout that emits watermarks.
+/// Where a spout's tuples carry their event time, and how watermarks are derived from it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WatermarkSource {
+    /// The stream whose tuples carry the event time.
     pub stream: StreamId,
+    /// Position of the event-time field.
     pub field: u16,
+    /// The watermark strategy.
     pub strategy: WatermarkStrategy,
 }
 
 /// Event-time and timer configuration of a component.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Timing {
+    /// Set for a spout whose watermarks a downstream bolt needs.
     pub source: Option<WatermarkSource>,
     /// Stream on which the component sends watermarks downstream.
     pub stream: Option<StreamId>,
@@ -147,6 +155,7 @@ pub struct Timing {
     pub watermark_slot: Option<u16>,
     /// The slot of the keyed state that holds the timers of a key.
     pub timer_slot: Option<u16>,
+    /// Whether the bolt declares processing-time timers.
     pub has_processing_timers: bool,
     /// See [`Declarer::flush_timers`](crate::topology::stream::Declarer::flush_timers).
     pub flushes: bool,
@@ -159,7 +168,8 @@ pub struct Timing {
 }
 
 impl Timing {
-    /// Returns the time up to which a firing at `now` calls the processing-time timers.
+    /// Returns the time up to which processing-time timers fire at `now`: all of them if they flush
+    /// a buffer.
     pub fn fires_until(&self, now: i64) -> i64 {
         if self.flushes { END } else { now }
     }
@@ -171,12 +181,12 @@ impl Timing {
 pub enum LateKind {
     /// The tuple was dropped, or emitted on the stream for late tuples.
     Dropped,
-    /// The tuple was processed, but may have missed partners in a join.
+    /// The tuple was processed, but may have missed matches in a join.
     Processed,
-    /// Not an additional late tuple, but a sign that lateness can have changed a result, as when a
-    /// session has lost a part.
+    /// Not an additional late tuple, but a note that lateness may have changed a result, for
+    /// example by splitting a session.
     Note,
-    /// No tuple was late, but the bolt has met expired state of the input with this index.
+    /// No tuple was late, but the bolt accessed expired state of the input with this index.
     ExpiredState(u8),
 }
 
@@ -187,7 +197,7 @@ impl LateKind {
     }
 }
 
-/// Implemented by hand, because only strings of `u8` have a codec.
+/// Implemented by hand because a single `u8` has no codec.
 impl Encode for LateKind {
     fn put(&self, to: &mut impl Sink) {
         let number = match self {
@@ -213,11 +223,14 @@ impl Decode for LateKind {
 /// A tuple that reached a bolt behind its watermark.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LateTuple {
+    /// Name of the bolt.
     pub bolt: smol_str::SmolStr,
+    /// What happened to the tuple.
     pub kind: LateKind,
     /// Event time of the tuple, or the last millisecond of its window.
     pub time: i64,
     /// Watermark of the bolt when it reported the tuple.
     pub watermark: i64,
+    /// The values that the bolt reported for the tuple.
     pub values: alloc::vec::Vec<Value>,
 }

@@ -42,6 +42,9 @@
 //! let topology = builder.build().unwrap();
 //! assert_eq!(topology.tasks(), 7);
 //! ```
+//!
+//! A `Root` identifies a source record by partition and offset. A *service* is an external system,
+//! such as a database, that components read from or write to. A *cell* stores one declared state.
 
 use alloc::boxed::Box;
 use alloc::string::{String, ToString};
@@ -128,6 +131,7 @@ pub enum Grouping {
 pub struct Input {
     /// The emitting component.
     pub from: ComponentId,
+    /// The stream of `from` that is subscribed to.
     pub stream: StreamId,
     /// Distribution over the tasks of the subscriber.
     pub grouping: Grouping,
@@ -135,10 +139,14 @@ pub struct Input {
     pub key: Vec<u16>,
 }
 
+/// The role of a component, with its user code. Each task starts with a clone of that code.
 #[derive(Clone, Debug)]
 pub enum ComponentKind {
+    /// Turns input records into tuples.
     Spout(Box<dyn Spout>),
+    /// Processes tuples.
     Bolt(Box<dyn Bolt>),
+    /// Writes the tuples that it receives to an external system.
     Sink(Delivery),
 }
 
@@ -179,7 +187,9 @@ impl Delivery {
 /// Description of the types in a component's keyed states. An upgrade that changes it is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateTypes {
+    /// Description of the key's type.
     pub key: String,
+    /// Description of the types of the stored values.
     pub layout: String,
     /// The expression behind each stored value. An upgrade that changes only these is accepted.
     pub meanings: Vec<String>,
@@ -190,6 +200,7 @@ pub struct StateTypes {
 pub struct Component {
     /// Index of the component in name order.
     pub id: ComponentId,
+    /// Name, unique within the topology.
     pub name: SmolStr,
     /// Kind, with the value that was given to the topology builder.
     pub kind: ComponentKind,
@@ -198,9 +209,11 @@ pub struct Component {
     pub declared_idempotent: bool,
     /// Whether the component is a transactional sink whose tuples replace or delete rows by key.
     pub upserts: bool,
+    /// Number of tasks; at least 1.
     pub parallelism: u16,
     /// First task; the others follow in order.
     pub first_task: TaskId,
+    /// Output streams, indexed by stream id. Includes the internal watermark stream.
     pub streams: Vec<Stream>,
     /// Stream that is declared without a name, if there is one.
     pub default_stream: Option<StreamId>,
@@ -216,13 +229,16 @@ pub struct Component {
     pub cpu: Span,
     /// CPU time that a task needs per checkpoint, during which it processes nothing.
     pub snapshot_cpu: Span,
+    /// The external call that each tuple waits for; `None` if the component only uses CPU time.
     pub calls: Option<calls::Calls>,
     /// Space that a received tuple takes in network buffers, if the topology describes it.
     pub tuple_size: Option<Size>,
+    /// Watermark and timer configuration.
     pub timing: Timing,
     /// Input partitions that a spout reads; the range may extend past the end of the input. The
     /// `p`-th partition of the range belongs to task `p % parallelism`.
     pub partitions: Range<u16>,
+    /// Whether the spout keeps state per partition.
     pub has_partition_state: bool,
     /// Whether a bolt acks its tuples itself.
     pub manual_ack: bool,
@@ -230,10 +246,11 @@ pub struct Component {
     pub tick: Option<Span>,
     /// Whether its code runs outside of the simulation.
     pub is_external: bool,
-    /// The situations that a campaign must reach.
+    /// Names of the `sometimes` assertions that the component declares; a campaign must reach each.
     pub sometimes: Vec<&'static str>,
     /// Present if the bolt is [hosted](crate::component::hosted).
     pub host: Option<HostBinding>,
+    /// Whether the bolt looks up or updates rows in its service.
     pub table: TableAccess,
     /// Maximum number of unanswered look-ups of a task.
     pub lookup_capacity: u32,
@@ -248,20 +265,22 @@ pub struct Component {
     pub planted_bugs: Vec<PlantedBug>,
 }
 
-/// The `SourceReader` of a spout. By default, it reads a topic of the broker.
+/// Binds a spout to its `SourceReader`. By default, a spout reads a topic of the broker.
 #[derive(Clone, Debug, Default)]
 pub struct SourceBinding {
+    /// How the service delivers records.
     pub kind: SourceKind,
     /// Whether the tasks are notified of completed checkpoints.
     pub awaits_checkpoints: bool,
-    /// The reader. Its type is hidden here, because connectors depend on topologies.
+    /// The reader. Its type is erased because connectors depend on this crate.
     pub reader: Option<Arc<dyn Any + Send + Sync>>,
 }
 
-/// The way in which a service hands out records.
+/// How a service delivers records to source tasks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum SourceKind {
-    /// Each partition has one task, which can fetch any offset. A deleted record stops it.
+    /// A Kafka-like log: each partition is read by one task, which can fetch any offset. The task
+    /// cannot continue past a deleted record.
     #[default]
     Log,
     /// Each partition has one task, which fetches in order and skips removed records. The service
@@ -275,12 +294,15 @@ pub enum SourceKind {
 /// A service of the job, with its `Connector`.
 #[derive(Clone, Debug)]
 pub struct ServiceBinding {
+    /// Name of the service in the scenario, as in `[services.NAME]`.
     pub name: SmolStr,
+    /// Name of the connector, as in the scenario's `kind` key.
     pub kind: &'static str,
     /// Number of processes.
     pub nodes: u16,
+    /// Whether the service rejects requests from older generations.
     pub is_fenced: bool,
-    /// The connector. Its type is hidden here, because connectors depend on topologies.
+    /// The connector. Its type is erased because connectors depend on this crate.
     pub connector: Arc<dyn Any + Send + Sync>,
 }
 
@@ -307,10 +329,15 @@ impl Component {
             ComponentKind::Sink(_) => None,
         }
     }
+    /// Whether the bolt is [hosted](crate::component::hosted) in another process.
     #[inline]
     pub fn is_hosted(&self) -> bool {
         self.host.is_some()
     }
+    /// Checks that the bolt may make look-ups.
+    ///
+    /// # Panics
+    /// If it has not declared table access. The message tells the user what to declare.
     pub fn assert_looks_up(&self) {
         assert!(
             self.table != TableAccess::None,
@@ -318,10 +345,12 @@ impl Component {
             self.name
         );
     }
+    /// Whether the component is a spout.
     #[inline]
     pub const fn is_spout(&self) -> bool {
         matches!(self.kind, ComponentKind::Spout(_))
     }
+    /// Whether the component is a sink.
     #[inline]
     pub const fn is_sink(&self) -> bool {
         matches!(self.kind, ComponentKind::Sink(_))
@@ -330,6 +359,7 @@ impl Component {
     pub const fn has_transactions(&self) -> bool {
         matches!(self.kind, ComponentKind::Sink(delivery) if delivery.is_transactional())
     }
+    /// Whether the component has keyed state or timers.
     #[inline]
     pub fn is_keyed(&self) -> bool {
         !self.cells.is_empty()
@@ -366,8 +396,9 @@ impl Component {
         });
         ComponentError::no_event_time(field, found)
     }
+    /// Returns the id of the output stream with this name, or `None` if it is not declared.
     pub fn stream_id(&self, name: &str) -> Option<StreamId> {
-        self.streams.iter().position(|s| s.name == name).map(|at| StreamId(at as u16))
+        self.streams.iter().position(|s| s.name == name).map(|index| StreamId(index as u16))
     }
 }
 
@@ -396,10 +427,12 @@ pub struct Topology {
 }
 
 impl Topology {
+    /// Returns the name that was given to the builder.
     pub fn name(&self) -> &str {
         &self.name
     }
-    /// Returns a copy in which planted bugs also act for checkers, as real bugs of operators do.
+    /// Returns a copy whose operators also have these planted bugs when a checker executes them, as
+    /// they would with a real bug.
     #[doc(hidden)]
     #[must_use]
     pub fn with_planted_bugs(&self, bugs: &[PlantedBug]) -> Topology {
@@ -407,7 +440,7 @@ impl Topology {
         copy.components.iter_mut().for_each(|component| component.planted_bugs = bugs.to_vec());
         copy
     }
-    /// Returns a copy whose bolts have the code and the states of their namesakes in `other`.
+    /// Returns a copy in which each bolt has the code and states of the same-named bolt in `other`.
     #[doc(hidden)]
     #[must_use]
     pub fn with_bolts_of(&self, other: &Topology) -> Topology {
@@ -433,6 +466,10 @@ impl Topology {
     pub fn sinks(&self) -> impl Iterator<Item = &Component> + Clone {
         self.components.iter().filter(|component| component.is_sink())
     }
+    /// Returns the component with this id.
+    ///
+    /// # Panics
+    /// If the id does not belong to this topology.
     #[inline]
     pub fn component(&self, id: ComponentId) -> &Component {
         &self.components[id.0 as usize]
@@ -445,16 +482,27 @@ impl Topology {
     pub fn services_mut(&mut self) -> &mut [ServiceBinding] {
         &mut self.services
     }
+    /// Returns the job's services, indexed by service id. Empty until [`Topology::bind_services`]
+    /// is called.
     pub fn services(&self) -> &[ServiceBinding] {
         &self.services
     }
+    /// Returns the service with this id.
+    ///
+    /// # Panics
+    /// If the id does not belong to this topology.
     #[inline]
     pub fn service(&self, id: ServiceId) -> &ServiceBinding {
         &self.services[id.index()]
     }
+    /// Returns the id of the service with this name, if there is one.
     pub fn find_service(&self, name: &str) -> Option<ServiceId> {
-        self.services.iter().position(|service| service.name == name).map(|at| ServiceId(at as u16))
+        self.services
+            .iter()
+            .position(|service| service.name == name)
+            .map(|index| ServiceId(index as u16))
     }
+    /// Returns the topology to which an external component's task belongs.
     pub fn of_host(host: &dyn TaskHost) -> &Topology {
         host.any_topology().downcast_ref().expect("only tasks are hosts")
     }
@@ -462,6 +510,7 @@ impl Topology {
     pub fn externals(&self) -> impl Iterator<Item = &Component> {
         self.in_order().filter(|component| component.is_external)
     }
+    /// Returns all spouts, ordered by name.
     pub fn spouts(&self) -> impl Iterator<Item = &Component> {
         self.components.iter().filter(|component| component.is_spout())
     }
@@ -476,6 +525,7 @@ impl Topology {
             }
         })
     }
+    /// Sets the reader through which a spout's tasks fetch records.
     pub fn bind_source(&mut self, spout: ComponentId, source: SourceBinding) {
         self.components[usize::from(spout.0)].source = source;
     }
@@ -483,22 +533,24 @@ impl Topology {
     /// that `default` names.
     ///
     /// # Errors
-    /// The names of a component and of the unknown service that it names.
+    /// If a component names an unknown service. The error holds the names of the component and the
+    /// service.
     pub fn bind_services<'a>(
         &mut self,
         services: Vec<ServiceBinding>,
         default: impl Fn(&Component) -> Option<&'a str>,
     ) -> Result<(), (SmolStr, SmolStr)> {
         self.services = services;
-        for at in 0..self.components.len() {
-            let component = &self.components[at];
-            let wanted = self.wanted_services[at].as_deref().or_else(|| default(component));
+        for index in 0..self.components.len() {
+            let component = &self.components[index];
+            let wanted = self.wanted_services[index].as_deref().or_else(|| default(component));
             let Some(name) = wanted else { continue };
             let unknown = || (component.name.clone(), SmolStr::new(name));
-            self.components[at].service = Some(self.find_service(name).ok_or_else(unknown)?);
+            self.components[index].service = Some(self.find_service(name).ok_or_else(unknown)?);
         }
         Ok(())
     }
+    /// Returns the component with this name, if there is one.
     pub fn find(&self, name: &str) -> Option<&Component> {
         self.components.iter().find(|c| c.name == name)
     }
@@ -511,6 +563,7 @@ impl Topology {
         let id = self.task_components.get(usize::from(task.0).wrapping_sub(1));
         self.component(*id.expect("a task of this topology"))
     }
+    /// Whether a subscription is one that the builder added to carry watermarks.
     pub fn is_watermark_input(&self, input: &Input) -> bool {
         self.component(input.from).timing.stream == Some(input.stream)
     }
@@ -519,8 +572,8 @@ impl Topology {
     pub fn tasks(&self) -> u16 {
         self.task_components.len() as u16
     }
-    /// Returns the indexes of the tasks of `to` that a task can reach by one subscription. The
-    /// shares of [`Grouping::Forward`] are those of Flink's `POINTWISE` edges.
+    /// Returns the indexes of the tasks of `to` that a task can reach through one subscription.
+    /// [`Grouping::Forward`] divides the targets like Flink's `POINTWISE` edges.
     pub fn reachable(&self, from: TaskId, to: &Component, input: &Input) -> Range<u16> {
         if !matches!(input.grouping, Grouping::Forward) {
             return 0..to.parallelism;
@@ -529,6 +582,7 @@ impl Topology {
         let [index, emitters, targets] =
             [from.0 - emitter.first_task.0, emitter.parallelism, to.parallelism].map(u32::from);
         let end = ((index + 1) * targets).div_ceil(emitters);
+        // With more emitters than targets, the share may be empty; `min` extends it to one target.
         (index * targets).div_ceil(emitters).min(end - 1) as u16..end as u16
     }
     /// Returns the tasks that have a channel to the task `to` by one of its subscriptions.
@@ -554,6 +608,7 @@ impl Topology {
     pub fn bytes_per_key(&self) -> Option<Size> {
         self.bytes_per_key
     }
+    /// Returns the mapping from key hashes to key groups.
     pub fn groups(&self) -> KeyGroups {
         self.groups
     }
@@ -569,7 +624,8 @@ impl Topology {
     pub fn whole_input(&self) -> Option<&dyn WholeInput> {
         self.whole_input.as_deref()
     }
-    /// Reference implementation for the table of `sink`, if that is computed.
+    /// Returns the reference implementation for the table of `sink`, or `None` if there is none for
+    /// that sink.
     pub fn whole_input_of(&self, sink: &Component) -> Option<&dyn WholeInput> {
         let reference = self.whole_input().filter(|_| self.is_computed(sink))?;
         Some(reference.for_sink(&sink.name).unwrap_or(reference))
@@ -585,7 +641,8 @@ impl Topology {
         }
         let is_default =
             |input: &Input| self.component(input.from).default_stream == Some(input.stream);
-        // Prefer `publish`, then a sink that reads a default stream: `false` sorts first.
+        // A reference that names no sink computes only one. Prefer `publish`, then a sink that
+        // reads a default stream: `false` sorts first.
         let first = self
             .sinks()
             .min_by_key(|sink| (sink.name != "publish", !sink.inputs.iter().any(is_default)));
@@ -608,7 +665,8 @@ impl Topology {
             _ => partition.to_string(),
         }
     }
-    /// Name of the topic of a partition. In SQL it is that of the table, if only one reads it.
+    /// Returns the name of a partition's topic. In SQL, a topic that only one table reads is named
+    /// after that table.
     pub fn topic_name(&self, partition: Partition) -> &str {
         let mut readers = self.spouts().filter(|spout| spout.partitions.contains(&partition.0));
         match (readers.next(), readers.next()) {

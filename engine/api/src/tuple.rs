@@ -1,4 +1,7 @@
-//! Tuples and batches of tuples.
+//! Tuples as bolts receive them, and the batches in which tuples travel between tasks.
+//!
+//! A tuple's *root* is the source record from which it derives, and its *child* id distinguishes it
+//! from the other tuples of that record. A *fingerprint* is a 64-bit hash of contents.
 
 use alloc::vec::Vec;
 
@@ -18,6 +21,7 @@ pub struct Head {
     pub child: Child,
     /// Hash of the grouping fields (0 unless fields-grouped), which determines task and key group.
     pub hash: i32,
+    /// Stream on which the tuple was emitted.
     pub stream: StreamId,
     /// Number of values.
     pub arity: u16,
@@ -31,7 +35,9 @@ pub struct Head {
 /// kept in a field, but is invalid after a restart of the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct MessageId {
+    /// Generation in which the task received the tuple.
     pub generation: Generation,
+    /// Number by which the receiving task identifies the tuple within that generation.
     pub number: u64,
 }
 
@@ -42,10 +48,12 @@ impl MessageId {
     }
 }
 
+/// A tuple that a bolt executes: its values, and where it came from.
 #[derive(Clone, Copy, Debug)]
 pub struct Tuple<'a> {
     /// The values, in the order of the declared fields.
     pub values: &'a [Value],
+    /// Field names of the stream, in the order of `values`.
     pub fields: &'a Fields,
     /// Component that emitted the tuple.
     pub source: ComponentId,
@@ -61,9 +69,10 @@ pub struct Tuple<'a> {
 }
 
 impl<'a> Tuple<'a> {
+    /// Returns the value of the field with this name, or `None` if the stream has no such field.
     #[inline]
     pub fn get(&self, field: &str) -> Option<&'a Value> {
-        self.fields.index_of(field).map(|at| &self.values[at])
+        self.fields.index_of(field).map(|index| &self.values[index])
     }
 }
 
@@ -113,7 +122,7 @@ impl Eq for Batch {}
 /// Flag in the highest bit of the encoded length, set if the batch is `to_bolt`.
 const TO_BOLT: u32 = 1 << 31;
 
-/// Encodes all tuples, or only their fingerprint, as the sink requires.
+/// Encodes all tuples, or only their fingerprint, as the encoder's output (`Sink`) requires.
 impl Encode for Batch {
     #[inline]
     fn put(&self, to: &mut impl Sink) {
@@ -145,6 +154,7 @@ impl Decode for Batch {
 pub const HEAD_SIZE: u64 = 24;
 
 impl OpenBatch {
+    /// Creates an empty batch with capacity for `tuples` tuples of `arity` values each.
     pub fn with_capacity(tuples: usize, arity: usize) -> Self {
         let mut heads = Vec::with_capacity(tuples);
         let mut values = Vec::with_capacity(tuples * arity);
@@ -159,7 +169,8 @@ impl OpenBatch {
     #[inline(always)]
     pub fn push(&mut self, head: Head, values: &[Value]) -> u64 {
         assert!(usize::from(head.arity) == values.len(), "a head counts its values");
-        // Of a long batch, `with_capacity` has loaded only the start into the CPU cache.
+        // `with_capacity` prefetches only the start of a long batch, so keep prefetching 48 values
+        // ahead.
         if let Some(later) = self.values.spare_capacity_mut().get(48..52) {
             prefetch(later.as_ptr());
             prefetch(later.as_ptr().wrapping_byte_add(64));
@@ -184,10 +195,12 @@ impl OpenBatch {
         }
         value.size()
     }
+    /// Returns the number of tuples.
     #[inline]
     pub fn len(&self) -> usize {
         self.heads.len()
     }
+    /// Whether the batch has no tuples.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.heads.is_empty()
@@ -203,8 +216,10 @@ impl OpenBatch {
         let size = HEAD_SIZE * self.len() as u64 + self.values_size;
         // Separate loops, so that each keeps its variables in registers.
         let mut rest = self.values.as_slice();
-        for (head, values_hash) in self.heads.iter_mut().filter(|_| !to_bolt) {
-            *values_hash = fingerprint(take_values(&mut rest, head));
+        if !to_bolt {
+            for (head, values_hash) in self.heads.iter_mut() {
+                *values_hash = fingerprint(take_values(&mut rest, head));
+            }
         }
         let mut hasher = QuickMixer::new(size << 1 | u64::from(to_bolt));
         for (Head { root, child, hash, stream, tree, .. }, values_hash) in &self.heads {
@@ -217,6 +232,8 @@ impl OpenBatch {
 }
 
 impl Batch {
+    /// Splits the batch into consecutive batches of at most `max_len` tuples, which must be at
+    /// least 1.
     pub fn split(&self, max_len: usize) -> Vec<Batch> {
         let (mut tuples, mut batches) = (self.iter().peekable(), Vec::new());
         while let Some((_, first)) = tuples.peek() {
@@ -236,6 +253,7 @@ impl Batch {
     pub fn len(&self) -> usize {
         self.tuples.len()
     }
+    /// Whether the batch has no tuples.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.tuples.is_empty()
@@ -245,6 +263,7 @@ impl Batch {
     pub fn size(&self) -> u64 {
         self.size
     }
+    /// Returns the size of the values in bytes, without tuple headers.
     #[inline]
     pub fn values_size(&self) -> u64 {
         self.size - HEAD_SIZE * self.len() as u64
@@ -260,6 +279,7 @@ impl Batch {
     pub fn heads(&self) -> core::slice::Iter<'_, (Head, u64)> {
         self.tuples.heads.iter()
     }
+    /// Returns the header and the values of each tuple, in order.
     #[inline]
     pub fn iter(&self) -> impl Iterator<Item = (&Head, &[Value])> {
         let mut rest = self.tuples.values.as_slice();

@@ -1,4 +1,9 @@
 //! Dynamically typed values of tuples and state.
+//!
+//! Values are copied, compared and encoded for every tuple, so many operations have an inlined fast
+//! path for integers, nulls and short strings, and a `_slow` function for the rest. A *fingerprint*
+//! is a 64-bit hash of contents. The sizes 1, 5 and 9 are those of the encoding: a tag byte alone,
+//! with a 4-byte length, or with an 8-byte number.
 
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -31,14 +36,18 @@ pub enum Value {
     // Declared first: it shares a byte with the tag, and is recognized faster in this position.
     /// A string; up to 23 bytes are stored inline.
     Str(SmolStr),
+    /// A byte string.
     Bytes(Arc<[u8]>),
     /// A list of values. The sole owner may change it in place (`Arc::make_mut`).
     List(Arc<Vec<Value>>),
     // Declared after all kinds that own memory, so that one comparison tells them apart.
+    /// No value. In state, null marks an empty cell.
     Null,
+    /// A Boolean.
     Bool(bool),
     /// A 64-bit integer (Java's `long`).
     Int(i64),
+    /// A 64-bit floating-point number (Java's `double`).
     Float(f64),
 }
 
@@ -70,7 +79,7 @@ impl Value {
     #[inline(never)]
     fn clone_from_slow(&mut self, source: &Self) {
         match source {
-            // The old value needs no call, during which the copy would wait on the stack.
+            // The old value needs no destructor call, which would force the copy onto the stack.
             Value::Str(s) if !s.is_heap_allocated() && !self.owns_memory() => {
                 core::mem::forget(core::mem::replace(self, Value::Str(s.clone())));
             }
@@ -165,6 +174,7 @@ impl Value {
         *self = Value::Null;
     }
 
+    /// Returns the number if this is a [`Value::Int`]. Floats are not converted.
     #[inline]
     pub fn as_int(&self) -> Option<i64> {
         match self {
@@ -172,6 +182,7 @@ impl Value {
             _ => None,
         }
     }
+    /// Returns the number if this is a [`Value::Float`]. Integers are not converted.
     #[inline]
     pub fn as_float(&self) -> Option<f64> {
         match self {
@@ -188,10 +199,11 @@ impl Value {
             _ => &[],
         }
     }
-    /// Returns the value as text, and a string without its quotes.
+    /// Formats the value like `to_string`, but without quotes around a string.
     pub fn unquoted(&self) -> String {
         self.as_str().map_or_else(|| self.to_string(), String::from)
     }
+    /// Returns the text if this is a [`Value::Str`].
     #[inline]
     pub fn as_str(&self) -> Option<&str> {
         match self {
@@ -361,7 +373,7 @@ pub fn push_row(values: &mut Vec<Value>, row: &[Value]) {
     }
 }
 
-/// As `==`, but without a call, which costs more than the comparison of a short row.
+/// Compares two rows like `==`, but inline: a call costs more than comparing a short row.
 #[inline(always)]
 pub fn rows_equal(a: &[Value], b: &[Value]) -> bool {
     if a.len() != b.len() {
@@ -455,7 +467,7 @@ pub fn prefetch_object<T: ?Sized>(object: &T) {
     prefetch(start.wrapping_add(last));
 }
 
-/// Short lists that are no longer used. Unlike new memory, they are likely in the CPU cache.
+/// A free list of short lists. Unlike newly allocated memory, they are probably in the CPU cache.
 #[derive(Debug, Default)]
 pub struct ListPool(Vec<Arc<Vec<Value>>>);
 
@@ -473,6 +485,8 @@ impl ListPool {
     /// Returns an empty list.
     #[inline]
     pub fn take(&mut self) -> Arc<Vec<Value>> {
+        // Prefetch for later calls: the header of the fifth list from the end, and the buffer of
+        // the third.
         if let [.., later, _, next, _, _] = &self.0[..] {
             prefetch_shared(later);
             let last = (next.capacity() * size_of::<Value>()).saturating_sub(1);
@@ -496,12 +510,13 @@ impl ListPool {
     }
 }
 
-/// Counts runs of integers, which is cheaper than a decision among all kinds for each.
+/// Returns the encoded size of the items. Counting runs of integers is cheaper than matching on
+/// each item.
 fn size_of_items(mut items: &[Value]) -> u64 {
     let mut size = 0;
-    while let Some(at) = items.iter().position(|item| !matches!(item, Value::Int(_))) {
-        size += 9 * at as u64 + items[at].size();
-        items = &items[at + 1..];
+    while let Some(leading_ints) = items.iter().position(|item| !matches!(item, Value::Int(_))) {
+        size += 9 * leading_ints as u64 + items[leading_ints].size();
+        items = &items[leading_ints + 1..];
     }
     size + 9 * items.len() as u64
 }
@@ -520,6 +535,8 @@ pub fn fingerprint(values: &[Value]) -> u64 {
 /// first avoids reading most keys.
 #[inline]
 pub fn rank(key: &[Value]) -> u32 {
+    // Ranks follow the order of kinds: clamped integers use 0 to 2^30, and strings the upper half,
+    // by their first 31 bits.
     const INT_LIMIT: i64 = 1 << 29;
     match key.first() {
         None | Some(Value::Null | Value::Bool(_)) => 0,
@@ -535,7 +552,7 @@ pub fn rank(key: &[Value]) -> u32 {
     }
 }
 
-/// Continues the prefix of [`rank`], for large integers and texts that begin alike.
+/// Extends the prefix of [`rank`], to order large integers and strings with a common prefix.
 pub(crate) fn subrank(key: &[Value]) -> u64 {
     match key.first() {
         None | Some(Value::Null | Value::Bool(_)) => 0,
@@ -576,12 +593,13 @@ pub fn encode_at<const N: usize>(
             *first = head;
             return buffer.len() - unused;
         }
-        // With room for some more rows.
+        // The buffer was too short. Grow it, with room for some more rows, and try again.
         buffer.resize(start + N + size_of_items(values) as usize + 64 * WORD_LEN, 0);
     }
 }
 
-/// Encodes values at the start of `room`. Returns its rest, or `None` if it is too short.
+/// Encodes values at the start of `room`. Returns the unused part of `room`, or `None` if it is too
+/// short.
 #[inline(never)]
 fn write_items<'a>(mut items: &[Value], mut room: &'a mut [u8]) -> Option<&'a mut [u8]> {
     while let [item, rest @ ..] = items {
@@ -600,6 +618,8 @@ fn write_items<'a>(mut items: &[Value], mut room: &'a mut [u8]) -> Option<&'a mu
                     prefetch_header(later);
                     prefetch_values(next.items());
                 }
+                // Only the low 4 bytes of the length count; the items overwrite the rest of the
+                // word.
                 (*tag, *word) = (LIST_TAG, (nested.len() as u64).to_le_bytes());
                 write_items(nested, &mut room[5..])?
             }
@@ -609,6 +629,7 @@ fn write_items<'a>(mut items: &[Value], mut room: &'a mut [u8]) -> Option<&'a mu
     Some(room)
 }
 
+/// Encodes a Boolean, float, string or byte string, with the same result as `write_items`.
 #[inline(never)]
 fn write_other<'a>(item: &Value, room: &'a mut [u8]) -> Option<&'a mut [u8]> {
     let [tag, word @ ..] = room.first_chunk_mut::<WORD_LEN>()?;
@@ -699,7 +720,8 @@ impl Eq for Value {}
 const JSON_MARK: char = '\u{fdd0}';
 
 impl Value {
-    /// Wraps JSON that no other value can hold, such as an object, in a marked text.
+    /// Wraps JSON that no other variant can represent, such as an object, in a string with a marker
+    /// character.
     pub fn json(json: &str) -> Value {
         alloc::format!("{JSON_MARK}{json}").into()
     }

@@ -1,6 +1,6 @@
 //! Clock of all benchmarks. Measures CPU time, so that other programs do not affect the results.
 //!
-//! Other crates have links to this folder, which `cargo package` replaces with copies.
+//! Other crates have symbolic links to this folder, which `cargo package` replaces with copies.
 
 use std::fs;
 use std::time::{Duration, Instant};

@@ -1,4 +1,9 @@
 //! Static configuration that every process of a cluster receives: addresses, topology and settings.
+//!
+//! A *store* is a process of the durable store, which keeps checkpoint files as HDFS or S3 does. A
+//! *service* is an external system that the job reads or writes. In a `#[setting]` attribute,
+//! `draw` lists the values that runs with randomised settings may choose, and `when` restricts that
+//! choice.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -45,16 +50,20 @@ pub mod wire;
 /// A cluster's members and settings. Immutable; shared by all processes.
 #[derive(Clone, Debug)]
 pub struct Cluster {
+    /// The job that this deployment runs.
     pub topology: Arc<Topology>,
-    /// All versions of the job, of which `topology` is one. Services outlive it, and use these.
+    /// All versions of the job, including `topology`. Services outlive a deployment, so they use
+    /// this list.
     pub deployments: Deployments,
+    /// Metadata taken over from the previous deployment; the default for the first.
     pub inherited: InheritedMetadata,
+    /// Number of input partitions, over all topics.
     pub partitions: u16,
     /// The keys for which built-in operators report their steps.
     pub audited_keys: KeySample,
     /// All input records of the run.
     pub input: InputLog,
-    /// The records of the topics that lie in finished files.
+    /// The input of the topics that are read from static files.
     pub input_files: InputFiles,
     /// Addresses of the coordinators, indexed by metadata replica number.
     pub coordinators: Vec<NodeId>,
@@ -64,7 +73,8 @@ pub struct Cluster {
     pub stores: Vec<NodeId>,
     /// Age at which Kafka deletes records of the input; `None` keeps them.
     pub retention: Option<Span>,
-    pub sink: ReceiverSettings,
+    /// Settings of the sink system.
+    pub sink: SinkSystemSettings,
     /// Zone (data centre) of each machine; empty if there is only one.
     pub zones: SortedMap<MachineId, u16>,
     /// Addresses of the processes of each service of the topology.
@@ -73,18 +83,20 @@ pub struct Cluster {
     pub supervisors: Vec<NodeId>,
     /// Number of worker processes per supervisor. They use the ports that follow the supervisor's.
     pub slots: u16,
-    /// Number of executors with which a component starts. Others have one per task.
+    /// Initial number of executors by component. Unlisted components have one executor per task.
     pub executors: SortedMap<ComponentId, u16>,
     /// Replication of the metadata.
     pub raft: control::ConsensusSettings,
     /// Failure detection and restarts.
     pub control: ControlSettings,
+    /// Checkpoint interval, timeout, mode and retention.
     pub checkpoint: CheckpointSettings,
     /// State backend and checkpointing of keyed state.
     pub state: state::KeyedStateSettings,
     /// Present if the state backend is `embedded`.
     pub storage_engine: Option<Arc<dyn StorageEngine>>,
-    /// Bytes of state that a tuple changes, in the components whose few rows stand for many.
+    /// Simulated bytes of state that each tuple changes, for components that model a large state
+    /// with a few rows.
     pub changes_per_tuple: SortedMap<ComponentId, u64>,
     /// Handling of checkpoint barriers in tasks.
     pub barriers: BarrierMode,
@@ -98,13 +110,16 @@ pub struct Cluster {
     pub wire: WireSettings,
     /// Encryption key for messages between workers; a secret that all workers share.
     pub wire_key: [u8; 32],
+    /// The fault tolerance mechanism, which determines the delivery guarantee.
     pub recovery: Recovery,
-    /// `max.poll.interval.ms`, if the threads of a job with changelogs are a consumer group. The
-    /// coordinator is then that of the group, and its heartbeat timeout ends a session.
+    /// `max.poll.interval.ms`, if the threads of a changelog job form a consumer group. The
+    /// coordinator then acts as the group coordinator, and its heartbeat timeout as the session
+    /// timeout.
     pub max_poll_interval: Option<Span>,
-    /// Commit interval of the spouts that start at their committed offsets without a checkpoint.
+    /// Auto-commit interval of the spouts that resume from their committed offsets when there is no
+    /// checkpoint.
     pub auto_commits: SortedMap<ComponentId, Span>,
-    /// Number of rows and time after which a sink writes its buffer. Zero is no limit.
+    /// Row count and delay after which a buffering sink flushes. Zero means no limit.
     pub sink_buffers: SortedMap<ComponentId, (usize, Span)>,
     /// Restart strategy. With `None` the job always restarts immediately.
     pub restart: Option<RestartStrategy>,
@@ -113,7 +128,7 @@ pub struct Cluster {
     /// Directory for the workers' files, ending in `/`. Topologies that share machines have
     /// different directories; a single topology needs none.
     pub directory: SmolStr,
-    /// The topics that join the job to others.
+    /// The topics that connect this job to other jobs.
     pub shared_topics: SharedTopics,
 }
 
@@ -216,7 +231,7 @@ pub struct ChangelogSettings {
     /// transactions remain open. A task whose transaction outlasts `sink.transaction-timeout` loses
     /// its state, and restores it from the changelog (KAFKA-19853).
     #[setting(default = Span::ZERO, draw = "'300ms'|'2s'")]
-    pub hand_over: Span,
+    pub rebalance_pause: Span,
 }
 
 /// Copies of tasks, for recovery = "active-replication".
@@ -274,6 +289,7 @@ impl Recovery {
         }
     }
 
+    /// Returns the micro-batch settings, or `None` for any other mechanism.
     pub const fn micro_batches(&self) -> Option<&MicroBatchSettings> {
         match self {
             Recovery::MicroBatches(settings) => Some(settings),
@@ -293,6 +309,8 @@ impl Recovery {
         self.micro_batches().is_some_and(|batches| batches.spout == SpoutKind::Transactional)
     }
 
+    /// Returns the acking settings, or `None` for mechanisms that use barriers or topics between
+    /// tasks.
     pub const fn acking(&self) -> Option<&AckingSettings> {
         match self {
             Recovery::Checkpoints
@@ -306,7 +324,8 @@ impl Recovery {
         }
     }
 
-    /// Distance before their committed offsets at which sources restart.
+    /// Returns how far before their committed offsets sources restart; zero except for
+    /// [`Recovery::Replay`].
     pub const fn replay_window(&self) -> Span {
         match self {
             Recovery::Replay(_, replay) => replay.window,
@@ -331,6 +350,7 @@ impl Recovery {
             || self.commit_interval().is_some()
     }
 
+    /// Whether checkpoint barriers flow through the topology.
     pub const fn has_barriers(&self) -> bool {
         matches!(self, Recovery::Checkpoints | Recovery::MicroBatches(_))
     }
@@ -340,6 +360,7 @@ impl Recovery {
         matches!(self, Recovery::AtMostOnce(_))
     }
 
+    /// Whether ackers track tuple trees, so that failed records are replayed.
     pub const fn tracks_tuples(&self) -> bool {
         matches!(self, Recovery::StatefulBolts(_) | Recovery::Acking(_) | Recovery::Replay(..))
     }
@@ -350,6 +371,7 @@ impl Recovery {
 pub struct ControlSettings {
     /// Interval between the heartbeats of workers and supervisors.
     pub heartbeat_interval: Span,
+    /// The failure detector that evaluates heartbeats.
     pub detector: Detector,
     /// Interval at which the coordinator checks for failures.
     pub monitor_interval: Span,
@@ -381,22 +403,24 @@ pub struct ReplacementSettings {
     pub init_time: Span,
     /// Bytes of state that a task restores per second; `None` if restoring takes no CPU time.
     pub restore_rate: Option<u64>,
-    /// Bytes per second that a broker reads of changelogs; `None` if that takes no time.
+    /// Bytes per second at which a broker reads changelogs; `None` if reading takes no time.
     pub changelog_read_rate: Option<u64>,
     /// Bytes per second of a worker's link, for state that comes with a deployment.
     pub link_rate: Option<u64>,
     /// Whether tasks stay where they are when lost workers return. Otherwise the job restarts to
     /// spread them again.
     pub tasks_stay: bool,
-    /// Whether tasks and leadership leave a live process that cannot reach what it needs. Neither
-    /// Flink nor Storm does that.
+    /// Whether tasks and leadership move away from a live process that cannot reach its peers or
+    /// its disk. Neither Flink nor Storm does this.
     pub has_blocklist: bool,
 }
 
 impl StoreSettings {
-    /// Returns how many of the `stores` it takes to write a file, and to read every file.
+    /// Returns how many of `stores` stores must be available so that new files can be written and
+    /// every existing file can be read.
     pub fn needed(&self, stores: usize) -> usize {
         let replication = usize::from(self.replication);
+        // A write needs `replication` stores, and a read tolerates the loss of `replication - 1`.
         replication.max(stores + 1 - replication)
     }
 }
@@ -472,17 +496,18 @@ pub struct CheckpointSettings {
     #[setting(default = 2)]
     #[setting(draw = "0|1", when = "fault, recovery=checkpoints|micro-batches")]
     pub retries: u16,
-    /// Whether event time is part of checkpoints. In Flink it is not: watermarks are reset by a
-    /// restart, so a closed window can open again and emit a second result. Window functions of
-    /// SQL keep their own watermark. A script with checkpoints sets it to false.
+    /// Whether watermarks are part of checkpoints. In Flink they are not: a restart resets them, so
+    /// a closed window can open again and emit a second result. SQL window functions keep their own
+    /// watermark. A SQL script with checkpoints sets this to false.
     #[setting(default = true, structural)]
     pub event_time: bool,
     /// Whether an unaligned barrier may interrupt a task that fires timers. Otherwise it waits
     /// until all due timers have fired and their results are sent, as by default in Flink.
     #[setting(default = false, when = "alignment=unaligned")]
     pub interruptible_timers: bool,
-    /// A longer interval while a source reads `input.backlog`, for recovery = "checkpoints". With
-    /// 0, only the first checkpoint after a start is taken. If absent, `interval`.
+    /// A longer interval that applies while a source reads `input.backlog`, for recovery =
+    /// "checkpoints". With 0, only the first checkpoint after a start is taken. If absent,
+    /// `interval` applies.
     #[setting(default)]
     pub interval_during_backlog: Option<Span>,
     /// Guarantee of a checkpoint: "exactly-once", or "at-least-once", with which no channel
@@ -499,12 +524,13 @@ pub struct CheckpointSettings {
 }
 
 impl CheckpointSettings {
+    /// Whether periodic checkpoints are disabled by an interval of zero.
     pub const fn are_off(&self) -> bool {
         self.interval.is_zero()
     }
 
     /// Returns the time between two triggers. If checkpoints are off, it applies after the end of
-    /// the input, where they stand for Flink's final commit.
+    /// the input, where a checkpoint models Flink's final commit.
     pub const fn period(&self) -> Span {
         if self.are_off() { Span::secs(1) } else { self.interval }
     }
@@ -548,11 +574,11 @@ pub struct ObjectSettings {
     pub abandoned_after: Span,
 }
 
-/// The receiver, which accepts what sinks publish: a Kafka broker, unless `services.receiver`
-/// names another kind.
+/// The external system that sinks write to: a Kafka broker, unless `services.sink-system` names
+/// another kind.
 #[settings]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ReceiverSettings {
+pub struct SinkSystemSettings {
     /// A transaction that is not committed this long after it began is discarded. 15min is the
     /// most that a Kafka broker allows by default. Scenarios with long checkpoint intervals get
     /// a longer default.
@@ -561,7 +587,7 @@ pub struct ReceiverSettings {
     /// CPU time to accept one record.
     #[setting(default = Span::ZERO, draw = "'200us'", when = "!topology.services")]
     pub service: Span,
-    /// A Kafka broker compacts its log when this much was written to it.
+    /// A Kafka broker compacts its log after this many bytes were written to it.
     #[setting(default = Size(4 << 20))]
     pub rewrite_after: Size,
 }
@@ -607,14 +633,15 @@ impl Cluster {
         self.stores.len() + 1 - usize::from(self.store.replication)
     }
 
-    /// Returns the service that has the topics between tasks, if the recovery mechanism uses any.
-    /// It is that of the sinks, whose outputs are part of the tasks' transactions.
+    /// Returns the service that hosts the topics between tasks, if the recovery mechanism uses any.
+    /// It is the sinks' service, because their outputs are part of the tasks' transactions.
     pub fn changelog_service(&self) -> Option<ServiceId> {
         self.recovery.commit_interval()?;
-        let of_sinks = self.topology.sinks().find_map(|sink| sink.service);
-        of_sinks.or_else(|| self.topology.find_service("receiver"))
+        let sink_service = self.topology.sinks().find_map(|sink| sink.service);
+        sink_service.or_else(|| self.topology.find_service("sink-system"))
     }
 
+    /// Returns the process addresses of each service that rejects older generations.
     pub fn fenced_services(&self) -> impl Iterator<Item = &[NodeId]> {
         let bindings = self.topology.services().iter().zip(&self.services);
         bindings.filter(|(service, _)| service.is_fenced).map(|(_, nodes)| &nodes[..])
@@ -625,8 +652,9 @@ impl Cluster {
         self.zones.get(&node.machine).copied().unwrap_or(0)
     }
 
+    /// Returns the position of a process in `stores`, or `None` if it is not a store.
     pub fn store_index(&self, node: NodeId) -> Option<u16> {
-        self.stores.iter().position(|store| *store == node).map(|at| at as u16)
+        self.stores.iter().position(|store| *store == node).map(|index| index as u16)
     }
 
     /// All tasks, ascending.

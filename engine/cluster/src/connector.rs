@@ -1,13 +1,16 @@
-//! The API for connectors. Those of `stormglass-connectors` are written against it.
+//! The connector API, for modeling external systems such as brokers and databases. The built-in
+//! connectors in `stormglass-connectors` use it too.
 //!
-//! A *service* is a simulated external system that a scenario names. Its settings implement
-//! [`Connector`], which creates all other parts:
+//! A *service* is a simulated external system that a scenario declares under `[services.NAME]`. Its
+//! settings type implements [`Connector`], which creates all other parts:
 //!
-//! * The processes of the service, each a [`ServiceProcess`]. [`durable`] has a ready-made one.
-//! * The [`source`] or the [`sink`] in a task, which reaches the service through a [`client`].
+//! * The server side: one [`ServiceProcess`] per process. [`durable`] provides one that only needs
+//!   a state machine.
+//! * The [`source`] reader or [`sink`] writer in each task, which reaches the service through a
+//!   [`client`].
 //! * The [`lookup`] client of a bolt's task.
-//! * A [`ServiceChecker`] for rules of its own. The checkers of loss and duplicates only need the
-//!   reports of [`output`].
+//! * An optional [`ServiceChecker`] for the service's own invariants. To detect lost and duplicate
+//!   records, the built-in checkers only need the reports in [`output`].
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -43,12 +46,15 @@ use lookup::{AsyncLookup, LookupSetup};
 use sink::{SinkSetup, SinkWriter};
 use source::{SourceReader, SourceSetup};
 
-/// The settings of one service, and the factory of its parts.
+/// A connector: the settings of one service, and the factory for its processes, readers and
+/// writers.
 pub trait Connector: Any + fmt::Debug + Send + Sync {
-    /// Creates one process of the service. After every crash, it restarts as a copy of this value.
+    /// Creates one process of the service. After a crash, the process restarts from a clone of the
+    /// returned value, and only its disk survives.
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess>;
 
-    /// Validates the settings for a service of `nodes` processes. By default, there is one.
+    /// Validates the settings for a service of `nodes` processes. By default, only a single process
+    /// is accepted.
     ///
     /// # Errors
     /// A message with the value, the rule and the remedy.
@@ -59,9 +65,10 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
         }
     }
 
-    /// Whether the service refuses tasks of older generations. The coordinator then sends
-    /// [`Message::Fence`] to each process, and deploys a generation after the first
-    /// [`Message::FenceRaised`]. Otherwise zombies reach the service, as with most real systems.
+    /// Whether the service rejects requests from tasks of older generations. If so, the coordinator
+    /// sends [`Message::Fence`] to each process, and deploys a generation only after the first
+    /// [`Message::FenceRaised`]. By default it does not, so zombie tasks can still reach the
+    /// service, as with most real systems.
     fn is_fenced(&self) -> bool {
         false
     }
@@ -72,29 +79,32 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
         false
     }
 
-    /// Whether each of several processes answers a [`Ping`](crate::message::service::Ping). Clients
-    /// then lose their connections to one that hangs.
+    /// Whether the processes of a multi-process service answer a
+    /// [`Ping`](crate::message::service::Ping). If so, clients are disconnected from a process that
+    /// hangs.
     fn answers_pings(&self) -> bool {
         false
     }
 
-    /// Returns the steps that a process takes while it serves requests. Generated faults aim at
-    /// each, and at its fence and its commits. By default, it logs a request, syncs, and replies.
+    /// Returns the I/O steps that a process goes through while it serves a request. Generated
+    /// faults target each of them, as well as fencing and commits. The default is to write a log
+    /// entry, sync it, and reply.
     fn steps(&self) -> &'static [IoStep] {
         &[IoStep::Written, IoStep::Synced, IoStep::Sent]
     }
 
-    /// Returns the situations that a campaign must reach, even if no run calls their `sometimes`.
+    /// Returns the names of the connector's `sometimes` assertions, so that a campaign also fails
+    /// if one of the calls never runs.
     fn sometimes(&self) -> &[&'static str] {
         &[]
     }
 
-    /// Returns the records that spouts read, if the service makes them from its part of the input
-    /// (see [`PartitionLog::derive`](stormglass_api::log::PartitionLog::derive)). Called before the
-    /// run. The checkers expect these records.
+    /// Transforms the service's part of the input into the records that spouts read, such as change
+    /// events (see [`PartitionLog::derive`](stormglass_api::log::PartitionLog::derive)). Called
+    /// before the run; the checkers expect the returned records. By default the input is unchanged.
     ///
     /// # Errors
-    /// The record that the service cannot take, the reason and the remedy.
+    /// If the service cannot accept a record. The message names the record, the reason and the fix.
     fn derive_input(
         &self,
         _topology: &Topology,
@@ -107,13 +117,15 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
     /// Creates the reader of a spout. Each task starts with a copy.
     ///
     /// # Errors
-    /// The reason why the spout cannot read this service, and the remedy.
+    /// If the spout cannot read this service, which is the default. The message gives the reason
+    /// and the fix.
     fn source(&self, _setup: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
-        Err("its kind has no source".into())
+        Err("this kind of service has no source".into())
     }
 
-    /// Creates the reader of a task of another job, which fetches from the `nodes` of this service.
-    /// `own` is the reader of that job's service. `None` if other jobs cannot read this kind.
+    /// Creates a reader through which a task of another job fetches from the `nodes` of this
+    /// service. `own` is the reader for that job's own service. Returns `None` if other jobs cannot
+    /// read this kind of service.
     fn joined_source(
         &self,
         _nodes: &[NodeId],
@@ -126,20 +138,21 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
     /// Creates the writer of a sink task. Also called once to validate the scenario.
     ///
     /// # Errors
-    /// The reason why the service cannot take this sink, and the remedy.
+    /// If the service does not support this sink, which is the default. The message gives the
+    /// reason and the fix.
     fn sink(&self, _setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
-        Err("its kind has no sink".into())
+        Err("this kind of service has no sink".into())
     }
 
     /// Creates the look-up client of a bolt task. Also called once to validate the scenario.
     ///
     /// # Errors
-    /// The reason why the service cannot answer this bolt.
+    /// If the service does not support this bolt's look-ups, which is the default.
     fn lookup(&self, _setup: &LookupSetup<'_>) -> Result<Box<dyn AsyncLookup>, String> {
-        Err("its kind answers no look-ups".into())
+        Err("this kind of service does not support look-ups".into())
     }
 
-    /// Creates a checker for the rules of this service.
+    /// Creates a checker for this service's own invariants. By default there is none.
     fn checker(
         &self,
         _topology: &Arc<Topology>,
@@ -149,15 +162,18 @@ pub trait Connector: Any + fmt::Debug + Send + Sync {
     }
 }
 
-/// The place of a process in its service and its cluster.
+/// The arguments of [`Connector::process`]: which process of which service to create.
 #[derive(Clone, Copy, Debug)]
 pub struct ServiceSetup<'a> {
+    /// The cluster's addresses, topology and settings.
     pub cluster: &'a Arc<Cluster>,
+    /// The service to which the process belongs.
     pub service: ServiceId,
     /// Index of the process among those of the service, from 0.
     pub member: u16,
     /// All input records of the run.
     pub input: &'a InputLog,
+    /// The seed of the run.
     pub seed: u64,
 }
 
@@ -171,28 +187,32 @@ impl ServiceSetup<'_> {
     pub fn resource(&self) -> Resource {
         match self.binding().name.as_str() {
             "broker" => Resource::Broker,
-            "receiver" => Resource::Receiver,
+            "sink-system" => Resource::SinkSystem,
             _ => Resource::Service,
         }
     }
 
+    /// Returns the service's entry in the topology, with its name and kind.
     pub fn binding(&self) -> &ServiceBinding {
         self.cluster.topology.service(self.service)
     }
 }
 
-/// One process of a service: a state machine that acts only through its host.
+/// One process of a service: a deterministic state machine that performs all I/O through its
+/// [`Cx`].
 pub trait ServiceProcess: ServiceProcessClone + Any + fmt::Debug + Send + Sync {
     /// Handles one event. Requests arrive as [`Message::Service`].
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx);
 
-    /// Returns [`Observation::RowKept`] for each visible row, then [`Observation::RowsKept`]. At
-    /// the end of a run, they are compared with the reported outputs. Empty skips that check.
+    /// Returns an [`Observation::RowKept`] for each visible row, followed by
+    /// [`Observation::RowsKept`]. At the end of a run, the rows are compared with the reported
+    /// outputs. The default, an empty list, skips that check.
     fn rows(&self) -> Vec<Observation> {
         Vec::new()
     }
 
-    /// Returns whether [quiet time](crate::quiet) may be skipped across a timer. By default not.
+    /// Returns how a pending timer behaves when the run skips [quiet time](crate::quiet). By
+    /// default it fires on time, which ends the skip.
     fn timer_role(&self, _timer: IdleTimer) -> TimerRole {
         TimerRole::Deadline
     }
@@ -202,16 +222,19 @@ pub trait ServiceProcess: ServiceProcessClone + Any + fmt::Debug + Send + Sync {
 }
 stormglass_api::cloneable!(pub ServiceProcess: ServiceProcessClone);
 
-/// Checks the rules of one service. Must share no code with the model of that service.
+/// Checks the invariants of one service. It must share no code with the service's model, so that a
+/// bug cannot hide in both.
 pub trait ServiceChecker: ServiceCheckerClone + fmt::Debug + Send + Sync {
-    /// Handles a report of any process but those of other services: an infrequent [`Observation`],
-    /// or a value passed to [`detail`](stormglass_sim::node::Context::detail).
+    /// Handles a report: an infrequent [`Observation`], or a value passed to
+    /// [`detail`](stormglass_sim::node::Context::detail). The checker receives the reports of all
+    /// processes except those of other services.
     ///
     /// # Errors
-    /// The violation, as a clause that follows the name of the service.
+    /// If an invariant is violated. The message is printed after the name of the service.
     fn on_report(&mut self, at: Instant, node: NodeId, report: &dyn Any) -> Result<(), String>;
 
-    /// Handles the start of another deployment of the job, to whose tasks later reports refer.
+    /// Handles the start of a new deployment of the job. Task ids in later reports refer to this
+    /// topology.
     fn on_deployment(&mut self, _topology: &Arc<Topology>) {}
 
     /// Runs the checks that need the whole run.
@@ -227,12 +250,16 @@ stormglass_api::cloneable!(pub ServiceChecker: ServiceCheckerClone);
 /// A kind of service, as scenarios name it in `services.NAME.kind`.
 #[derive(Clone, Copy, Debug)]
 pub struct ConnectorKind {
+    /// The value of the `kind` key.
     pub name: &'static str,
+    /// Parses the service's settings into its connector.
     pub read: fn(&TreeNode) -> Result<Arc<dyn Connector>, SettingsError>,
+    /// Returns the JSON schema of the settings.
     pub schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
 impl ConnectorKind {
+    /// Registers the settings type `C` under `name`. Unknown keys in a scenario are rejected.
     pub const fn new<C: Connector + SettingsValue + JsonSchema>(name: &'static str) -> Self {
         ConnectorKind {
             name,
@@ -242,16 +269,20 @@ impl ConnectorKind {
     }
 }
 
-/// The connector in a [`ServiceBinding`], whose type the API for jobs does not know.
+/// Typed access to the connector in a [`ServiceBinding`], which stores it with its type erased.
 pub trait BoundConnector {
+    /// Creates the binding for the service `name`, which runs `nodes` processes.
     fn new(name: &str, kind: &'static str, nodes: u16, connector: Arc<dyn Connector>) -> Self;
 
+    /// Returns the service's connector.
     fn connector(&self) -> &dyn Connector;
 
+    /// Returns the connector as its concrete type, or `None` if it is not a `C`.
     fn settings<C: Connector>(&self) -> Option<&C> {
         (self.connector() as &dyn Any).downcast_ref()
     }
 
+    /// Whether the connector has the type `C`.
     fn is<C: Connector>(&self) -> bool {
         self.settings::<C>().is_some()
     }

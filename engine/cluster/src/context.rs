@@ -1,8 +1,8 @@
-//! The interface between a process of a cluster and its host.
+//! The context through which a cluster process uses the simulated network, disk and clocks.
 
 use alloc::sync::Arc;
 
-use stormglass_api::planted::{PlantedBug, RareEvent};
+use stormglass_api::planted::{BuggifyPoint, PlantedBug};
 use stormglass_sim::node::{Context, Protocol};
 
 use crate::cluster::Cluster;
@@ -10,6 +10,8 @@ use crate::message::Message;
 use crate::observation::Observation;
 use crate::probes::{Probe, Site};
 
+/// Type-level marker that tells the simulator the cluster's types for messages, observations and
+/// probes.
 #[derive(Clone, Copy, Debug)]
 pub enum ClusterProtocol {}
 
@@ -18,7 +20,7 @@ impl Protocol for ClusterProtocol {
     type Observation = Observation;
     type Probe = Probe;
     type PlantedBug = PlantedBug;
-    type RareEvent = RareEvent;
+    type BuggifyPoint = BuggifyPoint;
     type Site = Site;
     type Image = WorkerImage;
 }

@@ -1,15 +1,18 @@
-//! What the processes of a cluster share, among them the API for connectors. The runtime
-//! (`stormglass-engine`) and the connectors both build on this crate, and not on each other.
+//! Types that all processes of a simulated cluster share, including the connector API. The runtime
+//! (`stormglass-engine`) and the connectors both depend on this crate, but not on each other.
 //!
 //! # Modules
 //!
-//! * For authors of connectors: the traits of a [`connector`], and the building blocks of
-//!   [`services`].
-//! * A process acts through its [`context`]. It sends a [`message`], reports an [`observation`],
-//!   and counts rare situations with [`probes`]. Messages and files hold the values of [`model`].
+//! * To write a connector, start with the traits in [`connector`]. [`services`] has building blocks
+//!   for the server side.
+//! * A process performs all I/O through its [`context`]. It can send a [`message`], report an
+//!   [`observation`], and count rare situations with [`probes`]. [`model`] has the data types in
+//!   messages and files.
 //! * [`cluster`] has the members and settings that every process receives.
-//! * In [`quiet`] time, a process states which of its timers a run may skip.
+//! * [`quiet`] lets a process declare which timers may be postponed when a run skips idle time.
 //! * State machines without I/O: [`raft`], Trident's [`micro_batches`], and the [`store_client`].
+
+#![warn(missing_docs)]
 #![no_std]
 extern crate alloc;
 // Derived code refers to this crate by name.

@@ -53,6 +53,7 @@ pub enum Message {
     /// Worker to coordinator: registers after connecting.
     #[to(coordinator)]
     Register {
+        /// Number of the worker process at this address, which increases with each restart.
         incarnation: u32,
         /// Generation whose tasks the worker holds; 0 for none.
         generation: Generation,
@@ -62,6 +63,7 @@ pub enum Message {
     /// Coordinator to worker: the current generation, in reply to a registration.
     #[to(worker)]
     CurrentGeneration {
+        /// The coordinator's newest generation.
         generation: Generation,
         /// Whether this incarnation of the worker has tasks in the generation.
         assigned: bool,
@@ -131,6 +133,7 @@ pub enum Message {
     QueryReply {
         /// Number of the query at its sender.
         number: u32,
+        /// Generation of the worker that replies.
         generation: Generation,
         /// Row of the key, empty if it has no state; `None` if the worker does not own the key in
         /// the requested generation.
@@ -141,16 +144,26 @@ pub enum Message {
     Deploy(Arc<Deployment>),
     /// Worker to coordinator: the worker's tasks have their state and their channels.
     #[to(coordinator)]
-    Deployed { generation: Generation },
+    Deployed {
+        /// The generation that is being deployed.
+        generation: Generation,
+    },
     /// Worker to coordinator, once per heartbeat interval: tasks are still reading their state.
     #[to(coordinator)]
-    Restoring { generation: Generation },
+    Restoring {
+        /// The generation that is being deployed.
+        generation: Generation,
+    },
     /// Coordinator to worker: every task is deployed, sources may run.
     #[to(worker)]
-    StartSources { generation: Generation },
+    StartSources {
+        /// The generation that is being deployed.
+        generation: Generation,
+    },
     /// Worker to coordinator: a task has failed or a peer was lost in this generation.
     #[to(coordinator)]
     FailureReport {
+        /// Generation in which the failure occurred.
         generation: Generation,
         /// Process that failed or was lost.
         peer: NodeId,
@@ -159,12 +172,22 @@ pub enum Message {
     },
     /// Coordinator to workers with sources, and within a worker to a source: start a checkpoint.
     #[to(worker, participation, barriers_task)]
-    Trigger { barrier: Barrier, generation: Generation, to: Addressee },
+    Trigger {
+        /// The barrier that the sources insert.
+        barrier: Barrier,
+        /// Generation in which the checkpoint was triggered.
+        generation: Generation,
+        /// The tasks of the worker that receive the message.
+        to: Addressee,
+    },
     /// Worker to coordinator: a task's snapshot for a checkpoint is durable.
     #[to(coordinator, coordination, barriers_coordinator, bolts_coordinator)]
     Acknowledge {
+        /// The checkpoint that the snapshot belongs to.
         checkpoint: CheckpointId,
+        /// Generation in which the checkpoint was triggered.
         generation: Generation,
+        /// Execution attempt of the task.
         attempt: Attempt,
         /// Handle of the snapshot.
         part: Arc<SnapshotHandle>,
@@ -172,19 +195,27 @@ pub enum Message {
     /// Worker to coordinator: a task cannot take its snapshot for a checkpoint.
     #[to(coordinator, coordination, barriers_coordinator)]
     Decline {
+        /// The declined checkpoint.
         checkpoint: CheckpointId,
+        /// Generation in which the checkpoint was triggered.
         generation: Generation,
+        /// The task that declines.
         task: TaskId,
+        /// Execution attempt of the task.
         attempt: Attempt,
+        /// Why the task cannot take its snapshot.
         reason: AbortReason,
     },
     /// Coordinator to workers, and within a worker to a task: the checkpoint is aborted.
     #[to(worker, participation, barriers_task)]
     AbortCheckpoint {
+        /// The aborted checkpoint.
         checkpoint: CheckpointId,
         /// Latest completed checkpoint.
         latest: Option<CheckpointId>,
+        /// Generation in which the checkpoint was triggered.
         generation: Generation,
+        /// The tasks of the worker that receive the message.
         to: Addressee,
     },
     /// Coordinator to workers, and within a worker to a sink: a checkpoint is complete.
@@ -192,6 +223,7 @@ pub enum Message {
     Complete {
         /// Permission to commit the transactions that the checkpoint covers.
         permit: CommitPermit,
+        /// The tasks of the worker that receive the message.
         to: Addressee,
     },
     /// Worker to coordinator: a sink has committed all output that the job's final savepoint
@@ -200,21 +232,32 @@ pub enum Message {
     SinkFinished {
         /// The savepoint.
         checkpoint: CheckpointId,
+        /// Generation in which the checkpoint was triggered.
         generation: Generation,
+        /// The sink task.
         task: TaskId,
     },
     /// Coordinator to a service: refuse all generations before this one, except the spared tasks.
     #[to(broker, store)]
-    Fence { generation: Generation, spared: SparedTasks },
+    Fence {
+        /// The oldest generation that the service may still accept.
+        generation: Generation,
+        /// Tasks of older generations that keep running, and must still be accepted.
+        spared: SparedTasks,
+    },
     /// Service to coordinator: older generations are refused from now on.
     #[to(coordinator)]
-    FenceRaised { generation: Generation },
+    FenceRaised {
+        /// The generation from the [`Message::Fence`] request.
+        generation: Generation,
+    },
     /// Service to worker: the request was refused because its generation is fenced off.
     #[to(worker, store)]
     StaleGeneration {
         /// Newest generation that the service knows.
         generation: Generation,
-        /// Tasks that it has spared. The previous store of a pipeline adopts the whole fence.
+        /// Tasks that are exempt from the fence. The preceding store of a write pipeline adopts
+        /// both fields.
         spared: SparedTasks,
     },
     /// Task to task.
@@ -225,10 +268,20 @@ pub enum Message {
     Credit(Arc<[Credit]>),
     /// Within a worker: a task that had run out of credits may continue.
     #[to(worker)]
-    Resume { task: TaskId, generation: Generation },
+    Resume {
+        /// The task to run.
+        task: TaskId,
+        /// Generation in which the task runs.
+        generation: Generation,
+    },
     /// Within a worker: a task has pending work, either its own or a buffered batch.
     #[to(worker)]
-    Wake { task: TaskId, generation: Generation },
+    Wake {
+        /// The task to run.
+        task: TaskId,
+        /// Generation in which the task runs.
+        generation: Generation,
+    },
     /// To the broker's console: an operator's request or an injected fault.
     #[to(broker)]
     Console(ConsoleMessage),
@@ -241,7 +294,9 @@ pub enum Message {
     /// Back up the pipeline: acknowledges packets that have reached its end.
     #[to(store, worker, worker_files, file_writer)]
     PutAck {
+        /// The file that is being written.
         id: FileId,
+        /// Number of the write attempt, see [`PutPacket::pipeline`].
         pipeline: u32,
         /// Number of packets that have reached the end of the pipeline.
         packets: u32,
@@ -249,7 +304,9 @@ pub enum Message {
     /// Back up the pipeline: the write of a file has ended.
     #[to(store, worker, worker_files, file_writer)]
     PutDone {
+        /// The file that is being written.
         id: FileId,
+        /// Number of the write attempt, see [`PutPacket::pipeline`].
         pipeline: u32,
         /// Whether the file is durable in the whole pipeline. False means that the outcome is
         /// unknown, so nothing may be deleted because of it.
@@ -265,7 +322,12 @@ pub enum Message {
     GetDone(Arc<GetDone>),
     /// Worker to coordinator: a store's replica of a file is missing or corrupt.
     #[to(coordinator, files)]
-    ReplicaDamaged { id: FileId, store: u16 },
+    ReplicaCorrupt {
+        /// The affected file.
+        id: FileId,
+        /// Index of the store with the bad replica.
+        store: u16,
+    },
     /// Worker to coordinator: no store has an intact copy of a file that a restore needs.
     #[to(coordinator, files)]
     Unreadable {
@@ -281,6 +343,7 @@ pub enum Message {
     Inventory {
         /// The list is complete for checkpoints up to this one.
         up_to: CheckpointId,
+        /// Ids of the files.
         files: Arc<[FileId]>,
     },
     /// Coordinator to store: copy a file to another store.
@@ -289,6 +352,7 @@ pub enum Message {
     /// Store to coordinator: the result of a copy.
     #[to(coordinator, files)]
     Copied {
+        /// The copied file.
         id: FileId,
         /// Index of the target store.
         to: u16,
@@ -306,8 +370,11 @@ pub enum Message {
     /// answers a prepare step with `Acknowledge` instead.
     #[to(coordinator, coordination, bolts_coordinator)]
     StepDone {
+        /// Identifies the checkpoint tuple that this message answers.
         emission: Emission,
+        /// Generation in which the step was emitted.
         generation: Generation,
+        /// The reporting task.
         task: TaskId,
         /// False if the step failed at this task.
         done: bool,
@@ -322,7 +389,9 @@ pub enum Message {
     /// worker: the minimum over all source tasks.
     #[to(coordinator, worker)]
     SourceTime {
+        /// Generation in which the sources run.
         generation: Generation,
+        /// The reporting source task, or the coordinator.
         from: ControlSender,
         /// Event time in milliseconds.
         time: i64,
@@ -332,22 +401,34 @@ pub enum Message {
     Service(Arc<Envelope>),
     /// Coordinator to worker: the generation has ended, so cancel the tasks that are not spared.
     #[to(worker)]
-    Cancel { generation: Generation, spared: SparedTasks },
+    Cancel {
+        /// The generation that has ended.
+        generation: Generation,
+        /// Tasks that keep running because the failure did not affect their region.
+        spared: SparedTasks,
+    },
     /// Task to object store: completes a multipart upload after all parts were received.
     #[to(store)]
     CompleteUpload {
+        /// The file that is being written.
         id: FileId,
         /// Number of the upload.
         pipeline: u32,
+        /// Generation of the writer, for fencing.
         generation: Generation,
     },
     /// Object store to task: too many requests, so retry the enclosed one later.
     #[to(worker, worker_files)]
     SlowDown(Arc<Message>),
-    /// Writer to name node.
+    /// File writer to name node: a request to open, append to or complete a file.
     #[to(broker)]
-    File { writer: u16, request: Arc<FileRequest> },
-    /// Name node to writer.
+    File {
+        /// Number of the writer.
+        writer: u16,
+        /// The requested operation.
+        request: Arc<FileRequest>,
+    },
+    /// Name node to file writer: the reply to a [`Message::File`].
     #[to(file_writer)]
     FileDone(FileAnswer),
     /// Task to store, with remote keyed state: reads the row of a key.
@@ -359,6 +440,7 @@ pub enum Message {
     /// Coordinator to worker: resumes or pauses the sources until the next such message.
     #[to(worker)]
     Activate {
+        /// Generation whose sources are affected.
         generation: Generation,
         /// Whether the sources read.
         active: bool,
@@ -376,33 +458,65 @@ pub enum Message {
     },
     /// Name node to store, as a datagram: the file of this block was deleted.
     #[to(store_socket)]
-    DeleteBlock { id: FileId },
+    DeleteBlock {
+        /// The block to delete.
+        id: FileId,
+    },
     /// Store to name node, as a datagram: the block was deleted.
     #[to(names_socket)]
-    BlockDeleted { id: FileId, store: u16 },
+    BlockDeleted {
+        /// The deleted block.
+        id: FileId,
+        /// Index of the store that deleted it.
+        store: u16,
+    },
     /// Worker to coordinator: whether a source still reads the initial backlog.
     #[to(coordinator, coordination, barriers_coordinator)]
-    Backlog { generation: Generation, task: TaskId, is_reading: bool },
+    Backlog {
+        /// Generation in which the source runs.
+        generation: Generation,
+        /// The source task.
+        task: TaskId,
+        /// False once the source has caught up with the backlog.
+        is_reading: bool,
+    },
     /// Worker to coordinator, repeatedly, if checkpoints are off: a source has read all its input.
     #[to(coordinator, coordination, barriers_coordinator)]
-    SourceFinished { generation: Generation, task: TaskId },
-    /// Operator to worker, and then worker to coordinator: the worker stops in an orderly way.
+    SourceFinished {
+        /// Generation in which the source runs.
+        generation: Generation,
+        /// The source task.
+        task: TaskId,
+    },
+    /// Operator to worker, and then worker to coordinator: the worker shuts down gracefully.
     #[to(worker, coordinator)]
     Shutdown,
-    /// Worker to coordinator, repeatedly: no connection to `peer` opens. A worker whose disk hangs
-    /// names itself.
+    /// Worker to coordinator, repeatedly: the worker cannot connect to `peer`.
     #[to(coordinator)]
-    Unreachable { peer: NodeId },
+    Unreachable {
+        /// The unreachable process, or the worker itself if its disk hangs.
+        peer: NodeId,
+    },
     /// From a worker through stores and back, as a datagram. A store whose disk hangs drops it.
     #[to(store_socket, worker_socket)]
     StorePing(Arc<StorePing>),
     /// Coordinator to workers, and within a worker to a sink: write the micro-batch that this
     /// barrier ends. Its base is the checkpoint of the preceding batch, which is complete.
     #[to(worker, participation, barriers_task)]
-    CommitBatch { barrier: Barrier, generation: Generation, to: Addressee },
+    CommitBatch {
+        /// The barrier that ends the batch.
+        barrier: Barrier,
+        /// Generation in which the batch was read.
+        generation: Generation,
+        /// The tasks of the worker that receive the message.
+        to: Addressee,
+    },
     /// Worker to coordinator: a thread has left the consumer group, because its poll is overdue.
     #[to(coordinator)]
-    LeaveGroup { generation: Generation },
+    LeaveGroup {
+        /// Generation in which the thread was a member.
+        generation: Generation,
+    },
 }
 
 impl Message {
@@ -417,6 +531,7 @@ impl Message {
 pub struct ClientRequest {
     /// Operation number. Increases with each operation of the client, also across restarts.
     pub number: u32,
+    /// The requested operation.
     pub operation: ClientOperation,
 }
 
@@ -435,6 +550,7 @@ pub enum ClientOperation {
     Transfer,
     /// Changes the Raft membership of the coordinators.
     Membership {
+        /// The new voting members.
         voters: Vec<ReplicaId>,
         /// Replicas that receive the log but do not vote.
         learners: Vec<ReplicaId>,
@@ -458,9 +574,13 @@ pub struct Deployment {
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode, Default)]
 #[hot]
 pub struct Data {
+    /// Generation of the sender. A receiver ignores data from other generations.
     pub generation: Generation,
+    /// The emitting task.
     pub from: TaskId,
+    /// The receiving task.
     pub to: TaskId,
+    /// The tuples; may be empty.
     pub batch: Batch,
     /// The barrier that follows the tuples.
     pub barrier: Option<Barrier>,
@@ -475,6 +595,7 @@ pub struct Data {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode, Default)]
 #[hot]
 pub struct Credit {
+    /// Generation of the channel.
     pub generation: Generation,
     /// The task that may emit.
     pub from: TaskId,

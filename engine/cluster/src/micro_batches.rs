@@ -12,14 +12,15 @@
 //! A transactional spout replays a batch exactly. An opaque spout may replay it with other records,
 //! and a plain spout may replay a record in a later batch.
 //!
-//! In a cluster, checkpoints mark the ends of batches, and aggregating sinks keep such a table at
-//! the receiver. A batch's transaction id is derived from the preceding completed checkpoint, so it
-//! is stable across replays. Only a plain spout gets a new id each time, so it loses nothing.
+//! In a cluster, checkpoints mark the ends of batches, and aggregating sinks keep such a table in
+//! the sink system. A batch's transaction id is derived from the preceding completed checkpoint, so
+//! it is stable across replays. Only a plain spout gets a new id for each replay, so it never loses
+//! records.
 //!
-//! Several batches can be in flight. They then have a *commit phase*, as with `partitionPersist`:
-//! a sink holds a batch until the coordinator orders its commit, which it does when the preceding
-//! checkpoint is complete. So a table is at most one batch ahead of the job's state. A batch that
-//! fails restarts the job, which repeats its successors, too.
+//! Several batches can be in flight. They then have a *commit phase*, as with `partitionPersist`: a
+//! sink buffers a batch until the coordinator orders its commit, which happens once the preceding
+//! checkpoint is complete. A table is therefore at most one batch ahead of the job's state. A
+//! failed batch restarts the job, which also replays the later batches.
 //!
 //! * [`spouts`] and [`batch_ends`]: records of a batch when it is replayed.
 //! * [`batch_sums`]: sums and transaction id of a batch; [`sum_tables`] stores them.

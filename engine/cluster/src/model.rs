@@ -1,4 +1,4 @@
-//! Values that several processes share.
+//! Data types that several processes exchange in messages or store in files.
 //!
 //! * Checkpoints: [`checkpoint`], [`snapshot`], and the [`permit`] to commit.
 //! * Other recovery mechanisms: [`state_transaction`], [`changelog`], [`sums`] (micro-batches).

@@ -2,6 +2,10 @@
 //!
 //! Checkers, plots, timelines and exports read only these. An observation carries the generation of
 //! the process that reports it, so a zombie reports its old generation.
+//!
+//! Many observations refer to a tuple by `root`, the input record from which it derives, and
+//! `child`, its id among that record's descendants. A *cut* is a task's snapshot, and `print` is a
+//! fingerprint (a hash) of values or state.
 
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::{
@@ -47,7 +51,7 @@ pub enum Resource {
     /// The durable store of checkpoints.
     Store,
     /// The receiving side of the transactional sink.
-    Receiver,
+    SinkSystem,
     /// The checkpoint coordinator, which receives acknowledgements.
     #[text = "checkpoint coordinator"]
     Checkpoints,
@@ -104,12 +108,12 @@ pub enum AbortReason {
     #[text = "its completion was refused"]
     Finalize,
     /// Another coordinator has taken over. No process reports this, because none may know it.
-    #[text = "its coordinator lost the leadership"]
+    #[text = "its coordinator lost leadership"]
     LeaderLost,
 }
 
-/// Steps of a checkpoint at a task, other than taking the snapshot. When a step is reported, its
-/// messages have been sent and nothing later has happened.
+/// Steps of a checkpoint at a task, other than taking the snapshot. A step is reported after its
+/// messages have been sent, and before anything else happens.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Names, IsFact)]
 #[form = "step"]
 pub enum CheckpointStep {
@@ -224,7 +228,7 @@ pub enum Observation {
         group: KeyGroup,
         /// Number of keys.
         keys: u32,
-        /// Fingerprint of the key group's canonical encoding (see `state`).
+        /// Fingerprint of the key group's canonical encoding (see `state_table`).
         #[hex]
         print: u64,
     },
@@ -237,7 +241,7 @@ pub enum Observation {
         generation: Generation,
         /// The checkpoint.
         checkpoint: CheckpointId,
-        /// Fingerprint of the state's canonical encoding (see `state::operator`).
+        /// Fingerprint of the state's canonical encoding (see `state_table::operator`).
         #[hex]
         print: u64,
     },
@@ -276,7 +280,7 @@ pub enum Observation {
         checkpoint: Option<CheckpointId>,
     },
     /// A worker process is up and asks for work.
-    #[text = "{worker} started, process {incarnation}"]
+    #[text = "{worker} started, incarnation {incarnation}"]
     WorkerStarted {
         /// The worker.
         #[name = "worker"]
@@ -361,7 +365,7 @@ pub enum Observation {
     },
     /// A completed checkpoint is no longer readable: no store has an intact copy of one of its
     /// files. From now on a restore uses the previous checkpoint.
-    #[text = "{checkpoint} is unreadable: no store has a sound copy of all its files"]
+    #[text = "{checkpoint} is unreadable: no store has an intact copy of all its files"]
     CheckpointUnreadable {
         /// The checkpoint.
         checkpoint: CheckpointId,
@@ -400,7 +404,7 @@ pub enum Observation {
         generation: Generation,
     },
     /// A resource restarted after a crash, with the state that was on its disk.
-    #[text = "{resource} started again, process {incarnation}"]
+    #[text = "{resource} restarted, incarnation {incarnation}"]
     ServiceReturned {
         /// The kind of service.
         resource: Resource,
@@ -427,7 +431,7 @@ pub enum Observation {
         /// The requesting task.
         task: TaskId,
     },
-    /// An output is stored in a transaction at the receiver, and is not visible yet.
+    /// An output is stored in a transaction at the sink system, and is not visible yet.
     #[text = "an output of {root} by {task} of {generation} waits for {checkpoint}"]
     Staged {
         /// The writing sink task.
@@ -444,9 +448,9 @@ pub enum Observation {
         #[hex]
         print: u64,
     },
-    /// A sink task's transaction is durable at the receiver. It contains the most recently staged
-    /// outputs, and will be committed with this checkpoint. A restarted receiver stages the outputs
-    /// that it recovers again.
+    /// A sink task's transaction is durable at the sink system. It contains the most recently
+    /// staged outputs, and will be committed with this checkpoint. A restarted sink system stages
+    /// the outputs that it recovers again.
     #[text = "{task} pre-committed {records:record} for {checkpoint} in {generation}"]
     PreCommitted {
         /// The sink task.
@@ -458,8 +462,8 @@ pub enum Observation {
         /// Number of records.
         records: u32,
     },
-    /// A transaction became visible to readers of the receiver, atomically. A restarted receiver
-    /// may report it again.
+    /// A transaction became visible to readers of the sink system, atomically. A restarted sink
+    /// system may report it again.
     #[text = "{records:output} by {task} of {generation} became visible with {checkpoint}"]
     Published {
         /// The writing sink task.
@@ -487,7 +491,7 @@ pub enum Observation {
         /// Number of records.
         records: u32,
     },
-    /// A transaction timed out: the receiver has durably discarded its records. Nothing can be
+    /// A transaction timed out: the sink system has durably discarded its records. Nothing can be
     /// added to it any more, and no commit will make it visible.
     #[text = "the transaction of {task} of {generation} with {records:record} expired after {age}"]
     TransactionExpired {
@@ -499,7 +503,7 @@ pub enum Observation {
         checkpoint: Option<CheckpointId>,
         /// Number of records.
         records: u32,
-        /// Time since the transaction began, by the receiver's clock.
+        /// Time since the transaction began, by the sink system's clock.
         age: Span,
     },
     /// A sink task wanted to commit a transaction and learnt that it had timed out.
@@ -513,10 +517,10 @@ pub enum Observation {
         checkpoint: CheckpointId,
         /// Number of records.
         records: u32,
-        /// Time since the transaction began, by the receiver's clock.
+        /// Time since the transaction began, by the sink system's clock.
         age: Span,
     },
-    /// An output of a plain sink is visible, and durable at the receiver.
+    /// An output of a plain sink is visible, and durable at the sink system.
     #[text = "an output of {root} by {task} of {generation} became visible"]
     Appended {
         /// The writing sink task.
@@ -531,7 +535,7 @@ pub enum Observation {
         #[hex]
         print: u64,
     },
-    /// An output of an idempotent sink is visible under its key, and durable at the receiver. It
+    /// An output of an idempotent sink is visible under its key, and durable at the sink system. It
     /// replaces the previous row.
     #[text = "output {sequence} by {task} of {generation}, of {root}, became visible"]
     Upserted {
@@ -552,7 +556,7 @@ pub enum Observation {
         #[hex]
         print: u64,
     },
-    /// A restarted receiver recovered this row of an idempotent sink's table from its log.
+    /// A restarted sink system recovered this row of an idempotent sink's table from its log.
     #[text = "has {print:the row @|a row} by {task} of {generation}"]
     RowKept {
         /// The writing sink task.
@@ -568,8 +572,8 @@ pub enum Observation {
         #[hex]
         print: u64,
     },
-    /// A restarted receiver has reported all rows that it recovered.
-    #[text = "has {rows:row} in all"]
+    /// A restarted sink system has reported all rows that it recovered.
+    #[text = "has {rows:row} in total"]
     RowsKept {
         /// Number of recovered rows.
         rows: u64,
@@ -578,7 +582,7 @@ pub enum Observation {
     Acking(AckingEvent),
     /// An event about the input log, such as the deletion of records.
     Input(InputEvent),
-    /// An event about checkpoint files that are damaged or no longer needed.
+    /// An event about checkpoint files that are corrupt or no longer needed.
     Files(FileEvent),
     /// A spout or bolt returned an error: its worker dies.
     #[text = "{task} failed in {generation}"]
@@ -627,7 +631,7 @@ pub enum Observation {
         term: Term,
     },
     /// The leading coordinator received a worker's heartbeat.
-    #[text = "received a heartbeat of {worker} from {generation}"]
+    #[text = "received a heartbeat from {worker} in {generation}"]
     Heard {
         /// The worker.
         #[name = "worker"]
@@ -638,7 +642,7 @@ pub enum Observation {
         dismissed: Generation,
     },
     /// During deployment, the leading coordinator learnt that a worker is still restoring state.
-    #[text = "{worker} still reads its state"]
+    #[text = "{worker} is still restoring its state"]
     Restoring {
         /// The worker.
         #[name = "worker"]
@@ -735,8 +739,9 @@ pub enum Observation {
         /// Time until the job restarts; none if the job has failed permanently.
         delay: Option<Span>,
     },
-    /// A row of an aggregating sink is visible and durable. A starting receiver reports all rows.
-    #[text = "{key:the sum of key @|a sum} of {task} is {value}, of {records:record}"]
+    /// A row of an aggregating sink is visible and durable. A starting sink system reports all
+    /// rows.
+    #[text = "{key:the sum of key @|a sum} of {task} is {value}, from {records:record}"]
     Aggregated {
         /// The sink task that has the row.
         task: TaskId,
@@ -790,7 +795,7 @@ pub enum Observation {
     /// A worker's event about a serialized message.
     Wire(wire::WireEvent),
     /// A task received a row of another component from the owner of the key.
-    #[text = "{task} of {generation} read a row of another component, question {question}"]
+    #[text = "{task} of {generation} read a row of another component, request {question}"]
     StateRead {
         /// The task that reads.
         task: TaskId,

@@ -1,4 +1,5 @@
-//! Names of rare situations and of allocation sites, as used in code and in reports.
+//! Coverage probes, which count rare situations, and the allocation sites at which faults can be
+//! injected.
 
 use stormglass_sim::units::Names;
 
@@ -44,7 +45,7 @@ pub enum Probe {
     RestartedInPlace,
     /// A coordinator found an incomplete entry at the end of its log.
     LogTorn,
-    /// A coordinator or the receiver found its log corrupt, and stays down.
+    /// A coordinator or the sink system found its log corrupt, and stays down.
     LogRotten,
     /// The job restarted because its workers or its requested parallelism had changed.
     Rebalanced,
@@ -74,11 +75,11 @@ pub enum Probe {
     BarrierWhileRefilled,
     /// A client's retried request was not applied again.
     RetryRecognised,
-    /// The receiver was too busy to commit, and the sink retried.
+    /// The sink system was too busy to commit, and the sink retried.
     CommitRetried,
-    /// A transaction timed out at the receiver.
+    /// A transaction timed out at the sink system.
     TransactionExpired,
-    /// The receiver compacted its log.
+    /// The sink system compacted its log.
     LogRewritten,
     /// A worker answered a query and lost the key before its ownership was confirmed.
     QueryOvertaken,
@@ -118,7 +119,7 @@ pub enum Probe {
     FetchRewound,
     /// A source skipped records that it had already read.
     OldRecordsSkipped,
-    /// A sink waited for the receiver.
+    /// A sink waited for the sink system.
     SinkStalled,
     /// Another broker became the leader of a partition.
     PartitionTakenOver,
@@ -143,7 +144,7 @@ pub enum Probe {
 }
 
 impl Probe {
-    /// Situations that only a fault, an overload or a restart explains.
+    /// Probes that can only fire after a fault, an overload or a restart.
     pub const FAILURE_SYMPTOMS: &[Probe] = &[
         Probe::CheckpointDeclined,
         Probe::CheckpointExpired,
@@ -172,7 +173,7 @@ impl Probe {
 
 /// Places that allocate memory, where a fault can make the allocation fail.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
-#[names(what = "a use of memory", plural = "uses of memory")]
+#[names(what = "an allocation site", plural = "allocation sites")]
 pub enum Site {
     /// State of a task, as of its latest snapshot.
     TaskState,

@@ -1,5 +1,5 @@
-//! Quiet time: a healthy cluster has no work, and only repeats its heartbeats, polls and empty
-//! checkpoints. A run can skip it.
+//! Skipping quiet time: periods in which a healthy cluster has no work, and only repeats
+//! heartbeats, polls and empty checkpoints.
 //!
 //! All clocks advance during a skip, so everything expires on time. Only the timers that a process
 //! declares as routine are postponed. Any other timer ends the skip.
@@ -10,7 +10,9 @@ use stormglass_sim::time::{Instant, Span};
 /// A pending timer of a process to which no message is in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct IdleTimer {
+    /// Id that was returned when the timer was set.
     pub id: TimerId,
+    /// Token with which the process set the timer.
     pub token: u64,
     /// Current value of [`Context::elapsed`](stormglass_sim::node::Context::elapsed).
     pub elapsed: Instant,
@@ -23,12 +25,20 @@ pub enum TimerRole {
     Deadline,
     /// The timer would find nothing to do until a record arrives. It fires when the skip ends.
     Poll,
-    /// The timer stands still. Its receivers must not count the skipped time as silence.
+    /// The timer is suspended during the skip. Receivers of the heartbeats must not count the
+    /// skipped time as silence.
     Heartbeat,
-    /// The timer repeats without effect. It misses whole periods, and so keeps its phase.
+    /// The timer has this period and no effect. It is postponed by whole periods, which preserves
+    /// its phase.
     Periodic(Span),
-    /// The timer triggers checkpoints. It misses whole periods if these would save nothing new.
-    Checkpoint { due: Instant, period: Span },
+    /// The timer triggers checkpoints. It is postponed by whole periods while these would save
+    /// nothing new.
+    Checkpoint {
+        /// Time at which the next checkpoint is due.
+        due: Instant,
+        /// Time between two checkpoints.
+        period: Span,
+    },
 }
 
 impl TimerRole {
@@ -42,7 +52,8 @@ impl TimerRole {
 /// A skip of quiet time that begins now.
 #[derive(Clone, Copy, Debug)]
 pub struct QuietSkip {
+    /// Duration that is skipped.
     pub length: Span,
-    /// Total of the periods of the checkpoints that are left out.
+    /// Time by which the next checkpoint is postponed: a whole number of checkpoint periods.
     pub checkpoint_delay: Span,
 }

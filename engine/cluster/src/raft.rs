@@ -1,10 +1,11 @@
-//! Raft: a replicated log without I/O, in the manner of etcd's.
+//! Raft consensus as a state machine without I/O, in the style of etcd's library. The coordinators
+//! use it to replicate the job's metadata.
 //!
 //! Inputs are messages, ticks, proposals and confirmations of durable writes. The output is an
-//! ordered list of messages to send, writes to persist, entries to apply and protocol *points*
-//! passed. The driver executes the outputs in order. A vote or an acknowledgement is emitted only
-//! after [`Raft::on_persisted`] has confirmed the writes that it depends on; this module enforces
-//! that, not the driver.
+//! ordered list of messages to send, writes to persist, entries to apply and *points*, which report
+//! protocol events such as an election. The *driver*, the process that embeds the replica, executes
+//! the outputs in order. A vote or an acknowledgement is emitted only after [`Raft::on_persisted`]
+//! has confirmed the writes that it depends on; this module enforces that, not the driver.
 //!
 //! # The modules, in the order of the paper
 //!
@@ -242,7 +243,9 @@ impl Raft {
             }
             MessageKind::Heartbeat { round, commit } => {
                 let last = self.log.last();
-                // `commit` was acknowledged. The repair must not hide a planted bug.
+                // The leader sends no commit index beyond what this replica has acknowledged, so a
+                // higher one means that entries were lost. With a planted bug, skip the repair,
+                // which would hide it.
                 if commit > last && !self.has_planted_bug() {
                     self.reply(from, MessageKind::EntriesLost { last }, out);
                 } else {
@@ -291,6 +294,8 @@ impl Raft {
         }
     }
 
+    /// Sends a message immediately. Asserts that this replica may send it, and that the state that
+    /// it reveals is durable.
     fn send(&self, to: ReplicaId, kind: MessageKind, out: &mut Vec<RaftOutput>) {
         match kind {
             MessageKind::Append(_)
@@ -311,6 +316,8 @@ impl Raft {
         out.push(RaftOutput::Send(to, RaftMessage { term: self.term, kind }));
     }
 
+    /// Whether a planted bug acts here. `differs` tells whether it would change the outcome; if
+    /// not, it never acts.
     fn bug(&self, planted_bug: PlantedBug, differs: bool, out: &mut Vec<RaftOutput>) -> bool {
         bug(&self.switches, planted_bug, differs, out)
     }
@@ -319,10 +326,12 @@ impl Raft {
         self.switches.any()
     }
 
+    /// Returns this replica's id.
     #[must_use]
     pub fn id(&self) -> ReplicaId {
         self.id
     }
+    /// Returns this replica's current role.
     #[must_use]
     pub fn role(&self) -> RaftRole {
         self.role
@@ -332,6 +341,7 @@ impl Raft {
     pub fn term(&self) -> Term {
         self.term
     }
+    /// Returns the leader of the current term, if this replica knows it.
     #[must_use]
     pub fn leader(&self) -> Option<ReplicaId> {
         self.leader
@@ -346,6 +356,7 @@ impl Raft {
     pub fn applied(&self) -> Index {
         self.applied
     }
+    /// Returns the index of the last log entry, which may be neither durable nor committed.
     #[must_use]
     pub fn last_index(&self) -> Index {
         self.log.last()

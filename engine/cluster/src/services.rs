@@ -1,10 +1,12 @@
-//! Building blocks of the processes that outlive generations: brokers, stores and the receiver.
+//! Building blocks for the server side of a service, such as a broker, a store or the sink system.
 //!
-//! * Network: a [`fence`] refuses old generations, and [`replies`] wait for room in a connection.
-//!   A [`link`] is an outgoing connection, and a [`pending_request`] seeks the leading coordinator.
-//! * Disk: [`atomic_replace`] swaps a file as a whole, `durable_value` keeps one value in such a
-//!   file, a `journal` appends entries, and [`read_retry`] repeats a read that returned damaged
-//!   bytes. A [`directory`] confines the files of a process.
+//! * Network: a [`fence`] rejects old generations, and [`replies`] queues messages while a
+//!   connection is full. A [`link`] is an outgoing connection, and a [`pending_request`] is retried
+//!   until the leading coordinator answers.
+//! * Disk: [`atomic_replace`] replaces a file atomically, [`durable_value`] keeps one value in such
+//!   a file, a [`journal`] is a write-ahead log, and [`read_retry`] repeats a read that returned
+//!   corrupt bytes. [`directory`] confines the files of a process.
+//! * Sharing: [`locks`] coordinates jobs that use the same service.
 
 pub mod atomic_replace;
 #[doc(hidden)]

@@ -1,8 +1,11 @@
 //! The client of the durable store: connections to all stores, and uploads through a [`pipeline`].
 //!
-//! Requests that an object store throttles are resent with exponential backoff and jitter.
-//! A late request stays with stores that answer pings, because a restart would add to their load.
-//! It moves from silent stores to others, if there are any.
+//! Requests that an object store throttles are resent with exponential backoff and jitter. A slow
+//! request is not restarted while its stores answer pings, because that would add to their load. If
+//! they do not answer, the request moves to other stores, if there are any.
+//!
+//! A *store* is one process of the durable store, which keeps checkpoint files. A *route* is the
+//! list of stores that an upload or a ping passes through.
 
 use alloc::vec::Vec;
 use core::slice;
@@ -36,6 +39,7 @@ const LATE_PERCENT: u64 = 40;
 
 /// State of an upload after a store's reply.
 pub enum UploadStatus {
+    /// The file is durable on all stores of its pipeline.
     Durable,
     /// The upload continues, is being retried, or is no longer needed.
     Pending,
@@ -46,6 +50,7 @@ pub enum UploadStatus {
 /// Connections to the stores, by index, and the uploads in progress.
 #[derive(Clone, Debug)]
 pub struct Stores {
+    /// The connection to each store, by store index.
     pub links: Vec<Link>,
     settings: StoreSettings,
     /// Number of retries of a write that failed on every store.
@@ -56,14 +61,15 @@ pub struct Stores {
     /// Number of consecutive rounds of throttling.
     backoff_rounds: u32,
     first_timeout: Span,
-    /// Time without an answer after which a request leaves a silent store. Doubles each time,
-    /// because pings may only be waiting behind packets on a slow network.
+    /// Time without an answer after which a request moves away from an unresponsive store. Doubles
+    /// each time, because pings may only be waiting behind packets on a slow network.
     timeout: Span,
     /// Time of the first unanswered ping, by route.
     pings: SortedMap<Vec<u16>, Instant>,
-    /// Suspicion by store, which grows with each silence. Stores with less are preferred.
+    /// Suspicion level by store, which grows with each unanswered ping. Stores with lower levels
+    /// are preferred.
     pub suspicion: SortedMap<u16, u32>,
-    /// By store, if files have several replicas.
+    /// Outstanding reads by store; tracked only if files have several replicas.
     reads: SortedMap<u16, PendingReads>,
 }
 
@@ -75,6 +81,7 @@ struct PendingReads {
 }
 
 impl Stores {
+    /// Starts connecting to all stores of the cluster.
     pub fn connect(cluster: &Cluster, cx: &mut Cx) -> Self {
         let links = cluster.stores.iter().map(|node| Link::connect(*node, cx)).collect();
         let retries = cluster.checkpoint.retries;
@@ -95,31 +102,33 @@ impl Stores {
         }
     }
 
-    /// Restarts the uploads that have timed out on silent stores. Returns a connection on which a
-    /// read has. The caller closes it.
+    /// Restarts the uploads that have timed out on unresponsive stores. If a read has timed out,
+    /// returns its connection, which the caller must close.
     pub fn expire(&mut self, cx: &mut Cx) -> Option<(ConnId, NodeId)> {
-        let (open, now) = (self.links.iter().filter(|link| link.is_open).count(), cx.now());
+        let (open_count, now) = (self.links.iter().filter(|link| link.is_open).count(), cx.now());
         let late_after = self.first_timeout.scale(LATE_PERCENT, 100);
         let silent = self.suspect_silent(self.first_timeout - late_after, now);
         let mut has_expired = false;
+        // Move an upload away from a silent store only if a spare store is connected.
         for upload in &mut self.uploads {
             if upload.active_at + self.timeout <= now
                 && upload.route.iter().any(|store| silent.contains(*store))
-                && open > usize::from(self.settings.replication)
+                && open_count > usize::from(self.settings.replication)
             {
                 upload.route.clear();
                 has_expired = true;
             }
         }
         let expired = self.reads.iter().filter(|(_, reads)| reads.active_at + self.timeout <= now);
-        let left =
-            expired.map(|(store, _)| *store).find(|store| silent.contains(*store) && open > 1);
-        if has_expired || left.is_some() {
+        let abandoned_store = expired
+            .map(|(store, _)| *store)
+            .find(|store| silent.contains(*store) && open_count > 1);
+        if has_expired || abandoned_store.is_some() {
             self.timeout = self.timeout * 2;
             self.start_waiting(cx);
         }
         self.ping_late_stores(late_after, cx);
-        let link = &self.links[usize::from(left?)];
+        let link = &self.links[usize::from(abandoned_store?)];
         Some((link.conn?, link.node))
     }
 
@@ -132,8 +141,9 @@ impl Stores {
                 self.suspicion.insert(store, highest + 1);
                 silent = silent.with(store);
             } else if !route.iter().any(|store| self.pings.contains_key(&Vec::from([*store]))) {
-                // Each store answers, so a link between two has failed. Its ends are in all such
-                // pipelines, and get more suspicion than their partners.
+                // Each store answers, so a link between two of them has failed. The stores at its
+                // ends are in every affected pipeline, and so accumulate more suspicion than the
+                // others.
                 for store in route {
                     *self.suspicion.entry(*store).or_default() += 1;
                     silent = silent.with(*store);
@@ -166,6 +176,7 @@ impl Stores {
         }
     }
 
+    /// Records that a ping has returned, so that its stores are not suspected.
     pub fn on_ping_returned(&mut self, ping: &StorePing) {
         self.pings.remove(&ping.route);
     }
@@ -175,6 +186,7 @@ impl Stores {
         let Some(store) = self.index_of(conn) else { return };
         let Some(reads) = self.reads.get_mut(&store) else { return };
         reads.active_at = now;
+        // A read is complete unless further packets of its file follow.
         if !matches!(answer, Message::GetDone(done) if done.packet.index + 1 < done.packet.count) {
             reads.count -= 1;
         }
@@ -183,8 +195,8 @@ impl Stores {
 
     fn send_read(&mut self, store: u16, request: Message, cx: &mut Cx) {
         if self.settings.replication > 1 {
-            let none = PendingReads { count: 0, active_at: cx.now() };
-            self.reads.entry(store).or_insert(none).count += 1;
+            let no_reads = PendingReads { count: 0, active_at: cx.now() };
+            self.reads.entry(store).or_insert(no_reads).count += 1;
         }
         self.links[usize::from(store)].send(request, cx);
     }
@@ -196,8 +208,10 @@ impl Stores {
         order
     }
 
+    /// Returns the index of the store behind a connection, or `None` if it is not a store
+    /// connection.
     pub fn index_of(&self, conn: ConnId) -> Option<u16> {
-        self.links.iter().position(|link| link.conn == Some(conn)).map(|at| at as u16)
+        self.links.iter().position(|link| link.conn == Some(conn)).map(|index| index as u16)
     }
 
     /// Whether any store is connected. That suffices to begin a restore, because the others may be
@@ -227,8 +241,9 @@ impl Stores {
     /// (see [`Cluster::fence_quorum`]).
     fn start(&mut self, upload: &mut Upload, cx: &mut Cx) {
         assert!(upload.head().is_none(), "an upload has one pipeline at a time");
-        let usable =
-            |at: &u16| self.links[usize::from(*at)].is_open && !upload.failed().contains(*at);
+        let usable = |store: &u16| {
+            self.links[usize::from(*store)].is_open && !upload.failed().contains(*store)
+        };
         let stores = 0..self.links.len() as u16;
         let mut route = self.preferred(upload.file().id, stores.filter(usable));
         let replication = usize::from(self.settings.replication);
@@ -244,7 +259,8 @@ impl Stores {
         let mut uploads = core::mem::take(&mut self.uploads);
         for upload in uploads.iter_mut().filter(|upload| upload.head().is_none()) {
             self.start(upload, cx);
-            // A store that has failed the file may never reconnect, because it is still connected.
+            // Only a reconnect clears a failure, and a store that is still connected never
+            // reconnects. So try all stores again.
             if upload.head().is_none() && self.are_enough_open() {
                 upload.on_all_failed();
                 self.start(upload, cx);
@@ -268,16 +284,16 @@ impl Stores {
         cx: &mut Cx,
     ) -> UploadStatus {
         self.backoff_rounds = 0;
-        let at = self.uploads.iter().position(|upload| upload.file().id == id);
-        let Some(at) = at else { return UploadStatus::Pending };
-        let upload = &mut self.uploads[at];
+        let index = self.uploads.iter().position(|upload| upload.file().id == id);
+        let Some(index) = index else { return UploadStatus::Pending };
+        let upload = &mut self.uploads[index];
         upload.on_acked(pipeline, packets);
         send_packets(&mut self.links, upload, cx);
         if self.settings.objects.is_some() && upload.is_acked(pipeline) {
-            // The input belongs to no generation, and no fence stops it.
+            // Input files belong to no generation, and are never fenced.
             let generation = id.writer().map_or(Generation(0), |(_, generation)| generation);
             if cx.bug(bugs::UPLOAD_NOT_COMPLETED) {
-                self.uploads.remove(at);
+                self.uploads.remove(index);
                 return UploadStatus::Durable;
             }
             self.links[0].send(Message::CompleteUpload { id, pipeline, generation }, cx);
@@ -325,9 +341,11 @@ impl Stores {
         cx: &mut Cx,
     ) -> UploadStatus {
         self.backoff_rounds = 0;
-        let current = |upload: &Upload| upload.file().id == id && upload.pipeline() == pipeline;
-        let Some(at) = self.uploads.iter().position(current) else { return UploadStatus::Pending };
-        let mut upload = self.uploads.remove(at);
+        let is_current = |upload: &Upload| upload.file().id == id && upload.pipeline() == pipeline;
+        let Some(index) = self.uploads.iter().position(is_current) else {
+            return UploadStatus::Pending;
+        };
+        let mut upload = self.uploads.remove(index);
         if durable {
             return UploadStatus::Durable;
         }
@@ -362,14 +380,17 @@ impl Stores {
         self.start_waiting(cx);
     }
 
+    /// Abandons the uploads of the files for which `is_aborted` returns true.
     pub fn abort_uploads(&mut self, is_aborted: impl Fn(FileId) -> bool) {
         self.uploads.retain(|upload| !is_aborted(upload.file().id));
     }
 
+    /// Requests a file from the store with this index.
     pub fn get(&mut self, store: u16, get: Get, cx: &mut Cx) {
         self.send_read(store, Message::Get(get.into()), cx);
     }
 
+    /// Requests one row of remote state from the store with this index.
     pub fn look_up(&mut self, store: u16, lookup: Lookup, cx: &mut Cx) {
         self.send_read(store, Message::Lookup(lookup.into()), cx);
     }
@@ -391,6 +412,7 @@ impl Stores {
     }
 }
 
+/// Sends a ping to its next hop, if it has one.
 pub fn forward_ping(mut ping: StorePing, cx: &mut Cx) {
     if let Some(next) = ping.hops.pop() {
         cx.send(next, Message::StorePing(ping.into()));

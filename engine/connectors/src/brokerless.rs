@@ -1,4 +1,4 @@
-//! The reader of records that no service holds: they are generated, or lie in finished files.
+//! A source without a broker: reads generated records, or records from complete files.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -15,7 +15,7 @@ use stormglass_sim::sorted::SortedMap;
 /// The storage from which a source without a broker reads its records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RecordStorage {
-    /// Nowhere: a record is generated at the time of its arrival.
+    /// No storage: each record is generated when it arrives.
     Generated,
     /// Files, of which every worker's machine has a copy.
     LocalFiles,
@@ -27,7 +27,7 @@ pub enum RecordStorage {
 #[derive(Clone, Debug)]
 pub struct BrokerlessReader {
     storage: RecordStorage,
-    /// Reader of the service that keeps the offsets, with acking.
+    /// With acking: the reader of the service that stores the committed offsets.
     offsets: Option<Box<dyn SourceReader>>,
     /// Whether the current fetch has already waited for a record.
     has_waited: bool,
@@ -41,7 +41,8 @@ impl BrokerlessReader {
         BrokerlessReader { storage, offsets, has_waited: false, local_files: SortedMap::new() }
     }
 
-    /// Returns the exclusive end of the records that become readable together with `offset`.
+    /// Returns the exclusive end of the records that become readable together with `offset`: one
+    /// generated record, or a whole file.
     fn end_of_unit(&self, offset: u64, records: u64) -> u64 {
         let unit = if self.storage == RecordStorage::Generated { 1 } else { RECORDS_PER_FILE };
         ((offset / unit + 1) * unit).min(records)
@@ -73,6 +74,8 @@ impl SourceReader for BrokerlessReader {
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
         let (input, now) = (&cx.cluster().input, cx.host().elapsed());
         let log = |partition: Partition| &input.partitions[usize::from(partition.0)];
+        // The range to deliver from a partition. A file is readable only once its last record has
+        // arrived.
         let readable = |&(partition, from): &(Partition, u64)| {
             let arrived = log(partition).end_at(now);
             let unit_end = self.end_of_unit(from, log(partition).len());
@@ -81,6 +84,8 @@ impl SourceReader for BrokerlessReader {
             (from < end && unit_end <= arrived).then_some((partition, from, end))
         };
         let ranges: Vec<_> = fetch.from.iter().filter_map(readable).collect();
+        // Nothing is readable: wait once, until the next record or file is complete or the maximum
+        // wait is over. The repeated fetch is answered even if it is empty.
         if ranges.is_empty() && !core::mem::replace(&mut self.has_waited, true) {
             let last_of_unit = |&(partition, from): &(Partition, u64)| {
                 (partition, self.end_of_unit(from, log(partition).len()).max(from + 1) - 1)
@@ -97,7 +102,9 @@ impl SourceReader for BrokerlessReader {
     }
 
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SourceContext) {
-        self.offsets.iter_mut().for_each(|offsets| offsets.on_event(event, cx));
+        if let Some(offsets) = &mut self.offsets {
+            offsets.on_event(event, cx);
+        }
     }
 
     fn committer(&mut self) -> Option<&mut dyn OffsetCommitter> {

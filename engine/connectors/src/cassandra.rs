@@ -1,5 +1,5 @@
-//! Cassandra, the kind `cassandra`: the [`model`] of a replica, the [`node`] process, and the sink
-//! and the look-ups of a task. They exchange the datagrams of `message`.
+//! The Cassandra connector (service kind `cassandra`): the [`model`] of a replica, the [`node`]
+//! process, and a task's sink and lookup clients. They exchange the datagrams in `message`.
 
 use alloc::boxed::Box;
 use alloc::string::String;

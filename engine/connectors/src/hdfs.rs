@@ -1,5 +1,6 @@
-//! HDFS: input files that grow. [`name_node`] has the namespace and the leases, a [`writer`]
-//! appends records, and `source` reads them. Blocks are kept by the checkpoint store.
+//! The HDFS connector, for input files that grow while they are read. [`name_node`] holds the
+//! namespace and the leases, a [`writer`] appends records, and `source` reads them. The checkpoint
+//! stores act as DataNodes.
 
 #[doc(hidden)]
 pub mod bugs;

@@ -1,8 +1,9 @@
 //! Kafka: the [`model`] of topics, the [`broker`] processes that host it, and its clients.
 //!
-//! The default services `broker` and `receiver` are of this kind. A `source` reads the input, alone
-//! or in a consumer [`group`]. A [`sink`] publishes to a topic, which another job can read (see
-//! [`joined`]). Jobs with `recovery = "changelog"` also keep their changelogs here.
+//! The default services, `broker` (input) and `sink-system` (output), are Kafka services. A
+//! `source` reads the input, alone or in a consumer [`group`]. A [`sink`] publishes to a topic,
+//! which another job can read (see [`joined`]). Jobs with `recovery = "changelog"` also keep their
+//! changelogs here.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -36,21 +37,21 @@ mod state;
 /// Maximum number of brokers of a service. The in-sync set is a mask of 16 bits.
 const MAX_BROKERS: u16 = 15;
 
-/// Kafka brokers, of which each has a replica of every partition. Transactions time out after
+/// Kafka brokers, each of which has a replica of every partition. Transactions time out after
 /// sink.transaction-timeout.
 #[settings]
 #[derive(Clone, Copy, Debug)]
 pub struct KafkaSettings {
     /// Number of partitions of each sink's topic. If absent, one for each task of the sink. Tasks
-    /// that share a partition hold up each other's records until their transactions end.
+    /// that share a partition delay each other's records until their transactions end.
     #[setting(default, range = 1..=1_000)]
     pub partitions: Option<u16>,
-    /// Whether a new leader recognizes the records that a sink sends again (Kafka's
-    /// `enable.idempotence`). Only plain sinks can do without it, and then repeat records.
+    /// Whether a new leader drops the records that a sink resends (Kafka's `enable.idempotence`).
+    /// Only plain sinks can run without it, and then write duplicates.
     #[setting(default = true)]
     pub idempotence: bool,
-    /// Makes the tasks of each spout members of a consumer group; with changelogs, all threads. If
-    /// absent, each task has fixed partitions, as in Flink.
+    /// Makes the tasks of each spout, or with changelogs all threads, members of a consumer group.
+    /// If absent, each task has fixed partitions, as in Flink.
     #[setting(default)]
     pub group: Option<group::ConsumerGroupSettings>,
 }
@@ -73,8 +74,8 @@ impl Connector for KafkaSettings {
         check_range("nodes", nodes, 1..=MAX_BROKERS)?;
         self.check_ranges()?;
         if !self.idempotence && nodes == 1 {
-            return Err("`idempotence = false` has no effect on a sole broker, to which no sink \
-                        sends records again; use a named service with `nodes = 3`"
+            return Err("`idempotence = false` has no effect with a single broker, because sinks \
+                        never resend to it; use a named service with `nodes = 3`"
                 .into());
         }
         self.group.as_ref().map_or(Ok(()), group::ConsumerGroupSettings::check)
@@ -89,7 +90,8 @@ impl Connector for KafkaSettings {
     }
 
     fn source(&self, setup: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
-        // Kafka Streams moves whole tasks, each with its partitions.
+        // With changelogs the reader joins no group: as in Kafka Streams, a rebalance moves whole
+        // tasks, each with its partitions.
         match self.group.filter(|_| !matches!(setup.recovery, Recovery::Changelog(_))) {
             Some(settings) => group::reader::GroupReader::subscribe(settings, setup),
             None => Ok(Box::new(source::TopicSource::default())),
@@ -115,7 +117,7 @@ impl Connector for KafkaSettings {
 
     fn sink(&self, setup: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
         let service = setup.component.service.map(|id| setup.topology.service(id));
-        if service.is_some_and(|service| service.name != "receiver") {
+        if service.is_some_and(|service| service.name != "sink-system") {
             setup.require(&[Delivery::Transactional, Delivery::Plain, Delivery::Idempotent])?;
         }
         if !self.idempotence {

@@ -1,14 +1,16 @@
-//! External systems that a job reads and writes, a folder each.
+//! Connectors: the external systems that a job reads from and writes to, one module per system.
 //!
-//! They are written against [`stormglass_cluster::connector`], and know no runtime. The runtime
-//! reaches them through those traits only.
+//! They implement the traits in [`stormglass_cluster::connector`] and do not depend on the runtime,
+//! which uses them only through those traits.
 //!
-//! A folder has the `model` of the system, which is a state machine without I/O, and the processes
+//! A module has the `model` of the system, which is a state machine without I/O, and the processes
 //! and clients that use it in the simulated cluster.
 //!
 //! * [`kafka`], [`rabbitmq`], [`postgres`], [`cassandra`] and [`hdfs`].
 //! * [`part_files`] is a file sink, and [`table_format`] a table sink.
 //! * [`brokerless`] reads generated records and finished files.
+
+#![warn(missing_docs)]
 #![no_std]
 extern crate alloc;
 #[cfg(test)]
@@ -28,7 +30,7 @@ pub mod postgres;
 pub mod rabbitmq;
 pub mod table_format;
 
-/// The shipped kinds of services.
+/// The built-in service kinds.
 pub const KINDS: &[ConnectorKind] = &[
     ConnectorKind::new::<cassandra::model::settings::TableSettings>("cassandra"),
     ConnectorKind::new::<DebeziumSettings>(DebeziumSettings::KIND),

@@ -38,8 +38,8 @@ pub struct PartFileSettings {
     /// A file is closed when it reaches this size.
     #[setting(default = Size(128 << 20), draw = "'100B'|'300B'")]
     pub roll_size: Size,
-    /// A file is closed at the first checkpoint at which it has this age, at most 20s. With 0s,
-    /// every checkpoint closes it, as for Flink's bulk formats.
+    /// Age at which a file is closed by the next checkpoint; at most 20s. With 0s, every checkpoint
+    /// closes it, as for Flink's bulk formats.
     #[setting(default = Span::ZERO, draw = "'1s'|'4s'")]
     pub roll_interval: Span,
 }
@@ -54,7 +54,7 @@ impl Connector for PartFileSettings {
             (2.., _) => Err(format!("it is a single process, not {nodes}: remove `nodes`")),
             (_, interval) if interval > MAX_ROLL_INTERVAL => Err(format!(
                 "with a `roll-interval` of {interval}, the run ends before the last file is \
-                 visible: write at most {MAX_ROLL_INTERVAL}"
+                 visible: set it to at most {MAX_ROLL_INTERVAL}"
             )),
             _ => Ok(()),
         }

@@ -38,6 +38,7 @@ pub struct RabbitMqSettings {
 }
 
 impl RabbitMqSettings {
+    /// Name of the service kind in scenarios.
     pub const KIND: &str = "rabbitmq";
 }
 

@@ -7,13 +7,14 @@
 //! and a checkpoint number, and a writer skips the files up to its last number in the table
 //! (Iceberg's `flink.max-committed-checkpoint-id`, Paimon's `filterAndCommit`).
 //!
-//! In a table with a key, the last change of each key decides, and `-U` deletes like `-D` (Paimon's
-//! engine `deduplicate`). An idempotent sink merges each batch at once, like Delta's `MERGE`.
+//! In a table with a primary key, the last change of each key wins, and an update-before row (`-U`)
+//! acts as a delete (`-D`) (Paimon's engine `deduplicate`). An idempotent sink merges each batch at
+//! once, like Delta's `MERGE`.
 //!
 //! The rules were recorded from Paimon 2.1 and Iceberg 1.12, with one sink task. Differences: each
 //! task commits its own files, where Flink has one committer for all. Snapshots never expire.
-//! Checkpoint numbers never return, so the losses of real sinks after a restore of an older
-//! savepoint do not occur.
+//! Checkpoint numbers are never reused, so the data loss that real sinks suffer after restoring an
+//! older savepoint does not occur.
 
 use alloc::boxed::Box;
 use alloc::string::String;

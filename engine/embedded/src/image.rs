@@ -1,9 +1,9 @@
 //! In-memory file that records its writes and syncs, for replay on a simulated disk.
 //!
-//! redb needs a file that it can own and share, but a handler lends its disk for one call only. So
-//! redb works on an image of the file, and its operations are then replayed on the disk one by one,
-//! each with its device time. A crash at any instant leaves the same state as if redb had used the
-//! disk directly. Replay stops at the first operation that fails.
+//! redb needs a file that it can own and share, but an event handler can borrow the simulated disk
+//! only for one call. So redb works on an image of the file, and its operations are then replayed
+//! on the disk one by one, each with its device time. A crash at any instant leaves the same state
+//! as if redb had used the disk directly. Replay stops at the first operation that fails.
 
 use std::io;
 use std::sync::Arc;
@@ -11,7 +11,10 @@ use std::sync::Arc;
 use redb::StorageBackend;
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
-#[expect(clippy::disallowed_types, reason = "redb's trait wants it shared; nobody ever waits")]
+#[expect(
+    clippy::disallowed_types,
+    reason = "redb requires a shared file; the lock is never contended"
+)]
 pub(crate) type Shared<T> = std::sync::Mutex<T>;
 
 /// A file in memory. Clones share it.
@@ -46,7 +49,8 @@ impl Image {
         Image(Arc::new(Shared::new(File { bytes, ..File::default() })))
     }
 
-    /// Whether an image that is no clone of this one has the same bytes.
+    /// Whether `other` has the same bytes. It must not be a clone of this image, because both are
+    /// locked.
     pub(crate) fn has_bytes_of(&self, other: &Image) -> bool {
         self.with(|file| other.with(|other| file.bytes == other.bytes))
     }
@@ -65,6 +69,7 @@ impl Image {
         self.with(|file| file.is_detached = true);
     }
 
+    /// Runs a file operation of redb, or fails it if the image is detached.
     fn access<R>(&self, f: impl FnOnce(&mut File) -> io::Result<R>) -> io::Result<R> {
         self.with(
             |file| if file.is_detached { Err(io::ErrorKind::NotConnected.into()) } else { f(file) },

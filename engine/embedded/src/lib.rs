@@ -1,4 +1,4 @@
-//! An embedded key-value engine, redb, behind the engine's storage interface.
+//! The embedded state backend: the redb key-value store behind the engine's storage interface.
 //!
 //! [`Redb`](store::Redb) implements
 //! [`StorageEngine`](stormglass_api::storage_engine::StorageEngine): a real storage engine whose
@@ -11,7 +11,8 @@
 //!   order, on any machine, in debug and release. A test pins them; an update of redb may change
 //!   them, and with them every run that uses it.
 //!
-//! It is a crate of its own because redb needs the standard library, which the engine must not see.
+//! It is a crate of its own because redb needs the standard library, on which the `no_std` engine
+//! must not depend.
 //!
 //! # The modules, in reading order
 //!

@@ -28,6 +28,8 @@ pub struct Redb {
 }
 
 impl Redb {
+    /// Calls `f` with the image that was last written in the folder of `file`, which is empty at
+    /// first.
     fn with_last_written<R>(&self, file: &str, f: impl FnOnce(&mut Image) -> R) -> R {
         let folder = file.rsplit_once('/').map_or("", |(folder, _)| folder);
         f(self.written.lock().expect("no holder panics").entry(folder.into()).or_default())
@@ -74,8 +76,8 @@ impl StorageEngine for Redb {
             read_checked_copy(&image, &[]).map_err(corrupt)?;
         }
         let puts = changes.iter().map(|change| (&change.key[..], change.value.as_deref()));
-        let done = commit_image(&image, expected, puts, read).map_err(corrupt)?;
-        let (ops, entries) = done.ok_or(StorageError::Corrupt)?;
+        let output = commit_image(&image, expected, puts, read).map_err(corrupt)?;
+        let (ops, entries) = output.ok_or(StorageError::Corrupt)?;
         self.with_last_written(file, |last| *last = image);
         replay(ops, disk, file).map_err(StorageError::Disk)?;
         Ok(entries)
@@ -119,6 +121,7 @@ fn read_checked_copy(image: &Image, ranges: &[KeyRange]) -> Result<Vec<StoredEnt
 /// that commit after an I/O error. Returns the operations so far.
 fn abandon(mut database: Database, image: &Image) -> Vec<FileOp> {
     image.detach();
+    // The image is detached, so this call causes that I/O error.
     drop(database.check_integrity());
     image.take_ops()
 }

@@ -64,7 +64,7 @@ impl Protocol for Writer {
     type Observation = Committed;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = NoName;
     type Image = Self;
 }
@@ -269,9 +269,9 @@ fn medium_clones_have_the_future_of_a_world_that_was_never_cloned() {
     let mut original = world(3);
     for n in 0..20 {
         original.run_until(Instant(n * 3_777_777));
-        let mut twin = original.clone();
-        twin.run_until(end);
-        assert_eq!(twin.digest(), alone.digest());
+        let mut copy = original.clone();
+        copy.run_until(end);
+        assert_eq!(copy.digest(), alone.digest());
     }
     original.run_until(end);
     assert_eq!(original.digest(), alone.digest());

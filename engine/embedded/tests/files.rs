@@ -1,4 +1,4 @@
-//! Tests of redb's I/O, and of its handling of damaged or stale files.
+//! Tests of redb's I/O, and of its handling of corrupt or stale files.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
-//! Data that scenarios share with code outside the simulator. Nothing here starts a process.
+//! Data that scenarios share with user code that runs outside the simulator, such as multilang
+//! subprocesses. Nothing here starts a process.
 //!
-//! * `secrets` has the values that only the user's programs receive.
+//! * `secrets` holds secret values, which only the user's subprocesses receive.
 //! * [`values`] converts between JSON and tuples, and hashes values as Storm does.
 
 use serde::{Deserialize, Serialize};
@@ -10,18 +11,19 @@ pub mod values;
 
 pub use secrets::Secrets;
 
-/// The stream of a bolt without fields. It carries the tuples that the bolt acks, as its results.
+/// Name of the stream of a bolt that declares no output fields. It carries the tuples that the bolt
+/// acks, which count as its results.
 pub const ACKED_STREAM: &str = "__acked";
 
-/// The reason why a child cannot continue. A shell component reports it before it fails.
+/// The reason why a subprocess cannot continue. A shell component reports it before it fails.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ChildFailure {
+pub struct SubprocessFailure {
     pub why: String,
     /// The last lines of its log and its standard error.
     pub last_output: String,
 }
 
-impl ChildFailure {
+impl SubprocessFailure {
     pub fn message(&self) -> String {
         match self.last_output.as_str() {
             "" => self.why.clone(),
@@ -30,8 +32,8 @@ impl ChildFailure {
     }
 }
 
-impl From<String> for ChildFailure {
-    fn from(why: String) -> ChildFailure {
-        ChildFailure { why, last_output: String::new() }
+impl From<String> for SubprocessFailure {
+    fn from(why: String) -> SubprocessFailure {
+        SubprocessFailure { why, last_output: String::new() }
     }
 }

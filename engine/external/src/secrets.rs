@@ -1,7 +1,8 @@
-//! The values of secrets, which only a user's programs receive.
+//! Secrets, whose values only the user's subprocesses receive.
 //!
-//! Everywhere else a secret is its *stand-in*, `__SECRET_NAME__`. A case has no values, so a
-//! program that it starts gets that of the environment variable `NAME`, or else the stand-in.
+//! Everywhere else a secret appears as its *substitute*, `__SECRET_NAME__`. A case file stores no
+//! values, so a subprocess that it starts gets the value of the environment variable `NAME`, or the
+//! substitute if that is not set.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,7 +11,8 @@ use crate::values::quoted;
 
 const PREFIX: &str = "__SECRET_";
 const SUFFIX: &str = "__";
-/// Length from which a text equals a secret only if it is a copy. `root` is also a word.
+/// Minimum length at which text that equals a secret is certainly a copy of it. A short secret such
+/// as `root` may also be an ordinary word.
 const DISTINCT_LENGTH: usize = 12;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,36 +31,39 @@ impl fmt::Debug for Secrets {
     }
 }
 
-fn stand_in(name: &str) -> String {
+fn substitute(name: &str) -> String {
     format!("{PREFIX}{name}{SUFFIX}")
 }
 
-/// Returns a text as it stands between the quotes of JSON.
+/// Escapes text for a JSON string, without the surrounding quotes.
 fn escaped(text: &str) -> String {
     let json = quoted(text);
     json[1..json.len() - 1].to_string()
 }
 
 impl Secrets {
-    /// Returns the names in the stand-ins of a text.
+    /// Returns the names of the secrets whose substitutes occur in `text`.
     pub fn names_in(text: &str) -> impl Iterator<Item = &str> {
         let names = text.split(PREFIX).skip(1).filter_map(|rest| Some(rest.split_once(SUFFIX)?.0));
         names.filter(|name| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
     }
 
-    /// Keeps a text, and returns its stand-in. An empty text and a stand-in stay as they are.
+    /// Stores `text` as a secret, and returns its substitute. Empty text, or text that is already a
+    /// substitute, is returned unchanged.
     pub fn hide(&mut self, name: &str, text: &str) -> String {
-        if text.is_empty() || Secrets::names_in(text).any(|name| stand_in(name) == text) {
+        if text.is_empty() || Secrets::names_in(text).any(|name| substitute(name) == text) {
             return text.to_string();
         }
         self.insert(name, SecretValue { text: text.into(), is_number: false })
     }
 
-    /// Keeps a number, and returns its stand-in.
+    /// Stores a number as a secret, and returns its substitute.
     pub fn hide_number(&mut self, name: &str, number: i128) -> String {
         self.insert(name, SecretValue { text: number.to_string(), is_number: true })
     }
 
+    /// Stores a value under `name` in upper snake case, and returns its substitute. `_NEXT` is
+    /// appended while the name belongs to a different value.
     fn insert(&mut self, name: &str, value: SecretValue) -> String {
         let words = name.split(|c: char| !c.is_ascii_alphanumeric());
         let mut name = Vec::from_iter(words.filter(|word| !word.is_empty())).join("_");
@@ -67,7 +72,7 @@ impl Secrets {
             name += "_NEXT";
         }
         self.0.insert(name.clone(), value);
-        stand_in(&name)
+        substitute(&name)
     }
 
     /// Adds secrets, which replace those of the same name.
@@ -75,7 +80,8 @@ impl Secrets {
         self.0.extend(later.0.clone());
     }
 
-    /// Returns a value. One from the environment is kept, so that it can be concealed.
+    /// Returns a secret's value. A value read from the environment is stored, so that it can be
+    /// redacted later.
     #[allow(clippy::disallowed_methods, reason = "programs inherit the environment anyway")]
     fn value(&mut self, name: &str) -> Option<SecretValue> {
         if !self.0.contains_key(name) {
@@ -85,7 +91,8 @@ impl Secrets {
         self.0.get(name).cloned()
     }
 
-    /// Returns an argument or a variable for a program, with values in place of stand-ins.
+    /// Replaces the substitutes in a subprocess's argument or environment variable with their
+    /// values.
     pub fn reveal(&mut self, text: &str) -> String {
         self.replace(text, false)
     }
@@ -95,31 +102,33 @@ impl Secrets {
         self.replace(json, true)
     }
 
+    /// Replaces substitutes with their values. In JSON, text is escaped, and a number that makes up
+    /// a whole string loses its quotes.
     fn replace(&mut self, text: &str, is_json: bool) -> String {
         let mut text = text.to_string();
-        // The value of a secret key can hold the stand-in of a placeholder.
+        // Two passes, because a secret's value can itself contain the substitute of another secret.
         for _ in 0..2 {
             for name in Vec::from_iter(Secrets::names_in(&text).map(String::from)) {
                 let Some(value) = self.value(&name) else { continue };
                 if is_json && value.is_number {
-                    text = text.replace(&quoted(&stand_in(&name)), &value.text);
+                    text = text.replace(&quoted(&substitute(&name)), &value.text);
                 }
                 let written = if is_json { escaped(&value.text) } else { value.text };
-                text = text.replace(&stand_in(&name), &written);
+                text = text.replace(&substitute(&name), &written);
             }
         }
         text
     }
 
-    /// Returns names and values, the longest first: one value can be a part of another.
+    /// Returns names and values, longest value first, because one value can contain another.
     fn longest_first(&self) -> Vec<(&String, &String)> {
-        let mut all = Vec::from_iter(self.0.iter().map(|(name, value)| (name, &value.text)));
-        all.sort_by_key(|(_, value)| std::cmp::Reverse(value.len()));
-        all
+        let mut secrets = Vec::from_iter(self.0.iter().map(|(name, value)| (name, &value.text)));
+        secrets.sort_by_key(|(_, value)| std::cmp::Reverse(value.len()));
+        secrets
     }
 
-    /// Returns a log or an error of a program with stand-ins in place of values. A short value is
-    /// replaced only as a whole word.
+    /// Redacts a subprocess's log or error text by replacing secret values with their substitutes.
+    /// A short value is replaced only as a whole word.
     pub fn conceal(&self, text: &str) -> String {
         let is_letter = |c: char| c.is_alphanumeric() || c == '_';
         let mut text = text.to_string();
@@ -129,19 +138,20 @@ impl Secrets {
                 let is_in_word =
                     text[..start].ends_with(is_letter) || text[end..].starts_with(is_letter);
                 if value.len() >= DISTINCT_LENGTH || !is_in_word {
-                    text.replace_range(start..end, &stand_in(name));
+                    text.replace_range(start..end, &substitute(name));
                 }
             }
         }
         text
     }
 
-    /// Returns a message of a program with stand-ins in place of the values that cannot be data.
+    /// Redacts a subprocess's JSON message. Only long, non-numeric secrets are replaced, because
+    /// others could be ordinary data.
     pub fn conceal_json(&self, json: String) -> String {
         let distinct = self
             .longest_first()
             .into_iter()
             .filter(|(_, value)| value.len() >= DISTINCT_LENGTH && value.parse::<f64>().is_err());
-        distinct.fold(json, |json, (name, value)| json.replace(&escaped(value), &stand_in(name)))
+        distinct.fold(json, |json, (name, value)| json.replace(&escaped(value), &substitute(name)))
     }
 }

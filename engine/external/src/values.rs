@@ -1,4 +1,4 @@
-//! Values between JSON and tuples, with the Java classes that Storm 2.8.4 gives them.
+//! Converts between JSON and tuple values, with the Java classes that Storm 2.8.4 uses for them.
 //!
 //! Objects and integers beyond 64 bits travel as [`Value::json`]. Storm loses the order of keys, so
 //! they are sorted.
@@ -19,6 +19,7 @@ const MAX_DEPTH: usize = 50;
 /// Length of the longest number that Storm reads as a `Double`.
 const MAX_DOUBLE_CHARS: usize = 18;
 
+/// Returns `text` as a JSON string literal.
 pub fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
@@ -29,6 +30,8 @@ pub fn without_constants(json: &str) -> Cow<'_, str> {
         return json.into();
     }
     let constants = [("NaN", NAN), ("Infinity", "\"Infinity\""), ("-Infinity", "\"-Infinity\"")];
+    // Copy character by character, and track string literals, so that only constants outside them
+    // are replaced.
     let (mut out, mut rest, mut is_quoted, mut is_escaped) = (String::new(), json, false, false);
     while let Some(next) = rest.chars().next() {
         let constant = constants.into_iter().find(|(name, _)| !is_quoted && rest.starts_with(name));
@@ -52,6 +55,8 @@ fn parse(json: &str, depth: usize) -> Option<Value> {
         b't' | b'f' => Value::Bool(json == "true"),
         b'"' => {
             let text = serde_json::from_str::<String>(json).ok().map(Value::from);
+            // A string that does not decode, or that would be mistaken for a `Value::json`, is kept
+            // in its JSON form.
             text.filter(|text| text.as_json().is_none()).unwrap_or_else(|| Value::json(json))
         }
         b'[' => {
@@ -73,6 +78,7 @@ fn parse(json: &str, depth: usize) -> Option<Value> {
     })
 }
 
+/// Parses the members of a JSON object, sorted by key.
 fn entries(json: &str, depth: usize) -> Option<Vec<(String, Value)>> {
     let members = serde_json::from_str::<BTreeMap<String, &RawValue>>(json).ok()?.into_iter();
     members.map(|(key, value)| Some((key, parse(value.get(), depth + 1)?))).collect()
@@ -94,7 +100,7 @@ pub fn list_to_json(items: &[Value]) -> String {
     format!("[{}]", items.iter().map(to_json).collect::<Vec<_>>().join(","))
 }
 
-/// Returns the simple name of the Java class of a value that a child has emitted.
+/// Returns the simple name of the Java class of a value that a subprocess has emitted.
 pub fn java_class(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
@@ -113,6 +119,7 @@ pub fn java_class(value: &Value) -> &'static str {
     }
 }
 
+/// One step of Java's `List.hashCode`.
 fn combine(hash: i32, next: i32) -> i32 {
     hash.wrapping_mul(31).wrapping_add(next)
 }
@@ -126,7 +133,9 @@ fn digits_hash(text: &str) -> i32 {
             let product = u64::from(*word) * 10 + u64::from(carry);
             (*word, carry) = (product as u32, (product >> 32) as u32);
         }
-        words.extend((carry > 0).then_some(carry));
+        if carry > 0 {
+            words.push(carry);
+        }
     }
     let hash = words.iter().rev().map(|word| *word as i32).fold(0, combine);
     if text.starts_with('-') { hash.wrapping_neg() } else { hash }
@@ -188,7 +197,8 @@ impl CustomStreamGrouping for StormFields {
     }
 
     fn choose_tasks(&mut self, _: TaskId, values: &[Value]) -> Vec<TaskId> {
-        let hash = self.positions.iter().map(|at| hash_code(&values[*at])).fold(1, combine);
+        let hash =
+            self.positions.iter().map(|position| hash_code(&values[*position])).fold(1, combine);
         vec![self.targets[usize::from(java::floor_mod(hash, self.targets.len() as u16))]]
     }
 }
@@ -212,7 +222,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_value_reaches_the_next_child_unchanged(json in json()) {
+        fn a_value_reaches_the_next_subprocess_unchanged(json in json()) {
             prop_assert_eq!(to_json(&from_json(&json).unwrap()), json);
         }
     }

@@ -1,6 +1,7 @@
-//! Record batches as bytes.
+//! Encoding and decoding of Kafka record batches.
 //!
-//! The model keeps one header of each name, so a consumer gets a batch as its producer has sent it.
+//! The broker model, which stores the records, keeps only one header per name, so consumers receive
+//! the original bytes of a batch, as its producer sent them.
 
 use std::io::Read;
 
@@ -83,7 +84,8 @@ fn decompress_snappy(packed: &[u8]) -> Result<Bytes> {
     Ok(plain.into())
 }
 
-/// Appends a produced batch. Its checksum does not cover the offset with which it begins.
+/// Appends a batch as its producer sent it, with the base offset filled in. The checksum stays
+/// valid, because it does not cover that offset.
 pub(crate) fn copy(sent: &[u8], base_offset: u64, out: &mut BytesMut) {
     let offset = base_offset.to_be_bytes();
     out.extend_from_slice(&offset);
@@ -95,7 +97,8 @@ pub(crate) fn encode(batch: &StoredBatch, out: &mut BytesMut) {
     let is_control = matches!(batch.content, BatchContent::Control(_));
     let stored = match batch.content {
         BatchContent::Control(Some(marker)) => {
-            // Each begins with its version. The value continues with the coordinator's epoch.
+            // A transaction marker. Its key is a 2-byte version and a 2-byte type (1 for commit).
+            // Its value is a version and the coordinator's epoch.
             let (key, value) = ([0, 0, 0, u8::from(marker == Marker::Commit)], [0; 6]);
             let record = TopicRecord::new(batch.max_timestamp, Some(&key), Some(&value));
             vec![StoredRecord { offset: batch.base_offset, record }].into()

@@ -1,4 +1,5 @@
-//! Connections, the framing of requests, and the broker's timers.
+//! A Kafka broker without I/O: its connections, the framing of requests, and its timers. The caller
+//! passes bytes to `receive`, and calls `serve` for the answers.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,8 @@ use crate::registry::SchemaRegistry;
 
 /// The requests that the broker serves, each with its lowest and highest version.
 pub const ADVERTISED: &[(ApiKey, i16, i16)] = &[
-    // Like Kafka 4, it advertises three versions that it refuses: librdkafka looks for them.
+    // Like Kafka 4, the broker advertises versions 0 to 2 although it refuses them: librdkafka
+    // looks for them.
     (ApiKey::Produce, 0, 12),
     (ApiKey::Fetch, 4, 12),
     (ApiKey::ListOffsets, 1, 7),
@@ -50,7 +52,7 @@ pub const ADVERTISED: &[(ApiKey, i16, i16)] = &[
 const MAX_REQUEST_BYTES: usize = 4 << 20;
 /// Maximum size of the requests that wait in one connection.
 const MAX_BACKLOG_BYTES: usize = 64 << 20;
-/// Milliseconds between two looks at the sessions of members.
+/// Milliseconds between checks for expired group sessions.
 const SESSION_CHECK: i64 = 250;
 /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`.
 const TRANSACTION_CHECK: i64 = 10_000;
@@ -95,7 +97,7 @@ pub struct WireBroker {
 }
 
 impl WireBroker {
-    /// The arguments apply to a topic whose creator names no others.
+    /// Creates a broker. The arguments are the defaults for new topics.
     pub fn new(default_partitions: u32, default_settings: TopicSettings) -> WireBroker {
         let state = BrokerState { default_partitions, default_settings, ..BrokerState::default() };
         WireBroker { state, ..WireBroker::default() }
@@ -109,7 +111,7 @@ impl WireBroker {
         &mut self.state.topics
     }
 
-    /// Accepts a connection. The broker tells its client to come to `port` of loopback.
+    /// Accepts a connection. The broker advertises `port` on the loopback interface to this client.
     pub fn open(&mut self, connection: u64, port: u16) {
         self.connections.insert(connection, Connection { port, ..Connection::default() });
     }
@@ -118,7 +120,7 @@ impl WireBroker {
         self.connections.remove(&connection);
     }
 
-    /// Takes bytes of a connection. [`WireBroker::serve`] handles them.
+    /// Buffers bytes that arrived on a connection. [`WireBroker::serve`] handles them.
     pub fn receive(&mut self, connection: u64, bytes: &[u8]) {
         if let Some(Connection { input, .. }) = self.connections.get_mut(&connection) {
             input.extend(bytes);
@@ -164,6 +166,7 @@ impl WireBroker {
         Some(Served { connection: Some(id), ..served })
     }
 
+    /// Expires transactions and group members. Returns an event for each expired member.
     fn run_timers(&mut self, now: i64) -> Vec<BrokerEvent> {
         self.next_session_check = now + SESSION_CHECK;
         let topics = &mut self.state.topics;
@@ -185,6 +188,8 @@ impl WireBroker {
 }
 
 impl Connection {
+    /// Answers the waiting request if that is possible now, or else starts the next one. Returns
+    /// `None` if there is nothing to do. An error closes the connection.
     fn serve(
         &mut self,
         state: &mut BrokerState,
@@ -195,7 +200,8 @@ impl Connection {
             self.input.len() <= MAX_BACKLOG_BYTES,
             "more than {MAX_BACKLOG_BYTES} unread bytes"
         );
-        // The length of a request of Kafka begins with a zero.
+        // A Kafka request starts with its length, whose first byte is zero. An uppercase letter
+        // starts an HTTP request.
         if self.waiting.is_none() && self.input.first().is_some_and(u8::is_ascii_uppercase) {
             let answer = registry.serve(&mut self.input).map_err(anyhow::Error::msg)?;
             return Ok(answer.map(|answer| Served { answer, ..Served::default() }));
@@ -213,6 +219,8 @@ impl Connection {
         Ok(Some(Served { answer, events: call.events, ..Served::default() }))
     }
 
+    /// Removes the next request from the input, and returns its header and body. Returns `None` if
+    /// it is incomplete.
     fn next_request(&mut self) -> Result<Option<(RequestHeader, Bytes)>> {
         const TLS_HANDSHAKE: u8 = 0x16;
         let Some((length, rest)) = self.input.split_first_chunk() else { return Ok(None) };
@@ -236,7 +244,8 @@ impl Connection {
         Ok(Some((header, frame)))
     }
 
-    /// Returns the answer, which is empty if the request waits or needs none.
+    /// Decodes and dispatches a request. Returns the answer, which is empty if the request waits or
+    /// needs none.
     fn begin(
         &mut self,
         call: &mut Call,
@@ -245,8 +254,9 @@ impl Connection {
     ) -> Result<Vec<u8>> {
         macro_rules! decoded {
             () => {
-                Decodable::decode(&mut body, call.version)
-                    .map_err(|error| anyhow::anyhow!("a damaged request {:?}: {error}", call.key))?
+                Decodable::decode(&mut body, call.version).map_err(|error| {
+                    anyhow::anyhow!("a malformed request {:?}: {error}", call.key)
+                })?
             };
         }
         macro_rules! answer {
@@ -299,6 +309,7 @@ impl Connection {
         Ok(Vec::new())
     }
 
+    /// Records the offsets that a fetch asks for.
     fn note_positions(&mut self, request: &FetchRequest, call: &mut Call) {
         for topic in &request.topics {
             for wanted in &topic.partitions {
@@ -351,7 +362,8 @@ fn frame(request: &RequestHeader, response: &impl Encodable) -> Result<Vec<u8>> 
     Ok(bytes)
 }
 
-/// A client that is too new gets an error in version 0, and asks again (KIP-511).
+/// Answers `ApiVersions`. A client that is too new gets an error in version 0, and asks again
+/// (KIP-511).
 fn api_versions(header: &RequestHeader) -> Result<Vec<u8>> {
     let keys = ADVERTISED.iter().map(|(key, min, max)| {
         ApiVersion::default()
@@ -365,6 +377,7 @@ fn api_versions(header: &RequestHeader) -> Result<Vec<u8>> {
         response.api_keys.retain(|key| key.api_key == ApiKey::ApiVersions as i16);
         return frame(&header.clone().with_request_api_version(0), &response);
     }
+    // Announce the second transaction protocol (KIP-890).
     let name = text("transaction.version");
     let supported = SupportedFeatureKey::default().with_name(name.clone());
     let finalized = FinalizedFeatureKey::default().with_name(name);

@@ -1,8 +1,8 @@
-//! The effects of requests.
+//! Events in which the simulated Kafka broker reports the effects of requests to checkers.
 
 use serde::{Deserialize, Serialize};
 
-/// The protection of a produced batch.
+/// The delivery guarantee of a batch's producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProducerKind {
@@ -22,14 +22,16 @@ pub struct Position {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum BrokerEvent {
-    /// `resent` records have the time, key and value of earlier ones from a plain producer.
+    /// A batch was appended. `resent` counts its records that have the same timestamp, key and
+    /// value as earlier ones from a non-idempotent producer.
     Appended {
         first: Position,
         records: u64,
         producer: ProducerKind,
         resent: u64,
     },
-    /// A consumer has received the offsets from `first` up to `end`, and among them a record.
+    /// A consumer has received the offsets from `first` up to `end`, which include at least one
+    /// record.
     Fetched {
         first: Position,
         end: u64,
@@ -38,6 +40,7 @@ pub enum BrokerEvent {
     BeganAtEnd {
         first: Position,
     },
+    /// A consumer group has committed `next`, the offset at which it will resume.
     Committed {
         group: String,
         next: Position,
@@ -46,19 +49,20 @@ pub enum BrokerEvent {
     TransactionEnded {
         is_committed: bool,
     },
-    /// Only new Java clients send a `reason`.
+    /// A member has asked to join its group. Only recent Java clients send a `reason`.
     Joining {
         group: String,
         member: String,
         reason: String,
     },
-    /// `protocol` is the assignor; that of Kafka Streams is `stream`.
+    /// A member has joined its group. `protocol` is the assignor; Kafka Streams uses `stream`.
     Joined {
         group: String,
         member: String,
         generation: u32,
         protocol: String,
     },
+    /// A member has received its assignment in a `SyncGroup` response.
     Synced {
         group: String,
     },
@@ -81,7 +85,7 @@ pub enum BrokerEvent {
         request: String,
         error: String,
     },
-    /// The broker has closed a connection, since it cannot serve what arrives.
+    /// The broker has closed a connection because it does not support a request.
     Unsupported {
         what: String,
     },

@@ -26,8 +26,8 @@ pub(crate) struct BrokerState {
     pub(crate) default_partitions: u32,
     /// The settings of a new topic.
     pub(crate) default_settings: TopicSettings,
-    /// The partitions for which a client has found no committed offset, and has not fetched since;
-    /// with their end, once it has asked for that.
+    /// Partitions for which a client found no committed offset and has not fetched since, each with
+    /// its end offset once the client has requested that.
     pub(crate) resets: BTreeMap<ClientPartition, Option<u64>>,
     /// The topics for which a group has asked for its offsets.
     pub(crate) group_topics: BTreeSet<SmolStr>,
@@ -57,11 +57,12 @@ impl Call<'_> {
         (self.port, self.client_id.into(), partition.clone())
     }
 
-    /// Returns the error code of a result, and reports an error.
+    /// Returns the error code of a result, or 0. An error is also recorded as an event.
     pub(crate) fn code<T>(&mut self, result: &TopicResult<T>) -> i16 {
         result.as_ref().err().map_or(0, |error| self.refuse(response_error(*error)))
     }
 
+    /// Records that this request was refused, unless that is the last event, and returns the code.
     pub(crate) fn refuse(&mut self, error: ResponseError) -> i16 {
         let request = format!("{:?}", self.key);
         let event = BrokerEvent::Refused { request, error: format!("{error:?}") };
@@ -94,7 +95,7 @@ fn response_error(error: TopicError) -> ResponseError {
         TopicError::UnknownMemberId => Wire::UnknownMemberId,
         TopicError::UnknownTopicOrPartition => Wire::UnknownTopicOrPartition,
         TopicError::UnstableOffsetCommit => Wire::UnstableOffsetCommit,
-        // Only the modelled clients have the others.
+        // The other errors arise only in the model's own clients.
         _ => Wire::UnknownServerError,
     }
 }
@@ -111,7 +112,7 @@ pub(crate) fn topic_name(name: &str) -> TopicName {
     TopicName(text(name))
 }
 
-/// A negative number becomes one that no topic has.
+/// Converts a wire partition number. A negative number maps to a partition that no topic has.
 pub(crate) fn partition(topic: &str, number: i32) -> TopicPartition {
     TopicPartition { topic: topic.into(), partition: number.cast_unsigned() }
 }
@@ -134,7 +135,8 @@ pub(crate) fn member(
     instance: Option<&StrBytes>,
     generation: i32,
 ) -> GroupMember {
-    // Only a client without a generation is an outsider. librdkafka forgets its id first.
+    // Only a client without a generation counts as a non-member. librdkafka clears its member id
+    // before its generation.
     let id = if id.is_empty() && generation >= 0 { "unknown" } else { id };
     let (instance, generation) = (instance.map(|id| name(id)), generation.cast_unsigned());
     GroupMember { group: group.into(), id: id.into(), instance, generation }

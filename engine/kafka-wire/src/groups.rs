@@ -1,4 +1,7 @@
 //! Requests of consumer groups with the classic protocol.
+//!
+//! Each handler is a method of `Call`, the context of one request, and translates between the wire
+//! messages and the broker model.
 
 use std::sync::Arc;
 
@@ -35,7 +38,8 @@ fn reason(text: Option<&StrBytes>) -> String {
 }
 
 impl Call<'_> {
-    /// Returns the offset to commit, or else the code to answer. A negative one stands for none.
+    /// Returns the offset to commit, or the error code to answer with. A negative offset means no
+    /// offset.
     pub(crate) fn offset_to_commit(
         &mut self,
         offset: i64,
@@ -45,6 +49,7 @@ impl Call<'_> {
         if metadata.len() > MAX_METADATA_BYTES {
             return Err(self.refuse(ResponseError::OffsetMetadataTooLarge));
         }
+        // Code 0 is success: a negative offset is accepted, but not stored.
         Ok(OffsetAndMetadata { offset: offset.try_into().or(Err(0_i16))?, metadata })
     }
 
@@ -63,6 +68,7 @@ impl Call<'_> {
         }
         let members = self.state.topics.members(&sender.group);
         let reserved = &mut self.state.reserved_ids;
+        // A member is new if it has no id yet, or returns with the id that was reserved for it.
         let is_new =
             sender.id.is_empty() || reserved.remove(&(sender.group.clone(), sender.id.clone()));
         if sender.id.is_empty() {
@@ -82,8 +88,10 @@ impl Call<'_> {
             },
             ..MemberSettings::default()
         };
-        let protocols =
-            request.protocols.iter().map(|it| (name(&it.name), Arc::from(&*it.metadata)));
+        let protocols = request
+            .protocols
+            .iter()
+            .map(|protocol| (name(&protocol.name), Arc::from(&*protocol.metadata)));
         let result =
             members.join_with_protocols(&sender, is_new, settings, protocols.collect(), self.now);
         if result.is_err() {
@@ -129,19 +137,23 @@ impl Call<'_> {
     pub(crate) fn sync(&mut self, request: &SyncGroupRequest) -> Option<SyncGroupResponse> {
         let instance = request.group_instance_id.as_ref();
         let sender = member(&request.group_id, &request.member_id, instance, request.generation_id);
-        let all =
-            request.assignments.iter().map(|it| (name(&it.member_id), Arc::from(&*it.assignment)));
+        let assignments = request
+            .assignments
+            .iter()
+            .map(|assignment| (name(&assignment.member_id), Arc::from(&*assignment.assignment)));
         let members = self.state.topics.members(&sender.group);
-        let own = members.sync_assignments(&sender, &Vec::from_iter(all), self.now).transpose()?;
-        if own.is_ok() {
+        let assignment_result = members
+            .sync_assignments(&sender, &Vec::from_iter(assignments), self.now)
+            .transpose()?;
+        if assignment_result.is_ok() {
             self.events.push(BrokerEvent::Synced { group: sender.group.to_string() });
         }
         Some(
             SyncGroupResponse::default()
-                .with_error_code(self.code(&own))
+                .with_error_code(self.code(&assignment_result))
                 .with_protocol_type(request.protocol_type.clone())
                 .with_protocol_name(request.protocol_name.clone())
-                .with_assignment(Bytes::copy_from_slice(&own.unwrap_or_default())),
+                .with_assignment(Bytes::copy_from_slice(&assignment_result.unwrap_or_default())),
         )
     }
 
@@ -218,11 +230,13 @@ impl Call<'_> {
             })),
             None => group.offsets().map(|(place, _)| place.clone()).collect(),
         };
-        let topics = wanted.chunk_by(|one, next| one.topic == next.topic).map(|places| {
+        let topics = wanted.chunk_by(|previous, next| previous.topic == next.topic).map(|places| {
             let partitions = places.iter().map(|place| {
                 let stable =
                     if request.require_stable { group.committed_offset(place) } else { Ok(None) };
                 let last = group.last_committed(place).filter(|_| stable.is_ok());
+                // Without a committed offset the consumer will reset its position. Remember that,
+                // to detect whether it then skips to the end.
                 if last.is_none() && stable.is_ok() && self.state.topics.log(place).is_ok() {
                     self.state.group_topics.insert(place.topic.clone());
                     self.state.resets.insert(self.with_client(place), None);

@@ -1,4 +1,5 @@
-//! The simulated Kafka behind Kafka's wire protocol, with a schema registry.
+//! Serves the Kafka model over Kafka's wire protocol, with a schema registry, so that real clients
+//! can connect to it.
 //!
 //! A [`WireBroker`](broker::WireBroker) is one broker without I/O: bytes in, bytes out. All rules
 //! are those of the model in `stormglass-connectors`. It deletes and compacts no records by itself.

@@ -25,12 +25,14 @@ const MAX_TOPICS: usize = 1_000;
 const TOPIC_RESOURCE: i8 = 2;
 
 impl Call<'_> {
-    /// Creates the topics that a client names, as `auto.create.topics.enable` does.
+    /// Handles `Metadata`. Creates the topics that a client names, as `auto.create.topics.enable`
+    /// does.
     pub(crate) fn metadata(&mut self, request: MetadataRequest) -> MetadataResponse {
+        // In version 0 an empty list means all topics.
         let named = request.topics.filter(|topics| self.version > 0 || !topics.is_empty());
         let mut names = match named {
             Some(topics) => {
-                Vec::from_iter(topics.iter().flat_map(|it| &it.name).map(|it| name(it)))
+                Vec::from_iter(topics.iter().flat_map(|topic| &topic.name).map(|topic| name(topic)))
             }
             None => self.state.topics.topic_names().cloned().collect(),
         };
@@ -79,7 +81,7 @@ impl Call<'_> {
         response.with_host(text(HOST)).with_port(self.port.into())
     }
 
-    /// `partitions` is -1 for the default.
+    /// Creates a topic. `partitions` is -1 for the default.
     fn create(&mut self, topic: &str, partitions: i32, settings: TopicSettings) -> TopicResult {
         let count = match partitions {
             -1 => self.state.default_partitions,
@@ -92,7 +94,8 @@ impl Call<'_> {
         self.state.topics.create(&name(topic), count, settings, self.now)
     }
 
-    /// Accepts any number of replicas, and the settings that the model does not have.
+    /// Handles `CreateTopics`. Accepts any replication factor, and ignores settings that the model
+    /// lacks.
     pub(crate) fn create_topics(&mut self, request: CreateTopicsRequest) -> CreateTopicsResponse {
         let results = request.topics.into_iter().map(|topic| {
             let mut settings = self.state.default_settings.clone();
@@ -143,7 +146,8 @@ impl Call<'_> {
         CreatePartitionsResponse::default().with_results(results.collect())
     }
 
-    /// Gives the cleanup and the retention of a topic, and no settings of the broker.
+    /// Handles `DescribeConfigs`. Returns a topic's cleanup and retention settings, and no broker
+    /// settings.
     pub(crate) fn describe_configs(
         &mut self,
         request: DescribeConfigsRequest,
@@ -155,6 +159,7 @@ impl Call<'_> {
             };
             let configs = values.iter().flatten().map(|(setting, value)| {
                 let entry = DescribeConfigsResourceResult::default().with_name(text(setting));
+                // Source 1 is `DYNAMIC_TOPIC_CONFIG`.
                 entry.with_value(Some(text(value))).with_config_source(1)
             });
             DescribeConfigsResult::default()

@@ -1,4 +1,7 @@
 //! Requests that write and read records.
+//!
+//! Each handler is a method of `Call`, the context of one request. It translates between the wire
+//! messages and the broker model, and reports what happened as events.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::ResponseError;
@@ -25,9 +28,9 @@ use crate::batches;
 use crate::events::{BrokerEvent, ProducerKind};
 use crate::fields::{Call, isolation, name, partition, position};
 
-/// The first version of `Produce` that adds the partition to the transaction by itself.
+/// The first version of `Produce` that implicitly adds the partition to the transaction.
 const ADDS_PARTITION: i16 = 12;
-/// Size from which an answer to `Fetch` takes no further batch.
+/// Size at which a `Fetch` response stops adding batches.
 const MAX_FETCH_BYTES: i32 = 4 << 20;
 
 // The special timestamps of `ListOffsets`.
@@ -35,6 +38,7 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
 
+/// Hashes a record, to recognise one that a producer without idempotence sends again.
 fn fingerprint(partition: &TopicPartition, record: &TopicRecord) -> u64 {
     let mut mixer = Mixer::new();
     mixer.bytes(partition.topic.as_bytes());
@@ -67,6 +71,8 @@ impl Call<'_> {
         ProduceResponse::default().with_responses(topics.collect())
     }
 
+    /// Appends a batch, whose wire form is `bytes`. Returns its base offset, and the log append
+    /// time if the topic uses that.
     fn append(
         &mut self,
         partition: &TopicPartition,
@@ -80,7 +86,8 @@ impl Call<'_> {
             topics.transactions.verify(id, producer, &Participant::Partition(partition.clone()))?;
         }
         let before = topics.log(partition)?.end();
-        // The limit is on the compressed bytes, which the model does not see.
+        // The size limit applies to the compressed bytes, which the model does not see. So check it
+        // here, and lift it while the model appends.
         let limit = &mut topics.topic_mut(&partition.topic)?.settings.max_batch_bytes;
         if bytes.len() as u64 > *limit {
             return Err(TopicError::RecordTooLarge);
@@ -102,6 +109,7 @@ impl Call<'_> {
             _ => (ProducerKind::Idempotent, 0),
         };
         if records > 0 {
+            // Keep the original bytes for consumers, unless the broker has replaced the timestamps.
             if append_time.is_none() {
                 self.state.sent_batches.insert((partition.clone(), before), bytes);
             }
@@ -111,14 +119,16 @@ impl Call<'_> {
         Ok(appended)
     }
 
-    /// Notes the first fetch of a consumer that has no committed offset.
+    /// Reports an event if a consumer without a committed offset makes its first fetch at the end
+    /// offset that `ListOffsets` gave it.
     pub(crate) fn note_reset(&mut self, partition: &TopicPartition, offset: u64) {
         if self.state.resets.remove(&self.with_client(partition)) == Some(Some(offset)) {
             self.events.push(BrokerEvent::BeganAtEnd { first: position(partition, offset) });
         }
     }
 
-    /// Returns `None` if the request must wait for more bytes, and may do so.
+    /// Handles `Fetch`. Returns `None` if too few bytes are available and the request may still
+    /// wait.
     pub(crate) fn fetch(
         &mut self,
         request: &FetchRequest,
@@ -149,6 +159,7 @@ impl Call<'_> {
         Some(FetchResponse::default().with_responses(topics))
     }
 
+    /// Reads whole batches of one partition for a fetch, until they reach `room` bytes.
     fn read(
         &mut self,
         partition: &TopicPartition,
@@ -197,6 +208,8 @@ impl Call<'_> {
             let partitions = topic.partitions.iter().map(|wanted| {
                 let place = partition(&topic.name, wanted.partition_index);
                 let (client, log) = (self.with_client(&place), self.state.topics.log(&place));
+                // A consumer without a committed offset asks for the end. If that skips records,
+                // remember the offset for `note_reset`.
                 if let (Some(end), Ok(log), LATEST) =
                     (self.state.resets.get_mut(&client), log, wanted.timestamp)
                 {

@@ -1,6 +1,6 @@
 //! A schema registry with the part of Confluent's REST API that serializers use.
 //!
-//! It checks no compatibility, and resolves no references.
+//! It does not check compatibility or resolve schema references.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +28,7 @@ pub struct SchemaRegistry {
 /// An HTTP status, and the body.
 type Answer = (u16, Value);
 
+/// Returns an error response. The first three digits of Confluent's error code are the HTTP status.
 fn error(code: u32, message: &str) -> Answer {
     ((code / 100) as u16, json!({ "error_code": code, "message": message }))
 }
@@ -39,7 +40,7 @@ impl RegisteredSchema {
         Some(RegisteredSchema { kind, text: body["schema"].as_str()?.to_string() })
     }
 
-    /// Compares JSON without regard to its layout.
+    /// Compares two schemas, ignoring JSON formatting.
     fn is_same(&self, other: &RegisteredSchema) -> bool {
         let parsed = |text: &str| serde_json::from_str(text).unwrap_or(Value::from(text));
         self.kind == other.kind && parsed(&self.text) == parsed(&other.text)
@@ -72,12 +73,13 @@ impl SchemaRegistry {
     pub(crate) fn serve(&mut self, input: &mut Vec<u8>) -> Result<Option<Vec<u8>>, String> {
         let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
         let mut request = httparse::Request::new(&mut headers);
-        let status = request.parse(input).map_err(|error| format!("damaged HTTP: {error}"))?;
-        let header = |name| request.headers.iter().find(|it| it.name.eq_ignore_ascii_case(name));
+        let status = request.parse(input).map_err(|error| format!("malformed HTTP: {error}"))?;
+        let header =
+            |name| request.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
         if header("transfer-encoding").is_some() {
             return Err("HTTP with chunks".into());
         }
-        let length = header("content-length").and_then(|it| str::from_utf8(it.value).ok());
+        let length = header("content-length").and_then(|header| str::from_utf8(header.value).ok());
         let length = length.and_then(|text| text.parse().ok()).unwrap_or(0);
         if length > MAX_BYTES || input.len() > 2 * MAX_BYTES {
             return Err(format!("an HTTP request of more than {MAX_BYTES} bytes"));
@@ -86,6 +88,7 @@ impl SchemaRegistry {
         let Some(body) = input.get(start..start + length) else { return Ok(None) };
         let (method, path) = (request.method.unwrap_or_default(), request.path.unwrap_or_default());
         let path = path.split('?').next().unwrap_or_default().split('/');
+        // Ignore any prefix of the registry's URL.
         let path = Vec::from_iter(path.skip_while(|part| !["subjects", "schemas"].contains(part)));
         let Some((status, body)) = self.answer(method, &path, body) else {
             let target = request.path.unwrap_or_default();
@@ -130,6 +133,7 @@ impl SchemaRegistry {
         })
     }
 
+    /// Describes the version of a subject at a zero-based index, if it exists.
     fn version(&self, subject: &str, index: Option<usize>) -> Option<Answer> {
         let id = *self.subjects[subject].get(index?)?;
         let RegisteredSchema { kind, text } = self.schema(id)?;

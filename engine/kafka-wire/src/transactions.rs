@@ -21,7 +21,8 @@ const SECOND_PROTOCOL: i16 = 5;
 const MAX_TIMEOUT: i32 = 900_000;
 
 impl Call<'_> {
-    /// Like [`Call::code`]. Versions before `since` do not know `ProducerFenced`.
+    /// Returns the error code of a result, like [`Call::code`]. Request versions before `since` do
+    /// not know `ProducerFenced`, and get `InvalidProducerEpoch` instead.
     fn fencing_code<T>(&mut self, result: &TopicResult<T>, since: i16) -> i16 {
         match result {
             Err(TopicError::ProducerFenced) if self.version < since => {
@@ -101,6 +102,8 @@ impl Call<'_> {
         let id = name(&request.transactional_id);
         let sender = producer(request.producer_id.0, request.producer_epoch);
         let group = Participant::Group(consumer.group.clone());
+        // In the second protocol the group joins the transaction implicitly. In the first,
+        // `AddOffsetsToTxn` must have added it.
         let verified = match self.version {
             SECOND_PROTOCOL.. => Ok(()),
             _ => self.state.topics.transactions.verify(&id, sender, &group),
@@ -136,6 +139,8 @@ impl Call<'_> {
         let sender = producer(request.producer_id.0, request.producer_epoch);
         let marker = if is_committed { Marker::Commit } else { Marker::Abort };
         let transactions = &mut self.state.topics.transactions;
+        // The second protocol bumps the producer's epoch after each transaction; the first keeps
+        // it.
         let next = match self.version {
             SECOND_PROTOCOL.. => transactions.end(&id, sender, marker),
             _ => transactions.end_in_epoch(&id, sender, marker).map(|()| sender),

@@ -1,4 +1,5 @@
-//! Requests as bytes. `tests/kafka` of the workspace compares real clients' dialogues with Kafka.
+//! Tests of the broker with raw request bytes. The workspace's `tests/kafka` compares the exchanges
+//! of real clients with a real Kafka.
 
 use proptest::prelude::*;
 use stormglass_kafka_wire::broker::{ADVERTISED, Served, WireBroker};
@@ -37,7 +38,10 @@ fn broker_with(connections: u64) -> WireBroker {
 
 /// Returns each answer with its connection, after the length and the header.
 fn answers(served: &[Served]) -> Vec<(u64, &[u8])> {
-    served.iter().filter_map(|it| Some((it.connection?, it.answer.get(8..)?))).collect()
+    served
+        .iter()
+        .filter_map(|response| Some((response.connection?, response.answer.get(8..)?)))
+        .collect()
 }
 
 fn join(member: &str) -> Vec<u8> {
@@ -79,7 +83,7 @@ fn what_the_broker_lacks_is_refused_by_name() {
     };
     assert!(refusal(&request(68, 0, &[])).contains("ConsumerGroupHeartbeat in version 0"));
     assert!(refusal(&number(1 << 28)).contains("more than"));
-    assert!(refusal(&request(JOIN, 0, &text("g"))).contains("a damaged request JoinGroup"));
+    assert!(refusal(&request(JOIN, 0, &text("g"))).contains("a malformed request JoinGroup"));
     assert!(refusal(b"GET /health HTTP/1.1\r\n\r\n").contains("`GET /health`"));
 }
 

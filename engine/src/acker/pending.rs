@@ -1,8 +1,10 @@
-//! Records of a source task: in flight, waiting for a replay, or done.
+//! Tracks whether each record of a source task is in flight, waiting for a replay, or done.
 //!
-//! Follows Storm's `SpoutExecutor` (a record times out between one and two message timeouts after
-//! it was read) and its Kafka spout (the position advances only to the lowest unfinished record,
+//! Follows Storm 2.8's `SpoutExecutor` (a record times out between one and two message timeouts
+//! after it was read) and `KafkaSpout` (the position advances only to the lowest unfinished record,
 //! and failed records are replayed before new ones).
+//!
+//! A `Root` identifies an input record by its partition and offset.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -65,13 +67,13 @@ impl PendingRecords {
     pub(crate) fn finish(&mut self, root: Root) {
         self.failed.remove(&root);
         self.attempts.remove(&root);
-        if let Some((lowest, above)) = self.done.get_mut(&root.partition())
+        if let Some((lowest, done_flags)) = self.done.get_mut(&root.partition())
             && root.offset() >= *lowest
         {
-            let at = (root.offset() - *lowest) as usize;
-            above.resize(above.len().max(at + 1), false);
-            above[at] = true;
-            while above.pop_front_if(|done| *done).is_some() {
+            let index = (root.offset() - *lowest) as usize;
+            done_flags.resize(done_flags.len().max(index + 1), false);
+            done_flags[index] = true;
+            while done_flags.pop_front_if(|done| *done).is_some() {
                 *lowest += 1;
             }
         }
@@ -103,6 +105,7 @@ impl PendingRecords {
         expired.into_keys().collect()
     }
 
+    /// Returns the number of emitted records that are neither acked nor failed.
     pub fn in_flight_count(&self) -> usize {
         self.in_flight.len()
     }
@@ -110,6 +113,7 @@ impl PendingRecords {
     pub fn replay_queue(&self) -> impl ExactSizeIterator<Item = Root> {
         self.failed.iter().copied()
     }
+    /// Whether a record has failed and has not been read again.
     pub fn awaits_replay(&self, root: Root) -> bool {
         self.failed.contains(&root)
     }

@@ -60,7 +60,11 @@ fn an_entry_is_forgotten_in_time_whatever_its_progress() {
     acker.rotate();
     acker.rotate();
     assert_eq!(acker.ack(root(7), 1, 6), None);
-    assert_eq!(acker.ack(root(9), 1, 5), Some(TreeVerdict::Acked), "two turns are not too many");
+    assert_eq!(
+        acker.ack(root(9), 1, 5),
+        Some(TreeVerdict::Acked),
+        "two rotations are not too many"
+    );
     acker.rotate();
     assert_eq!(acker.ack(root(7), 1, 3), None, "what was known of it is forgotten");
     assert_eq!(acker.init(root(8), 1, 5), None);
@@ -79,7 +83,7 @@ fn a_failure_restarts_the_time_of_an_entry() {
 }
 
 #[test]
-fn a_rotating_map_drops_an_entry_after_as_many_turns_as_it_has_buckets() {
+fn a_rotating_map_drops_an_entry_after_as_many_rotations_as_it_has_buckets() {
     let mut map = RotatingMap::new(2);
     map.put(1, 'a');
     assert!(map.rotate().is_empty());

@@ -1,4 +1,8 @@
 //! Acking state of a source task: its pending records, its acker, and the choice of the next fetch.
+//!
+//! A `Root` identifies an input record by partition and offset. A record is *pending* from its
+//! emission until it is acked, and is read again if it fails. A *tick* is one period of the message
+//! timeout.
 
 use alloc::vec::Vec;
 
@@ -17,17 +21,19 @@ use crate::task::links::Env;
 pub(crate) struct SourceTracker {
     pub(crate) pending: PendingRecords,
     pub(crate) acker: Acker,
-    /// Number of ticks of the message timeout so far.
+    /// Number of message timeout ticks so far.
     pub(crate) ticks: u64,
-    /// Time of the next tick, with the version of the goal that has grouped tasks into executors.
+    /// Time of the next tick, and the version of the placement goal under which it was scheduled. A
+    /// new version regroups the tasks into executors, which restarts the ticks.
     next_tick: Option<(Instant, u32)>,
     /// Offsets that the broker has confirmed as durable.
     pub(crate) committed: Vec<(Partition, u64)>,
     /// Whether the current fetch is for failed records.
     is_replaying: bool,
-    /// Index of the partition that is read first if there is no room for all.
+    /// Index of the partition to read first when the pending limit does not allow one record from
+    /// every partition.
     first_partition: usize,
-    /// Number of ranges of the current fetch that may be read, if there is no room for all.
+    /// Maximum number of fetched ranges to read in that case.
     pub(crate) max_ranges: Option<usize>,
 }
 
@@ -48,11 +54,12 @@ impl SourceTracker {
         }
     }
 
-    /// Returns the time until the first tick of a generation. An executor that keeps its tasks
-    /// keeps its ticks, or frequent assignments would put off the timeout for ever.
+    /// Returns the time until the first message timeout tick of a generation. An executor that
+    /// keeps its tasks also keeps its tick schedule; otherwise frequent reassignments would
+    /// postpone the timeout forever.
     pub(crate) fn first_tick(&mut self, timeout: Span, env: &Env) -> Span {
         let (now, version) = (env.cx.now(), env.assignment.goal_version);
-        self.next_tick.take_if(|(_, grouping)| *grouping != version);
+        self.next_tick.take_if(|(_, scheduled_version)| *scheduled_version != version);
         let (due, _) = self.next_tick.get_or_insert((now + timeout, version));
         due.since(now)
     }
@@ -65,7 +72,8 @@ impl SourceTracker {
         }
     }
 
-    /// Passes the ticks that skipped quiet time has left out.
+    /// Advances the tick schedule past the ticks that fell into quiet time, which the simulator has
+    /// skipped.
     pub(crate) fn pass_idle_ticks(&mut self, timeout: Span, now: Instant) {
         if let Some((due, _)) = self.next_tick.as_mut().filter(|(due, _)| *due < now) {
             *due += timeout * now.since(*due).as_nanos().div_ceil(timeout.as_nanos());
@@ -96,26 +104,30 @@ impl SourceTracker {
     }
 
     /// Returns the positions to fetch next and the number of records from each, or `None` if the
-    /// pending limit is reached. Failed records come before new ones. Without positions, the task
-    /// shares a queue, which decides.
+    /// pending limit is reached. Failed records come before new ones. The positions are empty if
+    /// the task consumes a shared queue, because the queue then picks the records.
     pub(crate) fn next_fetch(
         &mut self,
         positions: &[Root],
         env: &mut Env,
     ) -> Option<(Vec<Root>, u32)> {
         let settings = env.cluster.recovery.acking()?;
-        let (cap, limit) = (settings.max_pending as usize, env.cluster.flow.fetch as usize);
+        let (max_pending, fetch_limit) =
+            (settings.max_pending as usize, env.cluster.flow.fetch as usize);
         let in_flight = self.pending.in_flight_count();
-        let waiting = self.pending.replay_queue().len();
-        let mut room = cap.saturating_sub(in_flight).min(limit);
-        if room < limit && env.cx.bug(bugs::PENDING_UNLIMITED) {
-            room = limit;
+        let awaiting_replay = self.pending.replay_queue().len();
+        let mut room = max_pending.saturating_sub(in_flight).min(fetch_limit);
+        if room < fetch_limit && env.cx.bug(bugs::PENDING_UNLIMITED) {
+            room = fetch_limit;
         }
         if positions.is_empty() {
             return (room > 0).then_some((Vec::new(), room as u32));
         }
-        (self.is_replaying, self.max_ranges) = (waiting > 0, None);
-        if self.is_replaying && in_flight + waiting >= cap && env.cx.bug(bugs::CAP_BLOCKS_RETRIES) {
+        (self.is_replaying, self.max_ranges) = (awaiting_replay > 0, None);
+        if self.is_replaying
+            && in_flight + awaiting_replay >= max_pending
+            && env.cx.bug(bugs::CAP_BLOCKS_RETRIES)
+        {
             return None;
         }
         if self.is_replaying {
@@ -125,8 +137,8 @@ impl SourceTracker {
         if room >= positions.len() {
             return Some((positions.to_vec(), (room / positions.len()) as u32));
         }
-        // No room for one record per partition: rotate among them. All are fetched, or an empty one
-        // would hold up the others.
+        // The pending limit does not allow one record per partition, so rotate among the
+        // partitions. All are still fetched, because otherwise an empty one would block the others.
         self.max_ranges = Some(room);
         self.first_partition = (self.first_partition + 1) % positions.len();
         let rotated = positions.iter().cycle().skip(self.first_partition);

@@ -17,6 +17,7 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
+/// The store's main thread.
 const MAIN: Lane = Lane(0);
 const LOOKUP_CPU: Span = Span::micros(5);
 

@@ -104,7 +104,9 @@ impl ObjectStore {
     /// Omits those whose completion only waits for the disk.
     pub(crate) fn uploads(&self) -> impl Iterator<Item = (WriteId, u32, Instant)> {
         let parts = |upload: &ObjectUpload| upload.next + upload.out_of_order.len() as u32;
-        let awaits_disk = move |name: &WriteId| self.tickets.values().any(|(own, _)| own == name);
+        let awaits_disk = move |name: &WriteId| {
+            self.tickets.values().any(|(ticket_owner, _)| ticket_owner == name)
+        };
         let incomplete = self
             .uploads
             .iter()
@@ -145,7 +147,7 @@ impl Store {
             objects.delayed.push_back((conn, message));
             cx.set_timer(MAIN, cx.work_time(objects.settings.latency), LATENCY_TIMER);
         } else {
-            // A writer that is refused has not abandoned its upload.
+            // A throttled request shows that the writer has not abandoned its upload.
             if let Some(upload) = upload_of(&message).and_then(|id| objects.uploads.get_mut(&id)) {
                 upload.last_request = cx.elapsed();
             }
@@ -218,6 +220,7 @@ impl Store {
         let Some((name, step)) = objects.tickets.remove(&ticket) else { return };
         let Some(upload) = objects.uploads.get_mut(&name) else { return };
         let from = upload.from;
+        // The upload ends with its first failure, or with its last step.
         if !succeeded || step == UploadStep::SyncDir {
             objects.uploads.remove(&name);
             if !succeeded {
@@ -251,9 +254,9 @@ impl Store {
         let here = Replicas::one(self.own_index(cx));
         let Some(objects) = &mut self.objects else { return };
         assert!(objects.is_sweep_scheduled, "one sweep is scheduled at a time");
-        let (now, after) = (cx.elapsed(), objects.settings.abandoned_after);
+        let (now, timeout) = (cx.elapsed(), objects.settings.abandoned_after);
         let is_abandoned = |upload: &ObjectUpload| {
-            !upload.is_completing && now.since(upload.last_request) >= after
+            !upload.is_completing && now.since(upload.last_request) >= timeout
         };
         let abandoned = objects.uploads.iter().filter(|(_, upload)| is_abandoned(upload));
         let mut removed = Vec::new();
@@ -265,7 +268,7 @@ impl Store {
         }
         objects.is_sweep_scheduled = !objects.uploads.is_empty();
         if objects.is_sweep_scheduled {
-            cx.set_timer(MAIN, after, SWEEP_TIMER);
+            cx.set_timer(MAIN, timeout, SWEEP_TIMER);
         }
         for (writer, name) in removed {
             self.reply_put_done(writer, name, Err(here), cx);

@@ -3,6 +3,9 @@
 //!
 //! **Invariant:** a file with its final name is complete and durable. It is renamed after the last
 //! packet is synced, and acknowledged only when the name is durable.
+//!
+//! As in HDFS, a *pipeline* is the chain of stores that receive one file. Packets flow
+//! *downstream*, away from the writer, and acknowledgements flow *upstream*.
 
 use alloc::vec::Vec;
 
@@ -135,6 +138,7 @@ impl Store {
             downstream,
             packets: put.packets,
             appended: 0,
+            // The last store of a pipeline has no downstream confirmation to wait for.
             downstream_acked: if downstream.is_some() { 0 } else { put.packets },
             acked: 0,
             durable: false,
@@ -146,6 +150,8 @@ impl Store {
     /// Aborts a write and removes its partial file.
     fn abort_write(&mut self, name: WriteId, cx: &mut Cx) -> Option<PipelineWrite> {
         let write = self.writes.active.remove(&name)?;
+        // Forget the write's disk operations, except appends: their buffer memory is released when
+        // they complete.
         self.writes.tickets.retain(|_, (owner, step)| match *step {
             DiskStep::Append(bytes) if *owner == name => {
                 *step = DiskStep::AbortedAppend(bytes);
@@ -255,7 +261,9 @@ impl Store {
         let own_index = self.own_index(cx);
         let Some(write) = self.writes.active.get_mut(&name) else { return };
         let (from, packets) = (write.upstream, write.appended.min(write.downstream_acked));
-        if let Some(replicas) = write.downstream_replicas.filter(|_| write.durable) {
+        if let Some(replicas) = write.downstream_replicas
+            && write.durable
+        {
             self.writes.active.remove(&name);
             return self.reply_put_done(from, name, Ok(replicas.with(own_index)), cx);
         }
@@ -292,7 +300,8 @@ impl Store {
         }
     }
 
-    /// Aborts the writes of older generations and notifies their writers.
+    /// Aborts the writes of older generations and notifies their writers. The `spared` tasks keep
+    /// running through the restart, so their writes continue.
     pub(crate) fn abort_writes_before(
         &mut self,
         generation: Generation,

@@ -11,6 +11,7 @@ use stormglass_cluster::store_client::pipeline::{Upload, WriteId};
 use stormglass_sim::node::ConnId;
 use stormglass_sim::sorted::SortedMap;
 
+/// The copies that this store is sending. A `WriteId` is a file's id and a pipeline number.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Copies(SortedMap<WriteId, OutgoingCopy>);
 
@@ -76,6 +77,7 @@ impl Copies {
         true
     }
 
+    /// Reports each copy for which `should_fail` is true as failed.
     pub(super) fn fail(
         &mut self,
         should_fail: impl Fn(&OutgoingCopy) -> bool,

@@ -1,4 +1,5 @@
-//! Clients of the coordinators: cluster operators, and programs that store data in the metadata.
+//! Clients of the coordinators: cluster operators, and applications that store data in the
+//! metadata.
 //!
 //! A client has at most one operation in flight.
 
@@ -17,10 +18,13 @@ use stormglass_sim::time::{Instant, Span};
 /// Pause before a failed step is requested again.
 const RETRY_PAUSE: Span = Span::millis(300);
 
+/// The operations that a [`Client`] sends.
 #[derive(Clone, Debug)]
 pub enum Workload {
-    /// Reads and changes random registers until `until`.
+    /// Reads and writes random registers (integer cells in the coordinators' metadata) until
+    /// `until`.
     Registers {
+        /// Number of registers to choose from.
         registers: u16,
         /// Maximum pause between two operations.
         pause: Span,
@@ -34,10 +38,12 @@ pub enum Workload {
     Script(Arc<[ClientStep]>),
 }
 
+/// One request of a scripted client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ClientStep {
     /// Earliest time at which the step starts.
     pub at: Instant,
+    /// The operation to request.
     pub request: ClientOperation,
     /// Time without a reply after which the step is abandoned; `None` retries forever. An abandoned
     /// step may still take effect.
@@ -52,6 +58,7 @@ struct RunningStep {
     retries_left: u32,
 }
 
+/// A client process, which sends the operations of a [`Workload`] to the coordinators.
 #[derive(Clone, Debug)]
 pub struct Client {
     workload: Workload,
@@ -61,10 +68,12 @@ pub struct Client {
 }
 
 impl Client {
+    /// Creates a client, which begins its workload when it starts.
     pub fn new(cluster: Arc<Cluster>, workload: Workload) -> Self {
         Client { workload, pending: PendingRequest::new(cluster), finished_steps: 0, running: None }
     }
 
+    /// Handles one event from the host: the start, a reply or a timer.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
             Event::Start => self.schedule_next(cx),
@@ -100,6 +109,7 @@ impl Client {
         }
     }
 
+    /// Ends the current operation, and sets the timer for the next one, if there is one.
     fn schedule_next(&mut self, cx: &mut Cx) {
         self.finished_steps += usize::from(self.running.take().is_some());
         // The retry timer of the previous operation must not start another one.
@@ -156,6 +166,8 @@ impl Client {
     }
 }
 
+/// Reports a reply: for the linearizability checker if it is a register call, and otherwise as a
+/// detail of the run.
 fn report_answer(request: &ClientRequest, answer: Answer, cx: &mut Cx) {
     if !matches!(request.operation, ClientOperation::Call(..)) {
         cx.detail(&Detail::OperationAnswered { operation: request.operation.clone(), answer });

@@ -37,6 +37,7 @@ const RETRY_BACKOFF: Span = Span::millis(50);
 /// Time after which a query is reported as refused.
 const QUERY_TIMEOUT: Span = Span::secs(10);
 
+/// The keys that a [`QueryClient`] reads, and how often.
 #[derive(Clone, Debug)]
 pub struct QueryWorkload {
     /// Component whose state is read.
@@ -49,6 +50,7 @@ pub struct QueryWorkload {
     pub until: Instant,
 }
 
+/// A client process that reads keyed state, one query at a time.
 #[derive(Clone, Debug)]
 pub struct QueryClient {
     cluster: Arc<Cluster>,
@@ -119,6 +121,7 @@ impl QueryClient {
         }
     }
 
+    /// Handles one event from the host: the start, a reply or a timer.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
             Event::Start => self.schedule_next(cx),
@@ -188,6 +191,7 @@ impl QueryClient {
 
     fn start_query(&mut self, cx: &mut Cx) {
         self.query_count += 1;
+        // The incarnation in the high bits keeps numbers unique across restarts.
         let number = cx.incarnation() << 24 | self.query_count;
         let operation = OperationId { client: cx.me(), number };
         let key = self.workload.keys[cx.below(self.workload.keys.len() as u64) as usize].clone();
@@ -240,6 +244,8 @@ impl QueryClient {
         number
     }
 
+    /// Handles a coordinator's reply with the assignment, either before the owner is queried or as
+    /// the confirmation afterwards.
     fn on_placement(&mut self, number: u32, placed: Option<Arc<Assignment>>, cx: &mut Cx) {
         let Some(pending) = &self.query else { return };
         match pending.phase {
@@ -316,6 +322,7 @@ impl QueryClient {
     }
 }
 
+/// Returns the task of `component` whose key groups contain `key`.
 pub(crate) fn owner_of(topology: &Topology, component: ComponentId, key: &[Value]) -> TaskId {
     let (component, groups) = (topology.component(component), topology.groups());
     let group = groups.group_of(java::deep_hash_code(key.iter()));

@@ -4,7 +4,7 @@ stormglass_api::planted_bugs! {
     DROPPED_WORKER_FORGOTTEN = "dropped-worker-forgotten" from "an earlier version of this engine":
         "the leader does not cancel the tasks of a worker that a rebalance has dropped",
     HEARTBEAT_BY_SECOND = "heartbeat-by-second" from "storm#8419":
-        "a heartbeat counts only if it arrives in another second than the last one",
+        "a heartbeat is ignored if it arrives in the same second as the previous one",
     RESCALE_AWAITS_CHECKPOINT = "rescale-awaits-checkpoint" from "what FLIP-461 must avoid":
         "a rebalance waits for a checkpoint in a job that takes none",
     SAVEPOINT_NOT_RESTORED = "savepoint-not-restored" from "FLINK-10354":
@@ -14,32 +14,32 @@ stormglass_api::planted_bugs! {
     RETRY_APPLIED_TWICE = "retry-applied-twice" from "dissertation 6.3":
         "a client's retried request is applied twice",
     RESTORED_BY_NAME = "restored-by-name" from "FLINK-6284":
-        "a restart takes the checkpoint whose number comes last as text, so that 9 comes after 10",
+        "a restart sorts checkpoint ids as text, and so restores 9 instead of 10",
     SPREAD_IN_VAIN = "spread-in-vain" from "like FLINK-40379":
         "the job restarts for workers that have joined although no task would move",
     SILENT_FROM_START = "silent-from-start" from "like STORM-1879":
         "a worker that falls silent before its first heartbeat is never suspected",
     RESTORE_TIMES_OUT = "restore-times-out" from "like apache/kafka#2770":
-        "a worker that still reads its state when the deploy timeout ends counts as dead",
+        "a worker that is still restoring state at the deploy timeout counts as dead",
     RESTORE_BEFORE_FENCE = "restore-before-fence" from "like pravega#2052":
         "tasks are restored after the first service has fenced off older generations, not after \
          all",
     DAMAGED_REPLICA_COUNTS = "damaged-replica-counts" from "like HDFS-17798":
         "a file gets no new replica when one is found to be corrupt",
     DEPARTED_STILL_USED = "departed-still-used" from "like SPARK-32653":
-        "a supervisor that has left the cluster still counts as a place for tasks",
+        "tasks are still scheduled on a supervisor that has left the cluster",
     FAILURES_FORGOTTEN = "failures-forgotten" from "a new JobManager of Flink":
         "a new leader does not know how often the job has failed",
     RESTARTED_AT_ONCE = "restarted-at-once" from "a delay that is only reported":
         "a job that has failed does not wait for the delay of its restart strategy",
     SAVEPOINTS_NOT_MENDED = "savepoints-not-mended" from "like xtreemfs#228":
-        "lost replicas are replaced for the files of checkpoints, not for those of savepoints",
+        "checkpoint files are re-replicated, but savepoint files are not",
     DEACTIVATION_FORGOTTEN = "deactivation-forgotten" from "a status that is sent once":
         "a topology that was deactivated reads again after a restart",
     FAILURES_NEVER_EXPIRE = "failures-never-expire" from "a rate without a window":
         "the restart strategy `failure-rate` counts failures older than its interval",
     REBALANCE_KEEPS_WORKERS = "rebalance-keeps-workers" from "an option that is not passed on":
         "a rebalance ignores the requested number of workers",
-    ACTIVATION_ONLY_CONFIRMED = "activation-only-confirmed" from "an answer before its effect":
-        "the leader confirms an activation or a deactivation, and does not propose it",
+    ACTIVATION_ONLY_CONFIRMED = "activation-only-confirmed" from "a reply sent before the commit":
+        "the leader confirms an activation or a deactivation without committing it",
 }

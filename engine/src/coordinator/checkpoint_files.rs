@@ -1,5 +1,5 @@
-//! Maintenance of checkpoint files: orders copies where replicas are missing, records replica sets,
-//! and discards a checkpoint that no store can read.
+//! Maintenance of checkpoint files: starts re-replication where replicas are missing, records
+//! replica sets, and discards a checkpoint that no store can read.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -45,7 +45,7 @@ impl Files {
                     self.replication.on_inventory(store, *up_to, files);
                 }
             }
-            Message::ReplicaDamaged { id, store }
+            Message::ReplicaCorrupt { id, store }
                 if usize::from(*store) < env.cluster().stores.len() =>
             {
                 env.cx.probe(Probe::ReplicaFlawed);
@@ -80,7 +80,7 @@ impl Files {
                 let (checkpoint, generation) = (*checkpoint, *generation);
                 env.propose(Command::MarkUnreadable { checkpoint, generation });
             }
-            Message::ReplicaDamaged { .. } | Message::Unreadable { .. } | not_to!(files) => {}
+            Message::ReplicaCorrupt { .. } | Message::Unreadable { .. } | not_to!(files) => {}
         }
     }
 
@@ -107,10 +107,11 @@ impl Files {
                     continue;
                 }
                 RepairAction::Copy { from, to } => (from, to),
-                RepairAction::Verify(at) => (at, at),
+                RepairAction::Verify(store) => (store, store),
             };
             let generation = env.generation();
-            // The term keeps the pipeline numbers of different leaders apart.
+            // A copy's pipeline number is the copy bit, 15 bits of the term, and a 16-bit counter.
+            // The term keeps the numbers of different leaders apart.
             let term = env.log.replica.term().0 & 0x7fff;
             let pipeline =
                 COPY_PIPELINE_BIT | term << 16 | self.replication.next_copy_number() & 0xffff;
@@ -139,6 +140,7 @@ impl Files {
     }
 }
 
+/// Returns the connection to the store with this index, if it is open.
 fn store_conn(store: u16, env: &Env) -> Option<ConnId> {
     let node = env.cluster().stores[usize::from(store)];
     env.job.resources.iter().find(|link| link.node == node && link.open)?.conn

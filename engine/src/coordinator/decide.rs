@@ -1,4 +1,8 @@
-//! The coordinator's decisions about workers, as a pure function of facts.
+//! Decides when to deploy, fail over or rebalance a job. The decision is a pure function of the
+//! leader's view of the workers ([`JobFacts`]).
+//!
+//! A *generation* is one numbered assignment of tasks to workers. As in Storm, a *slot* is a place
+//! for one worker process, and each restart of that process is a new *incarnation*.
 
 use alloc::vec::Vec;
 
@@ -23,6 +27,7 @@ pub enum Stage {
     Fencing,
     /// Workers restore their tasks.
     Deploying,
+    /// All tasks are deployed and running.
     Running,
     /// The generation has failed; the job may restart from this instant on.
     Failed(Instant),
@@ -30,18 +35,29 @@ pub enum Stage {
     Stopped,
 }
 
-/// Progress of replacing the running generation with one that matches the goal. The rebalance waits
-/// for the required workers, then for a checkpoint, so that little work is repeated.
+/// Progress of a rebalance, which replaces the running generation with one that has the requested
+/// numbers of workers and executors. It first waits for the required workers, then for a
+/// checkpoint, so that little work is repeated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rebalance {
-    AwaitingWorkers { since: Instant },
-    AwaitingCheckpoint { since: Instant },
+    /// Waiting for all usable slots to have a ready worker.
+    AwaitingWorkers {
+        /// Start of the wait, which ends after `worker_start_timeout` at the latest.
+        since: Instant,
+    },
+    /// Waiting for the checkpoint that precedes the reassignment.
+    AwaitingCheckpoint {
+        /// Start of the wait, which ends after `deploy_timeout` at the latest.
+        since: Instant,
+    },
+    /// The checkpoint is complete, so the tasks can be reassigned.
     Checkpointed,
 }
 
 /// The coordinator's view of one worker slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SlotFacts {
+    /// Address of the slot's worker.
     pub node: NodeId,
     /// Whether a new generation may use the slot.
     pub usable: bool,
@@ -59,17 +75,23 @@ pub struct SlotFacts {
     pub supervised: bool,
 }
 
+/// Input of [`decide`]: the leader's view of the job and its workers.
 #[derive(Clone, Debug)]
 pub struct JobFacts<'a> {
+    /// Current time on the leader's clock.
     pub now: Instant,
+    /// Stage of the current generation.
     pub stage: Stage,
     /// The slots, in scheduling order.
     pub slots: &'a [SlotFacts],
+    /// Timeouts and the policy for replacing workers.
     pub settings: &'a ControlSettings,
     /// Progress of a pending rebalance, if any.
     pub rebalancing: Option<Rebalance>,
     /// Whether the running generation must be replaced because too many checkpoints failed.
     pub checkpoints_failed: bool,
+    /// Whether a restart strategy is configured, so that a failure is counted before the job
+    /// restarts.
     pub has_restart_strategy: bool,
 }
 
@@ -136,7 +158,7 @@ fn recover_lost_workers(facts: &JobFacts<'_>) -> Option<Decision> {
     Some(reassign_if(replace_now, facts))
 }
 
-/// Advances the replacement of a generation that does not match the goal.
+/// Advances a pending rebalance.
 fn rebalance(facts: &JobFacts<'_>) -> Decision {
     match facts.rebalancing {
         None => Decision::Wait,
@@ -157,7 +179,7 @@ fn workers_available(since: Instant, facts: &JobFacts<'_>) -> bool {
     usable.all(|slot| slot.ready) || facts.now.since(since) >= facts.settings.worker_start_timeout
 }
 
-/// Whether the spare workers make up for the missing ones.
+/// Whether there are enough spare workers to replace the missing ones.
 fn has_spares(facts: &JobFacts<'_>) -> bool {
     let lost = facts.slots.iter().filter(|slot| slot.usable && !slot.ready).count();
     lost <= facts.settings.replacement.spares.into()

@@ -90,7 +90,7 @@ impl Heartbeats {
         self.has_heartbeat = true;
     }
 
-    /// Keeps skipped quiet time from counting as silence.
+    /// Keeps skipped quiet time from counting as missed heartbeats.
     pub(super) fn on_skip(&mut self, length: Span) {
         self.last_arrival += length;
     }
@@ -125,10 +125,12 @@ impl Heartbeats {
         self.has_heartbeat
     }
 
+    /// Returns the number of heartbeat intervals in the window.
     pub fn interval_count(&self) -> usize {
         self.intervals.len()
     }
 
+    /// Whether the process is suspected of having failed at `now`.
     pub fn is_suspect(&self, detector: &Detector, now: Instant) -> bool {
         match *detector {
             Detector::Fixed { timeout } => now.since(self.last_arrival) >= timeout,
@@ -218,7 +220,7 @@ impl Normal {
             return Some(Span::ZERO);
         }
         // Since phi >= 1.5976 log10(e) y, this number of deviations above the mean is an upper
-        // bound.
+        // bound. The factor 1.442 is 1 / (1.5976 log10(e)), rounded up.
         let deviations = u64::from(phi_milli) * 1_442 / 1_000_000 + 2;
         let beyond = self.deviation.saturating_mul(deviations);
         let (mut low, mut high) = (0, self.mean.saturating_add(beyond));

@@ -1,4 +1,7 @@
 //! Shared context of the leader's components: the process, the metadata log and the job state.
+//!
+//! A *resource* is a service that the leader must fence before it starts a generation, so that it
+//! rejects older ones: a store, a broker or the sink system.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -89,8 +92,8 @@ impl MetadataLog {
     pub(super) fn propose_queued(&mut self, cx: &mut Cx) {
         while let Some((command, requester)) = self.queued.pop_front() {
             let sequence = u64::from(cx.incarnation()) << 32 | u64::from(self.sequence + 1);
-            let own = ClientRequestId { client: cx.me(), sequence };
-            let ClientRequestId { client, sequence } = requester.unwrap_or(own);
+            let own_id = ClientRequestId { client: cx.me(), sequence };
+            let ClientRequestId { client, sequence } = requester.unwrap_or(own_id);
             let request = Request { client, sequence, command };
             request.put(&mut self.encoded);
             let bytes = Arc::from(&self.encoded[..]);
@@ -120,13 +123,14 @@ pub(crate) struct Job {
     pub(crate) stage: Stage,
     /// Whether too many checkpoints of the current generation have failed.
     pub(crate) checkpoints_failed: bool,
+    /// The tasks that need no restart after a failure.
     pub(crate) survivors: Survivors,
     /// Workers that have not deployed their tasks yet, each with the time of the deploy order or of
     /// its last report of restore progress.
     pub(super) deploying: SortedMap<NodeId, Instant>,
     /// Connections of registered workers.
     pub(super) workers: SortedMap<NodeId, ConnId>,
-    /// Connections to the brokers, the stores and the receiver.
+    /// Connections to the brokers, the stores and the sink system.
     pub(super) resources: Vec<ResourceLink>,
     /// Messages that wait for buffer space on connections to workers and resources.
     pub(super) unsent: Replies,
@@ -142,6 +146,7 @@ pub(super) struct ResourceLink {
     pub(super) conn: Option<ConnId>,
     /// Whether the connection is open and may carry a fence.
     pub(super) open: bool,
+    /// Newest generation for which the resource has confirmed its fence.
     pub(super) fenced_generation: Generation,
 }
 
@@ -249,6 +254,7 @@ impl Env<'_, '_> {
         }
     }
 
+    /// Tells a client that its request is refused.
     pub(crate) fn refuse(&mut self, requester: ClientRequestId) {
         let number = requester.sequence as u32;
         self.cx.send(requester.client, Message::Answer { number, answer: None });

@@ -1,5 +1,5 @@
-//! The coordinator's role as name node: tracks which store has which file, and re-replicates files
-//! that have too few copies.
+//! The coordinator's equivalent of the HDFS NameNode: tracks which store has which file, and
+//! re-replicates files that have too few copies.
 //!
 //! The replica set of every file of a retained checkpoint is in the metadata, and changes only
 //! through replicated commands. Reports of the stores (files on disk, corrupt replicas) are
@@ -75,6 +75,7 @@ impl PendingCopy {
 /// Maintenance action for a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RepairAction {
+    /// Copy the file from one store to another.
     Copy {
         /// Index of the source store.
         from: u16,
@@ -97,32 +98,32 @@ pub fn plan_repair(
     replication: u16,
     is_lost: impl Fn(&StoreFacts) -> bool,
 ) -> Option<RepairAction> {
-    let facts = |at: u16| &stores[usize::from(at)];
-    let has_copy = |at: &u16| {
-        !bad_replicas.contains(*at) && !is_lost(facts(*at)) && facts(*at).may_have(file.id)
+    let facts = |store: u16| &stores[usize::from(store)];
+    let has_copy = |store: &u16| {
+        !bad_replicas.contains(*store) && !is_lost(facts(*store)) && facts(*store).may_have(file.id)
     };
     let indexes = 0..stores.len() as u16;
     let live: Vec<u16> =
-        indexes.clone().filter(|at| file.replicas.contains(*at) && has_copy(at)).collect();
+        indexes.clone().filter(|store| file.replicas.contains(*store) && has_copy(store)).collect();
     if live.is_empty() || live.len() >= usize::from(replication) {
         return None;
     }
-    let reachable = |at: &u16| facts(*at).down_since.is_none();
-    let others = indexes.filter(|at| !live.contains(at) && reachable(at));
-    let others = preferred_stores(file.id, others);
+    let reachable = |store: &u16| facts(*store).down_since.is_none();
+    let candidates = indexes.filter(|store| !live.contains(store) && reachable(store));
+    let candidates = preferred_stores(file.id, candidates);
     // A store that was unreachable may have returned with its old copy.
-    let has_old_copy = |at: &&u16| {
-        let files = facts(**at).files.as_ref();
-        !bad_replicas.contains(**at) && files.is_some_and(|(_, files)| files.contains(&file.id))
+    let has_old_copy = |store: &&u16| {
+        let files = facts(**store).files.as_ref();
+        !bad_replicas.contains(**store) && files.is_some_and(|(_, files)| files.contains(&file.id))
     };
     let replicas = live.iter().copied().fold(Replicas::default(), Replicas::with);
-    if let Some(at) = others.iter().find(has_old_copy) {
-        return Some(RepairAction::Record(replicas.with(*at)));
+    if let Some(store) = candidates.iter().find(has_old_copy) {
+        return Some(RepairAction::Record(replicas.with(*store)));
     }
-    let from = *live.iter().find(|at| reachable(at))?;
+    let from = *live.iter().find(|store| reachable(store))?;
     // After a failed listing, a store has no inventory until the next checkpoint completes.
-    let with_inventory = others.iter().find(|at| facts(**at).files.is_some());
-    with_inventory.or(others.first()).map(|to| RepairAction::Copy { from, to: *to })
+    let with_inventory = candidates.iter().find(|store| facts(**store).files.is_some());
+    with_inventory.or(candidates.first()).map(|to| RepairAction::Copy { from, to: *to })
 }
 
 impl ReplicationMonitor {
@@ -132,6 +133,7 @@ impl ReplicationMonitor {
         ReplicationMonitor { stores: alloc::vec![facts; stores], ..ReplicationMonitor::default() }
     }
 
+    /// Marks a store as reachable.
     pub fn on_connected(&mut self, store: u16) {
         self.stores[usize::from(store)].down_since = None;
     }
@@ -192,12 +194,13 @@ impl ReplicationMonitor {
         now: Instant,
     ) -> Vec<(FileRef, RepairAction)> {
         self.pending_copies.retain(|_, copying| now < copying.deadline);
-        let is_lost =
-            |facts: &StoreFacts| facts.down_since.is_some_and(|at| now.since(at) >= lost_after);
+        let is_lost = |facts: &StoreFacts| {
+            facts.down_since.is_some_and(|down_since| now.since(down_since) >= lost_after)
+        };
         let mut due: SortedMap<FileId, (FileRef, RepairAction)> = SortedMap::new();
-        let mut known = BTreeSet::new();
+        let mut retained_ids = BTreeSet::new();
         for file in files {
-            known.insert(file.id);
+            retained_ids.insert(file.id);
             let flawed = self.bad_replicas.get(&file.id).copied().unwrap_or_default();
             if self.pending_copies.contains_key(&file.id) {
                 continue;
@@ -206,7 +209,7 @@ impl ReplicationMonitor {
                 due.insert(file.id, (*file, action));
             }
         }
-        self.bad_replicas.retain(|id, _| known.contains(id));
+        self.bad_replicas.retain(|id, _| retained_ids.contains(id));
         for (file, action) in due.values() {
             if let RepairAction::Copy { from, to } = *action {
                 assert_ne!(from, to, "a file is copied to another store");
@@ -214,8 +217,10 @@ impl ReplicationMonitor {
                 self.pending_copies.insert(file.id, PendingCopy::new(file, from, to, now));
             }
         }
-        self.verified_at.retain(|(id, _), _| known.contains(id));
+        self.verified_at.retain(|(id, _), _| retained_ids.contains(id));
         let mut due: Vec<_> = due.into_values().collect();
+        // Each store also verifies at most one replica. `lost_after` doubles as the interval
+        // between two verifications of a replica.
         for store in 0..self.stores.len() as u16 {
             if let Some(file) = self.next_to_verify(store, files, lost_after, now) {
                 assert!(file.replicas.contains(store), "a store verifies only its own replicas");
@@ -263,6 +268,7 @@ impl ReplicationMonitor {
         oldest.filter(|_| is_due)
     }
 
+    /// Returns a new number for a copy, counting from 1.
     pub fn next_copy_number(&mut self) -> u32 {
         self.copy_count += 1;
         self.copy_count

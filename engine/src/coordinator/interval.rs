@@ -17,6 +17,8 @@
 //!
 //! The observations are part of the replicated metadata and change only through its commands, so
 //! the next leader has them too. The interval follows from them, except for the hysteresis.
+//!
+//! A generation is one numbered assignment of tasks to workers.
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_cluster::cluster::control::Adaptive;
@@ -54,7 +56,9 @@ impl FailureRate {
 /// rate differs by more than the factor [`RATE_CHANGE_FACTOR`], it replaces the long window.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct FailureHistory {
+    /// Rate over roughly the last 8 failures, which detects changes.
     pub short_window: FailureRate,
+    /// Rate over roughly the last 32 failures, which determines the interval.
     pub long_window: FailureRate,
     /// Time for which a checkpoint pauses processing: an exponential moving average in which the
     /// latest checkpoint has weight 1/4.
@@ -86,6 +90,7 @@ impl FailureHistory {
         self.detect_rate_change();
     }
 
+    /// Records a failure in both windows.
     pub fn record_failure(&mut self) {
         self.short_window.record_failure(SHORT_WINDOW);
         self.long_window.record_failure(LONG_WINDOW);
@@ -118,18 +123,25 @@ impl FailureHistory {
     }
 }
 
+/// Input of [`decide`].
 #[derive(Clone, Copy, Debug)]
 pub struct IntervalFacts<'a> {
+    /// Settings of the adaptive interval, such as its bounds.
     pub settings: &'a Adaptive,
     /// The configured interval, which serves as the prior.
     pub initial: Span,
+    /// The current checkpoint interval.
     pub interval: Span,
+    /// Observed failures and checkpoint costs.
     pub history: &'a FailureHistory,
 }
 
+/// Result of [`decide`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum IntervalDecision {
+    /// Keep the current interval.
     Keep,
+    /// Switch to this interval.
     Change(Span),
 }
 
@@ -142,6 +154,7 @@ pub fn decide(facts: &IntervalFacts<'_>) -> IntervalDecision {
         _ => clamp(target(initial, history)),
     };
     let (old, new) = (u128::from(interval.as_nanos()), u128::from(target.as_nanos()));
+    // The hysteresis is a share of the old interval, in millionths.
     let threshold = old * u128::from(settings.hysteresis.0);
     let out_of_bounds = clamp(interval) != interval;
     if out_of_bounds || old.abs_diff(new) * 1_000_000 > threshold {
@@ -165,7 +178,7 @@ fn max_initial_interval(history: &FailureHistory) -> Span {
 pub fn target(initial: Span, history: &FailureHistory) -> Span {
     let cost = history.cost.as_secs_f64();
     if cost <= 0.0 {
-        // A free checkpoint is never too frequent.
+        // If checkpoints cost nothing, the shortest interval is the best.
         return Span::ZERO;
     }
     let mtbf = 1.0 / rate(&history.long_window, initial.as_secs_f64(), cost);

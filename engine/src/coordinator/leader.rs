@@ -4,6 +4,10 @@
 //! work in progress. When it loses leadership, this state and its connections are dropped.
 //! [`WorkerPool`] tracks the workers and [`Files`] the stores; checkpoints are handled by the
 //! [recovery mechanism](crate::recovery).
+//!
+//! A *resource* is a store, a broker or the sink system. Before a generation is deployed, the
+//! resources are *fenced*: told to reject older generations. Tasks that keep running through a
+//! regional restart are *spared*. Most events end in `reconcile`, which decides what to do next.
 
 use alloc::boxed::Box;
 use alloc::string::ToString;
@@ -43,7 +47,8 @@ use crate::recovery;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
 const RECONNECT_DELAY: Span = Span::millis(200);
-/// Time without workers or services after which a leader lets another coordinator try.
+/// Time for which a leader may be cut off from the workers or services before it transfers
+/// leadership to another coordinator.
 const CUT_OFF_TIMEOUT: Span = Span::secs(15);
 /// Bit that distinguishes the ids of the leader's own reads from those of clients.
 const GENERATION_READ: u64 = 1 << 63;
@@ -58,6 +63,7 @@ const RESTART: u64 = TimerKind::Restart.token();
 /// Volatile state of the leading coordinator.
 #[derive(Clone, Debug)]
 pub(super) struct Leader {
+    /// The workers and supervisors, and what is known about their health.
     staffing: WorkerPool,
     files: Files,
     pub(super) recovery: Box<dyn CoordinatorRecovery>,
@@ -166,7 +172,9 @@ impl Leader {
         match event {
             Event::Datagram { from, message } => self.on_heartbeat(from, &message, env),
             Event::Received { conn, peer, message } => self.on_message(conn, peer, message, env),
-            Event::Opened { conn, .. } if self.staffing.blocklist.probes().any(|it| it == conn) => {
+            Event::Opened { conn, .. }
+                if self.staffing.blocklist.probes().any(|probe| probe == conn) =>
+            {
                 env.cx.close(conn);
                 self.staffing.blocklist.on_probe_ended(conn, true, env.cx.now());
                 self.staffing.evict_blocked(env);
@@ -186,13 +194,15 @@ impl Leader {
                 let Some(slot) = self.staffing.slots.get_mut(&from) else { return };
                 env.cx.observe(Observation::Heard { node: from, generation, dismissed });
                 record_heartbeat(&mut slot.heartbeats, sent, env);
-                // In Flink a new process has a new id, and does not free the slots of the dead one.
+                // In Flink, a restarted TaskManager has a new id and does not free the slots of the
+                // dead one, so ignore the new process while the slot is held.
                 let is_held = generation == Generation(0) && env.cx.now() < slot.held_until;
                 if !env.job.workers.contains_key(&from) && !is_held {
                     let term = env.log.replica.term();
                     env.cx.send(from, Message::Leader { term });
                 }
-                // No deployment replaces the tasks of a worker that the assignment has dropped.
+                // A worker that is not in the new assignment receives no deployment, so its old
+                // tasks must be cancelled explicitly.
                 if generation > Generation(0)
                     && generation.max(dismissed) < env.generation()
                     && granted_incarnation(env.log, from).is_none()
@@ -267,6 +277,7 @@ impl Leader {
         }
     }
 
+    /// Carries out what the recovery mechanism has asked for, and then lets it continue.
     fn perform_action(&mut self, action: CoordinatorAction, env: &mut Env) {
         match action {
             CoordinatorAction::Nothing => return,
@@ -289,13 +300,13 @@ impl Leader {
 
     fn on_closed(&mut self, conn: ConnId, peer: NodeId, env: &mut Env) {
         self.staffing.blocklist.on_probe_ended(conn, false, env.cx.now());
-        if let Some(at) = env.job.resources.iter().position(|link| link.conn == Some(conn)) {
-            let resource = &mut env.job.resources[at];
+        if let Some(index) = env.job.resources.iter().position(|link| link.conn == Some(conn)) {
+            let resource = &mut env.job.resources[index];
             (resource.conn, resource.open) = (None, false);
             if let Some(store) = env.cluster().store_index(peer) {
                 self.files.replication.on_disconnected(store, env.cx.now());
             }
-            env.set_timer(RECONNECT_DELAY, RECONNECT_RESOURCE | at as u64);
+            env.set_timer(RECONNECT_DELAY, RECONNECT_RESOURCE | index as u64);
         } else if env.job.workers.get(&peer) == Some(&conn) {
             self.staffing.on_disconnected(peer, env);
             self.reconcile(env);
@@ -343,6 +354,8 @@ impl Leader {
                 let up_to = env.metadata().last_reserved();
                 env.discard_files_except(keep, up_to);
             }
+            // The proposed decision was stale. Reassess the current generation as a new leader
+            // would.
             (ApplyResult::Refused, Command::Grant { .. } | Command::Fail { .. }) => {
                 env.job.stage = match env.metadata().is_stopped() {
                     true => Stage::Stopped,
@@ -395,8 +408,8 @@ impl Leader {
         if restarted && slot.suspected.is_some() {
             env.cx.probe(Probe::RestartedInPlace);
         }
-        // An accused worker stays suspected: reconnecting does not bring back the tuples that were
-        // lost.
+        // A worker that a peer has reported as lost stays suspected: reconnecting does not bring
+        // back the lost tuples.
         if runs_generation && !slot.is_reported_lost {
             slot.suspected = None;
         }
@@ -404,11 +417,15 @@ impl Leader {
         let undetected_restart = restarted && slot.suspected.is_none() && !inherited;
         let assigned = granted == Some(incarnation);
         env.send(Some(conn), Message::CurrentGeneration { generation: current, assigned });
-        if let Some(active) = env.metadata().active().filter(|_| runs_generation) {
+        if let Some(active) = env.metadata().active()
+            && runs_generation
+        {
             // The status may have changed while the worker was disconnected.
             env.send(Some(conn), Message::Activate { generation: current, active });
         }
-        if let Some(time) = self.alignment.slowest(current).filter(|_| runs_generation) {
+        if let Some(time) = self.alignment.slowest(current)
+            && runs_generation
+        {
             // Only changes are broadcast, and the last may be lost with the old connection.
             let from = ControlSender::Coordinator;
             env.send(Some(conn), Message::SourceTime { generation: current, from, time });
@@ -435,8 +452,8 @@ impl Leader {
         task: Option<TaskId>,
         env: &mut Env,
     ) {
-        // Spared tasks report under their own generation. Until a worker has deployed the others,
-        // it keeps track of their failures itself.
+        // Tasks that survived a regional restart report under their original generation. Until a
+        // worker has deployed the restarted tasks, it tracks the survivors' failures itself.
         let has_deployed = env.is_running()
             || env.job.stage == Stage::Deploying && !env.job.deploying.contains_key(&reporter);
         let is_spared = |(task, since)| {
@@ -463,6 +480,7 @@ impl Leader {
         // The peer's own connection to the leader may soon reveal more: decide at the next monitor
         // tick.
         let slots = &mut self.staffing.slots;
+        // If the unreachable peer is not a worker, the reporter is treated as lost.
         let accused = if slots.contains_key(&peer) { peer } else { reporter };
         if let Some(slot) = slots.get_mut(&accused) {
             slot.is_reported_lost = true;
@@ -504,8 +522,8 @@ impl Leader {
         }
     }
 
-    /// Passes leadership on if this leader cannot start a generation. Raft alone keeps any leader
-    /// that reaches a quorum.
+    /// Transfers leadership if this leader cannot reach enough workers or services to start a
+    /// generation. Raft alone would keep any leader that reaches a quorum.
     fn transfer_if_cut_off(&mut self, env: &mut Env) {
         let has_worker =
             env.job.workers.keys().any(|node| !self.staffing.blocklist.is_cut_off(*node));
@@ -634,6 +652,7 @@ impl Leader {
         self.reconcile(env);
     }
 
+    /// Schedules the tasks on `workers`, and proposes the result as the next generation.
     fn reassign(&mut self, workers: &[NodeId], env: &mut Env) {
         assert!(env.job.stage != Stage::Deciding, "one decision is replicated at a time");
         assert!(env.job.stage != Stage::Stopped, "a stopped job gets no new generation");
@@ -814,9 +833,9 @@ impl Leader {
         assert!(!env.job.deploying.is_empty(), "deployment ends with the last worker");
         let (now, control) = (env.cx.now(), env.cluster().control);
         let since = env.job.deploying.values().copied().min().unwrap_or(now);
-        let early = now.since(since) < control.deploy_timeout;
-        let ignores_progress = early && env.cx.bug(bugs::RESTORE_TIMES_OUT);
-        if early && !ignores_progress {
+        let has_time_left = now.since(since) < control.deploy_timeout;
+        let ignores_progress = has_time_left && env.cx.bug(bugs::RESTORE_TIMES_OUT);
+        if has_time_left && !ignores_progress {
             let remaining = control.deploy_timeout - now.since(since);
             env.set_timer(remaining, DEPLOY_TIMEOUT | u64::from(generation.0));
             return;
@@ -845,7 +864,8 @@ impl Leader {
     fn on_checkpoint_unreadable(&mut self, env: &mut Env) {
         env.job.survivors.fail_all();
         let reporter = self.files.unreadable_reporter.take();
-        // A deployment times out, but tasks that run on remote state would wait forever.
+        // No failover is needed during deployment, which times out. Running tasks with remote state
+        // need one, or they would wait forever.
         if env.metadata().is_state_lost() && !env.is_running() {
             return;
         }

@@ -5,6 +5,10 @@
 //! which is not an error: the proposer learns the outcome when the command is applied. A request
 //! carries its client and an increasing sequence number (Raft thesis 6.3), so a retry changes
 //! nothing and gets the same answer.
+//!
+//! The *goal* is the requested numbers of workers and executors; its version rises with each
+//! rebalance or change of membership. The *checkpoint spout* drives the transactions of Storm's
+//! stateful bolts. *Registers* are numbered integers that clients read and write.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -33,6 +37,7 @@ use stormglass_sim::time::Span;
 use super::interval::FailureHistory;
 use crate::coordinator::bugs;
 
+/// Outcome of applying a request to the metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ApplyResult {
     /// The assignment's generation is now the current one.
@@ -47,7 +52,9 @@ pub enum ApplyResult {
     Stepped(TransactionProgress),
     /// A membership or rebalance command was applied. Holds the current version of the goal.
     GoalVersion(u32),
+    /// The new replica sets of files were recorded.
     ReplicasRecorded,
+    /// The checkpoint was marked as unreadable.
     MarkedUnreadable(CheckpointId),
     /// Value of the register, or leadership of the partition, after the operation.
     Updated(u64),
@@ -56,6 +63,7 @@ pub enum ApplyResult {
     Failed(Option<Span>),
     /// The topology was activated (`true`) or deactivated (`false`).
     Activated(bool),
+    /// The topology was killed.
     Killed,
     /// The command is stale and changed nothing.
     Refused,
@@ -77,7 +85,7 @@ pub struct Metadata {
     progress: TransactionProgress,
     /// Whether the only remaining completed checkpoint is unreadable.
     is_state_lost: bool,
-    /// Every supervisor that has been a member, and whether its workers may be used now.
+    /// Every supervisor that has ever been a member, and whether its workers may be used now.
     members: SortedMap<NodeId, bool>,
     goal: PlacementGoal,
     /// Statistics of failures and checkpoint costs, for the adaptive checkpoint interval.
@@ -97,7 +105,8 @@ enum TopologyStatus {
     Killed = 3,
 }
 
-/// The values that clients set: their registers, the brokers' leaders, and the topology's status.
+/// Values that clients set: their registers, the Kafka partition leaders, and the topology's
+/// status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct ClientValues {
     registers: SortedMap<u16, u64>,
@@ -147,6 +156,7 @@ impl Decode for ClientValues {
 const _: () = assert!(STATUS_TAG > u16::MAX as u32, "no register has the tag of the status");
 
 impl Metadata {
+    /// Creates the metadata of a new cluster whose members are `supervisors`.
     pub fn new(supervisors: &[NodeId]) -> Self {
         let members = supervisors.iter().map(|supervisor| (*supervisor, true)).collect();
         Metadata { members, ..Metadata::default() }
@@ -162,6 +172,7 @@ impl Metadata {
         self
     }
 
+    /// Takes over the last checkpoint id and the partition leaders from an earlier deployment.
     #[must_use]
     pub fn inheriting(mut self, inherited: &InheritedMetadata) -> Self {
         self.last_reserved = self.last_reserved.max(inherited.last_checkpoint.0);
@@ -169,13 +180,14 @@ impl Metadata {
         self
     }
 
-    /// Returns the part of the metadata that a later deployment takes over.
+    /// Returns the metadata that a later deployment of the job inherits.
     pub fn for_deployment(&self, deployment: usize) -> InheritedMetadata {
         let leaders = self.values.leaders.clone();
         InheritedMetadata { deployment, last_checkpoint: self.last_reserved(), leaders }
     }
 
-    /// Returns the only generation that can be granted in a deployment.
+    /// Returns the generation that the next grant must have: the successor of the current one, or
+    /// else the first of `deployment`.
     pub fn next_generation(&self, deployment: usize) -> Generation {
         match &self.assignment {
             Some(assignment) => Generation(assignment.generation.0 + 1),
@@ -183,6 +195,7 @@ impl Metadata {
         }
     }
 
+    /// Returns the assignment of the current generation; `None` before the first.
     pub fn assignment(&self) -> Option<&Arc<Assignment>> {
         self.assignment.as_ref()
     }
@@ -219,9 +232,11 @@ impl Metadata {
     pub fn active(&self) -> Option<bool> {
         self.values.status.map(|status| status == TopologyStatus::Active)
     }
+    /// Whether an operator has killed the topology.
     pub fn is_killed(&self) -> bool {
         self.values.status == Some(TopologyStatus::Killed)
     }
+    /// Returns the highest checkpoint id that was ever reserved.
     pub fn last_reserved(&self) -> CheckpointId {
         CheckpointId(self.last_reserved)
     }
@@ -265,6 +280,7 @@ impl Metadata {
     pub fn supervisors(&self) -> impl Iterator<Item = NodeId> {
         self.members.iter().filter(|(_, active)| **active).map(|(supervisor, _)| *supervisor)
     }
+    /// Whether a supervisor is a member of the cluster, or was one before it left.
     pub fn was_ever_member(&self, supervisor: NodeId) -> bool {
         self.members.contains_key(&supervisor)
     }
@@ -314,8 +330,9 @@ impl Metadata {
     }
 
     fn assert_invariants(&self) {
-        let is_ascending =
-            |all: &[Arc<CompletedCheckpoint>]| all.is_sorted_by(|a, b| a.checkpoint < b.checkpoint);
+        let is_ascending = |checkpoints: &[Arc<CompletedCheckpoint>]| {
+            checkpoints.is_sorted_by(|a, b| a.checkpoint < b.checkpoint)
+        };
         assert!(is_ascending(&self.completed), "retained checkpoints are ordered by id");
         assert!(is_ascending(&self.savepoints), "savepoints are ordered by id");
         assert!(self.failures.generation <= self.generation(), "only a granted generation fails");
@@ -395,8 +412,10 @@ impl Metadata {
                     Some(if active { TopologyStatus::Active } else { TopologyStatus::Inactive });
                 ApplyResult::Activated(active)
             }
+            // Cancelling is a kill that keeps the retained checkpoints, by filing them as
+            // savepoints.
             Command::Cancel => {
-                for completed in self.completed.iter().filter(|kept| !kept.kind.is_savepoint()) {
+                for completed in self.completed.iter().filter(|entry| !entry.kind.is_savepoint()) {
                     let id = completed.checkpoint;
                     let index = self.savepoints.partition_point(|other| other.checkpoint < id);
                     self.savepoints.insert(index, Arc::clone(completed));
@@ -430,6 +449,8 @@ impl Metadata {
         }
     }
 
+    /// Records a completed checkpoint or savepoint. Refuses it if its generation has ended, a newer
+    /// one has completed, or the job is stopping.
     fn complete(
         &mut self,
         completed: CompletedCheckpoint,
@@ -585,6 +606,8 @@ impl Metadata {
         if is_referenced { ApplyResult::ReplicasRecorded } else { ApplyResult::Refused }
     }
 
+    /// Drops the latest checkpoint, so that the previous one is restored. If it is the only one, it
+    /// stays and the state counts as lost.
     fn mark_unreadable(&mut self, checkpoint: CheckpointId, generation: Generation) -> ApplyResult {
         let is_latest = self.latest().is_some_and(|latest| latest.checkpoint == checkpoint);
         if generation != self.generation() || !is_latest || self.is_state_lost {
@@ -625,6 +648,8 @@ fn generation_of(command: &Command) -> Option<Generation> {
 }
 
 impl ApplyResult {
+    /// Returns the answer for the client: a number whose meaning depends on the command, or `None`
+    /// if the command was refused.
     pub fn answer(&self) -> Answer {
         match self {
             ApplyResult::Granted(assignment) => Some(assignment.generation.0.into()),

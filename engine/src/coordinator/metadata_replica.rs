@@ -3,6 +3,9 @@
 //! Performs Raft's outputs in order, and passes those for the coordinator on as [`ReplicaOutput`].
 //! The outcome of a proposal arrives as [`ReplicaOutput::Apply`], never as a return value, so no
 //! decision takes effect before it is replicated.
+//!
+//! The log file is a sequence of *frames*, each holding the Raft writes of one sync. An idle log is
+//! *sealed* with an empty frame, so that recovery can tell corruption from a torn write.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -87,8 +90,8 @@ pub enum ReplicaOutput {
     SteppedDown,
 }
 
-/// Error for a failed disk or a corrupt log. The replica cannot know what it has promised, so it
-/// must not participate in Raft.
+/// Error for a failed disk or a corrupt log. The replica no longer knows its votes and acknowledged
+/// entries, so it must not participate in Raft.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RaftLogError;
 
@@ -142,16 +145,18 @@ impl Replica {
         self.outputs.is_empty() && self.raft.as_ref().is_some_and(Raft::is_ready_leader)
     }
 
+    /// Returns the coordinator that this replica believes to be the leader, if any.
     pub fn leader(&self) -> Option<NodeId> {
         let leader = self.raft.as_ref()?.leader()?;
         self.cluster.coordinators.get(usize::from(leader.0)).copied()
     }
 
-    /// Reads Raft's clock, which stands still during a skip.
+    /// Reads Raft's clock, which does not advance while quiet time is skipped.
     fn now(&self, cx: &Cx) -> Instant {
         cx.now() - self.skipped
     }
 
+    /// Calls `f` with Raft and its output queue. Returns `None` while the log is being read.
     fn with_raft<T>(&mut self, f: impl FnOnce(&mut Raft, &mut Vec<RaftOutput>) -> T) -> Option<T> {
         let raft = self.raft.as_mut()?;
         // Neither conversion allocates.
@@ -184,7 +189,7 @@ impl Replica {
         self.transfer_past(0, cx)
     }
 
-    /// Like [`Self::transfer`], but skips this number of voters, in a circle.
+    /// Like [`Self::transfer`], but skips `skipped` voters, wrapping around.
     pub(super) fn transfer_past(&mut self, skipped: u64, cx: &mut Cx) -> Result<(), RaftRefusal> {
         let now = self.now(cx);
         let transfer = |raft: &mut Raft, out: &mut Vec<RaftOutput>| {
@@ -222,6 +227,7 @@ impl Replica {
         self.with_raft(change).unwrap_or(Err(RaftRefusal::NotLeader(None)))
     }
 
+    /// Passes a message to Raft. Ignores senders that are not coordinators.
     pub fn on_message(&mut self, from: NodeId, message: raft::RaftMessage, cx: &mut Cx) {
         let Some(index) = self.cluster.coordinators.iter().position(|node| *node == from) else {
             return;
@@ -250,7 +256,7 @@ impl Replica {
 
     /// Clears the replica's timer and returns true if `timer` is that timer.
     pub fn claim_timer(&mut self, timer: TimerId) -> bool {
-        self.timer.take_if(|(own, _)| *own == timer).is_some()
+        self.timer.take_if(|(current, _)| *current == timer).is_some()
     }
 
     /// Handles the completion of a disk operation.
@@ -340,14 +346,14 @@ impl Replica {
         if valid_len < bytes.len() {
             // Repair or drop the bad frame: recovery would not find anything appended after it.
             cx.probe(Probe::LogTorn);
-            let kept = storage::salvage(bytes, valid_len);
-            (durable, _) = storage::recover(&kept).map_err(|_| RaftLogError)?;
-            self.rewrite_log(kept, PersistId(0), cx);
+            let salvaged = storage::salvage(bytes, valid_len);
+            (durable, _) = storage::recover(&salvaged).map_err(|_| RaftLogError)?;
+            self.rewrite_log(salvaged, PersistId(0), cx);
         }
         self.unsealed_since = (valid_len > 0).then_some(self.now(cx));
         self.snapshot_index = durable.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.index);
         let me = self.cluster.coordinators.iter().position(|node| *node == cx.me());
-        let id = ReplicaId(me.expect("a coordinator is one of the coordinators") as u16);
+        let id = ReplicaId(me.expect("this node is a coordinator") as u16);
         let voters = (0..self.cluster.coordinators.len() as u16).map(ReplicaId).collect();
         let bootstrap = Membership::new(voters, Vec::new());
         let (settings, random, now) = (self.cluster.raft, cx.random(), self.now(cx));
@@ -360,7 +366,7 @@ impl Replica {
 
     /// Starts to replace the log file with `bytes`.
     fn rewrite_log(&mut self, bytes: Vec<u8>, through: PersistId, cx: &mut Cx) {
-        assert!(self.pending_rewrite.is_none(), "the log is replaced once at a time");
+        assert!(self.pending_rewrite.is_none(), "one log replacement runs at a time");
         assert!(self.pending_sync.is_none(), "the log is not replaced during a write");
         assert!(!bytes.is_empty(), "a log file starts with a frame");
         self.frames = FrameEncoder::after(bytes.len());
@@ -423,6 +429,8 @@ impl Replica {
             return;
         }
         let Some(through) = self.last_queued.take() else { return self.seal(cx) };
+        // A snapshot replaces the whole file with Raft's current state, which includes all queued
+        // writes.
         if self.queued_writes.iter().any(|write| matches!(write, RaftWrite::Snapshot(_))) {
             self.queued_writes.clear();
             assert!(self.outputs.is_empty(), "a rewritten log holds no write that is not queued");

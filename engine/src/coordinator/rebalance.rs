@@ -50,7 +50,7 @@ impl LoadCounter {
         *total_cpu += cpu;
     }
 
-    /// Leaves skipped quiet time out of the next report, which would else dilute new load.
+    /// Excludes skipped quiet time from the next report, where it would dilute the measured load.
     pub(crate) fn on_skip(&mut self, length: Span) {
         self.last_report_at += length;
     }
@@ -86,6 +86,7 @@ struct ReportWindow {
 }
 
 impl LoadMeter {
+    /// Creates a meter that averages load over `window`.
     pub fn new(window: Span) -> Self {
         LoadMeter { window, generation: Generation(0), workers: SortedMap::new() }
     }
@@ -163,14 +164,17 @@ impl LoadMeter {
     }
 }
 
+/// Input of [`is_due`].
 #[derive(Clone, Copy, Debug)]
 pub struct RebalanceFacts<'a> {
+    /// Current time on the leader's clock.
     pub now: Instant,
     /// Time at which the current assignment started to run; `None` if it is not running.
     pub running_since: Option<Instant>,
     /// Load of each usable worker over the last window, in per mille of a core. 0 for a worker
     /// without tasks, `None` for one that was not measured long enough.
     pub loads: &'a [Option<u32>],
+    /// The imbalance threshold and the cool-down.
     pub settings: &'a RebalanceSettings,
 }
 

@@ -1,9 +1,9 @@
 //! Restart strategies: whether and when a failed job restarts, as a pure function of its failures.
 //!
-//! The rules are those of Flink 2 (`RestartBackoffTimeStrategy` and its implementations). A
-//! generation counts as one failure, however many of its workers or tasks are lost. The failure
-//! history is part of the replicated metadata, so a new leader continues to count. As in Flink, the
-//! time between failures is measured by the leaders' wall clocks.
+//! The rules follow `RestartBackoffTimeStrategy` and its implementations in Flink 2.3. A generation
+//! counts as one failure, however many of its workers or tasks are lost. The failure history is
+//! part of the replicated metadata, so a new leader continues to count. As in Flink, the time
+//! between failures is measured by the leaders' wall clocks.
 
 use alloc::vec::Vec;
 
@@ -12,8 +12,10 @@ use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_cluster::model::command::JobFailures;
 use stormglass_sim::time::{Instant, Span};
 
+/// Input of [`decide`]: a failure of the job, and the earlier ones.
 #[derive(Clone, Copy, Debug)]
 pub struct FailureFacts<'a> {
+    /// The job's restart strategy.
     pub strategy: &'a RestartStrategy,
     /// The failures before this one.
     pub history: &'a JobFailures,
@@ -37,7 +39,7 @@ pub fn decide(facts: &FailureFacts<'_>) -> JobFailures {
             failure_rate_interval: interval,
             delay,
         } => {
-            let recent = history.times.iter().copied().filter(|at| now.since(*at) <= interval);
+            let recent = history.times.iter().copied().filter(|time| now.since(*time) <= interval);
             times = recent.chain([now]).collect();
             (times.len() <= max_failures as usize).then_some(delay)
         }
@@ -49,8 +51,9 @@ pub fn decide(facts: &FailureFacts<'_>) -> JobFailures {
             reset_backoff_threshold,
             attempts_before_reset_backoff: attempts,
         } => {
-            let restarted = history.times.last().map(|at| *at + history.delay.unwrap_or_default());
-            if restarted.is_some_and(|at| now.since(at) >= reset_backoff_threshold) {
+            let restarted =
+                history.times.last().map(|time| *time + history.delay.unwrap_or_default());
+            if restarted.is_some_and(|time| now.since(time) >= reset_backoff_threshold) {
                 count = 1;
             }
             let backoff = backoff(min_delay, backoff_multiplier, count);

@@ -57,20 +57,23 @@ pub fn schedule(scheduler: Scheduler, request: &ScheduleRequest<'_>) -> Vec<Node
     tasks.flat_map(|(executor, worker)| executor.tasks().map(|_| *worker)).collect()
 }
 
-/// A schedule that breaks its scheduler's rules still gives right results.
+/// Asserts that a schedule follows its scheduler's rules. No checker would notice a violation,
+/// because the job's results stay correct.
 fn assert_rules(scheduler: Scheduler, request: &ScheduleRequest<'_>, placed: &[NodeId]) {
-    let (alive, workers) = (request.live_slots(), request.worker_count());
-    let used = executors_per_slot(&alive).len();
-    let is_intact = used == workers && !alive.contains(&None);
+    let (live_slots, workers) = (request.live_slots(), request.worker_count());
+    let used_workers = executors_per_slot(&live_slots).len();
+    let is_intact = used_workers == workers && !live_slots.contains(&None);
     match scheduler {
-        Scheduler::Even if (1..=workers).contains(&used) => assert_unmoved(&alive, placed),
-        Scheduler::Default if is_intact => assert_unmoved(&alive, placed),
+        Scheduler::Even if (1..=workers).contains(&used_workers) => {
+            assert_unmoved(&live_slots, placed)
+        }
+        Scheduler::Default if is_intact => assert_unmoved(&live_slots, placed),
         Scheduler::Even | Scheduler::Default | Scheduler::Local => assert_balanced(placed, workers),
-        Scheduler::Load if used == 0 && request.loads.is_empty() => {
+        Scheduler::Load if used_workers == 0 && request.loads.is_empty() => {
             assert_balanced(placed, workers)
         }
-        // It never frees a live worker.
-        Scheduler::SlotSharing if used > workers => return,
+        // This scheduler never takes tasks from a live worker, so surplus workers may remain.
+        Scheduler::SlotSharing if used_workers > workers => return,
         Scheduler::Load | Scheduler::SlotSharing => {}
     }
     assert!(ascending(placed.iter().copied()).len() <= workers, "no surplus worker is used");
@@ -90,8 +93,8 @@ fn assert_balanced(placed: &[NodeId], workers: usize) {
     assert!(counts.values().all(|count| share.contains(count)), "a new schedule is balanced");
 }
 
-/// Splits the tasks of each component into executors, as Storm's `Nimbus.computeExecutors` does.
-/// `components` holds (tasks, executors) in name order. Each executor gets consecutive tasks,
+/// Splits the tasks of each component into executors, as `Nimbus.computeExecutors` does in Storm
+/// 2.8. `components` holds (tasks, executors) in name order. Each executor gets consecutive tasks,
 /// larger executors first. A component never gets more executors than tasks.
 ///
 /// # Panics

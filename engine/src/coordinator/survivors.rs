@@ -1,5 +1,6 @@
-//! The leader's view of the [regions](stormglass_cluster::cluster::regions) that a restart can
-//! spare.
+//! Regional failover: tracks which [failover regions](stormglass_cluster::cluster::regions) can
+//! keep running through a restart, as `RestartPipelinedRegionFailoverStrategy` does in Flink 1.20.
+//! Tasks that keep running are called *spared*.
 
 use alloc::sync::Arc;
 
@@ -14,7 +15,7 @@ use stormglass_sim::sorted::SortedSet;
 /// Tasks that need no restart. Always empty in a job with one region.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Survivors {
-    /// The last assignment that has run.
+    /// The last assignment that reached the running stage.
     placement: Option<Arc<Assignment>>,
     /// Tasks of the regions that have not failed since.
     pub(crate) healthy: SparedTasks,
@@ -42,6 +43,7 @@ impl Survivors {
         self.fail_regions(cluster, |placement, task| placement.worker_of(task) == node);
     }
 
+    /// Removes from `healthy` each region that has a task for which `is_lost` is true.
     fn fail_regions(&mut self, cluster: &Cluster, is_lost: impl Fn(&Assignment, TaskId) -> bool) {
         let Some(placement) = &self.placement else { return };
         let lost = self.healthy.iter().filter(|(task, _)| is_lost(placement, *task));
@@ -53,8 +55,11 @@ impl Survivors {
             .collect();
     }
 
-    /// Spares the healthy regions that stay in place. A restart without a failure spares none.
+    /// Determines which tasks keep running: those of healthy regions that the new assignment does
+    /// not move. If no region has failed, as in a rebalance, all tasks restart.
     pub(super) fn on_granted(&mut self, new: &Assignment, cluster: &Cluster, cx: &mut Cx) {
+        // A task moves if its worker has another address or has restarted (a new incarnation). A
+        // rescale changes `goal_version`, and restarts all tasks.
         let is_planned = cluster.tasks().all(|task| self.healthy.get(task).is_some());
         let incarnation = |assignment: &Assignment, task| {
             assignment.workers.iter().copied().find(|(node, _)| *node == assignment.worker_of(task))

@@ -1,5 +1,5 @@
-//! Watermark alignment (FLIP-182). Each source reports its event time periodically, and the
-//! coordinator broadcasts the minimum.
+//! Watermark alignment (FLIP-182), as in `SourceCoordinator` of Flink 1.20. Each source reports its
+//! event time periodically, and the coordinator broadcasts the minimum.
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_api::topology::Topology;

@@ -1,5 +1,9 @@
 //! The leading coordinator's view of workers and supervisors: liveness, suspicions, load, and the
 //! assignment of tasks to workers.
+//!
+//! A *slot* is a place for one worker process. A worker is *suspected* once the leader believes
+//! that it has failed. A *scale-out* is a rebalance that spreads the tasks over workers that have
+//! become available.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -31,8 +35,9 @@ pub(super) struct WorkerPool {
     supervisors: SortedMap<NodeId, Heartbeats>,
     pub(super) meter: LoadMeter,
     pub(super) blocklist: Blocklist,
-    /// Progress of replacing the running generation by one that follows the goal.
+    /// Progress of the pending rebalance, if any.
     pub(super) rebalancing: Option<Rebalance>,
+    /// Whether uneven load caused the pending rebalance.
     is_load_rebalance: bool,
     /// Whether workers without tasks caused the pending rebalance.
     is_scale_out: bool,
@@ -153,6 +158,8 @@ impl WorkerPool {
         self.suspect_registered(node, reason, env);
     }
 
+    /// Closes a worker's connection. After a lost connection, the slot is held for as long as Flink
+    /// would need to notice the loss through heartbeats.
     fn disconnect(&mut self, node: NodeId, reason: Suspicion, env: &mut Env) {
         if let Some(slot) = self.slots.get_mut(&node) {
             let conn = env.job.workers.remove(&node);
@@ -186,7 +193,7 @@ impl WorkerPool {
         }
         env.job.survivors.fail_worker(node, &env.log.cluster);
         if core::mem::take(&mut self.is_load_rebalance) | core::mem::take(&mut self.is_scale_out) {
-            // A generation that is broken is replaced, whether or not there is a better one.
+            // A failed generation must be replaced even if there is no better assignment.
             self.rebalancing = None;
         }
         env.cx.observe(Observation::Suspected { node, reason });
@@ -195,7 +202,7 @@ impl WorkerPool {
         }
     }
 
-    /// Has the next monitor tick take the tasks from the workers that the blocklist excludes.
+    /// Marks blocklisted workers as lost, so that the next monitor tick moves their tasks.
     pub(super) fn evict_blocked(&mut self, env: &Env) {
         let mut ready = usable_slots(env.log);
         ready.retain(|node| env.job.workers.contains_key(node));
@@ -208,8 +215,8 @@ impl WorkerPool {
         }
     }
 
-    /// Whether a lost member of the consumer group still has its tasks. Kafka waits for the end of
-    /// its session, even if its connection has closed and a new process has joined.
+    /// Whether a lost consumer group member still owns its tasks. Kafka waits for the session
+    /// timeout, even if the member's connection has closed and a new process has joined.
     pub(super) fn awaits_session(&self, slots: &[SlotFacts], env: &Env) -> bool {
         use Suspicion::{ConnectionLost, Reincarnated};
         slots.iter().any(|slot| {
@@ -242,11 +249,12 @@ impl WorkerPool {
         let heard = alive.filter(|(_, beats)| !beats.is_suspect(&supervisor_detector, now));
         let live_machines = ascending(heard.map(|(supervisor, _)| supervisor.machine));
         let usable = usable_slots(env.log);
-        let sorted = ascending(usable.iter().copied());
+        let sorted_usable = ascending(usable.iter().copied());
         let assignment = env.metadata().assignment();
         let granted: SortedMap<NodeId, u32> = assignment
             .map_or_else(SortedMap::new, |assignment| assignment.workers.iter().copied().collect());
-        // The batches in flight have failed with the last leader, and only a restart repeats them.
+        // Micro-batches in flight were lost with the previous leader, and only a restart replays
+        // them.
         let can_adopt = !env.cluster().has_commit_phase();
         let facts = |node: &NodeId, usable: bool| {
             let slot = &self.slots[node];
@@ -266,7 +274,7 @@ impl WorkerPool {
                 supervised: live_machines.binary_search(&node.machine).is_ok(),
             }
         };
-        let unusable = granted.keys().filter(|node| sorted.binary_search(node).is_err());
+        let unusable = granted.keys().filter(|node| sorted_usable.binary_search(node).is_err());
         let gone = unusable.filter(|node| self.slots.contains_key(node));
         let usable_facts = usable.iter().map(|node| facts(node, true));
         usable_facts.chain(gone.map(|node| facts(node, false))).collect()
@@ -352,6 +360,8 @@ impl WorkerPool {
         (!is_useless).then_some((tasks, executors))
     }
 
+    /// Runs the scheduler over `workers`. Returns, for each task, its worker and the first task of
+    /// its executor.
     fn plan(&self, workers: &[NodeId], log: &MetadataLog) -> (Vec<NodeId>, Vec<TaskId>) {
         let workers = &self.blocklist.allowed(workers)[..];
         let (topology, goal) = (&log.cluster.topology, log.metadata.goal());

@@ -1,5 +1,9 @@
 //! Task half of acking and stateful bolts: sources track their records, and bolts and sinks handle
 //! checkpoint tuples.
+//!
+//! With Storm's acking, a source replays each record whose tuple tree is not fully acked in time,
+//! and commits the offsets of finished records. With stateful bolts, *checkpoint tuples* also tell
+//! each task to prepare, commit or roll back its state; each such order is a *step*.
 
 use stormglass_api::ids::{Root, Tree};
 use stormglass_cluster::cluster::Cluster;
@@ -28,9 +32,9 @@ pub mod bugs;
 /// Acking and transaction state of one task.
 #[derive(Clone, Debug)]
 pub(crate) struct AckingTask {
-    /// `None` for a source.
+    /// Sends the acks and executes the steps of a bolt or sink. `None` for a source.
     steps: Option<StepExecutor>,
-    /// Fetched records that a source may emit once the offsets after them are committed.
+    /// Fetched records that an at-most-once source may emit once their offsets are committed.
     held_records: Option<Arc<Records>>,
 }
 
@@ -76,6 +80,8 @@ impl AckingTask {
                 env.cx.post(records.lane, Message::Records(records));
             }
         } else if matches!(runtime.stage, RestoreStage::Recovering) {
+            // A spout that runs outside the simulation ignores the committed offsets if tuples are
+            // tracked.
             let starts_over =
                 env.component(runtime.id).is_external && env.cluster.recovery.tracks_tuples();
             let committed_or = |start: Root| {
@@ -256,7 +262,7 @@ impl TaskRecovery for AckingTask {
         self.steps.as_ref().is_none_or(StepExecutor::may_execute)
     }
 
-    /// A sink acks a written batch once the receiver confirms it.
+    /// A sink acks a written batch once the sink system confirms it.
     fn on_batch_executed(&mut self, data: &Data, runtime: &mut TaskRuntime, env: &mut Env) {
         if let (Some(steps), Role::Sink(sink)) = (&mut self.steps, &mut runtime.role)
             && env.cluster.recovery.tracks_tuples()
@@ -287,7 +293,7 @@ impl TaskRecovery for AckingTask {
         if tracker.is_committed(&positions) {
             return true;
         }
-        self.held_records = Some(records.clone()).filter(|_| !emits_early);
+        self.held_records = (!emits_early).then(|| records.clone());
         source.request_offsets(OffsetsRequest::Commit, positions, env);
         emits_early
     }
@@ -309,12 +315,15 @@ impl TaskRecovery for AckingTask {
     }
 }
 
+/// Lets a source resend a final watermark or idle status that a restart may have lost.
 fn repeat_status(runtime: &mut TaskRuntime, env: &mut Env) {
     if let Role::Source(source) = &mut runtime.role {
         source.repeat_status(&mut runtime.outbox, env);
     }
 }
 
+/// Asks for the offsets at which a source starts: the committed ones, or earlier ones if a replay
+/// window is configured.
 fn request_start_offsets(source: &mut Source, env: &mut Env) {
     let window = env.cluster.recovery.replay_window();
     let request = match window.is_zero() || env.cx.bug(bugs::WINDOW_NOT_REPLAYED) {
@@ -341,7 +350,8 @@ fn commit_offsets(runtime: &mut TaskRuntime, env: &mut Env) {
     }
 }
 
-/// Passes acks and failures to a source's acker. A failure without a tree is that of a tick.
+/// Passes acks and failures to a source's acker. A failure without a tuple tree refers to a tick
+/// (watermarks that the source emitted without a record).
 fn on_acks(acks: &[Ack], runtime: &mut TaskRuntime, env: &mut Env) {
     let Role::Source(source) = &mut runtime.role else { return };
     for ack in acks {
@@ -361,9 +371,9 @@ fn on_acks(acks: &[Ack], runtime: &mut TaskRuntime, env: &mut Env) {
     runtime.poll(env);
 }
 
-/// Returns how often one tick rotates the timeouts of an executor's source tasks. The planted bug
-/// is Storm's: it delivered the tick to each task, and each delivery rotated the timeouts of all
-/// tasks.
+/// Returns how many times one tick advances the message timeouts of an executor's source tasks. The
+/// planted bug reproduces one in Storm, which delivered the tick to each task, and advanced the
+/// timeouts of all tasks at each delivery.
 pub(crate) fn rotations_per_tick(sources: usize, env: &mut Env) -> usize {
     if sources > 1 && env.cx.bug(bugs::TICK_PER_TASK) { sources } else { 1 }
 }

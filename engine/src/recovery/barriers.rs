@@ -1,4 +1,4 @@
-//! Checkpoints by barriers, as in Flink.
+//! Barrier-based checkpointing, as in Flink.
 //!
 //! * Coordinator half: `coordinator` triggers and completes checkpoints; [`checkpoints`] does the
 //!   bookkeeping, without I/O.

@@ -1,7 +1,8 @@
 //! Changelog-based recovery, as in Kafka Streams. Tasks exchange tuples through topics and write
-//! their state changes to a changelog topic. A task's transaction covers its inbox offset, its
-//! state changes and its output, so tasks need no coordination. When a worker is lost, its tasks
-//! resume elsewhere from their last transactions, and all other tasks keep their state.
+//! their state changes to a changelog topic. Each task reads from its own topic, its *inbox*. A
+//! task's transaction covers its inbox offset, its state changes and its output, so tasks need no
+//! coordination. When a worker is lost, its tasks resume elsewhere from their last transactions,
+//! and all other tasks keep their state.
 //!
 //! With *active replication* (as in VoltDB), several workers run a replica of each task. All
 //! replicas consume the same inbox, so bolts and sinks produce identical transactions, and the
@@ -12,8 +13,7 @@
 //! that outlasts the poll interval, it leaves the group: it commits nothing more, its task loses
 //! its state (`TaskMigratedException`), and a new generation follows.
 //!
-//! This is the task half; a service like Kafka stores the topics. The
-//! coordinator has no part in this mechanism.
+//! This is the task half; a service like Kafka stores the topics. The coordinator is not involved.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -45,7 +45,8 @@ pub mod bugs;
 
 /// Number of unconfirmed transactions at which a task stops taking input.
 const MAX_UNCONFIRMED: usize = 64;
-/// Limits the cost of the fingerprint that each transaction reports.
+/// Maximum number of keys in the state fingerprint that each transaction reports, to limit its
+/// cost.
 const MAX_REPORTED_KEYS: usize = 100;
 /// Delay before a task subscribes at the next broker.
 const SUBSCRIBE_DELAY: Span = Span::millis(50);
@@ -59,13 +60,16 @@ pub(crate) struct ChangelogTask {
     has_left_group: bool,
     /// The subscription, until a broker has answered it.
     subscription: Option<ChangelogRequest>,
-    /// Number of brokers that have refused the subscription, because they do not lead.
+    /// Number of brokers that have refused the subscription because they are not the leader.
     refusals: usize,
-    /// Whether a running task looks for the new leader of its topics, and holds its commits back.
+    /// Whether a running task is looking for the new leader of its topics. It does not commit
+    /// meanwhile.
     is_reconnecting: bool,
 }
 
 impl ChangelogTask {
+    /// Sends a request to the presumed leader of the task's topics. A commit is dropped while the
+    /// task reconnects, and resent afterwards.
     fn send(&self, task: TaskId, request: ChangelogRequest, env: &mut Env) {
         let packet_size = env.cluster.store.packet.0;
         let mut client = env.changelog_client(task);
@@ -84,7 +88,9 @@ impl ChangelogTask {
     fn subscribe(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let (task, is_replicated) = (runtime.id, env.cluster.recovery.is_active_replication());
         let is_lost = is_poll_overdue(runtime, env);
-        runtime.progress.iter_mut().for_each(|progress| progress.poll = None);
+        if let Some(progress) = &mut runtime.progress {
+            progress.poll = None;
+        }
         if is_lost {
             close_lost_task(runtime, env);
         } else if has_expired(runtime, env) {
@@ -100,7 +106,8 @@ impl ChangelogTask {
             runtime.has_local_copy = true;
         }
         let can_reuse_state = !is_replicated || !is_source(&runtime.role);
-        // A standby's uncommitted changes will never be committed. Timers make some without input.
+        // A standby's uncommitted changes will never be committed. Timers can cause such changes
+        // even without input.
         let dirty = self.is_standby
             && (runtime.progress.as_ref().is_some_and(ChangelogProgress::is_dirty)
                 || matches!(&runtime.role, Role::Bolt(bolt) if bolt.states.keyed.as_deref()
@@ -160,7 +167,8 @@ impl ChangelogTask {
             return;
         }
         let interval = env.cluster.recovery.commit_interval().unwrap_or_default();
-        // Only a timer tells a member of a group how long its work has taken.
+        // In a consumer group, commit from a timer: only then can the member see how long its
+        // processing took.
         if interval.is_zero() && env.cluster.max_poll_interval.is_none() {
             return self.commit(runtime, env);
         }
@@ -217,7 +225,8 @@ impl ChangelogTask {
         let changes =
             Snapshot { increment: Some(changes.increment.unwrap_or_default()), ..changes };
         let mut key_weight = env.cluster.topology.bytes_per_key().map(|size| size.0);
-        // With `bytes-per-key`, a key stands for many, of which only one has changed.
+        // With `bytes-per-key`, one simulated key represents many real ones, of which only one has
+        // changed.
         let mut changed_bytes =
             if key_weight.is_some() { changes.encoded_size() } else { changes.changed_size() };
         let component = env.component(runtime.id).id;
@@ -264,7 +273,8 @@ impl ChangelogTask {
 }
 
 impl TaskRecovery for ChangelogTask {
-    /// Subscribes, after the hand-over if the task stays here. Stateless tasks need no standby.
+    /// Subscribes, after the rebalance pause if the task stays here. Stateless tasks need no
+    /// standby.
     fn deploy(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let task = runtime.id;
         let is_replicated = env.cluster.recovery.is_active_replication();
@@ -274,17 +284,17 @@ impl TaskRecovery for ChangelogTask {
             return;
         }
         match (&env.cluster.recovery, &mut runtime.progress) {
-            // A busy member of a group joins again when its thread is free.
+            // A busy consumer group member rejoins when its thread is free.
             (Recovery::Changelog(settings), Some(progress))
-                if !settings.hand_over.is_zero() || progress.poll.is_some() =>
+                if !settings.rebalance_pause.is_zero() || progress.poll.is_some() =>
             {
-                progress.is_handing_over = true;
+                progress.is_rebalancing = true;
                 if let Some(poll) = &mut progress.poll {
-                    // The hand-over belongs to the next poll.
+                    // The rebalance pause belongs to the next poll.
                     poll.tuples = 0;
                     env.set_timer(task, Span::ZERO, TaskTimer::GroupPoll);
                 }
-                env.set_timer(task, settings.hand_over, TaskTimer::Commit);
+                env.set_timer(task, settings.rebalance_pause, TaskTimer::Commit);
             }
             _ => self.subscribe(runtime, env),
         }
@@ -295,6 +305,8 @@ impl TaskRecovery for ChangelogTask {
         true
     }
 
+    /// Handles a delivery from the broker: a chunk of state, or else any state and transactions
+    /// that the task lacks, the number of durable transactions, and new input batches.
     fn on_topic_read(
         &mut self,
         read: &TopicRead,
@@ -302,6 +314,7 @@ impl TaskRecovery for ChangelogTask {
         env: &mut Env,
     ) -> Woken {
         self.subscription = None;
+        // An intermediate chunk of a state transfer only costs loading time.
         if read.chunk_size > 0 && read.state.is_none() {
             if !runtime.is_ready() {
                 runtime.stage = RestoreStage::Receiving(runtime.received_packets() + 1);
@@ -327,6 +340,8 @@ impl TaskRecovery for ChangelogTask {
             env.changelog_client(task).fail_job();
             return false;
         }
+        // The task begins a new incarnation if it has loaded state that it did not compute itself,
+        // or is promoted from a standby.
         let was_standby = is_starting && progress.incarnation == TaskIncarnation::default();
         let is_new = read.state.is_some() || !read.missed.is_empty() || was_standby;
         let confirmed = progress.unconfirmed.iter().take_while(|write| write.number < read.durable);
@@ -335,7 +350,7 @@ impl TaskRecovery for ChangelogTask {
         }
         if is_new && !self.is_standby {
             let is_replicated = env.cluster.recovery.is_active_replication();
-            let node = Some(env.cx.me()).filter(|_| !is_replicated || is_source(&runtime.role));
+            let node = (!is_replicated || is_source(&runtime.role)).then_some(env.cx.me());
             progress.incarnation =
                 TaskIncarnation { node, first_transaction: progress.transactions };
             report_state(task, &runtime.role, progress.transactions, true, env);
@@ -355,7 +370,7 @@ impl TaskRecovery for ChangelogTask {
             progress.opened_at = None;
         }
         if is_starting || has_reconnected {
-            // Resend the unconfirmed transactions; the receiver recognizes duplicates.
+            // Resend the unconfirmed transactions; the sink system recognizes duplicates.
             for transaction in &progress.unconfirmed {
                 self.send(task, ChangelogRequest::Commit(transaction.clone()), env);
             }
@@ -366,6 +381,7 @@ impl TaskRecovery for ChangelogTask {
         }
         runtime.stage = RestoreStage::Ready;
         let Some(progress) = &mut runtime.progress else { return false };
+        // A standby takes no input, and neither does a task with too many unconfirmed transactions.
         let is_paused = self.is_standby || progress.unconfirmed.len() >= MAX_UNCONFIRMED;
         let resumed = runtime.outbox.is_stalled() && !is_paused;
         runtime.outbox.set_topic_full(is_paused);
@@ -407,7 +423,10 @@ impl TaskRecovery for ChangelogTask {
         } else if timer == TaskTimer::Commit {
             self.is_timer_set = false;
             let progress = runtime.progress.as_mut();
-            let was_blocked = progress.is_some_and(|it| core::mem::take(&mut it.is_handing_over));
+            let was_blocked =
+                progress.is_some_and(|progress| core::mem::take(&mut progress.is_rebalancing));
+            // This timer has three uses: it ends a rebalance pause, repeats an unanswered
+            // subscription, or commits.
             match self.subscription.clone() {
                 None if was_blocked => self.subscribe(runtime, env),
                 Some(request) => self.send(runtime.id, request, env),
@@ -453,26 +472,28 @@ impl TaskRecovery for ChangelogTask {
     }
 }
 
+/// Reports a fingerprint of a bolt's state after `transactions` transactions to the checkers. It
+/// omits a watermark that a restore would reset, and the rows if there are too many.
 fn report_state(task: TaskId, role: &Role, transactions: u64, is_restored: bool, env: &mut Env) {
     let Role::Bolt(bolt) = role else { return };
     if bolt.states.is_empty() {
         return;
     }
     let mix = |a: u64, b: u64| fingerprint(&[Value::Int(a as i64), Value::Int(b as i64)]);
-    let clock = env.component(task).timing.watermark_slot;
-    let reset = clock.filter(|_| !env.cluster.checkpoint.event_time);
+    let watermark_slot = env.component(task).timing.watermark_slot;
+    let reset_slot = watermark_slot.filter(|_| !env.cluster.checkpoint.event_time);
     let cells = (0..).zip(bolt.states.operator.iter().flat_map(|state| state.values()));
-    let kept = cells.filter(|(slot, _)| Some(*slot) != reset);
-    let mut print =
-        kept.fold(0, |print, (_, cell)| mix(print, fingerprint(core::slice::from_ref(cell))));
+    let durable_cells = cells.filter(|(slot, _)| Some(*slot) != reset_slot);
+    let mut digest = durable_cells
+        .fold(0, |digest, (_, cell)| mix(digest, fingerprint(core::slice::from_ref(cell))));
     let rows = bolt.states.keyed.iter().flat_map(|state| state.all_rows());
-    // A row of nulls means the same as none.
+    // A row of nulls is equivalent to a missing row.
     let rows = rows.filter(|(.., row)| row.iter().any(|cell| *cell != Value::Null));
     let rows = Vec::from_iter(rows.take(MAX_REPORTED_KEYS + 1));
     if rows.len() <= MAX_REPORTED_KEYS {
-        rows.iter().for_each(|(_, key, row)| print ^= mix(fingerprint(key), fingerprint(row)));
+        rows.iter().for_each(|(_, key, row)| digest ^= mix(fingerprint(key), fingerprint(row)));
     }
-    let held = AckingEvent::StateHeld { task, transactions, is_restored, print };
+    let held = AckingEvent::StateHeld { task, transactions, is_restored, print: digest };
     env.cx.observe(Observation::Acking(held));
 }
 
@@ -480,14 +501,14 @@ fn is_source(role: &Role) -> bool {
     matches!(role, Role::Source(_))
 }
 
-/// Whether the broker has aborted the task's open transaction. The task keeps that time itself,
-/// because it sends a transaction only as a whole.
+/// Whether the broker would have aborted the task's open transaction after its timeout. The task
+/// tracks the timeout itself, because it sends each transaction as a whole.
 fn has_expired(runtime: &TaskRuntime, env: &Env) -> bool {
     let opened_at = runtime.progress.as_ref().and_then(|progress| progress.opened_at);
     opened_at.is_some_and(|at| env.cx.elapsed().since(at) > env.cluster.sink.transaction_timeout)
 }
 
-/// Counts executed tuples against the open poll of a group's member, or against a new one.
+/// Counts executed tuples against a consumer group member's current poll, or starts a new poll.
 fn take_from_poll(tuples: usize, runtime: &mut TaskRuntime, env: &mut Env) {
     let Some(interval) = env.cluster.max_poll_interval else { return };
     let open = runtime.progress.as_ref().and_then(|progress| progress.poll);
@@ -502,7 +523,9 @@ fn take_from_poll(tuples: usize, runtime: &mut TaskRuntime, env: &mut Env) {
     if poll.tuples == 0 {
         env.set_timer(runtime.id, Span::ZERO, TaskTimer::GroupPoll);
     }
-    runtime.progress.iter_mut().for_each(|progress| progress.poll = Some(poll));
+    if let Some(progress) = &mut runtime.progress {
+        progress.poll = Some(poll);
+    }
 }
 
 fn is_poll_overdue(runtime: &TaskRuntime, env: &Env) -> bool {

@@ -1,4 +1,7 @@
 //! The two interfaces of a recovery mechanism: a coordinator half and a task half.
+//!
+//! A generation is one numbered assignment of tasks to workers, which a restart replaces. Quiet
+//! time is time in which the cluster is idle, and which the simulator skips.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -36,6 +39,7 @@ pub(crate) enum CoordinatorAction {
     FailOver,
 }
 
+/// Coordinator half of a recovery mechanism.
 pub(crate) trait CoordinatorRecovery:
     CoordinatorRecoveryClone + fmt::Debug + Send + Sync
 {
@@ -60,11 +64,12 @@ pub(crate) trait CoordinatorRecovery:
     fn is_idle(&self) -> bool {
         true
     }
-    /// Returns the role in quiet time of the timers of one kind, while the mechanism is idle.
+    /// Returns how timers of this kind behave when quiet time is skipped, while the mechanism is
+    /// idle.
     fn timer_role(&self, _kind: u64, _: &CheckpointSettings) -> TimerRole {
         TimerRole::Deadline
     }
-    /// Moves the schedule past the empty checkpoints that a skip leaves out.
+    /// Delays the checkpoint schedule past the empty checkpoints that fall into skipped quiet time.
     fn delay_checkpoints(&mut self, _delay: Span) {}
     /// Called after a replicated command was applied.
     fn on_applied(

@@ -1,5 +1,6 @@
-//! Acking without commits, as in Storm's plain bolts: a record is replayed until its tuple tree is
-//! complete. State lives only in the task's memory, so only tasks whose worker survives keep it.
+//! Acking without state commits, as with Storm's ordinary bolts: a record is replayed until its
+//! tuple tree is complete. State lives only in the task's memory, so only tasks whose worker
+//! survives keep it.
 //!
 //! With `recovery = "replay"`, all tasks of a new generation start empty, and sources rewind to
 //! some time before their committed offsets. The replayed records rebuild the bolts' state. Storm's

@@ -7,6 +7,9 @@
 //! A checkpoint can be restored from a log that contains its marker: the frames up to the marker
 //! are replayed, and later ones are ignored. When the changes outgrow the state, the log is
 //! compacted: a new file is written next to it, synced, and renamed.
+//!
+//! Logical bytes are the size that the simulation charges for data, which can exceed its real
+//! length.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -72,6 +75,7 @@ impl Log {
         self.frames.offset
     }
 
+    /// Returns the frame to append for a checkpoint marker.
     pub fn marker_frame(&mut self, marker: MarkerRecord) -> Payload {
         self.frame(&FrameBody::Mark(marker), 0)
     }
@@ -90,8 +94,10 @@ impl Log {
     }
 }
 
+/// The point up to which a log is replayed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplayTarget {
+    /// The frame with this marker.
     At(CheckpointMarker),
     /// The last valid frame. The resulting state need not match any checkpoint.
     Newest,
@@ -105,16 +111,16 @@ pub fn recover(
     target: ReplayTarget,
 ) -> Option<(Vec<StoredEntry>, Vec<u8>)> {
     let file = fingerprint(file.as_bytes());
-    let (mut at, mut state, mut marker_data) = (0, BTreeMap::new(), Vec::new());
-    while let Some((offset, body, end)) = read_frame(file, contents, at)
-        && offset == at as u64
+    let (mut position, mut state, mut marker_data) = (0, BTreeMap::new(), Vec::new());
+    while let Some((offset, body, end)) = read_frame(file, contents, position)
+        && offset == position as u64
     {
         let marker = match FrameBody::decode(body)? {
-            FrameBody::Base(record, entries) if at == 0 => {
+            FrameBody::Base(record, entries) if position == 0 => {
                 state.extend(entries);
                 record
             }
-            FrameBody::Changes(changes) if at > 0 => {
+            FrameBody::Changes(changes) if position > 0 => {
                 for EntryChange { key, value } in changes {
                     match value {
                         Some(value) => state.insert(key, value),
@@ -123,7 +129,7 @@ pub fn recover(
                 }
                 None
             }
-            FrameBody::Mark(record) if at > 0 => Some(record),
+            FrameBody::Mark(record) if position > 0 => Some(record),
             _ => return None,
         };
         if let Some((mark, data)) = marker {
@@ -132,7 +138,8 @@ pub fn recover(
                 return Some((state.into_iter().collect(), marker_data));
             }
         }
-        at = end;
+        position = end;
     }
-    (target == ReplayTarget::Newest && at > 0).then(|| (state.into_iter().collect(), marker_data))
+    (target == ReplayTarget::Newest && position > 0)
+        .then(|| (state.into_iter().collect(), marker_data))
 }

@@ -4,6 +4,6 @@ stormglass_api::planted_bugs! {
     SLOT_LEFT_EMPTY = "slot-left-empty" from "STORM-255":
         "a supervisor gives a slot up if its port is still in use when a worker starts",
     OTHER_WORKERS_KILLED = "other-workers-killed" from "`pkill` on a shared machine":
-        "the supervisor of a killed topology also ends the workers of others on its machine, again \
-         and again",
+        "the supervisor of a killed topology keeps killing other topologies' workers on its \
+         machine",
 }

@@ -1,4 +1,10 @@
-//! Execution of a user's bolt: each tuple with the state of its key.
+//! A bolt task: calls the user's bolt for each tuple, with the state of the tuple's key, and fires
+//! its timers.
+//!
+//! Every execution has a *root*, normally the input record from which the tuple descends, and a
+//! *child* id within that record's lineage. A call that the clock triggers is a *round*, and gets a
+//! root of its own. A *hosted* bolt runs in an external runtime, such as a JVM. A *machine timer*
+//! is a timer of the simulated process, which wakes the task for the bolt's own timers.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -48,8 +54,8 @@ pub(crate) struct BoltTask {
     /// Whether the task has taken its snapshot for a savepoint that ends the job. Its timers are in
     /// that savepoint, and fire in the job that starts from it.
     pub(crate) is_stopped: bool,
-    /// The error of a child process, which ends the worker after [`EXIT_DELAY`].
-    pub(crate) child_error: Option<ComponentError>,
+    /// Error of the bolt's multilang subprocess, which makes the worker exit after [`EXIT_DELAY`].
+    pub(crate) subprocess_error: Option<ComponentError>,
     /// Look-ups in a service, if the bolt declares any.
     pub(crate) lookups: Option<Box<TaskLookups>>,
     /// Reads of other components' state, if the bolt declares any.
@@ -59,28 +65,33 @@ pub(crate) struct BoltTask {
 /// Delay before a task under back-pressure tries to fire its timers again.
 const STALLED_RETRY_DELAY: Span = Span::millis(10);
 
-/// Time for which Storm's worker outlives the error of a bolt's child. Meanwhile it delivers the
-/// tuples, acks and failures that the child has sent before.
+/// Time for which a Storm worker keeps running after a bolt's subprocess has failed. Meanwhile it
+/// delivers the tuples, acks and failures that the subprocess sent earlier.
 const EXIT_DELAY: Span = Span::millis(300);
 
-/// Fails the task. The first error of a child is only `kept` for [`BoltTask::exit`].
+/// Fails the task. The first error of a subprocess is instead stored in `deferred_error`, and
+/// [`BoltTask::exit`] fails the task later.
 #[cold]
-fn fail(error: ComponentError, kept: &mut Option<ComponentError>, cx: &mut Emitter) -> TaskResult {
+fn fail(
+    error: ComponentError,
+    deferred_error: &mut Option<ComponentError>,
+    cx: &mut Emitter,
+) -> TaskResult {
     let task = cx.task();
     if !cx.env.component(task).is_external || cx.has_failed() {
         return Err(cx.on_error(error));
     }
-    if kept.is_none() {
-        *kept = Some(error);
+    if deferred_error.is_none() {
+        *deferred_error = Some(error);
         cx.env.set_timer(task, EXIT_DELAY, TaskTimer::ProcessingTime);
     }
     Ok(())
 }
 
 impl BoltTask {
-    /// Fails the task if its child has failed.
+    /// Fails the task if its subprocess has failed.
     pub(crate) fn exit(&mut self, task: TaskId, outbox: &mut Outbox, env: &mut Env) -> TaskResult {
-        let Some(error) = self.child_error.take() else { return Ok(()) };
+        let Some(error) = self.subprocess_error.take() else { return Ok(()) };
         let mut cx = Emitter::new(task, None, None, outbox, env);
         begin_round(&mut self.timer_rounds, &mut cx);
         Err(cx.on_error(error))
@@ -102,12 +113,19 @@ impl BoltTask {
 
     pub(crate) fn assert_settled(&self, env: &Env) {
         self.inputs.assert_settled(env);
-        self.reads.iter().for_each(|reads| reads.assert_settled());
-        self.lookups.iter().for_each(|lookups| lookups.assert_settled(&self.inputs));
-        self.states.remote_ref().iter().for_each(|remote| remote.assert_settled(&self.inputs, env));
+        if let Some(reads) = &self.reads {
+            reads.assert_settled();
+        }
+        if let Some(lookups) = &self.lookups {
+            lookups.assert_settled(&self.inputs);
+        }
+        if let Some(remote) = self.states.remote_ref() {
+            remote.assert_settled(&self.inputs, env);
+        }
     }
 
-    /// Timers that come from a flush, a rollback or a changelog are armed with the next batch.
+    /// Asserts that a machine timer is set for the earliest processing-time timer. Exempts timers
+    /// that come from a flush, a rollback or a changelog, which are armed with the next batch.
     pub(crate) fn assert_timer_is_armed(&mut self, task: TaskId, env: &Env) {
         let timing = &env.component(task).timing;
         let arms_at_once = env.cluster.recovery.has_barriers() && !timing.flushes;
@@ -158,7 +176,7 @@ impl BoltTask {
             recorder.on_timers_fired(TimeDomain::Processing, until, &mut cx);
         }
         env.flush_observations();
-        // A flush only executes buffered tuples, whose CPU time is spent.
+        // A flush only executes buffered tuples, whose CPU time was already charged.
         if !env.component(task).timing.flushes {
             outbox.on_timers_fired(fired, env);
         }
@@ -175,12 +193,12 @@ impl BoltTask {
             true => cx.step(|| (StepKind::Timer { domain, at }, None), |cx| self.bolt.on_tick(cx)),
             false => cx.call(|cx| self.bolt.on_start(cx)),
         };
-        result.or_else(|error| fail(error, &mut self.child_error, &mut cx))?;
+        result.or_else(|error| fail(error, &mut self.subprocess_error, &mut cx))?;
         env.flush_observations();
         Ok(())
     }
 
-    /// Passes an event to the host of a hosted bolt.
+    /// Passes an event to the external runtime (such as a JVM) that runs a hosted bolt.
     #[cold]
     pub(crate) fn call_host(
         &mut self,
@@ -202,7 +220,7 @@ impl BoltTask {
         Ok(())
     }
 
-    /// Gives the restored state to the host, before the first input of any kind.
+    /// Passes the restored state to a hosted bolt's runtime, before its first input of any kind.
     #[cold]
     fn start_host(&mut self, task: TaskId, outbox: &mut Outbox, env: &mut Env) -> TaskResult {
         if core::mem::replace(&mut self.has_started, true) {
@@ -212,6 +230,8 @@ impl BoltTask {
         self.call_host(HostedInput::Start(state.cloned()), task, outbox, env)
     }
 
+    /// Executes a batch: passes its watermarks to the clock, and each other tuple to the bolt, with
+    /// the state of the tuple's key selected.
     #[inline(never)]
     pub(crate) fn execute(
         &mut self,
@@ -244,7 +264,9 @@ impl BoltTask {
         for (stream, tuples) in data.batch.by_stream() {
             let input = component.input(source, stream);
             let input = input.expect("only what a component subscribes to is sent to it");
-            if let Some(clock) = clock.as_mut().filter(|_| emitter.timing.stream == Some(stream)) {
+            if let Some(clock) = clock.as_mut()
+                && emitter.timing.stream == Some(stream)
+            {
                 for (head, values) in tuples {
                     cx.foreign_rows = rows.next().unwrap_or_default();
                     let mark = WatermarkEvent::from_value(&values[0]);
@@ -291,11 +313,12 @@ impl BoltTask {
                 }
                 if outcome.is_err() || cx.has_failed() {
                     let error = outcome.err().unwrap_or_else(ComponentError::failed);
-                    fail(error, &mut self.child_error, &mut cx)?;
+                    fail(error, &mut self.subprocess_error, &mut cx)?;
                 }
                 cx.finish_tuple(head, from);
             }
-            // One tuple per batch is enough to find the mistake, and keeps the loop fast.
+            // Detect a bolt that requests look-ups without declaring them. Checking one tuple per
+            // batch is enough, and keeps the loop fast.
             if self.lookups.is_none() && !tuple.values.is_empty() {
                 cx.call(|_| {
                     if self.bolt.request(&tuple).is_some() {
@@ -304,7 +327,8 @@ impl BoltTask {
                 });
             }
         }
-        if let Some(recorder) = recorder.as_mut().filter(|_| component.timing.has_processing_timers)
+        if let Some(recorder) = recorder.as_mut()
+            && component.timing.has_processing_timers
         {
             report_no_timer_due(recorder, &mut cx);
         }
@@ -315,7 +339,8 @@ impl BoltTask {
     }
 }
 
-/// Tells the audit if no processing-time timer is due, so that it finds one that was never set.
+/// If no processing-time timer is due, reports that to the operator audit, so that the audit can
+/// detect a timer that was never set.
 #[cold]
 fn report_no_timer_due(recorder: &mut Recorder, cx: &mut Emitter) {
     let now = cx.peek_clock() / 1_000_000;
@@ -325,7 +350,7 @@ fn report_no_timer_due(recorder: &mut Recorder, cx: &mut Emitter) {
     }
 }
 
-/// Starts an execution that the clock causes. It has a root of its own, and no tuple tree.
+/// Starts an execution that is triggered by the clock. It has its own root and no tuple tree.
 fn begin_round(rounds: &mut u32, cx: &mut Emitter) {
     *rounds += 1;
     let (task, generation) = (cx.task(), cx.env.generation);
@@ -350,38 +375,42 @@ fn on_time_mark(
     cx.begin_watermark(head.root, head.child);
     cx.observe_executed(from.into(), None);
     cx.outbox.begin_tree(head.tree);
-    let (now, status) = clock.on_event(from, mark, |bug| cx.is_planted(bug));
+    let (watermark, status) = clock.on_event(from, mark, |bug| cx.is_planted(bug));
     cx.store_clock(clock);
     let mut fired = 0;
-    if let Some(now) = now {
+    if let Some(watermark) = watermark {
         if cx.is_traced {
             cx.report_step(StepKind::Advance { from, mark: mark.to_value() });
         }
         let forwards_first = cx.is_planted(bugs::WATERMARK_OVERTAKES_RESULTS);
         if forwards_first {
-            cx.emit_mark(WatermarkEvent::Watermark(now));
+            cx.emit_mark(WatermarkEvent::Watermark(watermark));
         }
         let mut key = Key::new();
-        while let Some(at) = cx.next_event_timer(now, &mut key) {
+        while let Some(at) = cx.next_event_timer(watermark, &mut key) {
             fired += 1;
             fire(bolt, recorder, &Timer { domain: TimeDomain::Event, at, key: &key }, cx)?;
         }
         if let Some(recorder) = recorder {
-            recorder.on_timers_fired(TimeDomain::Event, now, cx);
+            recorder.on_timers_fired(TimeDomain::Event, watermark, cx);
         }
         if !forwards_first {
-            cx.emit_mark(WatermarkEvent::Watermark(now));
+            cx.emit_mark(WatermarkEvent::Watermark(watermark));
         }
     } else if mark == WatermarkEvent::Watermark(END)
         && let Some(inputs) = &mut cx.outbox.end_to_repeat
     {
+        // The final watermark may have been lost in a restart. Send it again once every input has
+        // ended again.
         inputs.on_event(from, mark, |_| false);
         if inputs.watermark() == END {
             cx.outbox.end_to_repeat = None;
             cx.emit_mark(mark);
         }
     }
-    status.into_iter().for_each(|status| cx.emit_mark(status));
+    if let Some(status) = status {
+        cx.emit_mark(status);
+    }
     cx.outbox.ack_executed(head, from);
     Ok(fired)
 }

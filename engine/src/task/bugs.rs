@@ -20,7 +20,7 @@ stormglass_api::planted_bugs! {
         "a late barrier of an aborted checkpoint ends the recording of in-flight data for the next \
          one",
     UNREADABLE_FORGOTTEN = "unreadable-forgotten" from "FLINK-7783":
-        "a checkpoint that cannot be read while the store is unreachable is given up for good",
+        "a checkpoint is discarded as lost when its store is only unreachable",
     OPERATOR_STATE_LOST = "operator-state-lost" from "an operator that restores only keyed state":
         "a restore ignores operator state and broadcast state",
     TTL_IGNORED = "ttl-ignored" from "a time-to-live that only the cleanup checks":
@@ -33,7 +33,7 @@ stormglass_api::planted_bugs! {
         from "TwoPhaseCommitSinkFunction: an aborted checkpoint must not abort the transaction":
         "a sink drops its transaction when the checkpoint is aborted",
     FLUSH_NOT_AWAITED = "flush-not-awaited" from "FlinkKafkaProducer: setFlushOnCheckpoint(false)":
-        "a sink acknowledges a checkpoint before the receiver has confirmed its earlier records",
+        "a sink acknowledges a checkpoint before the sink system has confirmed its earlier records",
     FETCHED_OFFSET_UNCHECKED = "fetched-offset-unchecked"
         from "Kafka's fetch protocol: an answer starts with the batch that contains the offset":
         "a source does not check the offsets of the records that it receives",
@@ -42,9 +42,9 @@ stormglass_api::planted_bugs! {
     OFFSET_RESET_SILENT = "offset-reset-silent" from "Kafka's auto.offset.reset=earliest":
         "a source whose next record was deleted silently continues with the earliest one left",
     SINK_WINDOW_IGNORED = "sink-window-ignored" from "a sink without back-pressure":
-        "a sink ignores back-pressure from the receiver",
+        "a sink ignores back-pressure from the sink system",
     CREDITS_HELD_BACK = "credits-held-back" from "like FLINK-16641":
-        "credits for a worker wait with a batch that itself waits for credit",
+        "credits are piggybacked on a batch that itself waits for credit",
     OPEN_BATCH_LEFT_BEHIND = "open-batch-left-behind"
         from "an unaligned checkpoint without the buffer that is being filled":
         "a barrier overtakes the batch that is being filled, whose tuples are neither before the \
@@ -58,7 +58,7 @@ stormglass_api::planted_bugs! {
     NEWEST_TRANSACTION_RECOVERED = "newest-transaction-recovered" from "like FLINK-29627":
         "a restored sink commits only the newest of several pre-committed transactions",
     NEXT_READ_AGAIN = "next-read-again" from "storm-contrib#36":
-        "a source that reads a failed record again reads the next one again, too",
+        "a source that replays a failed record also replays the next one",
     LOCAL_LOAD_IGNORED = "local-load-ignored" from "STORM-3602":
         "a load-aware grouping treats all tasks of its own worker as idle",
     PENDING_FORGOTTEN = "pending-forgotten" from "a spout that is opened anew":
@@ -67,15 +67,15 @@ stormglass_api::planted_bugs! {
         "event time starts again after a restore, and closed windows open again",
     WATERMARK_OVERTAKES_RESULTS = "watermark-overtakes-results"
         from "a watermark that is forwarded first":
-        "a bolt forwards a watermark before it calls the timers up to it",
+        "a bolt forwards a watermark before it fires the timers that are due",
     TIMER_TOO_LATE = "timer-too-late" from "an off-by-one error":
-        "a timer is called when event time has passed it, not when it has reached it",
+        "a timer fires when the watermark passes its time, not when it reaches it",
     TIMERS_NOT_RESTORED = "timers-not-restored" from "a timer service without its snapshot":
-        "restored timers are never called",
+        "restored timers never fire",
     DELETED_TIMER_KEPT = "deleted-timer-kept" from "a timer that cannot be cancelled":
-        "a deleted timer is called",
-    CALLED_TIMER_KEPT = "called-timer-kept" from "a timer that only memory forgets":
-        "a timer that was called stays in the state, and is called again after a restore",
+        "a deleted timer still fires",
+    CALLED_TIMER_KEPT = "called-timer-kept" from "a timer deleted only in memory":
+        "a fired timer stays in the state, and fires again after a restore",
     STALE_WATERMARK_SEEN = "stale-watermark-seen" from "a watermark that is cached per batch":
         "a bolt sees a new watermark only with the next batch, and counts late tuples",
     SOURCE_TIME_FORGOTTEN = "source-time-forgotten" from "FLINK-5601, for sources":
@@ -83,16 +83,16 @@ stormglass_api::planted_bugs! {
     DRAIN_ENDS_ONE_PARTITION = "drain-ends-one-partition" from "a last watermark for one split":
         "a drained source ends only its first partition, so the last windows never close",
     IDLENESS_SKIPPED = "idleness-skipped" from "a deadline that has no timer":
-        "a source lets quiet time be skipped in which a partition becomes idle, so rows are late",
+        "skipping quiet time misses a partition's idleness timeout, so rows are late",
     END_OF_INPUT_MISSED = "end-of-input-missed" from "a bounded input without a last watermark":
         "a source does not report the end of its input, and the last windows stay open",
     OUTDATED_ROWS_READ = "outdated-rows-read" from "an LSM tree with an old list of files":
-        "with remote state, a task reads rows from the files that it has read first, though newer \
-         ones have other versions",
+        "with remote state, a task keeps reading stale rows from its first files, although newer \
+         files replace them",
     WAITING_BATCH_OVERTAKEN = "waiting-batch-overtaken" from "asynchronous state without order":
-        "with remote state, a batch overtakes one of its channel that waits for rows",
+        "with remote state, a batch overtakes an earlier one on its channel that waits for rows",
     CHANGED_ROWS_DROPPED = "changed-rows-dropped" from "a cache that drops what it has not written":
-        "with remote state, rows that no checkpoint has are dropped when there are too many",
+        "with remote state, a full cache evicts rows that are in no checkpoint yet",
     ACKER_WITHOUT_TICKS = "acker-without-ticks" from "STORM-2786":
         "an acker gets no ticks, and never forgets incomplete trees",
     FAIL_TAKEN_FOR_ACK = "fail-taken-for-ack" from "a bolt wrapper that swallows FailedException":
@@ -100,16 +100,15 @@ stormglass_api::planted_bugs! {
     LATE_ANCHOR_IGNORED = "late-anchor-ignored" from "Storm's guarantee of message processing":
         "a tuple that is anchored to an earlier one is not part of its tree",
     ACKED_ON_RETURN = "acked-on-return" from "Storm's BasicBoltExecutor around a rich bolt":
-        "the tuples of a bolt that acks by itself are acked when `execute` returns",
+        "the tuples of a bolt that acks manually are acked when `execute` returns",
     BATCH_END_FORGOTTEN = "batch-end-forgotten" from "a transactional spout without its metadata":
         "a restored transactional spout does not know where its batch ends, and replays it with \
          other records",
     OLD_OWNER_ANSWERS = "old-owner-answers" from "a request without its generation":
-        "a task that reads state of another component takes the answer of an owner of an older \
-         generation",
-    WRITES_PASS_BARRIERS = "writes-pass-barriers" from "a write beside the flow of tuples":
-        "a task executes what others write to its state even if the channel waits for a barrier, \
-         so that it counts again after a restart",
+        "a task that reads another component's state accepts a reply from an older generation",
+    WRITES_PASS_BARRIERS = "writes-pass-barriers" from "a write that bypasses barrier alignment":
+        "a task applies other components' writes to its state during barrier alignment, so they \
+         are applied twice after a restart",
     LOCAL_STATE_OVERLOOKED = "local-state-overlooked" from "a range that ends too early":
         "a task does not look for the local snapshot of the last generation, and downloads it",
 }

@@ -1,4 +1,7 @@
 //! Progress of a task through its inbox and its transactions, under changelog-based recovery.
+//!
+//! As in Kafka Streams, tasks exchange tuples through topics. A task's inbox is the topic that
+//! holds its input.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -36,14 +39,14 @@ pub(crate) struct ChangelogProgress {
     /// In a consumer group: the last poll, until the thread is free for the next one.
     pub(crate) poll: Option<OpenPoll>,
     /// Whether a new assignment blocks the task.
-    pub(crate) is_handing_over: bool,
+    pub(crate) is_rebalancing: bool,
     /// Copy of the changelog on the local disk, if any.
     pub(crate) local: Option<LocalChangelog>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OpenPoll {
-    /// Time after which the thread is no longer a member.
+    /// Time after which the thread drops out of the consumer group (`max.poll.interval.ms`).
     pub(crate) deadline: Instant,
     /// Number of polled tuples that are not executed yet.
     pub(crate) tuples: usize,

@@ -1,5 +1,10 @@
 //! A task's interface to user code: the collector, the keyed state of the current key, and the
 //! task's operator state.
+//!
+//! Each input is identified by its *root*, the source record from which it descends, and its
+//! *child* id within that record's lineage. An emitted tuple gets an id derived from its parent's.
+//! With acking, a tuple is *held* if the bolt acks it after `execute` has returned. A *step* is one
+//! call of user code, which a traced run records. A *cell* is one declared state.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -82,9 +87,9 @@ pub(crate) struct Emitter<'a, 'b, 'c> {
     pub(crate) sender: TaskId,
     /// Options of the emission in progress.
     options: Option<Box<EmitOptions>>,
-    /// The input of a hosted bolt, if that is no tuple.
+    /// The input of a hosted bolt, if it is not a tuple.
     pub(crate) hosted_event: Option<Box<HostedInput>>,
-    /// The timer that the host has last asked for.
+    /// The processing-time timer that a hosted bolt last requested.
     pub(crate) hosted_timer: Option<i64>,
 }
 
@@ -154,6 +159,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         let is_plain = component.default_stream == Some(StreamId(0));
         Emitter {
             plain_arity: if is_plain { component.streams[0].fields.0.len() } else { usize::MAX },
+            // One bit per stream, not counting the internal stream of watermarks.
             declared_streams: ((1u32 << declared.min(16)) - 1) as u16,
             has_bugs: env.cx.has_bugs(),
             env,
@@ -182,7 +188,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
     }
 
-    /// Returns whether a planted bug acts here, and counts the occasion.
+    /// Returns whether a planted bug is enabled, and records that its site was reached.
     #[inline(always)]
     pub(crate) fn is_planted(&mut self, bug: PlantedBug) -> bool {
         self.has_bugs && self.env.cx.bug(bug)
@@ -215,11 +221,12 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         if self.is_traced {
             self.count_step();
         }
-        // Only an error is moved: the copy of a whole outcome would wait for all earlier writes.
+        // Move only the error: copying the whole result would stall the CPU on earlier stores.
         result?;
         Ok(())
     }
 
+    /// Calls user code, and reports the step with the state before and after it.
     #[cold]
     #[inline(never)]
     fn traced_step<T>(
@@ -241,11 +248,13 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         result
     }
 
+    /// Adds the last step to the task's counts of received and emitted tuples. A record for which a
+    /// spout emits nothing is reported at once, as filtered.
     #[inline(never)]
     fn count_step(&mut self) {
         let (task, is_read) = (self.task, self.component.is_spout());
-        let none = CountedSteps { task, received: 0, emitted: 0, filtered: None };
-        let steps = self.env.counted_steps.get_or_insert(none);
+        let empty_counts = CountedSteps { task, received: 0, emitted: 0, filtered: None };
+        let steps = self.env.counted_steps.get_or_insert(empty_counts);
         steps.received += u64::from(is_read || self.input.number > 0);
         steps.emitted += self.emitted;
         if is_read && self.emitted == 0 {
@@ -319,7 +328,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         MessageId { generation: self.env.generation, number: self.input.number }
     }
 
-    /// Whether the bolt failed the tuple without acking, so that only a restart can replay it.
+    /// Whether the bolt failed the tuple in a job that does not use acking, so that only a restart
+    /// can replay it.
     #[inline]
     pub(crate) fn has_failed(&self) -> bool {
         self.input.verdict == Some(TreeVerdict::Failed)
@@ -344,6 +354,8 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
     }
 
+    /// Fails the current tuple if the bolt has done so, and otherwise holds it until the bolt acks
+    /// it.
     #[cold]
     fn hold_or_fail(&mut self, head: &Head, from: TaskId) {
         let Execution { next_child, used_streams, unanchored_streams, number, verdict, .. } =
@@ -367,7 +379,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             self.env.cx.detail(&Detail::UntrackedFailed { task: self.task, root: head.root });
         }
         let acks = self.is_planted(bugs::FAIL_TAKEN_FOR_ACK);
-        self.outbox.ack(head, Some(edges).filter(|_| acks));
+        self.outbox.ack(head, acks.then_some(edges));
     }
 
     /// Returns the sequence number of a tuple, or `u64::MAX` if it is of another generation.
@@ -380,7 +392,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     #[cold]
     fn next_unanchored_child(&mut self, stream: StreamId) -> Child {
         self.charge();
-        // At a watermark these numbers are interleaved, too.
+        // During a watermark, unanchored child numbers are interleaved between tasks too.
         let stride = self.input.child_increment;
         let first = UNANCHORED_BASE + self.input.next_child % stride;
         let Execution {
@@ -469,7 +481,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         self.keyed.as_deref_mut().filter(|_| !self.input.is_broadcast)
     }
 
-    /// Announces the key hashes of the next tuples.
+    /// Prefetches the keyed state of the next tuples, given their key hashes.
     #[inline]
     pub(crate) fn prefetch(&mut self, hashes: impl Iterator<Item = i32>) {
         if let Some(keyed) = &mut self.keyed {
@@ -596,7 +608,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         assert!(
             cell.kind != CellKind::Broadcast || self.input.is_broadcast,
             "component `{component}` writes broadcast state `{}` for a tuple that only one of its \
-             tasks gets: write it for tuples of an input grouped by all",
+             tasks receives: write it only for inputs with the `all` grouping",
             cell.name,
         );
         match &mut self.operator {
@@ -618,11 +630,11 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         let component = &self.component.name;
         if self.component.is_keyed() {
             panic!(
-                "component `{component}` uses keyed state `{state}` for a tuple that every task \
-                 gets: it has no key"
+                "component `{component}` uses keyed state `{state}` for a broadcast tuple, which \
+                 has no key"
             );
         }
-        panic!("component `{component}` has declared no keyed state, and uses `{state}`")
+        panic!("component `{component}` uses keyed state `{state}`, but declares no keyed state")
     }
 
     /// Returns the declared streams that received no anchored tuple, as bits.
@@ -665,7 +677,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 #[cold]
 #[inline(never)]
 fn panic_ttl_access(state: &str, remedy: &str) -> ! {
-    panic!("state `{state}` expires: {remedy}")
+    panic!("state `{state}` has a time-to-live: {remedy}")
 }
 
 impl Collector for Emitter<'_, '_, '_> {
@@ -729,7 +741,7 @@ impl RecordingHost for Emitter<'_, '_, '_> {
         self.env.cx.wall_clock().nanos() as i64
     }
     fn report_audit(&mut self, event: &AuditEvent) {
-        // A panic of the auditor is not the user's.
+        // A panic in the audit must not be blamed on user code.
         let user_task = self.env.user_task.take();
         self.env.cx.detail(event);
         self.env.user_task = user_task;
@@ -757,13 +769,13 @@ impl SpoutContext for Emitter<'_, '_, '_> {
 impl BoltContext for Emitter<'_, '_, '_> {
     fn get(&self, state: ValueState) -> Option<&Value> {
         if state.ttl.is_some() {
-            panic_ttl_access(state.name, "read it by its own get");
+            panic_ttl_access(state.name, "read it with its own `get` method");
         }
         self.keyed.as_deref().filter(|_| !self.input.is_broadcast)?.get(state.slot)
     }
     fn put(&mut self, state: ValueState, value: Value) {
         if state.ttl.is_some() {
-            panic_ttl_access(state.name, "write it by its own put");
+            panic_ttl_access(state.name, "write it with its own `put` method");
         }
         if let (&Value::Int(number), Some(keyed)) = (&value, self.state()) {
             // Moving the caller's value would stall, see `Value::push_to`.
@@ -837,11 +849,12 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if !state.is_some_and(|state| state.change_timer(domain, at, sets)) {
             let component = &self.component.name;
             panic!(
-                "component `{component}` sets a timer where it cannot: declare `.{declare}()`, \
-                 and set them for tuples that have a key"
+                "component `{component}` cannot set a timer here: declare `.{declare}()`, and set \
+                 timers only for keyed tuples"
             );
         }
         let is_tuple = self.input.number != 0;
+        // Report an event-time timer that a tuple sets at or behind the watermark.
         if at <= self.watermark && sets && domain == TimeDomain::Event && is_tuple {
             let (bolt, watermark) = (self.component.id, self.watermark);
             self.env.cx.detail(&Detail::TimerOverdue { bolt, watermark, due: at });
@@ -899,6 +912,8 @@ impl BoltContext for Emitter<'_, '_, '_> {
             self.outbox.swap_tree(before);
             return;
         };
+        // Resume the anchor's execution for this one emission, so that the tuple gets the anchor's
+        // root, tree and next child id. Then switch back.
         let HeldTuple { head, edges, next_child, used_streams } = held;
         self.note(|step| step.held.push((head.root, HeldUse::Anchored)));
         let anchor_execution = Execution::new(head.root, head.child);

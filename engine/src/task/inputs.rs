@@ -1,6 +1,9 @@
 //! The receiving side of a task: its channels, its queue of batches, and credits.
 //!
 //! `barrier_alignment` handles barriers that wait behind data, and `unaligned` those that overtake.
+//!
+//! A *channel* connects one sending task to this task. The sender spends one *credit* per tuple,
+//! and this task returns it after executing the tuple. The *window* is a channel's total credit.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -21,6 +24,7 @@ pub(crate) mod unaligned;
 use barrier_alignment::BarrierCount;
 use unaligned::UnalignedCheckpoint;
 
+/// Entry of `channel_from` for a task that does not send to this one.
 const NO_CHANNEL: u16 = u16::MAX;
 
 /// The receiving side of one task for one attempt.
@@ -145,9 +149,9 @@ impl Inputs {
     ) -> Option<usize> {
         let mut seen = alloc::vec![false; self.channels.len()];
         self.queue.iter().position(|(number, data)| {
-            let at = self.channel_index(data.from);
-            let is_behind_another = core::mem::replace(&mut seen[at], true) && !overtakes;
-            !is_behind_another && !self.channels[at].is_blocked && is_ready(*number)
+            let channel = self.channel_index(data.from);
+            let is_behind_another = core::mem::replace(&mut seen[channel], true) && !overtakes;
+            !is_behind_another && !self.channels[channel].is_blocked && is_ready(*number)
         })
     }
 
@@ -179,7 +183,8 @@ impl Inputs {
         let channel = &mut self.channels[at];
         assert!(!channel.is_blocked, "nothing behind a barrier is executed during alignment");
         channel.credit_owed += data.batch.len() as u32;
-        // Only the sender knows a window in bytes, so each batch returns its credit at once.
+        // Only the sender knows the size of a byte-based window, so each batch returns its credit
+        // immediately.
         let flow = &env.cluster.flow;
         let window = if flow.buffers.is_some() { 0 } else { flow.credits };
         if channel.credit_owed == 0 || channel.credit_owed < window / 4 {

@@ -1,4 +1,7 @@
 //! A worker's connections, and the environment in which its tasks run.
+//!
+//! An *observation* is an event that is reported to the checkers. A *lane* is a simulated thread;
+//! lane 0 is the worker's main thread.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -77,6 +80,7 @@ pub(crate) struct Env<'a, 'b> {
     pub(crate) user_task: Option<TaskId>,
     pub(crate) links: &'a mut Links,
     pub(crate) cluster: &'a Arc<Cluster>,
+    /// The connection to the leading coordinator, if there is one.
     pub(crate) control: &'a mut Option<Link>,
     /// Load statistics of the tasks, if the scheduler is load-based.
     pub(crate) load_stats: &'a mut Option<LoadCounter>,
@@ -88,7 +92,7 @@ pub(crate) struct Env<'a, 'b> {
     pub(crate) restored: Option<CheckpointId>,
     /// The deployment that started these tasks.
     pub(crate) deployment: &'a Deployment,
-    /// The newest assignment. A task that it has spared has an older `generation`.
+    /// The newest assignment. A task that survived its restart has an older `generation`.
     pub(crate) assignment: &'a Assignment,
     /// Location of each task, by task id minus 1.
     pub(crate) locations: &'a [TaskLocation],
@@ -166,7 +170,8 @@ impl<'a, 'b> Env<'a, 'b> {
         self.flush_observations();
     }
 
-    /// A batch has one kind of observation, except that executions come with their `Ended`.
+    /// Reports the buffered observations. A reported batch has only one kind of observation, except
+    /// that executions come with their `Ended`.
     #[inline(never)]
     fn report_buffered(&mut self) {
         if core::mem::take(&mut self.has_mixed_observations) {
@@ -247,9 +252,9 @@ impl<'a, 'b> Env<'a, 'b> {
     }
 
     #[inline]
-    pub(crate) fn report_time(&mut self, task: TaskId, on: Spent, time: Span) {
+    pub(crate) fn report_time(&mut self, task: TaskId, activity: Spent, time: Span) {
         if !time.is_zero() {
-            self.cx.detail(&TimeSpent { task, generation: self.generation, on, time });
+            self.cx.detail(&TimeSpent { task, generation: self.generation, on: activity, time });
         }
     }
 
@@ -265,8 +270,9 @@ impl<'a, 'b> Env<'a, 'b> {
     /// Returns the size of tuples in flight, which is at least their space in network buffers.
     pub(crate) fn in_flight_bytes(&self, piece: &InFlight) -> u64 {
         let buffers = self.cluster.flow.buffers;
-        let each = buffers.map_or(0, |buffers| buffers.tuple_bytes(self.component(piece.to)));
-        piece.batch.size().max(each * piece.batch.len() as u64)
+        let bytes_per_tuple =
+            buffers.map_or(0, |buffers| buffers.tuple_bytes(self.component(piece.to)));
+        piece.batch.size().max(bytes_per_tuple * piece.batch.len() as u64)
     }
 
     /// Client of the service of the task's component.
@@ -290,7 +296,8 @@ impl<'a, 'b> Env<'a, 'b> {
             is_changelog: false,
         };
         let (cx, links, control) = (&mut *self.cx, &mut self.links.clients, &mut *self.control);
-        let timer_token = |id: ClientId, own| Token::Client(id.task, id.generation, own).pack();
+        let timer_token =
+            |id: ClientId, client_token| Token::Client(id.task, id.generation, client_token).pack();
         ServiceClient { id, nodes, cx, cluster, links, control, timer_token }
     }
 }

@@ -1,13 +1,13 @@
 //! Local copy of a task's changelog, as in Kafka Streams and Samza: the full state at some
 //! transaction, followed by the changes of later ones. A process that restarts on the same machine
-//! fetches only the remainder from the receiver.
+//! fetches only the remainder from the sink system.
 //!
-//! Only transactions that are durable at the receiver are written, so the file always holds a valid
-//! earlier state, even if the task has run elsewhere since. Appends are not synced: after a power
-//! loss the file ends at the torn frame. (Kafka Streams with exactly-once deletes its local state
-//! after a crash, because that state includes uncommitted changes.)
+//! Only transactions that are durable at the sink system are written, so the file always holds a
+//! valid earlier state, even if the task has run elsewhere since. Appends are not synced: after a
+//! power loss the file ends at the torn frame. (Kafka Streams with exactly-once deletes its local
+//! state after a crash, because that state includes uncommitted changes.)
 //!
-//! With the backend `embedded`, the copy is a store of rows instead: see `embedded`.
+//! With the backend `embedded`, the copy is a key-value store instead: see `embedded`.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -120,13 +120,13 @@ impl LocalChangelog {
         bytes_per_key: Option<u64>,
     ) -> Payload {
         // Simulated size that has no real bytes.
-        let rest = size.saturating_sub(changes.encoded_size());
+        let padding = size.saturating_sub(changes.encoded_size());
         let changes = changes.encode().bytes().to_vec();
         let transactions = self.next_transaction;
         let entry = FrameEntry { transactions, inbox_offset, changes, bytes_per_key };
         let frame = self.frames.next_frame(entry.changes.len() + 64, |out| entry.put(out));
         let length = frame.len() as u64;
-        Payload::with_size(frame, length + rest)
+        Payload::with_size(frame, length + padding)
     }
 }
 
@@ -140,19 +140,23 @@ pub(crate) fn read(task: TaskId, env: &mut Env) -> Option<(u64, TopicState)> {
         return None;
     }
     let bytes = read_file(&file, lane, env).ok()?;
-    let (mut at, mut last, mut changelog) = (0, None, Changelog::default());
-    while let Some((written_at, body, end)) = read_frame(fingerprint(file.as_bytes()), &bytes, at) {
-        let entry = FrameEntry::decode(body).filter(|_| written_at == at as u64);
+    // Replay the frames up to the first invalid one. The first holds the full state, and the others
+    // hold changes.
+    let (mut offset, mut covered, mut changelog) = (0, None, Changelog::default());
+    while let Some((written_at, body, end)) =
+        read_frame(fingerprint(file.as_bytes()), &bytes, offset)
+    {
+        let entry = FrameEntry::decode(body).filter(|_| written_at == offset as u64);
         let Some(FrameEntry { transactions, inbox_offset, changes, bytes_per_key }) = entry else {
             break;
         };
         let Some(changes) = Snapshot::decode(&Payload::new(changes)) else { break };
-        match last {
+        match covered {
             None => changelog = Changelog::new(changes, bytes_per_key),
             Some(_) => changelog.add(&changes, None),
         }
-        (last, at) = (Some((transactions, inbox_offset)), end);
+        (covered, offset) = (Some((transactions, inbox_offset)), end);
     }
-    let (transactions, inbox_offset) = last?;
+    let (transactions, inbox_offset) = covered?;
     Some((transactions, TopicState { inbox_offset, snapshot: changelog.compacted().clone() }))
 }

@@ -1,5 +1,8 @@
-//! Drives the [`AsyncLookup`] of a bolt's service. See
-//! [`lookup`](stormglass_cluster::connector::lookup).
+//! Asynchronous lookups of a bolt in an external service: drives the connector's [`AsyncLookup`].
+//! See [`lookup`](stormglass_cluster::connector::lookup).
+//!
+//! Batches stay in the input queue, where each has a sequence number, until all look-ups of their
+//! tuples are answered. A look-up that times out is sent again.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -29,7 +32,8 @@ pub(crate) struct TaskLookups {
     task: TaskId,
     client: Box<dyn AsyncLookup>,
     capacity: usize,
-    /// Whether batches of different channels must keep their order, too, as in a changelog's inbox.
+    /// Whether batches must be executed in order of arrival even across channels. That is so with
+    /// changelog-based recovery, where a task reads all its input from one topic.
     is_one_queue: bool,
     last_id: u32,
     /// Sequence number of the next queued batch to inspect.
@@ -122,9 +126,9 @@ impl TaskLookups {
             ClientEvent::Timer(_) => {
                 self.is_timer_set = false;
                 let now = env.cx.now();
-                let mut due = self.sent.pending.clone();
-                due.retain(|_, (_, at)| *at <= now);
-                for (lookup, _) in due.into_values() {
+                let mut timed_out = self.sent.pending.clone();
+                timed_out.retain(|_, (_, deadline)| *deadline <= now);
+                for (lookup, _) in timed_out.into_values() {
                     if self.sent.pending.contains_key(&lookup.id) {
                         self.send(&PendingLookup { attempt: lookup.attempt + 1, ..lookup }, env);
                     }
@@ -162,11 +166,13 @@ impl TaskLookups {
         self.current = ids.map(|id| self.sent.answers.remove(&id?).flatten()).collect();
     }
 
-    /// Appends each tuple's answer to the `reads` rows of other components' state that it has.
+    /// Appends each tuple's lookup result to its `reads` rows of other components' state.
     pub(crate) fn append_answers(&mut self, rows: &ForeignRows, reads: usize) -> ForeignRows {
         let answers = core::mem::take(&mut self.current).into_iter().enumerate();
         answers
-            .flat_map(|(at, answer)| rows[at * reads..][..reads].iter().cloned().chain([answer]))
+            .flat_map(|(tuple, answer)| {
+                rows[tuple * reads..][..reads].iter().cloned().chain([answer])
+            })
             .collect()
     }
 }

@@ -1,4 +1,9 @@
 //! The emitting side of a task: routing and batching.
+//!
+//! There is one *channel* per receiving task. Tuples collect in its *open batch*, which is sent
+//! when it is full, when the flush timer fires, or before a barrier. A channel is *stalled* while a
+//! batch waits for credit. With acking, each sent tuple is an *edge* of its record's tuple tree,
+//! and the acker tracks the XOR of all edge ids, as in Storm.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -7,7 +12,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::grouping::{Locality, Route, Router, RouterContext};
 use stormglass_api::ids::{Child, Root, StreamId, TaskId, Tree};
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_api::time::task_watermark::WatermarkValve;
 use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_api::tuple::{Batch, Head, OpenBatch};
@@ -39,6 +44,7 @@ use window::CreditWindow;
 
 /// Approximate interval at which load-aware routers are updated (Storm's `refreshLoadTimer`).
 const LOAD_REFRESH: Span = Span::secs(1);
+/// Entry of `channel_to` for a task to which this one does not send.
 const NO_CHANNEL: u16 = u16::MAX;
 
 /// The emitting side of one task for one attempt.
@@ -76,8 +82,9 @@ pub(crate) struct Outbox {
     firing_timers: u64,
     /// Whether the last execution fired timers.
     has_timer_results: bool,
-    /// Event time by the marks of this generation alone, if a bolt sent its final watermark in an
-    /// older one. It may be lost, so it is sent again when all channels have ended again.
+    /// Set if a bolt sent its final watermark in an older generation, where it may have been lost.
+    /// Tracks only this generation's watermarks, so that the final one is sent again once all input
+    /// channels have ended again.
     pub(crate) end_to_repeat: Option<Box<WatermarkValve>>,
     calls: PendingCalls,
     /// Sequence number of the last executed tuple, within this task and generation.
@@ -104,7 +111,8 @@ struct Channel {
     credit: i64,
     /// Batches that wait for credit or for calls, in order.
     queue: VecDeque<Arc<Data>>,
-    /// For the last batches of `queue`: the end of the calls for which each is held.
+    /// For the last batches of `queue`: the time at which the asynchronous calls that hold each
+    /// batch back complete.
     held: VecDeque<Instant>,
     /// Whether a batch has waited for credit since the last load update.
     has_stalled: bool,
@@ -261,8 +269,8 @@ impl Outbox {
         env: &mut Env,
     ) {
         let (arity, tree) = (values.len() as u16, self.tree);
-        for at in 0..self.routers.len() {
-            let router = &mut self.routers[at];
+        for router_index in 0..self.routers.len() {
+            let router = &mut self.routers[router_index];
             if router.stream != stream {
                 continue;
             }
@@ -271,23 +279,28 @@ impl Outbox {
                 let head = Head { root, child, hash, stream, arity, tree };
                 self.add(self.channel_to[to.index()], head, values);
             } else {
-                self.route(at, Head { root, child, hash: 0, stream, arity, tree }, values, env);
+                self.route(
+                    router_index,
+                    Head { root, child, hash: 0, stream, arity, tree },
+                    values,
+                    env,
+                );
             }
         }
     }
 
     /// Routes a tuple by the router at this index, with any grouping.
     #[inline(never)]
-    fn route(&mut self, at: usize, head: Head, values: &[Value], env: &mut Env) {
-        match self.routers[at].route(values) {
-            Route::One(to, hash) => self.add_for(at, to, Head { hash, ..head }, values),
+    fn route(&mut self, router_index: usize, head: Head, values: &[Value], env: &mut Env) {
+        match self.routers[router_index].route(values) {
+            Route::One(to, hash) => self.add_for(router_index, to, Head { hash, ..head }, values),
             Route::Random(to, index) => {
-                self.add_for(at, to, head, values);
+                self.add_for(router_index, to, head, values);
                 let (task, generation, word) = (self.task, env.generation, index.into());
                 env.buffer_observation(Observation::Answered { task, generation, word });
             }
             Route::Several(targets) => {
-                targets.into_iter().for_each(|to| self.add_for(at, to, head, values));
+                targets.into_iter().for_each(|to| self.add_for(router_index, to, head, values));
             }
         }
     }
@@ -301,11 +314,11 @@ impl Outbox {
 
     /// Adds a tuple to the open batch of a channel.
     #[inline(always)]
-    fn add(&mut self, at: u16, head: Head, values: &[Value]) {
+    fn add(&mut self, channel_index: u16, head: Head, values: &[Value]) {
         if head.tree != Tree::NONE {
-            self.add_edge(head.root, head.child, at);
+            self.add_edge(head.root, head.child, channel_index);
         }
-        let channel = &mut self.channels[usize::from(at)];
+        let channel = &mut self.channels[usize::from(channel_index)];
         if channel.open.is_empty() {
             self.open_batches += 1;
             channel.open_batch(values.len());
@@ -314,7 +327,8 @@ impl Outbox {
         self.meter.count_tuple(head.arity, channel.open.push(head, values));
     }
 
-    /// Kept out of line, or the compiler would compute the edge even for tuples without a tree.
+    /// Adds the edge of a tuple to the current tree. Kept out of line, or the compiler would
+    /// compute the edge even for tuples without a tree.
     #[cold]
     fn add_edge(&mut self, root: Root, child: Child, channel: u16) {
         let to = self.channels[usize::from(channel)].to;
@@ -361,7 +375,7 @@ impl Outbox {
             }
         }
         if self.open_batches > 0 && self.flush_timer.is_none() {
-            if env.cx.rare(RareEvent::BatchLeavesEarly) {
+            if env.cx.buggify(BuggifyPoint::BatchLeavesEarly) {
                 return self.flush(env);
             }
             self.flush_due = env.cx.now() + env.cluster.flow.flush;
@@ -371,7 +385,8 @@ impl Outbox {
             && self.flush_due <= env.cx.now()
             && env.component(self.task).calls.is_some()
         {
-            // The timer waits behind the calls of all queued input. Flink's flusher is a thread.
+            // The flush timer would wait behind the blocking calls of all queued input, whereas
+            // Flink flushes from a separate thread.
             self.flush_now(env);
         }
     }
@@ -446,12 +461,14 @@ impl Outbox {
         }
     }
 
-    fn dispatch(&mut self, at: usize, barrier: Option<Barrier>, env: &mut Env) {
-        let channel = &mut self.channels[at];
+    /// Closes and sends the open batch of a channel, followed by `barrier` if there is one. A batch
+    /// that is too large for its target or for a network buffer is split.
+    fn dispatch(&mut self, channel_index: usize, barrier: Option<Barrier>, env: &mut Env) {
+        let channel = &mut self.channels[channel_index];
         channel.recent_batch_len =
             channel.open.len().max(channel.recent_batch_len - channel.recent_batch_len / 8);
         if channel.open.is_empty() {
-            return self.send(at, Batch::default(), barrier, env);
+            return self.send(channel_index, Batch::default(), barrier, env);
         }
         let mut batch = core::mem::take(&mut channel.open).close(channel.to_bolt);
         self.open_batches -= 1;
@@ -462,9 +479,9 @@ impl Outbox {
         if batch.len() > max_len {
             let mut pieces = batch.split(max_len);
             batch = pieces.pop().unwrap_or_default();
-            pieces.into_iter().for_each(|piece| self.send(at, piece, None, env));
+            pieces.into_iter().for_each(|piece| self.send(channel_index, piece, None, env));
         }
-        self.send(at, batch, barrier, env);
+        self.send(channel_index, batch, barrier, env);
     }
 }
 

@@ -1,7 +1,7 @@
-//! Loading of state, and download of files: those of a checkpoint, or of a source's input.
+//! Restores a task's state, and downloads checkpoint files and source input files.
 //!
-//! All state that reaches a task passes [`load`], on the task's own thread: files, savepoints,
-//! inline snapshots and changelogs. Only a copy on the local disk is opened in place.
+//! All restored state goes through [`load`], on the task's own thread: files, savepoints, inline
+//! snapshots and changelogs. Only a copy on the local disk is opened in place.
 //!
 //! Each file is requested from one store after another, preferred replica first, until one returns
 //! intact contents. A store without an intact copy is not asked again, and is reported to the
@@ -176,7 +176,7 @@ impl FileDownload {
         } else {
             file.bad_replicas = file.bad_replicas.with(store);
             if file.file.replicas.contains(store) {
-                env.send_to_coordinator(Message::ReplicaDamaged { id, store });
+                env.send_to_coordinator(Message::ReplicaCorrupt { id, store });
             }
         }
         if file.bad_replicas.count() as usize == file.order.len() {
@@ -234,6 +234,7 @@ impl File {
     }
 }
 
+/// Returns the time that loading `bytes` of state takes at the configured restore rate.
 fn load_time(bytes: u64, env: &Env) -> Span {
     let rate = env.cluster.control.replacement.restore_rate;
     let rate = rate.filter(|_| !env.cx.bug_is_on(FREE_RESTORE));
@@ -246,7 +247,7 @@ pub(crate) fn load(lane: Lane, time: Span, cx: &mut Cx) {
     cx.set_timer(lane, Span::ZERO, Token::Restored.pack());
 }
 
-/// Finishes loading the `bytes` that a task has been receiving `since` that time.
+/// Finishes loading `bytes` of state that a task started to receive at `since`.
 pub(crate) fn load_received(task: TaskId, bytes: u64, since: Instant, env: &mut Env) {
     let remaining = (since + load_time(bytes, env)).since(env.cx.now());
     if !remaining.is_zero() {
@@ -255,7 +256,8 @@ pub(crate) fn load_received(task: TaskId, bytes: u64, since: Instant, env: &mut 
     }
 }
 
-/// Loads a snapshot that comes with the deployment, whose size on the wire leaves it out.
+/// Loads a snapshot that is inlined in the deployment message. The message's simulated size
+/// excludes the snapshot, so its transfer time is charged here.
 pub(crate) fn load_inline(task: TaskId, data: &Payload, env: &mut Env) -> Option<Snapshot> {
     let rate = env.cluster.control.replacement.link_rate;
     let download = rate.map_or(Span::ZERO, |rate| Span::secs(1).scale(data.size(), rate.max(1)));
@@ -265,13 +267,14 @@ pub(crate) fn load_inline(task: TaskId, data: &Payload, env: &mut Env) -> Option
     Snapshot::decode(data)
 }
 
-/// Lets a task load `bytes` during a `download`. One handler deploys all tasks of a worker, so each
-/// loads in an event of its own.
+/// Loads `bytes` of state concurrently with a download that takes `download`. One handler deploys
+/// all tasks of a worker, so each task loads in a separate event.
 fn load_in_parallel(task: TaskId, bytes: u64, download: Span, env: &mut Env) {
     let (lane, millis) = (env.lane(task), load_time(bytes, env).as_millis());
     let load = Token::Load(lane, u32::try_from(millis).unwrap_or(u32::MAX));
     env.cx.set_timer(lane, Span::ZERO, load.pack());
     env.cx.set_timer(lane, env.cx.work_time(download), Token::Restored.pack());
+    // One count for each of the two timers.
     *env.restoring_tasks += 2;
 }
 
@@ -298,7 +301,7 @@ pub(crate) fn rescaled_snapshot(
     let mut unencoded_bytes = 0;
     for (old_index, handle) in (0..).zip(origin.parts_of(component.id)) {
         let part = handle.inline.as_ref().and_then(Snapshot::decode);
-        let part = part.expect("what a job starts from was checked when it was gathered");
+        let part = part.expect("the initial savepoint was already validated");
         unencoded_bytes += handle.state_size.saturating_sub(part.state_size());
         let mut positions = part.positions;
         positions.retain(|position| component.reader_of(position.partition()) == Some(index));
@@ -320,6 +323,7 @@ pub(crate) fn rescaled_snapshot(
         if snapshot.states.is_empty() {
             snapshot.states = part.states;
         }
+        // Each old sink task passes its pending transactions to exactly one new task.
         if inherits_commits
             && heir(old_index, component) == index
             && let Some(state) = &part.operator
@@ -342,6 +346,7 @@ pub(crate) fn rescaled_snapshot(
         }
     }
     if component.inputs.is_empty() {
+        // A source that the savepoint does not know starts at the beginning of its partitions.
         if origin.parts_of(component.id).is_empty() {
             let partitions = (0..cluster.partitions).map(Partition);
             let owned =

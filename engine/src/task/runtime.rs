@@ -1,4 +1,7 @@
 //! Runtime of a task: its component, its channels, and its checkpoint uploads and downloads.
+//!
+//! A `TaskRuntime` holds what all recovery mechanisms share; its `Role` holds what is specific to a
+//! source, a bolt or a sink. A *hosted* bolt runs in an external runtime, such as a JVM.
 
 use alloc::boxed::Box;
 
@@ -87,8 +90,8 @@ impl TaskRuntime {
                     states,
                     key_buffer: Key::new(),
                     armed_for: None,
-                    // The first timer starts a host that gets no input.
-                    child_error: None,
+                    subprocess_error: None,
+                    // An immediate timer starts a hosted bolt even if it gets no input.
                     hosted_timer: component.is_hosted().then_some(0),
                     timer_rounds: 0,
                     has_started: false,
@@ -123,6 +126,8 @@ impl TaskRuntime {
         match (&mut self.role, previous.role) {
             (Role::Source(source), Role::Source(before)) => source.continue_from(*before, env),
             (Role::Bolt(bolt), Role::Bolt(before)) => {
+                // A final watermark that was already sent may have been lost. The new task's empty
+                // clock tracks when to repeat it.
                 if env.cluster.recovery.acking().is_some()
                     && before.states.clock.as_ref().is_some_and(|clock| clock.watermark() == END)
                 {
@@ -212,6 +217,8 @@ impl TaskRuntime {
         }
     }
 
+    /// Returns the download in progress: of checkpoint files, of a source's input file, or of the
+    /// base files of a merge.
     fn download(&mut self) -> Option<&mut FileDownload> {
         match (&mut self.stage, &mut self.role) {
             (RestoreStage::Reading(reading), _) => Some(reading),
@@ -233,7 +240,7 @@ impl TaskRuntime {
         Ok(())
     }
 
-    /// Passes a step of a checkpoint to the host, if the task has one and is running.
+    /// Notifies a running hosted bolt of a checkpoint event. Does nothing for other tasks.
     pub(crate) fn notify_host(&mut self, event: HostedInput, env: &mut Env) -> TaskResult {
         if let Role::Bolt(bolt) = &mut self.role
             && env.component(self.id).is_hosted()
@@ -255,12 +262,12 @@ impl TaskRuntime {
         &mut self,
         barrier: Barrier,
         snapshot: Snapshot,
-        awaits_receiver: Option<CheckpointId>,
+        awaits_sink_system: Option<CheckpointId>,
         env: &mut Env,
     ) {
         match &mut self.role {
             Role::Bolt(bolt) => bolt.states.save(barrier, snapshot, &mut self.uploads, env),
-            _ => self.uploads.upload(barrier, &snapshot, awaits_receiver, env),
+            _ => self.uploads.upload(barrier, &snapshot, awaits_sink_system, env),
         }
     }
 
@@ -312,7 +319,7 @@ impl TaskRuntime {
         }
     }
 
-    /// Holds between two events: nothing waits that the task could send or request.
+    /// Asserts, between two events, that the task has sent and requested everything that it could.
     pub(crate) fn assert_settled(&mut self, env: &Env) {
         self.outbox.assert_settled(env);
         self.uploads.assert_settled();
@@ -340,7 +347,8 @@ impl TaskRuntime {
         }
     }
 
-    /// Updates the memory of the state, unless checkpoints measure its encoding.
+    /// Updates the memory reservation for the state, unless checkpoints do so from its encoded
+    /// size.
     pub(crate) fn reserve_memory(&mut self, env: &mut Env) -> TaskResult {
         let is_measured = env.cluster.recovery.has_barriers() && !env.cluster.checkpoint.are_off();
         match &mut self.role {
@@ -351,6 +359,7 @@ impl TaskRuntime {
         }
     }
 
+    /// Whether no store has an intact copy of a file that the task must restore.
     pub(crate) fn is_state_lost(&self) -> bool {
         match (&self.stage, &self.role) {
             (RestoreStage::Reading(reading), _) => reading.is_lost(),

@@ -1,4 +1,5 @@
-//! A sink task. [`two_phase_commit`] drives the writer of its service.
+//! A sink task, which writes to an external system, its *service*. [`two_phase_commit`] drives the
+//! service's writer.
 //!
 //! A slow service exerts back-pressure on the sink and its upstream tasks: at most a window of
 //! records is unacknowledged.
@@ -76,6 +77,7 @@ impl Sink {
         full && !env.cx.bug(bugs::SINK_WINDOW_IGNORED)
     }
 
+    /// Reports a batch's tuples to the checkers as executed, and writes them.
     pub(crate) fn execute(&mut self, data: &Arc<Data>, env: &mut Env) {
         let (task, from, generation) = (self.task, data.from.into(), env.generation);
         env.cx.show(&Message::Data(Arc::clone(data)));
@@ -105,12 +107,14 @@ impl Sink {
         }
     }
 
+    /// Returns what the sink is waiting for from its service, if anything.
     pub(crate) fn wait(&self) -> Option<Wait> {
         let Output::Connector(sink) = &self.writer else { return None };
         if self.has_room() { sink.wait() } else { Some(Wait::Acceptance { records: sink.awaited }) }
     }
 
-    /// Whether the service owes a confirmation. At most once, no flush follows the records.
+    /// Whether the service has yet to confirm a write. With at-most-once delivery no flush follows
+    /// the records, so unaccepted records count too.
     pub(crate) fn is_writing(&self, cluster: &Cluster) -> bool {
         let Output::Connector(sink) = &self.writer else { return false };
         sink.wait().is_some() || sink.awaited > 0 && cluster.recovery.is_at_most_once()

@@ -1,11 +1,15 @@
 //! Upload of a task's snapshots. The files are written to the durable store, and then the
 //! checkpoint is acknowledged to the coordinator with their locations.
+//!
+//! An *increment* is a snapshot that holds only the changes since a completed checkpoint, its
+//! *base*, and refers to that checkpoint's files. With the memory backend, a snapshot is sent
+//! *inline* in the acknowledgement instead.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{CheckpointId, TaskId};
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_cluster::cluster::state::StateBackend;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::model::checkpoint::Barrier;
@@ -39,13 +43,13 @@ struct SnapshotUpload {
     checksum: u64,
     /// The snapshot's own file, until the store confirms it.
     unconfirmed: Option<FileId>,
-    /// For a sink: the checkpoint up to which the receiver must also confirm its transactions.
-    awaits_receiver: Option<CheckpointId>,
+    /// For a sink: the checkpoint up to which the sink system must also confirm its transactions.
+    awaits_sink_system: Option<CheckpointId>,
 }
 
 impl SnapshotUpload {
     fn is_durable(&self) -> bool {
-        self.unconfirmed.is_none() && self.awaits_receiver.is_none()
+        self.unconfirmed.is_none() && self.awaits_sink_system.is_none()
     }
 }
 
@@ -95,7 +99,7 @@ impl SnapshotUploads {
         &mut self,
         barrier: Barrier,
         snapshot: &Snapshot,
-        awaits_receiver: Option<CheckpointId>,
+        awaits_sink_system: Option<CheckpointId>,
         env: &mut Env,
     ) {
         let checkpoint = barrier.checkpoint;
@@ -133,6 +137,7 @@ impl SnapshotUploads {
             None => {
                 let data = snapshot.encode_with(checksum);
                 let pieces = snapshot.in_flight.iter();
+                // In-flight data counts with at least the size of its network buffers.
                 let padding = pieces.map(|piece| env.in_flight_bytes(piece) - piece.batch.size());
                 let bytes = data.size() + padding.sum::<u64>();
                 let mut files = Vec::with_capacity(snapshot.base().len() + 1);
@@ -144,7 +149,7 @@ impl SnapshotUploads {
         if handle.state_size != state_size {
             Arc::make_mut(&mut handle).state_size = state_size;
         }
-        if env.cx.rare(RareEvent::PartDeclined) {
+        if env.cx.buggify(BuggifyPoint::PartDeclined) {
             return self.decline(checkpoint, AbortReason::Declined, env);
         }
         let mut unconfirmed = None;
@@ -173,7 +178,7 @@ impl SnapshotUploads {
             bytes,
             checksum,
             unconfirmed,
-            awaits_receiver,
+            awaits_sink_system,
         });
         self.acknowledge(env);
     }
@@ -209,10 +214,11 @@ impl SnapshotUploads {
         env.send_to_coordinator(decline);
     }
 
-    /// Handles the receiver's confirmation of a sink's transactions up to this checkpoint.
+    /// Handles the sink system's confirmation of a sink's transactions up to this checkpoint.
     pub(crate) fn on_pre_committed(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         for upload in &mut self.pending {
-            upload.awaits_receiver = upload.awaits_receiver.filter(|awaited| *awaited > checkpoint);
+            upload.awaits_sink_system =
+                upload.awaits_sink_system.filter(|awaited| *awaited > checkpoint);
         }
         self.acknowledge(env);
     }
@@ -249,6 +255,7 @@ impl SnapshotUploads {
         newest.map(|snapshot| &snapshot.handle.files[..])
     }
 
+    /// Cancels the upload for an aborted checkpoint, and releases its memory.
     pub(crate) fn abort(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         let is_own = |id: FileId| id.writer().is_some_and(|(task, _)| task == self.task);
         env.links.stores.abort_uploads(|id| is_own(id) && id.checkpoint() == Some(checkpoint));

@@ -1,4 +1,9 @@
 //! A source task: positions, fetching and replay for a user's spout.
+//!
+//! A `Root` identifies an input record by partition and offset; a *position* is the root of the
+//! next record to read. `reader` fetches the records, and this file passes them to the spout. With
+//! acking, a tracker replays the records that fail. `watermarks` generates event time; a *tick*
+//! there is a watermark or idle status that is emitted without a record.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -72,7 +77,8 @@ pub(crate) struct Source {
     is_poll_timer_set: bool,
     /// Whether the topology is deactivated, so that nothing is read.
     is_inactive: bool,
-    /// Whether ticks have failed while the topology was inactive, and are yet to be repeated.
+    /// Whether ticks (watermarks without a record) failed while the topology was inactive, and must
+    /// still be repeated.
     has_failed_ticks: bool,
     reader: HostedReader,
     kind: SourceKind,
@@ -95,14 +101,15 @@ pub(crate) struct Source {
     batch_ends: Option<Box<BatchEnds>>,
 }
 
-/// An open partition with an idle timeout.
+/// State of an unfinished partition that has an idleness timeout.
 #[derive(Clone, Copy, Debug)]
 pub struct IdlenessStatus {
     pub task: TaskId,
     pub time: PartitionTime,
     pub timeout: Span,
     pub next: Root,
-    /// Number of fetch replies per partition of the task. Each reply can make one idle.
+    /// Number of fetch replies divided by the task's number of partitions. Each reply can mark one
+    /// partition as idle.
     pub rounds: u64,
 }
 
@@ -156,11 +163,13 @@ impl Source {
         self.positions = positions;
     }
 
+    /// Moves each partition to its committed offset, or to 0 if it has none.
     pub(crate) fn resume_at(&mut self, committed: &[(Partition, u64)], env: &mut Env) {
         let (task, generation) = (self.task, env.generation);
         for next in &mut self.positions {
-            let own = committed.iter().find(|(partition, _)| *partition == next.partition());
-            *next = Root::new(next.partition(), own.map_or(0, |(_, offset)| *offset));
+            let committed_entry =
+                committed.iter().find(|(partition, _)| *partition == next.partition());
+            *next = Root::new(next.partition(), committed_entry.map_or(0, |(_, offset)| *offset));
             let next = *next;
             env.cx.observe(Observation::Input(InputEvent::Resumed { task, generation, next }));
         }
@@ -310,7 +319,7 @@ impl Source {
     /// Starts reading the batch after a completed checkpoint. Returns false if the task has no
     /// partitions.
     pub(crate) fn begin_batch(&mut self, after: Option<CheckpointId>, env: &Env) -> bool {
-        self.batch_started_at = Some(env.cx.now()).filter(|_| !self.positions.is_empty());
+        self.batch_started_at = (!self.positions.is_empty()).then_some(env.cx.now());
         if let Some(ends) = &mut self.batch_ends {
             // With a commit phase, only a restart repeats a batch.
             let after = if env.cluster.has_commit_phase() { ends.last_checkpoint() } else { after };
@@ -338,6 +347,7 @@ impl Source {
         !self.is_fetching && !self.is_poll_timer_set && !self.is_stopped
     }
 
+    /// Returns what the source is currently waiting for.
     pub(crate) fn waits(&self) -> Vec<Wait> {
         if self.is_stopped || self.is_inactive {
             return [Wait::Operation { is_stopped: self.is_stopped }].into();
@@ -345,12 +355,16 @@ impl Source {
         let mut waits = Vec::new();
         if self.is_fetching {
             waits.extend(self.positions.iter().map(|next| Wait::Fetch { next: Some(*next) }));
-            waits.extend(self.positions.is_empty().then_some(Wait::Fetch { next: None }));
+            if self.positions.is_empty() {
+                waits.push(Wait::Fetch { next: None });
+            }
         }
         if let Some(records) = self.tracker.as_ref().map(|tracker| &tracker.pending) {
             let (pending, failed) =
                 (records.in_flight_count() as u64, records.replay_queue().len() as u64);
-            waits.extend((pending + failed > 0).then_some(Wait::Acks { pending, failed }));
+            if pending + failed > 0 {
+                waits.push(Wait::Acks { pending, failed });
+            }
         }
         waits
     }
@@ -366,18 +380,21 @@ impl Source {
         }
     }
 
-    /// Returns `None` while a record can arrive without moving a position.
+    /// Returns the idleness state of the unfinished partitions. `None` without an idleness timeout,
+    /// or while a record can arrive without advancing a position (a replay or a shared queue).
     pub(crate) fn idleness(&self) -> Option<impl Iterator<Item = IdlenessStatus>> {
         let may_replay = self.tracker.as_ref().is_some_and(|tracker| {
             tracker.pending.in_flight_count() + tracker.pending.replay_queue().len() > 0
         });
-        let own = self.time.as_ref().filter(|_| !may_replay && !self.shares_queue())?;
-        let (task, timeout) = (self.task, own.strategy.idle?);
-        let rounds = own.replies.checked_div(self.positions.len() as u64)?;
-        let open = own.progress.partitions.iter().filter(|time| !time.has_ended);
+        let source_time = self.time.as_ref().filter(|_| !may_replay && !self.shares_queue())?;
+        let (task, timeout) = (self.task, source_time.strategy.idle?);
+        let rounds = source_time.replies.checked_div(self.positions.len() as u64)?;
+        let open = source_time.progress.partitions.iter().filter(|time| !time.has_ended);
         Some(open.filter_map(move |&time| {
-            let next =
-                *self.fetch_positions().iter().find(|it| it.partition() == time.partition)?;
+            let next = *self
+                .fetch_positions()
+                .iter()
+                .find(|position| position.partition() == time.partition)?;
             Some(IdlenessStatus { task, time, timeout, next, rounds })
         }))
     }
@@ -449,6 +466,7 @@ impl Source {
         self.positions.iter().all(|next| end(next).is_some_and(|end| end <= next.offset()))
     }
 
+    /// Records the end offsets of the partitions that will get no more records.
     fn note_ends(&mut self, records: &Records) {
         for partition in self.positions.iter().map(|next| next.partition()) {
             let log = &records.log.partitions[usize::from(partition.0)];
@@ -473,7 +491,7 @@ impl Source {
         }
         let cluster = env.cluster;
         let component = cluster.topology.component_of(self.task);
-        let read_backlog = self.reads_backlog(cluster);
+        let was_reading_backlog = self.reads_backlog(cluster);
         if cluster.checkpoint.are_off() {
             self.note_ends(records);
         }
@@ -502,9 +520,15 @@ impl Source {
                 self.replay(Root::new(partition, from), log, &mut cx)?;
                 continue;
             }
-            let Some((at, from)) = self.first_unread(partition, from, to, cx.env) else { continue };
+            let Some((partition_index, from)) = self.first_unread(partition, from, to, cx.env)
+            else {
+                continue;
+            };
             is_full_fetch |= to - from == limit;
-            let to = self.batch_ends.as_mut().map_or(to, |ends| ends.advance_fetched(at, to));
+            let to = self
+                .batch_ends
+                .as_mut()
+                .map_or(to, |ends| ends.advance_fetched(partition_index, to));
             let take_state = || self.partition_states.remove(&partition).unwrap_or(Value::Null);
             cx.partition_state = component.has_partition_state.then(take_state);
             let in_topic = component.position_of(Root::new(partition, from)).partition();
@@ -512,7 +536,7 @@ impl Source {
                 cx.call(|_| self.spout.read_ahead(in_topic, &unread));
                 let first = Root::new(partition, unread.offsets().start);
                 for (root, record) in (first.0..).zip(&*unread) {
-                    self.positions[at] = Root(root + 1);
+                    self.positions[partition_index] = Root(root + 1);
                     self.read(Root(root), record, &mut cx)?;
                 }
             }
@@ -525,6 +549,8 @@ impl Source {
         }
         env.flush_observations();
         self.report_outcomes(env);
+        // The log no longer has these requested offsets. That is normal for a queue, and data loss
+        // otherwise.
         for &(partition, asked, start) in &records.trimmed {
             if self.kind == SourceKind::OrderedQueue {
                 self.skip_removed(Root::new(partition, asked), start);
@@ -541,7 +567,7 @@ impl Source {
             time.end_skipped_partitions(&self.positions, &mut cx);
             env.flush_observations();
         }
-        if self.reads_backlog(cluster) != read_backlog {
+        if self.reads_backlog(cluster) != was_reading_backlog {
             self.report_backlog(env);
         }
         // A batch ends when the input is drained, or at the latest after the checkpoint interval. A
@@ -553,6 +579,8 @@ impl Source {
             is_complete && (!is_full_fetch || env.cx.now().since(*since) >= interval)
         });
         if is_full_fetch {
+            // Halve the fetch size if this fetch overflowed the network buffers, and double it
+            // otherwise.
             if let Some(fitting) = &mut self.fitting_fetch {
                 let next = if outbox.is_overdrawn() { limit.div_ceil(2) } else { limit * 2 };
                 *fitting = u32::try_from(next).unwrap_or(u32::MAX);
@@ -562,7 +590,8 @@ impl Source {
         Ok(())
     }
 
-    /// Whether records of the initial backlog are unread. `None` if no checkpoint depends on that.
+    /// Whether the source is still reading the initial backlog. `None` if checkpointing does not
+    /// depend on that.
     pub(crate) fn reads_backlog(&self, cluster: &Cluster) -> Option<bool> {
         cluster.checkpoint.interval_during_backlog?;
         Some(self.positions.iter().any(|next| {
@@ -603,13 +632,14 @@ impl Source {
         to: u64,
         env: &mut Env,
     ) -> Option<(usize, u64)> {
-        let at = self.positions.iter().position(|root| root.partition() == partition)?;
-        let next = self.fetch_positions()[at].offset();
+        let partition_index =
+            self.positions.iter().position(|root| root.partition() == partition)?;
+        let next = self.fetch_positions()[partition_index].offset();
         if from == next || env.cx.bug(bugs::FETCHED_OFFSET_UNCHECKED) {
-            return Some((at, from));
+            return Some((partition_index, from));
         }
         env.cx.probe(Probe::OldRecordsSkipped);
-        (from < next && next < to).then_some((at, next))
+        (from < next && next < to).then_some((partition_index, next))
     }
 
     /// Skips the records from `first` to offset `end`, which a queue has removed.
@@ -631,7 +661,10 @@ impl Source {
         let partition = requested.partition();
         if env.cx.bug(bugs::OFFSET_RESET_SILENT) {
             let next = self.positions.iter_mut().find(|next| **next == requested);
-            return next.into_iter().for_each(|next| *next = Root::new(partition, start));
+            if let Some(next) = next {
+                *next = Root::new(partition, start);
+            }
+            return;
         }
         if !self.lost_partitions.contains(&partition) {
             self.lost_partitions.push(partition);
@@ -647,6 +680,7 @@ impl Source {
         self.reader.snapshots.retain(|(id, _)| *id != checkpoint);
     }
 
+    /// Like `read`, but looks the record up in the log, and is kept out of the hot loop.
     #[inline(never)]
     fn read_cold(&mut self, root: Root, log: &PartitionLog, cx: &mut Emitter) -> TaskResult {
         self.read(root, &log.record(root.offset()).expect("a reply has its records"), cx)
@@ -709,6 +743,7 @@ impl Source {
     ) {
         let (Some(tracker), Some(verdict)) = (&mut self.tracker, verdict) else { return };
         let (task, generation) = (self.task, env.generation);
+        // The spout can ask to get an acked record again, which is treated as a failure.
         let is_wanted = verdict == TreeVerdict::Acked
             && tracker.pending.is_in_flight(root, attempt)
             && self.spout.wants_again(root);
@@ -789,7 +824,7 @@ impl Source {
         checkpoint > self.last_checkpoint
     }
 
-    /// Ends event time, so that all windows close before the job stops.
+    /// Emits the final watermark, so that all windows close before the job stops.
     pub(crate) fn drain(&mut self, outbox: &mut Outbox, env: &mut Env) {
         let Some(time) = &mut self.time else { return };
         let mut cx = Emitter::new(self.task, None, None, outbox, env);
@@ -797,9 +832,9 @@ impl Source {
         env.flush_observations();
     }
 
-    /// Sends the end or idleness again after a restart, since no replay does. Waits until all
-    /// records are acked, or their replays would be late. Also sends the ticks that have waited for
-    /// the activation.
+    /// Resends the final watermark or the idle status after a restart, because no replayed record
+    /// does. Waits until all records are acked; otherwise their replays would be late. Also sends
+    /// the ticks that were deferred while the topology was inactive.
     pub(crate) fn repeat_status(&mut self, outbox: &mut Outbox, env: &mut Env) {
         if self.is_inactive || !env.is_running {
             return;
@@ -815,7 +850,7 @@ impl Source {
         }
     }
 
-    /// Sends the last marks that belong to no record again, after they were undone or lost.
+    /// Resends the last ticks (watermarks without a record) after they were rolled back or lost.
     /// Like the replay of a record, this waits while the topology is inactive.
     pub(crate) fn repeat_ticks(&mut self, outbox: &mut Outbox, env: &mut Env) {
         self.has_failed_ticks = self.is_inactive;

@@ -1,4 +1,8 @@
 //! Keyed and operator state of a bolt task.
+//!
+//! Keyed state has one *row* per key, with one *cell* per declared state; a *slot* is the index of
+//! a cell. The rows in use are on the heap, and `backing` connects them to the local disk or the
+//! remote store. The *operator audit* checks built-in operators from recordings of their calls.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -53,7 +57,7 @@ pub(crate) struct States {
     backing: Backing,
     /// The declared states, which all snapshots share.
     schemas: Arc<[StateSchema]>,
-    /// Set for a built-in operator.
+    /// Records the calls of a built-in operator for the operator audit.
     pub(crate) recorder: Option<Box<Recorder>>,
 }
 
@@ -70,7 +74,7 @@ impl States {
         States { keyed, operator, clock, backing: Backing::default(), schemas, recorder }
     }
 
-    /// Reports to the audit that the task can be restored with its present state.
+    /// Reports to the operator audit that the task can be restored with its current state.
     fn report_saved(&mut self, task: TaskId, checkpoint: Option<CheckpointId>, env: &mut Env) {
         self.recorder.take_if(|_| !env.cx.is_audited());
         let Some(recorder) = &mut self.recorder else { return };
@@ -112,7 +116,7 @@ impl States {
         mixer.finish64()
     }
 
-    /// Restores the state from a snapshot. Returns false if it is damaged or belongs to another
+    /// Restores the state from a snapshot. Returns false if it is corrupt or belongs to another
     /// task.
     ///
     /// # Panics
@@ -124,14 +128,17 @@ impl States {
         component: &Component,
         env: &mut Env,
     ) -> bool {
-        self.recorder.iter_mut().for_each(|recorder| recorder.on_restored());
+        if let Some(recorder) = &mut self.recorder {
+            recorder.on_restored();
+        }
+        // `origin` is set only if this restores the savepoint from which the job was started.
         let origin = env.cluster.origin.as_ref();
         let origin = origin.filter(|origin| Some(origin.completed.checkpoint) == env.restored);
         let drops_unclaimed = origin.is_some_and(|origin| origin.drops_unclaimed);
         let (keyed_mapping, operator_mapping) =
             match mappings(&snapshot.states, component, drops_unclaimed) {
                 Ok(mappings) => mappings,
-                // Incompatible states are the user's mistake.
+                // Incompatible states are a user error.
                 Err(error) => env.call(component.first_task, |_| {
                     panic!("component `{}` cannot be restored: {error}", component.name)
                 }),
@@ -155,6 +162,8 @@ impl States {
             (_, None) => true,
             (None, Some(_)) => operator_mapping.stored_cells() == 0,
         };
+        // Restore the clock from its cell. Unless checkpoints include event time, it is reset
+        // first.
         let slot = component.timing.watermark_slot;
         if let (Some(operator), Some(slot), Some(clock)) = (&mut self.operator, slot, &self.clock) {
             if !env.cluster.checkpoint.event_time {
@@ -261,7 +270,7 @@ impl States {
         let component = env.component(task);
         let groups = env.cluster.topology.groups();
         let changed = self.remote_ref().and_then(RemoteState::last_partial_snapshot);
-        // A local store can return other rows than the heap has.
+        // A corrupt local store can return rows that differ from those on the heap.
         let decoded = saved.filter(|_| self.backing.has_diverged).map(|snapshot| {
             let mut state = KeyedState::new(0..groups.count, groups, component.cells.len() as u16);
             snapshot.groups.iter().for_each(|group| _ = state.restore(group));
@@ -307,7 +316,9 @@ impl States {
         if env.cx.traces_values() && !self.is_empty() {
             self.trace_snapshot(task, checkpoint, Some(snapshot), env);
         }
-        if let Some(state) = self.keyed.as_ref().filter(|_| env.cx.is_traced()) {
+        if let Some(state) = self.keyed.as_ref()
+            && env.cx.is_traced()
+        {
             let changed = self.remote_ref().and_then(RemoteState::last_partial_snapshot);
             let keys = changed.into_iter().flatten();
             let rows = keys.map(|(_, key)| (key.to_vec(), state.row(key).unwrap_or(&[]).to_vec()));
@@ -333,7 +344,9 @@ impl States {
         let Some(state) = &self.keyed else { return };
         if let Some(remote) = &mut self.backing.remote {
             remote.make_incremental(barrier, uploads, state, snapshot, env);
-        } else if let Some(base) = barrier.base.filter(|_| !barrier.kind.is_savepoint()) {
+        } else if let Some(base) = barrier.base
+            && !barrier.kind.is_savepoint()
+        {
             self.backing.make_incremental(base, uploads.files_of(base), state, snapshot, env);
         }
     }
@@ -363,7 +376,9 @@ impl States {
         version: Option<CheckpointId>,
         uploads: &mut SnapshotUploads,
     ) {
-        self.recorder.iter_mut().for_each(|recorder| recorder.on_restored());
+        if let Some(recorder) = &mut self.recorder {
+            recorder.on_restored();
+        }
         if let (Some(remote), Some(state)) = (&mut self.backing.remote, &self.keyed) {
             *remote = remote.on_rolled_back(version, state, uploads);
         }
@@ -406,8 +421,9 @@ impl States {
         self.keyed.as_ref().map_or(0, |state| state.weight_of_rows())
     }
 
-    /// Reserves memory for the state. A `snapshot` of it saves weighing the rows, unless they have
-    /// declared sizes, which a merged snapshot lacks. The task fails if the memory is refused.
+    /// Reserves memory for the state, and fails the task if it is refused. The size is taken from
+    /// `snapshot`, if given, to avoid measuring the rows, unless they have declared sizes, which a
+    /// merged snapshot lacks.
     pub(crate) fn reserve_memory(
         &mut self,
         task: TaskId,
@@ -430,7 +446,7 @@ impl States {
     }
 }
 
-/// Whether a task's state counts with another size than that of its encoding.
+/// Whether a task's state has a declared size that replaces its encoded size.
 pub(crate) fn has_declared_size(task: TaskId, cluster: &Cluster) -> bool {
     let component = cluster.topology.component_of(task);
     let mut cells = component.cells.iter().chain(&component.operator_cells);
@@ -448,8 +464,9 @@ fn mappings(
     component: &Component,
     drops_unclaimed: bool,
 ) -> Result<(Mapping, Mapping), String> {
-    let first = stored.iter().position(|state| !state.kind.is_keyed()).unwrap_or(stored.len());
-    let (keyed, operator) = stored.split_at(first);
+    let keyed_count =
+        stored.iter().position(|state| !state.kind.is_keyed()).unwrap_or(stored.len());
+    let (keyed, operator) = stored.split_at(keyed_count);
     Ok((
         Mapping::matching(&component.cells, keyed, drops_unclaimed)?,
         Mapping::matching(&component.operator_cells, operator, drops_unclaimed)?,

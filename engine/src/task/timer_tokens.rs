@@ -1,5 +1,5 @@
-//! Timer tokens. From the top: a byte for the kind, a byte for the token of a service's client, 16
-//! bits for a task, and 32 bits for a generation.
+//! Encoding of a worker's timer tokens. From the most significant bit: 8 bits for the kind, 8 bits
+//! for a service client's own token, 16 bits for a task, and 32 bits for a generation.
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::node::Lane;
@@ -21,10 +21,12 @@ pub(crate) enum TaskTimer {
     GroupPoll = 29,
     /// Look for the new leader of the task's topics.
     Resubscribe = 30,
+    /// The alignment of a checkpoint's barriers has timed out.
     Alignment = 10,
     ProcessingTime = 11,
     /// Resend reads of other components' state.
     Reads = 14,
+    /// A bolt's periodic tick is due.
     BoltTick = 17,
     /// The asynchronous calls of a batch have ended.
     Calls = 20,
@@ -69,8 +71,8 @@ impl Token {
             Token::Restored => pack(15, 0, Generation(0)),
             Token::Initialized(generation) => pack(16, 0, generation),
             Token::EndOfInput => pack(24, 0, Generation(0)),
-            Token::Client(task, generation, own) => {
-                pack(32, task.0, generation) | u64::from(own) << 48
+            Token::Client(task, generation, client_token) => {
+                pack(32, task.0, generation) | u64::from(client_token) << 48
             }
         }
     }

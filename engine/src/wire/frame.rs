@@ -36,13 +36,15 @@ const MIN_COMPRESSED_BYTES: usize = 100;
 /// Identifier of a frame, unique across all incarnations of a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct FrameId {
+    /// Incarnation of the sending process, which increases with each restart.
     pub incarnation: u32,
     /// Number of frames that this incarnation has sent, including this one.
     pub count: u64,
 }
 
-/// CPU cost of a step: nanoseconds per message, and picoseconds per byte. Thrift's are those
-/// of a tuned codec. `cargo bench -p stormglass-engine --bench wire` measures the others.
+/// CPU cost of an encoding step: nanoseconds per message, and picoseconds per byte. The Thrift
+/// costs are those of a tuned codec. `cargo bench -p stormglass-engine --bench wire` measures the
+/// others.
 #[derive(Clone, Copy)]
 struct Cost(u64, u64);
 
@@ -110,7 +112,8 @@ pub fn write(
     (frame, cpu)
 }
 
-/// Compresses the bytes after the header. Returns the CPU time to charge.
+/// Compresses the bytes after the header, and prefixes them with their original length. Returns the
+/// CPU time to charge.
 fn compress(codec: Compression, frame: &mut Vec<u8>) -> Span {
     let body = &frame[HEADER_BYTES..];
     let (compressed, cost) = match codec {
@@ -131,7 +134,8 @@ fn compress(codec: Compression, frame: &mut Vec<u8>) -> Span {
 fn decompress(codec: Compression, body: &[u8]) -> Option<Vec<u8>> {
     let (len, body) = body.split_first_chunk()?;
     let len = u32::from_be_bytes(*len) as usize;
-    // Neither format expands further than this. A corrupt length must not exhaust memory.
+    // Neither format expands by more than a factor of 2^15. A corrupt length must not exhaust
+    // memory.
     if len > body.len().saturating_mul(1 << 15) {
         return None;
     }

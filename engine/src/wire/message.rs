@@ -84,17 +84,19 @@ pub(super) fn read(mut bytes: &[u8], protocol: Option<WireProtocol>) -> Option<M
     message.ok().filter(|_| bytes.is_empty())
 }
 
-/// Neither protocol marks the end of a field, a list or a message.
+/// Writes a Thrift message. Neither the binary nor the compact protocol marks the end of a field, a
+/// list or a message.
 struct MessageWriter<'a>(Box<dyn TOutputProtocol + 'a>);
 
 impl MessageWriter<'_> {
-    /// Begins a field. Its value has to follow.
+    /// Begins a field. The caller must write its value next.
     fn field(&mut self, id: i16, field_type: TType) -> Result<&mut dyn TOutputProtocol> {
         self.0.write_field_begin(&TFieldIdentifier { name: None, field_type, id: Some(id) })?;
         Ok(&mut *self.0)
     }
 
-    /// Writes the signed number with the same bits, unless it is 0.
+    /// Writes a number as the signed integer with the same bits. Omits the field if the number is
+    /// 0.
     fn number(&mut self, id: i16, ty: TType, number: impl Into<u64>) -> Result {
         match (number.into(), ty) {
             (0, _) => Ok(()),
@@ -140,6 +142,7 @@ impl MessageWriter<'_> {
         self.number(3, I16, data.to.0)?;
         self.number(4, I64, sent.nanos() / 1_000)?;
         self.number(5, I16, data.lane.0)?;
+        // The field `hashed` is set for a batch that does not go to a bolt.
         if !data.batch.is_to_bolt() {
             self.field(6, Bool)?.write_bool(true)?;
         }

@@ -111,7 +111,7 @@ fn what_is_written_is_read() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_what_is_damaged_is_refused() {
+fn medium_corrupt_messages_are_refused() {
     for settings in all_settings() {
         let frame = encode_frame(&Message::Data(Arc::new(data(true))), &settings);
         let fault = |frame: &[u8]| frame::read(frame, &settings, &KEY, FROM).err();

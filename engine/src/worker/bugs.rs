@@ -14,7 +14,7 @@ stormglass_api::planted_bugs! {
     NONCES_START_AGAIN = "nonces-start-again" from "like KRACK, CVE-2017-13077":
         "after a restart, a worker encrypts messages with nonces that it has used before",
     DAMAGED_FRAME_SKIPPED = "damaged-frame-skipped" from "a parser that looks for the next message":
-        "a worker drops a damaged message, and continues to read from the same connection",
+        "a worker drops a corrupt message, and continues to read from the same connection",
     REPLAYED_FRAME_TAKEN = "replayed-frame-taken" from "an encryption without a replay window":
-        "a worker takes a message that it has received before",
+        "a worker accepts a replayed message",
 }

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::observation::Observation;
@@ -16,11 +16,12 @@ use crate::task::runtime::TaskRuntime;
 use crate::task::timer_tokens::Token;
 use crate::worker::{MAIN, RECONNECT_DELAY, Worker, bugs};
 
+/// Time between two checks whether all local sources have finished.
 const END_OF_INPUT_INTERVAL: Span = Span::millis(200);
 
 impl Worker {
     pub(crate) fn send_heartbeat(&self, cx: &mut Cx) {
-        if cx.rare(RareEvent::HeartbeatSkipped) {
+        if cx.buggify(BuggifyPoint::HeartbeatSkipped) {
             return;
         }
         let heartbeat = self.heartbeat_message(cx);
@@ -46,7 +47,7 @@ impl Worker {
         }
     }
 
-    /// Repeats the reports of sources on their backlog, which a new leader lacks.
+    /// Resends the sources' backlog status, which a new leader does not know.
     pub(crate) fn report_backlogs(&mut self, cx: &mut Cx) {
         let reports = Vec::from_iter(self.sources().filter_map(|source| {
             let is_reading = source.reads_backlog(&self.cluster)?;
@@ -107,7 +108,7 @@ impl Worker {
         self.control = Some(Link::connect(leader, cx));
     }
 
-    /// Closes the tasks, and signs off so that the coordinator waits for no timeout.
+    /// Closes the tasks and deregisters, so that the coordinator need not wait for a timeout.
     pub(crate) fn on_shutdown(&mut self, cx: &mut Cx) {
         self.with_tasks(cx, |tasks, env| {
             tasks.iter_mut().for_each(|task| task.on_shutdown(env));
@@ -120,11 +121,13 @@ impl Worker {
         self.is_shut_down = true;
     }
 
+    /// Registers with the leader, and tells it whether the local tasks can keep running as they
+    /// are.
     pub(crate) fn register(&mut self, cx: &mut Cx) {
         let (incarnation, generation) = (cx.incarnation(), self.generation());
-        // A job that has permanently lost a connection does not count as running. Neither does a
-        // job whose sources have stopped, because a new coordinator does not know of the savepoint
-        // that was to end it, nor of spared tasks.
+        // The job does not count as running if it has permanently lost a connection, if its sources
+        // have stopped for a savepoint, or if it has spared tasks (which kept running through a
+        // regional restart). A new coordinator knows neither the savepoint nor the spared tasks.
         let running = self.is_running()
             && self.regions.iter().all(|region| {
                 let stopped = region.tasks.iter().any(|task| task.runtime.has_stopped());

@@ -30,7 +30,7 @@ pub(crate) struct InboundConnection {
 impl InboundConnection {
     /// Whether a frame is newer than all earlier frames for its thread. Records its id if so.
     fn advance_if_new(&mut self, lane: Lane, number: FrameId) -> bool {
-        match self.last_ids.iter_mut().find(|(other, _)| *other == lane) {
+        match self.last_ids.iter_mut().find(|(known_lane, _)| *known_lane == lane) {
             Some((_, last)) if number <= *last => return false,
             Some((_, last)) => *last = number,
             None => self.last_ids.push((lane, number)),
@@ -40,6 +40,7 @@ impl InboundConnection {
 }
 
 impl Env<'_, '_> {
+    /// Sends a message of `task` to the worker with index `peer`.
     #[inline]
     pub(crate) fn send(&mut self, peer: u16, task: TaskId, message: Message) {
         let message = match self.cluster.wire.thrift {
@@ -66,8 +67,10 @@ impl Env<'_, '_> {
         self.cx.spend(lane, cpu);
         if wire.encryption {
             let count = number.count;
-            self.cx
-                .observe(Observation::Wire(WireEvent::Sealed { nonce_life: incarnation, count }));
+            self.cx.observe(Observation::Wire(WireEvent::Sealed {
+                nonce_incarnation: incarnation,
+                count,
+            }));
         }
         Message::Frame { lane: message.lane(), bytes: Payload::new(bytes) }
     }

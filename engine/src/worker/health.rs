@@ -1,4 +1,7 @@
-//! Detection of the processes and the disk that do not answer a worker.
+//! A worker's health checks: detects unresponsive services and a failing local disk.
+//!
+//! The checks run with each heartbeat. A *service* is an external system that tasks call, such as a
+//! Kafka cluster. A *store* holds checkpoint and state files.
 
 use alloc::vec::Vec;
 
@@ -12,15 +15,16 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::{MAIN, Worker};
 
-/// Time without a reply after which a process of a service is pinged with each heartbeat.
+/// Time without a reply after which a service process is pinged with each heartbeat.
 const PING_AFTER: Span = Span::secs(3);
 /// Minimum number of unanswered pings before a timeout.
 const MIN_PINGS: u64 = 3;
-/// Time without a reply after which its connections are closed (Kafka's `request.timeout.ms`).
+/// Time without a reply after which the connections to a service process are closed (Kafka's
+/// `request.timeout.ms`).
 const REQUEST_TIMEOUT: Span = Span::secs(30);
 /// Time between two reports of the same process.
 const REPORT_INTERVAL: Span = Span::secs(2);
-/// Time between two checks of the disk, and minimum time after which one has failed.
+/// Interval between disk checks, and minimum time after which an unanswered check counts as failed.
 const DISK_CHECK_TIME: Span = Span::secs(20);
 
 #[derive(Clone, Debug, Default)]
@@ -29,8 +33,9 @@ pub(super) struct Health {
     pub(super) silent_heartbeats: SortedMap<NodeId, u64>,
     /// The processes that cannot be reached, each with the time of its next report.
     pub(super) unreachable: SortedMap<NodeId, Instant>,
-    /// Suspicion by store, from the regions that have ended.
+    /// Suspicion level of each store, carried over from regions that have ended.
     pub(super) store_suspicion: SortedMap<u16, u32>,
+    /// The disk check that is in progress, if any.
     pub(super) disk_check: Option<DiskTicket>,
     /// Whether the last check has ended with an error. Each heartbeat then repeats it.
     pub(super) has_disk_failed: bool,
@@ -38,7 +43,7 @@ pub(super) struct Health {
 }
 
 impl Worker {
-    /// Moves reads and writes from silent stores to others.
+    /// Redirects reads and writes from unresponsive stores to other stores.
     pub(super) fn expire_store_requests(&mut self, cx: &mut Cx) {
         for index in 0..self.regions.len() {
             if let Some((conn, store)) = self.regions[index].links.stores.expire(cx) {
@@ -51,17 +56,19 @@ impl Worker {
     /// Returns the processes that have left a ping unanswered for a whole heartbeat interval.
     pub(super) fn silent_services(&self) -> Vec<NodeId> {
         let interval = self.cluster.control.heartbeat_interval;
-        let all = self.health.silent_heartbeats.iter();
-        let silent = all.filter(|(_, count)| interval * **count >= PING_AFTER + interval * 2);
+        let counts = self.health.silent_heartbeats.iter();
+        let silent = counts.filter(|(_, count)| interval * **count >= PING_AFTER + interval * 2);
         silent.map(|(node, _)| *node).collect()
     }
 
     /// Pings all processes of replicated services, and closes the connections to those that hang.
     pub(super) fn leave_silent_services(&mut self, cx: &mut Cx) {
         let (cluster, shared) = (&self.cluster, &self.cluster.shared_topics);
-        let own = cluster.topology.services().iter().zip(&cluster.services);
+        // Collect the processes of all services that have several replicas and answer pings.
+        let job_services = cluster.topology.services().iter().zip(&cluster.services);
         let mut replicas: Vec<NodeId> = Vec::new();
-        for (service, nodes) in own.chain(shared.publisher.iter().zip([&shared.read_from])) {
+        for (service, nodes) in job_services.chain(shared.publisher.iter().zip([&shared.read_from]))
+        {
             if nodes.len() > 1 && service.connector().answers_pings() {
                 replicas.extend(nodes);
             }
@@ -85,16 +92,21 @@ impl Worker {
         }
     }
 
+    /// Reports to the coordinator each process that the tasks need and have been unable to reach
+    /// for `REPORT_INTERVAL`. A worker whose disk fails reports itself.
     pub(super) fn report_unreachable(&mut self, cx: &mut Cx) {
         let mut peers = Vec::from_iter(self.check_disk(cx).then(|| cx.me()));
         for links in self.regions.iter().map(|region| &region.links) {
-            let sound = (0u16..).zip(&links.stores.links).filter(|(store, link)| {
+            // Unreachable stores matter only if too few healthy ones remain.
+            let healthy_stores = (0u16..).zip(&links.stores.links).filter(|(store, link)| {
                 link.is_open && !links.stores.suspicion.contains_key(store)
             });
-            let lacks_stores = sound.count() < self.cluster.store.needed(self.cluster.stores.len());
+            let lacks_stores =
+                healthy_stores.count() < self.cluster.store.needed(self.cluster.stores.len());
             let stores = links.stores.links.iter().filter(|_| lacks_stores);
             let clients = links.clients.open.iter().map(|(_, link)| link);
-            // A lost connection to a worker is not tried again, so it says nothing about the link.
+            // A lost connection to a worker is never reopened, so it says nothing about the current
+            // state of the link.
             let workers = links.peers.iter().filter(|link| link.conn.is_some());
             let needed = workers.chain(stores).chain(clients);
             peers.extend(needed.filter(|link| !link.is_open).map(|link| link.node));

@@ -35,8 +35,12 @@ impl Worker {
         if let Some(row) = &row {
             let operation = OperationId { client, number: query.number };
             let (hash, key) = (java::deep_hash_code(query.key.iter()), &query.key);
-            if let Some((index, at)) = self.task_index(query.task, query.generation) {
-                self.regions[index].tasks[at].runtime.release_row(hash, key, client);
+            if let Some((region_index, task_position)) =
+                self.task_index(query.task, query.generation)
+            {
+                self.regions[region_index].tasks[task_position]
+                    .runtime
+                    .release_row(hash, key, client);
             }
             cx.observe(Observation::Queried {
                 operation,
@@ -52,11 +56,11 @@ impl Worker {
 
     /// Returns the row, if this worker runs the task in the requested generation.
     fn row_of(&self, query: &Query) -> Option<Arc<[Value]>> {
-        let (index, at) = self.task_index(query.task, query.generation)?;
-        let region = Some(&self.regions[index]).filter(|region| {
+        let (region_index, task_position) = self.task_index(query.task, query.generation)?;
+        let region = Some(&self.regions[region_index]).filter(|region| {
             region.is_running && region.assignment.generation == query.generation
         })?;
         let hash = java::deep_hash_code(query.key.iter());
-        region.tasks[at].runtime.row(hash, &query.key).map(Arc::from)
+        region.tasks[task_position].runtime.row(hash, &query.key).map(Arc::from)
     }
 }

@@ -1,4 +1,5 @@
-//! A worker in [quiet time](stormglass_cluster::quiet).
+//! A worker's support for skipping [quiet time](stormglass_cluster::quiet), in which the cluster is
+//! idle.
 
 use stormglass_api::ids::TaskId;
 use stormglass_cluster::quiet::{QuietSkip, TimerRole};
@@ -11,7 +12,8 @@ use crate::task::source::Source;
 use crate::task::timer_tokens::{TaskTimer, Token};
 
 impl Worker {
-    /// Returns an early processing-time timer of each task that may fire one.
+    /// Returns a sample of the pending processing-time timers: an early one, in milliseconds, for
+    /// each task that is able to fire timers.
     pub fn processing_timers(&self) -> impl Iterator<Item = (TaskId, Lane, i64)> {
         let running =
             self.regions.iter().filter(move |region| region.is_running && !self.is_shut_down);
@@ -20,12 +22,13 @@ impl Worker {
                 let id = task.runtime.id;
                 let has_timers =
                     self.cluster.topology.component_of(id).timing.has_processing_timers;
-                let at = has_timers.then(|| task.processing_timer())??;
-                Some((id, region.assignment.lane_of(id), at))
+                let time = has_timers.then(|| task.processing_timer())??;
+                Some((id, region.assignment.lane_of(id), time))
             })
         })
     }
 
+    /// Returns the state of each unfinished source partition that has an idleness timeout.
     pub fn idleness(&self) -> impl Iterator<Item = IdlenessStatus> {
         self.sources().filter_map(|source| source.idleness()).flatten()
     }
@@ -34,11 +37,14 @@ impl Worker {
         self.sources().filter_map(Source::next_work).min()
     }
 
+    /// Returns how skipping quiet time affects one of this worker's timers. The commit and timeout
+    /// timers of acking can be skipped only while they would have nothing to do.
     pub(crate) fn timer_role(&self, token: u64) -> TimerRole {
         let source = |task| self.sources().find(|source| source.task == task);
         let mut trackers = self.sources().filter_map(|source| source.tracker.as_ref());
         match (Token::unpack(token), self.cluster.recovery.acking()) {
-            // No leader answers the worker of a supervisor that has left.
+            // A worker whose supervisor has left the cluster searches for a leader forever, so the
+            // search must not prevent a skip.
             (Token::Heartbeat | Token::FindLeader, _) => TimerRole::Heartbeat,
             (Token::EndOfInput, _) => TimerRole::Poll,
             (Token::Client(task, ..), _) => {
@@ -63,6 +69,8 @@ impl Worker {
     }
 
     pub(crate) fn on_skip(&mut self, skip: QuietSkip) {
-        self.load_stats.iter_mut().for_each(|counter| counter.on_skip(skip.length));
+        if let Some(counter) = &mut self.load_stats {
+            counter.on_skip(skip.length);
+        }
     }
 }

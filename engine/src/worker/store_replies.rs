@@ -1,4 +1,4 @@
-//! Handling of the stores' replies in a worker.
+//! Passes the replies of the checkpoint stores to the tasks that read or write their files.
 
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{Message, not_to};
@@ -62,7 +62,7 @@ impl Worker {
         }
     }
 
-    /// Handles the loss of the connection to a store.
+    /// Handles the loss of the connection to a store, for the failover region with this `index`.
     pub(crate) fn on_store_lost(&mut self, index: usize, store: u16, cx: &mut Cx) {
         self.with_region(index, cx, |tasks, env| {
             env.links.stores.on_store_lost(store, env.cx);

@@ -2,6 +2,10 @@
 //!
 //! A task executes each queued batch in a separate event, so that its work takes simulated time and
 //! a crash can occur between batches.
+//!
+//! A `Task` connects two parts: the `TaskRuntime`, which holds the source, bolt or sink with its
+//! queues and state, and the `TaskRecovery`, which implements the job's recovery mechanism. To
+//! *wake* a task is to post it a message that makes it execute its next batch.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -49,7 +53,8 @@ impl Task {
     pub(crate) fn deploy(id: TaskId, previous: Option<TaskRuntime>, env: &mut Env) -> Self {
         let mut runtime = TaskRuntime::new(id, env);
         let has_state = |before: &TaskRuntime| {
-            before.is_ready() || before.progress.as_ref().is_some_and(|it| it.is_handing_over)
+            before.is_ready()
+                || before.progress.as_ref().is_some_and(|progress| progress.is_rebalancing)
         };
         if let Some(before) = previous.filter(has_state) {
             runtime.continue_from(before, env);
@@ -63,6 +68,7 @@ impl Task {
     /// unreadable.
     #[must_use]
     pub(crate) fn on_file_packet(&mut self, reply: &GetDone, env: &mut Env) -> bool {
+        // Outside a restore, the packet belongs to a file that a running bolt or source reads.
         let RestoreStage::Reading(download) = &mut self.runtime.stage else {
             if let Role::Bolt(_) = &self.runtime.role {
                 self.runtime.on_merge_packet(reply, env);
@@ -189,7 +195,9 @@ impl Task {
                 }
             }
             Role::Bolt(bolt) => {
-                bolt.lookups.iter_mut().for_each(|lookups| lookups.on_event(event, env));
+                if let Some(lookups) = &mut bolt.lookups {
+                    lookups.on_event(event, env);
+                }
                 self.wake(env);
             }
         }
@@ -222,6 +230,7 @@ impl Task {
         self.after_recovery_event(was_ready, has_room, env);
     }
 
+    /// Starts the task if the event completed its restore, and wakes it if the event unblocked it.
     fn after_recovery_event(&mut self, was_ready: bool, woken: Woken, env: &mut Env) {
         if !was_ready && self.runtime.is_ready() && env.is_running {
             // The job started without waiting for this task's state.
@@ -326,6 +335,8 @@ impl Task {
             self.wake(env);
             return Ok(());
         }
+        // Execute the batch at once if possible. Otherwise it is queued, and the checkpoint being
+        // aligned is declined if the queue no longer fits in memory.
         if let Some(data) = inputs.admit(data, stalled, env) {
             self.execute(&data, env)?;
             if !self.misses_wakeup(&data, env) {
@@ -361,6 +372,8 @@ impl Task {
         has_input && is_ready && self.recovery.may_execute() && !self.runtime.outbox.is_stalled()
     }
 
+    /// Returns the time of one of the bolt's processing-time timers, unless the bolt is currently
+    /// unable to fire timers.
     pub(crate) fn processing_timer(&self) -> Option<i64> {
         let TaskRuntime { role: Role::Bolt(bolt), outbox, .. } = &self.runtime else { return None };
         let is_free =
@@ -372,7 +385,7 @@ impl Task {
             .sample_processing_timer()
     }
 
-    /// Returns all that the task waits for, except input.
+    /// Returns everything that the task is waiting for, except input.
     pub(crate) fn waits(&self, recovery: &Recovery) -> Vec<Wait> {
         let TaskRuntime { role, outbox, uploads, stage, .. } = &self.runtime;
         match stage {
@@ -381,7 +394,7 @@ impl Task {
             _ => return [Wait::Recovery].into(),
         }
         let mut waits = Vec::new();
-        let (own, barrier, has_work) = match role {
+        let (role_wait, input_wait, has_work) = match role {
             Role::Source(source) => {
                 waits = source.waits();
                 (None, None, source.is_idle() && !source.is_finished())
@@ -392,13 +405,20 @@ impl Task {
             }
             Role::Sink(sink) => (sink.wait(), sink.inputs.wait(), sink.inputs.has_next()),
         };
-        let work = (has_work && self.is_runnable(recovery)).then_some(Wait::Thread);
-        waits.extend([own, barrier, work, outbox.wait(), uploads.wait()].into_iter().flatten());
+        let thread_wait = (has_work && self.is_runnable(recovery)).then_some(Wait::Thread);
+        waits.extend(
+            [role_wait, input_wait, thread_wait, outbox.wait(), uploads.wait()]
+                .into_iter()
+                .flatten(),
+        );
         waits
     }
 
+    /// Whether the task may execute a batch now, as far as recovery and back-pressure are
+    /// concerned.
     fn may_execute(&self, env: &mut Env) -> bool {
-        // Restored tuples in flight wait for the start, when every task has restored its own.
+        // Restored in-flight tuples wait until the job starts, by which time every task has
+        // restored its own.
         let has_started = env.is_running && self.runtime.is_ready();
         (has_started || !env.cluster.barriers.may_overtake())
             && self.recovery.may_execute()
@@ -456,6 +476,8 @@ impl Task {
         Ok(())
     }
 
+    /// Executes the tuples of a batch, returns credit to its sender, and then handles its barrier,
+    /// if any.
     fn execute(&mut self, data: &Arc<Data>, env: &mut Env) -> TaskResult {
         let TaskRuntime { id, role, outbox, .. } = &mut self.runtime;
         if !data.batch.is_empty() {

@@ -1,4 +1,4 @@
-//! The derive macros, used from outside the engine and on generic types.
+//! Tests the derive macros from outside the engine and on generic types.
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_cluster::observation::fact::{Fact, Facts, IsFact};

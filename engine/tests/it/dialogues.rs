@@ -1,4 +1,5 @@
-//! Scripted dialogues with single processes of the engine, on a test host instead of the simulator.
+//! Dialogue tests: scripted exchanges with a single engine process, which runs on a test host
+//! instead of the simulator.
 //!
 //! Each file in `dialogues/` lists a setup, input events and the expected effects; see
 //! `host::script` for the syntax. `cargo xtask refresh dialogues` writes the actual effects.
@@ -13,7 +14,8 @@ fn processes_say_what_the_dialogues_say() {
     assert!(play_folder("dialogues", host::script::play) >= 30, "the dialogues are there");
 }
 
-/// Asserts that each dialogue of a folder plays as it is written, and returns their number.
+/// Asserts that each dialogue in a folder produces the effects that it lists. Returns the number of
+/// dialogues.
 pub(crate) fn play_folder(folder: &str, play: fn(&str) -> String) -> usize {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it").join(folder);
     let entries = std::fs::read_dir(&folder).expect("the folder is there");

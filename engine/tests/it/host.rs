@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use stormglass_api::planted::{PlantedBug, RareEvent};
+use stormglass_api::planted::{BuggifyPoint, PlantedBug};
 use stormglass_cluster::context::{ClusterProtocol, WorkerImage};
 use stormglass_cluster::message::Message;
 use stormglass_cluster::observation::Observation;
@@ -299,7 +299,7 @@ impl Context<ClusterProtocol> for HostContext {
     fn probe(&mut self, probe: Probe) {
         self.lines.push(format!("probe {}", probe.name()));
     }
-    fn rare(&mut self, _: RareEvent) -> bool {
+    fn buggify(&mut self, _: BuggifyPoint) -> bool {
         false
     }
     fn bug(&mut self, bug: PlantedBug) -> bool {

@@ -237,7 +237,7 @@ impl Protocol for Replica {
     type Observation = NoObservation;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = NoName;
     type Image = Self;
 }

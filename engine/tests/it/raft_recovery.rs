@@ -16,7 +16,7 @@ fn recovery(seed: u64) -> Span {
     let mut world = world(seed, 3, network, load);
     // Vary the crash time between two heartbeats.
     world.run_until(Instant(2_000_000_000 + seed * 7_300_000));
-    let (term, old) = leader(&world).expect("it is calm");
+    let (term, old) = leader(&world).expect("no faults are injected");
     let crashed = world.now();
     assert!(world.inject(&Fault::CrashMachine { machine: old.machine }).expect("fine").took_effect);
     while world.now() < crashed + Span::secs(10) {

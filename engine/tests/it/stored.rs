@@ -1,13 +1,16 @@
-//! Compares a text with the file that stores it. The tests of later crates include this module.
+//! Golden-file helper: compares text with a stored file. The tests of downstream crates include
+//! this module.
 //!
-//! `insta` stores only files of its own format. Its variable also refreshes these.
+//! `insta` supports only its own file format, but its environment variable also refreshes these
+//! files.
 
 use std::path::Path;
 
 /// Number of lines that an error shows before the first difference, and from there on.
 const CONTEXT_LINES: usize = 6;
 
-/// Returns the first difference as an error. Under `cargo xtask refresh KIND` it writes the file.
+/// Compares `actual` with the file at `path`, and returns the first difference as an error. Under
+/// `cargo xtask refresh KIND`, writes the file instead.
 pub(crate) fn check(kind: &str, path: &Path, actual: &str) -> Result<(), String> {
     let place = path.display();
     let stored = std::fs::read_to_string(path).map_err(|error| format!("{place}: {error}"))?;

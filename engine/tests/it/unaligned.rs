@@ -127,7 +127,7 @@ proptest! {
                     if next > CHECKPOINTS {
                         continue;
                     }
-                    let how = if waits { "lasting 10" } else { "overtaking" };
+                    let how = if waits { "age 10" } else { "overtaking" };
                     barriers[channel].insert(next, sent[channel].len());
                     let from = channel + 3;
                     let line = format!("data g1 t{from}>t1 barrier chk{next} {how}");

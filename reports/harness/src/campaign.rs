@@ -1,11 +1,12 @@
-//! Campaigns: many seeds of any kind of job, in parallel, with results in seed order.
+//! Campaigns: run a job with many seeds in parallel, and collect the results in seed order.
 //!
-//! Each run is reduced to a [`row`]. A [`tally`] adds up rows, and the [`summary`] gives the
-//! verdict. A number that varies has a [`distribution`]. Tests need no more than that.
+//! Each run is reduced to a [`row`]. A [`tally`] aggregates the rows of one job, with a
+//! [`distribution`] for per-run numbers, and the [`summary`] derives the verdict. Campaigns in Rust
+//! tests use only these modules.
 //!
-//! The `command` runs each job within its `limits`, shrinks its `failures`, and writes its
-//! `results` as a `page`. It keeps the rows and a `manifest` in a `folder`;
-//! `merge` combines the folders of shards.
+//! The rest implements the command line. `command` runs each job within its `limits`, shrinks the
+//! `failures`, and prints the `results` as a report (`page`). It stores the rows and a `manifest`
+//! in a run `folder`; `merge` combines the folders of several shards.
 
 #[cfg(feature = "cli")]
 pub mod args;

@@ -1,4 +1,5 @@
-//! Names of case files, how they are written, and how a replay is compared with them.
+//! Case files, which save a run so that it can be replayed: naming, reading and writing them, and
+//! comparing a replay with the recorded result.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -8,7 +9,7 @@ use std::sync::LazyLock;
 
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
-use stormglass_runner::case_header::{CaseHeader, PROGRAM};
+use stormglass_runner::case_header::{CaseHeader, NAME_AND_VERSION};
 use stormglass_runner::verdict::Verdict;
 use stormglass_sim::hash::{Mixer, checksum};
 
@@ -17,14 +18,16 @@ use crate::report::Page;
 
 /// Default folder of case files.
 pub const RUNS_FOLDER: &str = "stormglass-runs";
-/// The end of the name of a case file.
+/// File name suffix of case files.
 const SUFFIX: &str = ".case.json";
 
 /// The version, and a fingerprint of the running executable. Unlike a commit, the fingerprint
 /// covers a user's own code and uncommitted changes, and needs no build script.
 pub static BUILD: LazyLock<String> = LazyLock::new(|| match executable_fingerprint() {
-    Ok(fingerprint) => format!("{PROGRAM}, build {fingerprint:016x}"),
-    Err(error) => format!("{PROGRAM}, build unknown ({})", output::describe_io_error(&error)),
+    Ok(fingerprint) => format!("{NAME_AND_VERSION}, build {fingerprint:016x}"),
+    Err(error) => {
+        format!("{NAME_AND_VERSION}, build unknown ({})", output::describe_io_error(&error))
+    }
 });
 
 fn executable_fingerprint() -> io::Result<u64> {
@@ -56,11 +59,14 @@ pub fn shrunk_path(case: &Path) -> PathBuf {
     case.with_file_name(format!("{stem}.min{SUFFIX}"))
 }
 
-/// Returns the path of a new pinned case.
+/// Returns the path for a new pinned case.
+///
+/// # Errors
+/// If the name contains unsafe characters, or the file already exists.
 pub fn pinned_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     if name.is_empty() || safe_name(name) != name {
         return Err(format!(
-            "`{name}` is not a valid name; give --name letters, digits and dashes"
+            "`{name}` is not a valid name; use only letters, digits and dashes in --name"
         ));
     }
     let path = folder.join(format!("{name}{SUFFIX}"));
@@ -70,7 +76,10 @@ pub fn pinned_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     Ok(path)
 }
 
-/// Returns the sorted paths of the cases in a folder, which must have one.
+/// Returns the sorted paths of the case files in a folder.
+///
+/// # Errors
+/// If the folder cannot be read, or contains no case file.
 pub fn paths_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let paths: io::Result<Vec<PathBuf>> = std::fs::read_dir(folder)
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
@@ -83,11 +92,12 @@ pub fn paths_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(paths)
 }
 
-/// Whether an argument that can also be a job names a case, or a case that is missing.
+/// Whether a path that may name either a job or a case file names a case file. A missing file is
+/// classified by its extension.
 pub fn is_case(path: &Path) -> bool {
     let name = path.to_string_lossy();
     let has_header = || output::read(path).is_ok_and(|text| CaseHeader::from_json(&text).is_ok());
-    // A pipe can be read only once.
+    // Only regular files are inspected, because a pipe can be read only once.
     name.ends_with(SUFFIX) || if path.is_file() { has_header() } else { name.ends_with(".json") }
 }
 
@@ -96,23 +106,28 @@ pub fn is_case(path: &Path) -> bool {
 pub struct CaseFile {
     /// The path of the file, for errors.
     pub source: String,
+    /// The whole contents of the file.
     pub text: String,
+    /// The job kind and the recorded result.
     pub header: CaseHeader,
-    /// All keys but those of the header.
+    /// The remaining keys: the input of the run, in a format that depends on the job kind.
     pub keys: Map<String, Value>,
 }
 
 impl CaseFile {
+    /// Reads a case file and parses its header.
+    ///
     /// # Errors
-    /// If the file cannot be read, is not a case, or has another version.
+    /// If the file cannot be read, is not a case, or has an unsupported version.
     pub fn read(path: &Path) -> Result<CaseFile, String> {
         let (text, source) = (output::read(path)?, path.display().to_string());
         let problem = if text.trim_start().starts_with('{') {
             match CaseHeader::from_json(&text) {
                 Ok((header, keys)) => return Ok(CaseFile { source, text, header, keys }),
+                // Distinguish valid JSON with a bad header from a corrupt file.
                 Err(problem) => match serde_json::from_str::<Value>(&text) {
                     Ok(_) => problem,
-                    Err(error) => format!("the case is damaged: {error}"),
+                    Err(error) => format!("the case is corrupt: {error}"),
                 },
             }
         } else if path.extension().is_some_and(|ending| ending == "toml" || ending == "sql") {
@@ -123,43 +138,50 @@ impl CaseFile {
         Err(format!("{source}: {problem}"))
     }
 
-    /// Returns the text of the file with this value of `story`, and otherwise as it is.
-    pub fn with_story(&self, story: &str) -> String {
-        let story = Value::from(story).to_string();
+    /// Returns the text of the file with its `description` key set, and everything else unchanged.
+    pub fn with_description(&self, description: &str) -> String {
+        let description = Value::from(description).to_string();
         let raw: BTreeMap<String, &RawValue> = serde_json::from_str(&self.text).unwrap_or_default();
-        let Some(old) = raw.get("story").map(|old| old.get()) else {
+        let Some(old) = raw.get("description").map(|old| old.get()) else {
             let body = self.text.trim_end().strip_suffix('}').unwrap_or_default().trim_end();
-            return format!("{body},\n  \"story\": {story}\n}}\n");
+            return format!("{body},\n  \"description\": {description}\n}}\n");
         };
+        // `old` borrows from `self.text`, so the difference of their addresses is its offset.
         let start = old.as_ptr().addr() - self.text.as_ptr().addr();
-        [&self.text[..start], &story, &self.text[start + old.len()..]].concat()
+        [&self.text[..start], &description, &self.text[start + old.len()..]].concat()
     }
 }
 
-/// Writes a case, and creates its folder.
+/// Writes a case file, creating its folder if necessary.
+///
+/// # Errors
+/// If the folder or the file cannot be written.
 pub fn write(path: &Path, json: &str) -> Result<(), Unwritable> {
     let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
     created.map_err(|error| Unwritable::new(path, &error))?;
     output::write(path, json.as_bytes())
 }
 
-/// The result of any case, beside the recorded one.
+/// Comparison of a replayed run with the result recorded in its case file.
 #[derive(Debug)]
 pub struct Reproduction<'a> {
+    /// The result stored in the case file.
     pub recorded: &'a CaseHeader,
     now: CaseHeader,
-    /// Whether the recorded invariant breaks, even if the run is not the same.
-    pub still_broken: bool,
-    /// Lines about further attempts.
+    /// Whether the recorded invariant is violated, even if the run is not the same.
+    pub still_fails: bool,
+    /// Text about additional replay attempts, printed after the comparison; may be empty.
     pub remark: String,
 }
 
 impl<'a> Reproduction<'a> {
+    /// Compares the `recorded` result with that of the replay, `now`.
     pub fn new(recorded: &'a CaseHeader, now: CaseHeader) -> Self {
-        let still_broken = now.invariant.is_some() && now.invariant == recorded.invariant;
-        Reproduction { recorded, now, still_broken, remark: String::new() }
+        let still_fails = now.invariant.is_some() && now.invariant == recorded.invariant;
+        Reproduction { recorded, now, still_fails, remark: String::new() }
     }
 
+    /// Whether the digest, the verdict and the violated invariant all match the recorded ones.
     pub fn is_exact(&self) -> bool {
         let (recorded, now) = (self.recorded, &self.now);
         recorded.digest == now.digest
@@ -170,17 +192,20 @@ impl<'a> Reproduction<'a> {
     /// Describes whether the result matches the recorded one, and if not, what differs.
     fn describe(&self) -> String {
         let (recorded, now) = (self.recorded, &self.now);
-        let reason = if self.is_exact() {
-            let digest = if now.digest.is_empty() { "" } else { "same digest, " };
+        if self.is_exact() {
+            let digest =
+                if now.digest.is_empty() { "" } else { "same digest (hash of all events), " };
             return format!("reproduced: {digest}same verdict\n");
-        } else if now.digest.is_empty() {
-            "the job has changed, or its run in real time has taken another course"
+        }
+        // A run in real time has no digest.
+        let reason = if now.digest.is_empty() {
+            "the job has changed, or its real-time run had different timing"
         } else if now.digest == recorded.digest {
-            "the same run (same digest) has another verdict now"
+            "the same run (same digest) now gets a different verdict"
         } else if now.program == recorded.program {
             "the build is the same, so a file has changed since, or the job is not deterministic"
         } else {
-            "the case is of another build, and the run has changed since"
+            "the case was saved by a different build, and the run has changed since"
         };
         let [recorded, now] = [recorded, now].map(|header| {
             let CaseHeader { program, digest, verdict, invariant, .. } = header;
@@ -191,16 +216,16 @@ impl<'a> Reproduction<'a> {
         format!("{label}: {reason}\n  recorded  {recorded}\n  now       {now}\n")
     }
 
-    /// Adds the comparison to the findings of a page, and returns it as text.
-    pub fn weigh(&self, page: &mut Page) -> String {
+    /// Returns the comparison as text. A mismatch also becomes a finding of `page`, the report.
+    pub fn report_to(&self, page: &mut Page) -> String {
         if !self.is_exact() {
-            let verdict = if self.still_broken { Verdict::Hazard } else { Verdict::CouldNotJudge };
-            page.weigh(verdict, self.label(), "the result differs from the recorded one".into());
+            let verdict = if self.still_fails { Verdict::Hazard } else { Verdict::Inconclusive };
+            page.escalate(verdict, self.label(), "the result differs from the recorded one".into());
         }
         self.describe() + &self.remark
     }
 
     fn label(&self) -> &'static str {
-        if self.still_broken { "still broken" } else { "not reproduced" }
+        if self.still_fails { "still fails" } else { "not reproduced" }
     }
 }

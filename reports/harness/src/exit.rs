@@ -1,4 +1,4 @@
-//! The end of a command: its output or its error, and its exit code.
+//! Results and errors of commands, and the exit codes that they map to.
 
 use std::error::Error;
 use std::fmt::Display;
@@ -9,24 +9,33 @@ use stormglass_runner::verdict::Verdict;
 
 use crate::output::{self, Unwritable};
 
-/// The ways in which a command ends. Help, manual and guide print [`ExitStatus::meaning`].
+/// Exit status of a command. The help, the manual and the guide print [`ExitStatus::meaning`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitStatus {
-    Holds = 0,
-    Broken = 1,
-    CouldNotJudge = 2,
+    /// All checks passed, or the command checks nothing.
+    Passed = 0,
+    /// A check failed, or a hazard was found.
+    Failed = 1,
+    /// The checks neither passed nor failed.
+    Inconclusive = 2,
+    /// The command line or an input file is invalid (`EX_USAGE`).
     Usage = 64,
+    /// Stormglass itself has a bug (`EX_SOFTWARE`).
     Internal = 70,
+    /// An output could not be written (`EX_IOERR`).
     Unwritable = 74,
+    /// The command was stopped by SIGINT.
     Interrupted = 130,
+    /// The command was stopped by SIGTERM.
     Terminated = 143,
 }
 
 impl ExitStatus {
+    /// All statuses, in the order of their codes.
     pub const ALL: [ExitStatus; 8] = [
-        ExitStatus::Holds,
-        ExitStatus::Broken,
-        ExitStatus::CouldNotJudge,
+        ExitStatus::Passed,
+        ExitStatus::Failed,
+        ExitStatus::Inconclusive,
         ExitStatus::Usage,
         ExitStatus::Internal,
         ExitStatus::Unwritable,
@@ -34,11 +43,12 @@ impl ExitStatus {
         ExitStatus::Terminated,
     ];
 
+    /// Returns the short name of the status.
     pub const fn label(self) -> &'static str {
         match self {
-            ExitStatus::Holds => "holds",
-            ExitStatus::Broken => "broken",
-            ExitStatus::CouldNotJudge => "not judged",
+            ExitStatus::Passed => "passed",
+            ExitStatus::Failed => "failed",
+            ExitStatus::Inconclusive => "inconclusive",
             ExitStatus::Usage => "usage",
             ExitStatus::Internal => "internal error",
             ExitStatus::Unwritable => "not written",
@@ -47,18 +57,19 @@ impl ExitStatus {
         }
     }
 
+    /// Returns the sentence that documents the status.
     pub const fn meaning(self) -> &'static str {
         match self {
-            ExitStatus::Holds => "All checks hold, or the command checks nothing.",
-            ExitStatus::Broken => {
-                "Broken: a wrong result, a hazard, or a missed threshold or goal."
+            ExitStatus::Passed => "All checks pass, or the command checks nothing.",
+            ExitStatus::Failed => {
+                "Failed: a wrong result, a hazard, or a missed threshold or goal."
             }
-            ExitStatus::CouldNotJudge => {
-                "Not judged: a run, or too many of several runs, have no verdict."
+            ExitStatus::Inconclusive => {
+                "Inconclusive: a run, or too many of several runs, neither passed nor failed."
             }
             ExitStatus::Usage => "The command line or a file that it reads is invalid.",
             ExitStatus::Internal => {
-                "Stormglass has an internal error. This is no verdict on your code."
+                "Internal error in Stormglass. This says nothing about your code."
             }
             ExitStatus::Unwritable => "A file or standard output could not be written.",
             ExitStatus::Interrupted => "Ctrl-C stopped the command.",
@@ -66,6 +77,7 @@ impl ExitStatus {
         }
     }
 
+    /// Returns the exit code of the process.
     pub const fn code(self) -> u8 {
         self as u8
     }
@@ -74,33 +86,36 @@ impl ExitStatus {
 impl From<Verdict> for ExitStatus {
     fn from(verdict: Verdict) -> Self {
         match verdict {
-            Verdict::Holds => ExitStatus::Holds,
-            Verdict::CouldNotJudge => ExitStatus::CouldNotJudge,
-            Verdict::Hazard | Verdict::Broken => ExitStatus::Broken,
+            Verdict::Passed => ExitStatus::Passed,
+            Verdict::Inconclusive => ExitStatus::Inconclusive,
+            Verdict::Hazard | Verdict::Failed => ExitStatus::Failed,
         }
     }
 }
 
+/// The output and the exit status of a command that ran to completion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandResult {
     /// Text for standard output.
     pub text: String,
+    /// Exit status of the process.
     pub exit: ExitStatus,
     /// Text for standard error, printed after `text`.
     pub notes: String,
 }
 
 impl CommandResult {
+    /// Creates a result whose exit status follows from the verdict.
     pub fn new(text: String, verdict: Verdict) -> CommandResult {
         CommandResult { text, exit: verdict.into(), notes: String::new() }
     }
 
     /// Returns the result of a command that checks nothing.
     pub fn plain(text: String) -> CommandResult {
-        CommandResult::new(text, Verdict::Holds)
+        CommandResult::new(text, Verdict::Passed)
     }
 
-    /// Prints the text and the notes, and returns the exit status. A closed pipe is no error.
+    /// Prints the text and the notes, and returns the exit status. A closed pipe is not an error.
     pub fn print(mut self) -> ExitStatus {
         match std::io::stdout().lock().write_all(self.text.as_bytes()) {
             Err(error) if error.kind() != ErrorKind::BrokenPipe => {
@@ -117,43 +132,47 @@ impl CommandResult {
         self.record_write_error(output::write(path, text.as_bytes()));
     }
 
-    /// Records the error, if any, from writing an output. A broken invariant still determines the
+    /// Records the error, if any, from writing an output. A violated invariant still determines the
     /// exit code.
     pub fn record_write_error(&mut self, result: Result<(), impl Display>) {
         if let Err(problem) = result {
             self.notes.push_str(&format!("{problem}\n"));
-            if self.exit != ExitStatus::Broken {
+            if self.exit != ExitStatus::Failed {
                 self.exit = ExitStatus::Unwritable;
             }
         }
     }
 }
 
-/// A reason why a command has no result.
+/// An error that ends a command without a result.
 #[derive(Debug)]
 pub struct CommandError {
+    /// Exit status of the process.
     pub status: ExitStatus,
+    /// The message to print.
     pub cause: Box<dyn Error + Send + Sync>,
 }
 
 impl CommandError {
+    /// Creates an error with a specific exit status.
     pub fn new(status: ExitStatus, text: String) -> CommandError {
         CommandError { status, cause: text.into() }
     }
 
-    /// Returns the text to print. An error that is a verdict is complete already.
+    /// Returns the text to print. An error with the status "failed" or "inconclusive" is already a
+    /// complete report, and gets no `error:` prefix.
     pub fn text(&self) -> String {
         match self.status {
-            ExitStatus::Broken | ExitStatus::CouldNotJudge => self.cause.to_string(),
+            ExitStatus::Failed | ExitStatus::Inconclusive => self.cause.to_string(),
             _ => format!("error: {}\n", self.cause),
         }
     }
 }
 
-/// Any other error is a mistake in the arguments or in an input file.
+/// Any other error is caused by the arguments or by an input file.
 impl<E: Into<Box<dyn Error + Send + Sync>>> From<E> for CommandError {
-    fn from(mistake: E) -> Self {
-        CommandError { status: ExitStatus::Usage, cause: mistake.into() }
+    fn from(error: E) -> Self {
+        CommandError { status: ExitStatus::Usage, cause: error.into() }
     }
 }
 

@@ -1,14 +1,15 @@
-//! The formats of other programs.
+//! The `--export` option, which writes a run in a format for other tools: JSON Lines or a Perfetto
+//! trace.
 
 use std::path::PathBuf;
 
 pub mod perfetto;
 mod protocol;
 
+/// The `--export` option.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct ExportOptions {
-    /// Write the run for another program: FORMAT is jsonl or perfetto; the file `-` is standard
-    /// output; may be repeated
+    /// Export the run: FORMAT is jsonl or perfetto; FILE `-` is standard output; may be repeated
     #[arg(long = "export", value_name = "FORMAT=FILE", value_parser = parse_export)]
     #[arg(help_heading = crate::help::heading::OUTPUT, hide_short_help = true)]
     pub exports: Vec<Export>,
@@ -17,14 +18,18 @@ pub struct ExportOptions {
 /// One `--export` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Export {
+    /// Format of the file.
     pub format: Format,
     /// Output path; `-` is standard output.
     pub path: PathBuf,
 }
 
+/// File format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
+    /// JSON Lines, with one event per line.
     Jsonl,
+    /// A protobuf trace for the Perfetto UI.
     Perfetto,
 }
 
@@ -37,6 +42,6 @@ fn parse_export(text: &str) -> Result<Export, String> {
         return Err(format!("write a format and a file, e.g. jsonl=run.jsonl; formats: {names}"));
     };
     let format = FORMATS.iter().find(|(known, _)| *known == name).map(|(_, format)| *format);
-    let format = format.ok_or_else(|| format!("`{name}` is not a format; there are {names}"))?;
+    let format = format.ok_or_else(|| format!("`{name}` is not a format; formats are {names}"))?;
     Ok(Export { format, path: PathBuf::from(path) })
 }

@@ -1,7 +1,8 @@
-//! Pages for a browser: single files that need no server and no network.
+//! HTML reports: self-contained files that need no server and no network.
 //!
-//! [`document`] is the frame of every page, [`player`] that of a run, and [`causes`] has the events
-//! that led to each observation. Templates, scripts and the style sheet are in the folder `web`.
+//! [`document`] renders the layout common to all reports, [`player`] adds the interactive timeline
+//! of a run, and [`causes`] collects the events that led to each observation. Templates, scripts
+//! and the style sheet are in the `web` folder.
 
 pub mod causes;
 pub mod document;

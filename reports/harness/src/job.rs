@@ -1,10 +1,11 @@
-//! The interface between the commands and a kind of job.
+//! The traits that a kind of job implements in order to work with all commands.
 //!
-//! A [`JobKind`] recognises a path and opens it as a [`Job`]. A job and a seed give a [`Case`], as
-//! does a case file. A case gives a [`Run`], which the commands report, save and shrink.
+//! A [`JobKind`] recognises a path and opens it as a [`Job`]. A job plus a seed, or a case file,
+//! yields a [`Case`]. Running a case yields a [`Run`], which the commands report, save and shrink.
 //!
-//! Methods with a default add detail; the others are enough for all commands. A kind reads its own
-//! options from [`Options`] when it opens a job or a case. `tests/replicas/toy.rs` is a whole kind.
+//! The required methods are enough for all commands; the provided ones can be overridden to add
+//! detail. A kind reads its own options from [`Options`] when it opens a job or a case. See
+//! `tests/replicas/toy.rs` for a complete example.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -30,7 +31,9 @@ use crate::report::json::{ResultJson, SinkJson};
 use crate::report::{Page, PagePart};
 use crate::text::page::Terminal;
 
+/// The result of a step of a command.
 pub type Result<T> = std::result::Result<T, CommandError>;
+/// Callback that receives the progress of shrinking, and can stop it.
 pub type OnProgress<'a> = &'a mut dyn FnMut(ShrinkProgress) -> Next;
 
 /// A kind of job, such as a SQL script or a Kafka application.
@@ -39,35 +42,54 @@ pub trait JobKind {
     fn name(&self) -> &'static str;
     /// The name in messages, with its article: "a SQL script".
     fn noun(&self) -> &'static str;
-    /// Returns the options of its own that act on a command. Those of other kinds are refused.
+    /// Returns the options that this kind adds to a command. Options of other kinds are rejected.
     fn options(&self, _command: &str) -> Vec<Arg> {
         Vec::new()
     }
-    /// Whether a path or name is of this kind. It is empty if the command line names no job.
+    /// Whether a path or name belongs to this kind. `name` is empty if the command line names no
+    /// job.
     fn recognizes(&self, name: &str, options: &Options) -> bool;
-    /// Opens what it has recognised. That can be several jobs, which then have a run each.
+    /// Opens a path or name that this kind recognises. It can contain several jobs, which run
+    /// separately.
+    ///
+    /// # Errors
+    /// If the job or one of its options is invalid.
     fn open(&self, name: &str, options: &Options) -> Result<Vec<Box<dyn Job>>>;
-    /// Opens a job of a campaign manifest, with the planted bugs of these names.
+    /// Reopens a job from a campaign manifest, with the named planted bugs enabled.
+    ///
+    /// # Errors
+    /// If the saved job is invalid or unknown to this binary.
     fn restore(&self, saved: &SavedJob, bugs: &[String], options: &Options)
     -> Result<Box<dyn Job>>;
     /// Reads a case file. The case may start a program only after [`Options::ask_consent`].
+    ///
+    /// # Errors
+    /// If the case is invalid, or the user does not consent.
     fn read_case(&self, file: &CaseFile, options: &Options) -> Result<Box<dyn Case>>;
 }
 
-/// A job with its settings, its written faults and its planted bugs.
+/// A job with its settings, its explicit faults and its planted bugs.
 pub trait Job: Sync {
+    /// Returns the name used in reports and in the names of case files.
     fn name(&self) -> &str;
-    /// Returns what a manifest needs to tell this job from others, and to open it again.
+    /// Returns the manifest entry that identifies this job and allows reopening it.
+    ///
+    /// # Errors
+    /// If the job cannot be serialized.
     fn saved(&self) -> Result<SavedJob>;
-    /// Returns the case that a seed draws.
+    /// Returns the case for a seed.
+    ///
+    /// # Errors
+    /// If no input or fault plan can be generated for it.
     fn case(&self, seed: u64) -> Result<Box<dyn Case>>;
     /// Returns the arguments of the command that runs one seed.
     fn run_arguments(&self, seed: u64) -> Vec<String>;
 
-    /// Returns the title of its report, if a path has several jobs.
+    /// Returns the title of the job's report, which is shown if a path contains several jobs.
     fn heading(&self) -> String {
         self.name().to_string()
     }
+    /// Returns the default number of seeds and the shrink budget of a campaign.
     fn campaign_size(&self) -> CampaignSize {
         CampaignSize::default()
     }
@@ -75,16 +97,22 @@ pub trait Job: Sync {
     fn parallel_runs(&self, requested: Option<usize>) -> usize {
         job_count(requested)
     }
-    /// Does the work that all seeds of a campaign share. Returns a run that makes them pointless,
-    /// such as a failure without faults.
+    /// Does the setup that all seeds of a campaign share. Returns any run that makes the campaign
+    /// pointless, such as a fault-free run that already fails.
+    ///
+    /// # Errors
+    /// If the job cannot be started.
     fn prepare(&self, _first_seed: u64) -> Result<Option<Box<dyn Run>>> {
         Ok(None)
     }
-    /// Returns the coverage of no runs.
+    /// Returns an empty coverage aggregator for a campaign.
     fn coverage(&self) -> Box<dyn Coverage> {
         Box::new(NoCoverage)
     }
-    /// Runs a seed of a campaign.
+    /// Runs one seed of a campaign, and reduces the result to a row.
+    ///
+    /// # Errors
+    /// If the seed cannot be run.
     fn row(&self, seed: u64) -> Result<RunRow> {
         let run = self.case(seed)?.run()?;
         let (header, page) = (run.header(), run.contents(Terminal::NONE));
@@ -102,7 +130,10 @@ pub trait Job: Sync {
             ..RunRow::default()
         })
     }
-    /// Repeats a seed that has failed. An error with the status "not judged" ends the campaign.
+    /// Repeats a seed that has failed.
+    ///
+    /// # Errors
+    /// If the seed cannot be run. An error with the status "inconclusive" ends the campaign.
     fn rerun(&self, seed: u64) -> Result<Box<dyn Run>> {
         self.case(seed)?.run()
     }
@@ -125,13 +156,23 @@ impl Default for CampaignSize {
 
 /// The input of one run: a job, a seed and faults.
 pub trait Case {
+    /// Runs the case.
+    ///
+    /// # Errors
+    /// If the run cannot be executed. A violated invariant is not an error.
     fn run(&self) -> Result<Box<dyn Run>>;
 
     /// Returns the planned faults, each in the form of `--fault`.
+    ///
+    /// # Errors
+    /// If the fault plan cannot be generated.
     fn faults(&self) -> Result<Vec<String>> {
         Ok(Vec::new())
     }
-    /// Returns the output of `fault-plan`.
+    /// Returns the output of `run --dry-run`.
+    ///
+    /// # Errors
+    /// If the fault plan cannot be generated.
     fn describe_plan(&self, is_json: bool) -> Result<String> {
         let faults = self.faults()?;
         Ok(match is_json {
@@ -140,11 +181,17 @@ pub trait Case {
             false => faults.join("\n") + "\n",
         })
     }
-    /// Runs a saved case, and tries to get its `recorded` result again.
+    /// Runs a saved case, trying to reproduce its `recorded` result.
+    ///
+    /// # Errors
+    /// As [`Case::run`].
     fn replay(&self, _recorded: &CaseHeader) -> Result<Replay> {
         Ok(Replay::of(self.run()?))
     }
-    /// Returns the smallest run with the failure of a saved case.
+    /// Returns the smallest run that fails like the saved case.
+    ///
+    /// # Errors
+    /// If the case cannot be run, or does not fail.
     fn shrink(
         &self,
         file: &CaseFile,
@@ -159,13 +206,19 @@ pub trait Case {
         run.shrink(budget, on_progress)
     }
     /// Returns the output of `explain`.
+    ///
+    /// # Errors
+    /// If the case cannot be run, or there is nothing to explain.
     fn explain(&self, is_json: bool) -> Result<CommandResult> {
         let run = self.run()?;
         let mut page = run.contents(Terminal::of_stdout());
-        page.add(PagePart::quoting("History", &run.story()));
+        page.add(PagePart::quoting("History", &run.history()));
         Ok(explanation(&*run, page, is_json))
     }
     /// Runs a saved case as a regression test, which passes once its bug is fixed.
+    ///
+    /// # Errors
+    /// As [`Case::run`].
     fn check_pinned(&self, recorded: &CaseHeader) -> Result<PinnedResult> {
         let page = self.replay(recorded)?.run.contents(Terminal::NONE.short());
         let reason = format!("{}: {}", page.label, page.sentence);
@@ -173,7 +226,7 @@ pub trait Case {
     }
 }
 
-/// Renders the page that explains a run, as text or JSON.
+/// Renders the explanation of a run as text or JSON.
 pub fn explanation(run: &dyn Run, page: Page, is_json: bool) -> CommandResult {
     let text = match is_json {
         true => ResultJson::new(&page, run.seed()).document(&run.details()),
@@ -182,7 +235,8 @@ pub fn explanation(run: &dyn Run, page: Page, is_json: bool) -> CommandResult {
     CommandResult::new(text, page.verdict)
 }
 
-/// Returns the keys of an object, for [`Run::details`]. Any other value is under `value`.
+/// Converts a JSON object to the map that [`Run::details`] returns. Any other value is stored under
+/// the key `value`.
 pub fn keys_of(value: Value) -> Map<String, Value> {
     match value {
         Value::Object(keys) => keys,
@@ -194,13 +248,14 @@ pub fn keys_of(value: Value) -> Map<String, Value> {
 pub struct Replay {
     /// The run to report.
     pub run: Box<dyn Run>,
-    /// The result of the case as it was recorded. The `run` can be a further attempt.
+    /// The result of running the case exactly as recorded. `run` may be a later attempt.
     pub header: CaseHeader,
-    /// Lines about further attempts.
+    /// Text about additional attempts; may be empty.
     pub remark: String,
 }
 
 impl Replay {
+    /// Wraps the run of a replay that needed no additional attempts.
     pub fn of(run: Box<dyn Run>) -> Replay {
         Replay { header: run.header(), run, remark: String::new() }
     }
@@ -209,13 +264,14 @@ impl Replay {
 /// The result of a case as a regression test.
 #[derive(Debug, Default)]
 pub struct PinnedResult {
+    /// Verdict of the regression test.
     pub verdict: Verdict,
     /// Why the test does not pass.
     pub reason: String,
     /// The planted bugs. The test passes if the case fails with them, and only with them.
     pub bugs: Vec<String>,
     /// A description of these bugs.
-    pub story: Option<String>,
+    pub description: Option<String>,
     /// The files that the test reads besides the case.
     pub files: BTreeSet<String>,
 }
@@ -223,9 +279,11 @@ pub struct PinnedResult {
 /// The cost and the result of shrinking.
 #[derive(Clone, Debug, Default)]
 pub struct ShrinkSummary {
+    /// Number of candidate runs that were tried.
     pub runs: u64,
     /// Whether the budget ran out before the case was minimal.
     pub ended_early: bool,
+    /// Number of faults in the shrunk case.
     pub faults: u64,
     /// Size of the input, such as a number of records.
     pub input: u64,
@@ -238,36 +296,48 @@ pub struct ShrinkSummary {
 /// The rows of each sink. A row is an object with a key for each column.
 pub type SinkRows = BTreeMap<String, Vec<Value>>;
 
-/// A finished run. In its reports, `command` is the command line that repeats it.
+/// A finished run. Where a method takes `command`, that is the command line that reproduces the
+/// run.
 pub trait Run {
-    /// Returns its result. The digest is empty if the same case can give another run.
+    /// Returns the result as recorded in a case file. The digest is empty if the job is not
+    /// deterministic.
     fn header(&self) -> CaseHeader;
+    /// Returns the seed, or `None` if the run has none.
     fn seed(&self) -> Option<u64>;
-    /// Returns the text of its case file.
+    /// Returns the contents of the run's case file.
+    ///
+    /// # Errors
+    /// If the case cannot be serialized.
     fn case_file(&self) -> Result<String>;
-    /// Returns its report, without the command.
+    /// Returns the report, without the rerun command.
     fn contents(&self, terminal: Terminal) -> Page;
-    /// Returns its faults and their effects, as text that a small change of the job hardly changes.
-    fn story(&self) -> String;
+    /// Returns the faults and their effects, as text that stays stable under small changes to the
+    /// job.
+    fn history(&self) -> String;
     /// Returns the smallest run that fails for the same reason.
+    ///
+    /// # Errors
+    /// If the failure cannot be reproduced.
     fn shrink(&self, budget: ShrinkBudget, on_progress: OnProgress<'_>) -> Result<Box<dyn Run>>;
 
     /// Returns `None` unless this run is the result of shrinking.
     fn shrink_summary(&self) -> Option<ShrinkSummary> {
         None
     }
-    /// Returns all rows that were written, or those that a reader sees in the end.
+    /// Returns all rows that were written or, with `is_final`, only those that a reader sees at the
+    /// end.
     fn rows(&self, _is_final: bool) -> SinkRows {
         SinkRows::new()
     }
-    /// Whether it violates an invariant, first or later.
+    /// Whether the run violates this invariant, not necessarily as its first violation.
     fn violates(&self, invariant: &str) -> bool {
         self.header().invariant.as_deref() == Some(invariant)
     }
-    /// Whether `replay` can run its case file.
+    /// Whether `replay` can run the case file.
     fn is_replayable(&self) -> bool {
         true
     }
+    /// Returns the report, including the rerun command.
     fn page(&self, command: &str, terminal: Terminal) -> Page {
         let mut page = self.contents(terminal);
         page.rerun =
@@ -280,20 +350,23 @@ pub trait Run {
     }
     /// Returns the text that `--timeline` adds after the report.
     fn timeline(&self) -> String {
-        self.story()
+        self.history()
     }
-    /// Renders the run for a browser.
+    /// Renders the HTML report.
+    ///
+    /// # Errors
+    /// If the run must be repeated to record it, and that fails.
     fn html(&self, command: &str) -> Result<String> {
-        let story = Section::new("history", "History", "").with_text(&self.story());
+        let history = Section::new("history", "History", "").with_text(&self.history());
         let page = self.page(command, Terminal::NONE);
-        Ok(Document::new("Run".into(), page, String::new(), vec![story]).html())
+        Ok(Document::new("Run".into(), page, String::new(), vec![history]).html())
     }
-    /// Fills the fields of `--json` that do not follow from the report.
+    /// Fills in the fields of `--json` that cannot be derived from the report.
     fn describe<'a>(&'a self, result: &mut ResultJson<'a>) {
         let sinks = self.rows(true);
         result.sinks = sinks.iter().map(|(name, rows)| SinkJson::untyped(name, rows)).collect();
     }
-    /// Returns the keys of `--json` that have no version.
+    /// Returns additional keys for `--json`, which are not part of the versioned format.
     fn details(&self) -> Map<String, Value> {
         Map::new()
     }
@@ -305,15 +378,18 @@ pub trait Run {
         }
         text
     }
-    /// Describes how the rows of two snapshots differ, if it can do better than by lines.
+    /// Adds a row-level diff of two snapshots to `part`. Returns false to fall back to a line diff.
     fn describe_changed_rows(&self, _old: &[&str], _new: &[&str], _part: &mut PagePart) -> bool {
         false
     }
-    /// Returns the paths and contents of the files that its own options ask for.
+    /// Returns the paths and contents of the files that the job kind's own options request.
     fn exports(&self) -> Vec<(PathBuf, Vec<u8>)> {
         Vec::new()
     }
-    /// Writes the page, the rows and the exports, and records errors in the `result`.
+    /// Writes the HTML report, the rows and the exports. Write errors are recorded in `result`.
+    ///
+    /// # Errors
+    /// As [`Run::html`].
     fn write_files(
         self: Box<Self>,
         outputs: &OutputOptions,
@@ -333,6 +409,7 @@ pub trait Run {
             files.push((path.clone(), text.into()));
         }
         for (path, bytes) in files {
+            // When a file goes to standard output, the report moves to standard error.
             if path == *output::STDOUT {
                 result.notes += &std::mem::take(&mut result.text);
             }

@@ -1,17 +1,20 @@
-//! Deterministic simulation tests for your own protocol: each seed draws faults of machines, disks,
-//! clocks and the network, and a failure is shrunk, explained and saved.
+//! Deterministic simulation testing for your own protocol. Each seed generates machine, disk, clock
+//! and network faults; a failing run is shrunk, explained and saved.
 //!
 //! Import the [`prelude`], describe a [`System`](prelude::System), and pass it to a
-//! [`Harness`](prelude::Harness). `tests/it/echo.rs` is a whole test.
+//! [`Harness`](prelude::Harness). See `tests/it/echo.rs` for a complete test.
 //!
-//! The harness is in [`protocol`]. The stream engine's program shares all other modules:
+//! The harness itself is in [`protocol`]. All other modules are shared with the `stormglass`
+//! binary:
 //!
-//! - Each `command` that works for every kind of `job`. A [`campaign`] runs many seeds, and a
-//!   [`case_file`] keeps a failure.
+//! - Commands: `command` has those that work for every kind of `job`. A [`campaign`] runs many
+//!   seeds, and a [`case_file`] saves a failure.
 //! - The [`report`] of any command, with a renderer for each format.
-//! - Files: atomic [`output`], `html` pages, and `export` formats.
-//! - Programs: the `values` of arguments, [`text`] for a terminal, [`shell`] commands, [`stderr`],
-//!   `help`, `progress`, `signals`, [`exit`].
+//! - Files: atomic [`output`], `html` reports, and `export` formats.
+//! - Command line: argument `values`, terminal [`text`], [`shell`] commands, [`stderr`], `help`,
+//!   `progress`, `signals`, and [`exit`] codes.
+
+#![warn(missing_docs)]
 
 pub use {stormglass_runner as runner, stormglass_sim as sim};
 
@@ -41,7 +44,7 @@ pub mod text;
 #[cfg(feature = "cli")]
 pub mod values;
 
-/// All that a protocol and its tests import.
+/// The types that a protocol and its tests need.
 pub mod prelude {
     pub use stormglass_runner::disk::DiskHandle;
     pub use stormglass_runner::fault::FaultKind;

@@ -13,11 +13,14 @@ pub const STDOUT: &str = "-";
 /// A file that could not be written.
 #[derive(Clone, Debug)]
 pub struct Unwritable {
+    /// Path of the file, for display.
     pub path: String,
+    /// The problem, such as "cannot be written: permission denied".
     pub message: String,
 }
 
 impl Unwritable {
+    /// Describes an I/O error that occurred while writing `path`.
     pub fn new(path: &Path, error: &std::io::Error) -> Unwritable {
         let reason = match error.kind() {
             ErrorKind::NotFound => "its folder does not exist".to_string(),
@@ -39,7 +42,7 @@ impl std::fmt::Display for Unwritable {
 /// Describes an I/O error in plain words, without the OS error number.
 pub fn describe_io_error(error: &std::io::Error) -> String {
     let reason = match error.kind() {
-        ErrorKind::NotFound => "there is no such file",
+        ErrorKind::NotFound => "no such file",
         ErrorKind::IsADirectory => "it is a folder",
         ErrorKind::NotADirectory => "a part of its path is a file, not a folder",
         ErrorKind::PermissionDenied => "permission denied",
@@ -73,6 +76,7 @@ impl Output {
         Output { path: path.to_path_buf(), temp_path, writer, bytes_written: 0, error }
     }
 
+    /// Appends bytes. Does nothing after an error.
     pub fn write(&mut self, bytes: &[u8]) {
         if let (Some(writer), None) = (&mut self.writer, &self.error) {
             self.error = writer.write_all(bytes).err();
@@ -103,6 +107,9 @@ impl Output {
     }
 
     /// Calls [`Output::finish`], and reports the written file if standard error is a terminal.
+    ///
+    /// # Errors
+    /// As [`Output::finish`].
     pub fn finish_and_report(self) -> Result<(), Unwritable> {
         let path = self.path.clone();
         let bytes = self.finish()?;
@@ -138,7 +145,10 @@ pub fn to_json(value: &impl serde::Serialize) -> String {
     serde_json::to_string_pretty(value).expect("reports are plain data") + "\n"
 }
 
-/// Reads a text file that an argument names.
+/// Reads a text file.
+///
+/// # Errors
+/// If the file cannot be read or is not UTF-8. The message includes the path.
 pub fn read(path: &Path) -> Result<String, String> {
     fs::read_to_string(path).map_err(|error| unreadable(path, &error))
 }

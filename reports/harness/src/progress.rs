@@ -1,5 +1,5 @@
-//! Progress on standard error: a line that is rewritten on a terminal, otherwise a line every ten
-//! seconds.
+//! Progress output on standard error. On a terminal, one line is updated in place; otherwise a new
+//! line is printed every ten seconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,8 +17,9 @@ use crate::text::words;
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Wall-clock time after which a single run starts to show its virtual time on a terminal.
 const SHOW_AFTER: Duration = Duration::from_secs(2);
+/// Interval at which a `Ticker` calls its function.
 const TICK: Duration = Duration::from_millis(500);
-/// Multiple of the mean time of a run from which a seed is slow.
+/// A seed counts as slow once it has run this many times longer than the mean.
 const SLOW_FACTOR: u32 = 10;
 
 static QUIET: AtomicBool = AtomicBool::new(false);
@@ -28,6 +29,7 @@ pub fn set_quiet() {
     QUIET.store(true, Ordering::Relaxed);
 }
 
+/// Whether progress output is disabled.
 pub fn is_quiet() -> bool {
     QUIET.load(Ordering::Relaxed)
 }
@@ -48,6 +50,7 @@ fn progress_bar(template: &str) -> ProgressBar {
 pub struct StatusLine(ProgressBar);
 
 impl StatusLine {
+    /// Creates an empty status line, which is cleared when dropped.
     pub fn start() -> StatusLine {
         StatusLine(progress_bar("{wide_msg}"))
     }
@@ -111,6 +114,7 @@ pub struct VirtualTimeDisplay {
 }
 
 impl VirtualTimeDisplay {
+    /// Starts the display thread, which stays silent for the first two seconds.
     pub fn start() -> VirtualTimeDisplay {
         let now_nanos = Arc::new(AtomicU64::new(0));
         let (started_at, status) = (Instant::now(), StatusLine::start());
@@ -125,13 +129,14 @@ impl VirtualTimeDisplay {
         VirtualTimeDisplay { now_nanos, _ticker: ticker }
     }
 
+    /// Updates the virtual time to show.
     pub fn set(&self, now: time::Instant) {
         self.now_nanos.store(now.nanos(), Ordering::Relaxed);
     }
 }
 
-/// Names the seeds that run far longer than the others. Runs are counted in the order of their
-/// seeds, so one that hangs stops all other progress.
+/// Reports seeds that run far longer than the others. Runs are counted in seed order, so one that
+/// hangs would otherwise stall the progress display without explanation.
 pub struct SlowSeedWatch {
     times: Arc<Mutex<SeedTimes>>,
     _ticker: Ticker,
@@ -153,7 +158,7 @@ fn lock(times: &Mutex<SeedTimes>) -> MutexGuard<'_, SeedTimes> {
 
 #[derive(Default)]
 struct SeedTimes {
-    /// Start of each running seed, and the least age at which it is named next.
+    /// Start time of each running seed, and the age at which it is reported next.
     running: BTreeMap<u64, (Instant, Duration)>,
     finished: u32,
     /// Sum of the times of the finished seeds.
@@ -172,7 +177,7 @@ impl SeedTimes {
         }
     }
 
-    /// Returns a line for each slow seed. A seed is named again when its age has doubled.
+    /// Returns a line for each slow seed. A seed is reported again when its age has doubled.
     fn name_slow_seeds(&mut self, now: Instant) -> Vec<String> {
         let mean = self.total.checked_div(self.finished);
         let mut lines = Vec::new();
@@ -191,6 +196,7 @@ impl SeedTimes {
     }
 }
 
+/// Progress display for a batch of runs, such as a campaign or a sweep.
 pub struct Progress {
     name: String,
     /// Name of the part of the batch that is running.
@@ -200,6 +206,7 @@ pub struct Progress {
     /// Time at which the last progress line was written.
     last_shown_at: Instant,
     runs: u64,
+    /// Number of runs in which no fault took effect.
     vacuous: u64,
     total: u64,
     failures: u64,
@@ -207,6 +214,7 @@ pub struct Progress {
 }
 
 impl Progress {
+    /// Starts the display for `total` runs.
     pub fn new(name: &str, total: u64) -> Progress {
         let started_at = Instant::now();
         let bar = progress_bar("{msg}  {pos}/{len}  {eta} left  {wide_bar}");
@@ -225,7 +233,7 @@ impl Progress {
         }
     }
 
-    /// Starts a part of the batch, and returns the watch for its seeds.
+    /// Starts a part of the batch, such as one job, and returns its monitor for slow seeds.
     pub fn start_part(&mut self, name: &str) -> SlowSeedWatch {
         self.current_part = name.to_string();
         let times = Arc::new(Mutex::new(SeedTimes::default()));
@@ -239,12 +247,13 @@ impl Progress {
         SlowSeedWatch { times, _ticker: ticker }
     }
 
-    /// Counts a finished run. `broken` names the kind of failure, if the run failed.
-    pub fn record_run(&mut self, seed: u64, vacuous: bool, broken: Option<String>) {
+    /// Counts a finished run. `vacuous` means that no fault took effect. `failure` describes the
+    /// kind of failure, if the run failed.
+    pub fn record_run(&mut self, seed: u64, vacuous: bool, failure: Option<String>) {
         self.runs += 1;
         self.vacuous += u64::from(vacuous);
-        self.failures += u64::from(broken.is_some());
-        let new_kind = broken.filter(|way| self.failure_kinds.insert(way.clone()));
+        self.failures += u64::from(failure.is_some());
+        let new_kind = failure.filter(|description| self.failure_kinds.insert(description.clone()));
         if !self.bar.is_hidden() {
             self.bar.inc(1);
             self.bar.set_message(format!("{}  {}", self.current_part, self.failures_text()));
@@ -256,12 +265,15 @@ impl Progress {
         }
         match new_kind {
             _ if is_quiet() => {}
-            Some(kind) => note!("{}: seed {seed} is the first to break {kind}", self.current_part),
+            Some(kind) => {
+                note!("{}: new failure at seed {seed}: {kind}", self.current_part)
+            }
             None if is_due => note!("{}", self.summary()),
             None => {}
         }
     }
 
+    /// Clears the progress bar and prints the summary line.
     pub fn finish(&mut self) {
         self.bar.finish_and_clear();
         if !is_quiet() {
@@ -271,21 +283,23 @@ impl Progress {
 
     fn failures_text(&self) -> String {
         match self.failure_kinds.len() {
-            0 | 1 => format!("{} broken", self.failures),
-            kinds => format!("{} broken in {kinds} ways", self.failures),
+            0 | 1 => format!("{} failed", self.failures),
+            kinds => format!("{} failed ({kinds} kinds of failure)", self.failures),
         }
     }
 
-    /// Formats the summary line. Vacuous runs tested nothing, so the rate excludes them.
+    /// Formats the summary line. Runs in which no fault took effect tested nothing, so the rate
+    /// excludes them.
     fn summary(&self) -> String {
         let Progress { name, runs, total, vacuous, .. } = self;
-        let (broken, judged) = (self.failures_text(), runs - vacuous);
-        let rate = judged as f64 / self.started_at.elapsed().as_secs_f64().max(1e-9);
+        let (failures, tested) = (self.failures_text(), runs - vacuous);
+        let rate = tested as f64 / self.started_at.elapsed().as_secs_f64().max(1e-9);
         let vacuous_note = match vacuous {
             0 => String::new(),
-            vacuous => format!(" ({vacuous} vacuous runs not counted)"),
+            vacuous => format!(" (excluding {vacuous} in which no fault took effect)"),
         };
-        format!("{name}: {runs} of {total} runs, {broken}, {rate:.1} seeds/s{vacuous_note}")
+        let (runs, total) = (words::count(*runs), words::plural(*total, "run"));
+        format!("{name}: {runs} of {total}, {failures}, {rate:.1} seeds/s{vacuous_note}")
     }
 }
 

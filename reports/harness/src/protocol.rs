@@ -1,4 +1,9 @@
-//! Campaigns, shrinking and pinned cases for a protocol, from a test or from a command line.
+//! The test harness for a user's protocol: campaigns, shrinking and pinned cases, called from a
+//! Rust test or from a command line.
+//!
+//! A *protocol* is a distributed algorithm whose processes run directly on the simulator. A *case*
+//! is the input of one run: a seed, settings, faults and planted bugs. A *traced* run also records
+//! a *journal* of what each process did.
 
 use std::ops::Range;
 use std::path::Path;
@@ -41,7 +46,8 @@ pub mod report;
 const SHRINK_RUNS: u64 = 3_000;
 /// Maximum number of events for shrinking one failure.
 const SHRINK_EVENTS: u64 = 100_000_000;
-/// Number of further forks with which a pinned case runs, because changed code shifts its events.
+/// Number of additional forks (reseeded variants) with which a pinned case runs, because a code
+/// change shifts the timing of its events.
 const PINNED_FORKS: u64 = 50;
 
 /// A protocol under test.
@@ -49,7 +55,7 @@ const PINNED_FORKS: u64 = 50;
 pub struct Harness {
     name: String,
     runner: Runner,
-    /// The part of each case that is not drawn.
+    /// The settings, planted bugs and faults that are fixed for all seeds.
     base: ProtocolCase,
     terminal: Terminal,
 }
@@ -63,18 +69,19 @@ fn or_fail<T>(result: Result<T, CommandError>) -> T {
     }
 }
 
+/// The result of shrinking a failed run.
 struct ShrunkRun {
     /// The run, with its journal.
     outcome: ProtocolOutcome,
     runs: u64,
     ended_early: bool,
-    /// The sizes before and after.
+    /// The sizes before and after shrinking, as text.
     sizes: String,
 }
 
 impl ShrunkRun {
     fn sentence(&self) -> String {
-        let limit = if self.ended_early { ", which is the limit" } else { "" };
+        let limit = if self.ended_early { " (limit reached)" } else { "" };
         format!("{}in {}{limit}", self.sizes, plural(self.runs, "run"))
     }
 }
@@ -100,19 +107,19 @@ impl Harness {
         self
     }
 
-    /// Switches a planted bug on.
+    /// Enables a planted bug.
     #[must_use]
     pub fn bug(mut self, name: &str) -> Harness {
         self.base.bugs.insert(name.to_string());
         self
     }
 
-    /// Runs a campaign.
+    /// Runs a campaign, and asserts that it passes.
     ///
     /// # Panics
-    /// Unless it holds. The first failure is shrunk, explained, and saved in `stormglass-runs`.
+    /// If it does not pass. The first failure is shrunk, explained, and saved in `stormglass-runs`.
     #[track_caller]
-    pub fn assert_holds(&self, seeds: Range<u64>) -> Tally {
+    pub fn assert_passes(&self, seeds: Range<u64>) -> Tally {
         let tally = or_fail(self.campaign(seeds, &|row| row.failure().is_some()));
         let mut page = self.page(&tally);
         for group in &tally.failures {
@@ -124,45 +131,46 @@ impl Harness {
             page.add(PagePart::of_lines("", vec![("shrunk", shrunk.sentence()), ("case", saved)]));
             page.add(PagePart::of_text("Smallest run", self.explain(&shrunk.outcome)));
         }
-        assert!(page.verdict == Verdict::Holds, "\n{}", page.text(self.terminal));
+        assert!(page.verdict == Verdict::Passed, "\n{}", page.text(self.terminal));
         tally
     }
 
     /// Runs a campaign until `check` fails, and returns that run shrunk, with its journal.
     ///
     /// # Panics
-    /// If it fails in no seed.
+    /// If `check` fails for none of the seeds.
     #[track_caller]
-    pub fn assert_breaks(&self, check: &str, seeds: Range<u64>) -> ProtocolOutcome {
-        let breaks = |signature: &Signature| signature.invariant == check;
-        let tally = or_fail(self.campaign(seeds, &|row| row.failure().is_some_and(breaks)));
-        match tally.failures.iter().find(|group| breaks(&group.signature)) {
+    pub fn assert_violates(&self, check: &str, seeds: Range<u64>) -> ProtocolOutcome {
+        let violates = |signature: &Signature| signature.invariant == check;
+        let tally = or_fail(self.campaign(seeds, &|row| row.failure().is_some_and(violates)));
+        match tally.failures.iter().find(|group| violates(&group.signature)) {
             Some(group) => or_fail(self.shrink_seed(group.seed)).outcome,
             None => {
                 let mut page = self.page(&tally);
                 for group in &tally.failures {
                     let text = format!("{}, e.g. seed {}", group.signature, group.seed);
-                    page.line(Urgency::Failure, "broken", text);
+                    page.line(Urgency::Failure, "failed", text);
                 }
-                panic!("`{check}` should break\n{}", page.text(self.terminal))
+                panic!("`{check}` should be violated\n{}", page.text(self.terminal))
             }
         }
     }
 
-    /// Runs each case file of a folder, also with other latencies and random numbers.
+    /// Runs each case file in a folder as a regression test, also with varied latencies and random
+    /// numbers.
     ///
     /// # Panics
-    /// If there is none, if one does not hold without its planted bugs, or if one no longer fails
-    /// with them.
+    /// If the folder has no case, or a case fails without its planted bugs or no longer fails with
+    /// them.
     #[track_caller]
     pub fn assert_pinned(&self, folder: impl AsRef<Path>) {
         or_fail(self.check_folder(folder.as_ref()));
     }
 
-    /// Runs one seed with a journal.
+    /// Runs one seed and records its journal.
     ///
     /// # Panics
-    /// If the system is invalid or does not repeat; not if a check fails.
+    /// If the system is invalid or not deterministic. A failed check does not panic.
     #[track_caller]
     pub fn run(&self, seed: u64) -> ProtocolOutcome {
         or_fail(self.traced(&self.case(seed)))
@@ -174,7 +182,7 @@ impl Harness {
         or_fail(self.load_path(file.as_ref()).and_then(|saved| self.traced(&saved.case)))
     }
 
-    /// Gives access to the summary, the timeline, the page and the exports of a run.
+    /// Returns the renderer for a run's summary, timeline, HTML report and exports.
     pub fn report<'a>(&'a self, outcome: &'a ProtocolOutcome) -> ProtocolReport<'a> {
         ProtocolReport { name: &self.name, outcome, terminal: self.terminal }
     }
@@ -188,11 +196,11 @@ impl Harness {
         }
     }
 
-    /// Runs seeds in parallel, and passes their outcomes to `on_run` in order, until it says stop.
-    /// Checks beforehand that the first seed repeats.
+    /// Runs seeds in parallel, and passes their outcomes to `on_run` in seed order until it returns
+    /// [`Next::Stop`]. First checks that the first seed is deterministic.
     ///
     /// # Panics
-    /// If the system is invalid or does not repeat; not if a check fails.
+    /// If the system is invalid or not deterministic. A failed check does not panic.
     #[track_caller]
     pub fn for_each_run(&self, seeds: Range<u64>, on_run: &mut dyn FnMut(ProtocolOutcome) -> Next) {
         or_fail(self.check_first(&seeds));
@@ -206,6 +214,7 @@ impl Harness {
         }));
     }
 
+    /// Runs the seeds until `is_last` returns true for a row, and returns the totals.
     fn campaign(
         &self,
         seeds: Range<u64>,
@@ -222,20 +231,21 @@ impl Harness {
 
     fn page(&self, tally: &Tally) -> Page {
         let summary =
-            CampaignSummary { tallies: vec![tally], stop_reason: None, max_unjudged: Share(0) };
+            CampaignSummary { tallies: vec![tally], stop_reason: None, max_inconclusive: Share(0) };
         let mut page = summary.page();
         summary.add_coverage(&mut page, self.terminal);
         page
     }
 
+    /// Verifies that the range is not empty, and that its first seed is deterministic.
     fn check_first(&self, seeds: &Range<u64>) -> Result<(), CommandError> {
-        let first = seeds.clone().next().ok_or(format!("the range {seeds:?} has no seed"))?;
+        let first = seeds.clone().next().ok_or(format!("the seed range {seeds:?} is empty"))?;
         self.checked(&self.case(first)).map(drop)
     }
 
     fn run_seed(&self, seed: u64) -> Result<ProtocolOutcome, CommandError> {
         let outcome = self.runner.run(&self.case(seed));
-        Ok(outcome.map_err(|mistake| format!("seed {seed}: {mistake}"))?)
+        Ok(outcome.map_err(|error| format!("seed {seed}: {error}"))?)
     }
 
     fn row(&self, seed: u64) -> Result<RunRow, CommandError> {
@@ -250,26 +260,28 @@ impl Harness {
         self.load(&CaseFile::read(path)?)
     }
 
+    /// Parses a case of this protocol, and applies the harness's fixed settings and planted bugs to
+    /// it.
     fn load(&self, file: &CaseFile) -> Result<SavedCase, CommandError> {
         let mut saved = case::parse(file).map_err(|why| format!("{}: {why}", file.source))?;
         if saved.protocol != self.name {
-            let found = format!("{} is a case of `{}`", file.source, saved.protocol);
-            return Err(format!("{found}, not of `{}`", self.name).into());
+            let mismatch = format!("{} is a case of `{}`", file.source, saved.protocol);
+            return Err(format!("{mismatch}, not of `{}`", self.name).into());
         }
         saved.case.settings.extend(self.base.settings.clone());
         saved.case.bugs.extend(self.base.bugs.clone());
-        // A setting that is newer than the file has its first value.
+        // A setting that was added after the file was saved gets its first value.
         let mut settings = self.runner.run(&saved.case)?.defaults;
         settings.append(&mut saved.case.settings);
         saved.case.settings = settings;
         Ok(saved)
     }
 
-    /// Runs a case, and makes sure that it repeats and that its settings exist.
+    /// Runs a case, and verifies that it is deterministic and that its settings exist.
     fn checked(&self, case: &ProtocolCase) -> Result<ProtocolOutcome, CommandError> {
         if let Some(difference) = repeat::run_twice(&self.runner, case)? {
             let text = report::difference(&self.name, &difference, self.terminal);
-            return Err(CommandError::new(ExitStatus::CouldNotJudge, text));
+            return Err(CommandError::new(ExitStatus::Inconclusive, text));
         }
         let outcome = self.runner.run(case)?;
         match case.settings.keys().find(|name| !outcome.defaults.contains_key(*name)) {
@@ -281,6 +293,7 @@ impl Harness {
         }
     }
 
+    /// Like `checked`, but also records the journal.
     fn traced(&self, case: &ProtocolCase) -> Result<ProtocolOutcome, CommandError> {
         Ok(self.runner.trace(&self.checked(case)?)?)
     }
@@ -290,6 +303,8 @@ impl Harness {
         self.shrink(&self.run_seed(seed)?, budget, &mut |_| Next::Continue)
     }
 
+    /// Shrinks a failed run. The error is "inconclusive" if the shrunk case does not fail in the
+    /// same way when it is repeated.
     fn shrink(
         &self,
         failed: &ProtocolOutcome,
@@ -297,17 +312,18 @@ impl Harness {
         on_progress: &mut dyn FnMut(ShrinkProgress) -> Next,
     ) -> Result<ShrunkRun, CommandError> {
         self.checked(&failed.case)?;
+        // Long runs get fewer attempts, but this limit never goes below 20.
         budget.runs = budget.runs.min((SHRINK_EVENTS / failed.events.max(1)).max(20));
         let (case, runs) = failure::shrink(&self.runner, failed, budget, on_progress);
         let shrunk = self.runner.trace(&self.runner.run(&case)?)?;
         if shrunk.signature() != failed.signature() {
             let text = format!(
-                "not judged: seed {} fails only sometimes; look for a `HashMap`, the real clock \
+                "inconclusive: seed {} fails only sometimes; look for a `HashMap`, the real clock \
                  or a static variable\n\n{}",
                 case.seed,
                 self.report(failed).summary()
             );
-            return Err(CommandError::new(ExitStatus::CouldNotJudge, text));
+            return Err(CommandError::new(ExitStatus::Inconclusive, text));
         }
         let changed = |ProtocolOutcome { case, defaults, .. }: &ProtocolOutcome| {
             case.settings.iter().filter(|(name, value)| defaults[*name] != **value).count()
@@ -319,7 +335,7 @@ impl Harness {
         let sizes = sizes
             .iter()
             .filter(|(from, ..)| *from > 0)
-            .map(|(from, to, noun)| format!("{} to {to}, ", plural(*from as u64, noun)));
+            .map(|(from, to, noun)| format!("{} to {to}; ", plural(*from as u64, noun)));
         let ended_early = runs >= budget.runs;
         Ok(ShrunkRun { sizes: sizes.collect(), outcome: shrunk, runs, ended_early })
     }
@@ -333,9 +349,12 @@ impl Harness {
         })
     }
 
+    /// Runs a pinned case and its forks. All must pass without the planted bugs, and at least one
+    /// must violate the recorded invariant with them.
     fn check_pinned(&self, SavedCase { case, header, .. }: &SavedCase) -> Result<(), CommandError> {
         self.checked(case)?;
-        // A case without bugs need not catch one, and a case without faults needs no effect.
+        // A case without planted bugs need not catch one, and a case without faults needs no fault
+        // to take effect.
         let (mut is_caught, mut has_effect) = (case.bugs.is_empty(), case.plan().is_empty());
         for fork in [case.fork].into_iter().chain(1..=PINNED_FORKS) {
             let mut case = ProtocolCase { fork, ..case.clone() };
@@ -345,7 +364,7 @@ impl Harness {
             case.bugs.clear();
             let outcome = self.runner.run(&case)?;
             has_effect |= outcome.effects.iter().any(|effect| effect.took_effect);
-            if !outcome.holds() {
+            if !outcome.has_passed() {
                 let text = self.explain(&self.runner.trace(&outcome)?);
                 return Err(CommandError::new(outcome.verdict().into(), text));
             }
@@ -353,7 +372,7 @@ impl Harness {
         let problem = match (is_caught, has_effect || !case.bugs.is_empty()) {
             (true, true) => return Ok(()),
             (false, _) => "the case no longer catches its planted bugs",
-            (_, false) => "no fault of the case has an effect any more",
+            (_, false) => "the faults of the case no longer take effect",
         };
         Err(format!("{problem}; pin a new one from a campaign").into())
     }

@@ -5,10 +5,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-/// Options without which a command cannot start the job of this process again.
+/// Options that printed commands must include to run the current job again, such as
+/// `--allow-programs`.
 #[derive(Debug)]
 pub struct NeededOptions {
+    /// Words to append to `run` commands.
     pub run: Vec<String>,
+    /// Words to append to `replay`, `explain` and `shrink` commands.
     pub replay: Vec<String>,
 }
 
@@ -19,23 +22,24 @@ pub fn set_needed_options(options: NeededOptions) {
     let _ = NEEDED_OPTIONS.set(options);
 }
 
-/// Returns the command prefix that invokes this program, e.g. `stormglass` or `cargo run --`.
-pub fn program() -> String {
+/// Returns the command prefix that invokes this executable, e.g. `stormglass` or `cargo run --`.
+pub fn invocation() -> String {
     let path = invoked_path();
-    // `cargo run` gives a path and sets this variable. Programs that its child starts inherit it.
+    // `cargo run` invokes the binary by path and sets this variable. The variable alone is not
+    // enough, because child processes inherit it.
     if path.components().count() > 1 && std::env::var_os("CARGO_MANIFEST_DIR").is_some() {
         // Suggest the profile in use, to avoid a rebuild.
         let release = if cfg!(debug_assertions) { "" } else { " --release" };
         return format!("cargo run{release} --");
     }
     match find_by_name(&path).is_some_and(|found| found == path) {
-        true => quote(&program_name()),
+        true => quote(&executable_name()),
         false => quote(&path.to_string_lossy()),
     }
 }
 
-/// Returns the name of this program: `stormglass`, or that of a user's crate.
-pub fn program_name() -> String {
+/// Returns the name of this executable: `stormglass`, or that of a user's crate.
+pub fn executable_name() -> String {
     let path = invoked_path();
     let file = path.file_name().unwrap_or_default().to_string_lossy();
     file.strip_suffix(std::env::consts::EXE_SUFFIX).unwrap_or(&file).to_string()
@@ -45,14 +49,14 @@ fn invoked_path() -> PathBuf {
     std::env::args_os().next().filter(|path| !path.is_empty()).unwrap_or("stormglass".into()).into()
 }
 
-/// Returns the first file in `PATH` that has the name of `program`.
-fn find_by_name(program: &Path) -> Option<PathBuf> {
-    let name = program.file_name()?;
+/// Returns the first file in `PATH` that has the name of `executable`.
+fn find_by_name(executable: &Path) -> Option<PathBuf> {
+    let name = executable.file_name()?;
     let folders = std::env::var_os("PATH")?;
     std::env::split_paths(&folders).map(|folder| folder.join(name)).find(|file| file.is_file())
 }
 
-/// Returns the command that invokes this program with the given arguments.
+/// Returns the command that invokes this executable with the given arguments.
 pub fn command(words: &[String]) -> String {
     let needed: &[String] = match (NEEDED_OPTIONS.get(), words.first().map(String::as_str)) {
         _ if words.iter().any(|word| word == "--allow-programs") => &[],
@@ -61,7 +65,7 @@ pub fn command(words: &[String]) -> String {
         _ => &[],
     };
     let words = words.iter().chain(needed).map(|word| quote(word));
-    std::iter::once(program()).chain(words).collect::<Vec<_>>().join(" ")
+    std::iter::once(invocation()).chain(words).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the words `--NAME VALUE` for each value.
@@ -69,6 +73,7 @@ pub fn options(name: &str, values: impl IntoIterator<Item = impl ToString>) -> V
     values.into_iter().flat_map(|value| [format!("--{name}"), value.to_string()]).collect()
 }
 
+/// Returns the command that replays a case file.
 pub fn replay(case: &Path) -> String {
     command(&["replay".to_string(), case.display().to_string()])
 }

@@ -39,6 +39,7 @@ impl Signals {
         signals.clone()
     }
 
+    /// Returns the exit status for the signal that was received, or `None` if there was none.
     pub fn exit_status(&self) -> Option<ExitStatus> {
         let is_set = |flag: &AtomicBool| flag.load(Ordering::Relaxed);
         if is_set(&self.interrupted) {

@@ -1,8 +1,10 @@
-//! Standard error. A failed write is ignored: there is no place left to report it.
+//! Output to standard error that ignores write errors, because there is nowhere left to report
+//! them.
 
 use std::fmt::Arguments;
 use std::io::Write;
 
+/// Writes formatted text to standard error, without adding a newline.
 pub fn write(text: Arguments<'_>) {
     let _ = std::io::stderr().lock().write_fmt(text);
 }

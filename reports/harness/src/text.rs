@@ -1,5 +1,5 @@
-//! Text for people: numbers in [`words`], the layout of a [`page`], events as [`lines`], and the
-//! results of [`forks`].
+//! Human-readable output: number formats in [`words`], terminal layout in [`page`], event timelines
+//! in [`lines`], and the point of no return of a failure in [`forks`].
 
 pub mod forks;
 pub mod lines;

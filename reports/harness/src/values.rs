@@ -1,4 +1,5 @@
-//! Parsers of argument values, so that an option accepts the same forms in all commands.
+//! Parsers for command-line values, shared so that an option accepts the same syntax in all
+//! commands.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -15,6 +16,9 @@ const DAY_PREFIX: &str = "day:";
 const SEED_BLOCK_BITS: u32 = 20;
 
 /// Parses one seed: `7`, `0x2a`, `commit:HASH` or `day:2026-12-31`.
+///
+/// # Errors
+/// If the text has none of these forms.
 pub fn seed(text: &str) -> Result<u64, String> {
     if let Some(hash) = text.strip_prefix(COMMIT_PREFIX) {
         return commit_seed(hash);
@@ -31,7 +35,7 @@ fn commit_seed(hash: &str) -> Result<u64, String> {
     let digits = hash.get(..7).filter(|_| hash.chars().all(|c| c.is_ascii_hexdigit()));
     let number = digits.and_then(|digits| u64::from_str_radix(digits, 16).ok());
     number.map(|number| number << SEED_BLOCK_BITS).ok_or_else(|| {
-        format!("`{hash}` is not a commit's hash; write at least seven digits of it")
+        format!("`{hash}` is not a commit hash; write at least seven hexadecimal digits")
     })
 }
 
@@ -49,13 +53,18 @@ fn day_seed(date: &str) -> Result<u64, String> {
 
 /// Parses a range of seeds: `100` (0 to 99), `5..10`, `5..=9`, `commit:HASH+100` or
 /// `day:2026-12-31+100`.
+///
+/// # Errors
+/// If the text has none of these forms, or the range is empty.
 pub fn seeds(text: &str) -> Result<Range<u64>, String> {
     let is_named = text.starts_with(COMMIT_PREFIX) || text.starts_with(DAY_PREFIX);
-    if let Some((first, count)) = text.split_once('+').filter(|_| is_named) {
+    if let Some((first, count)) = text.split_once('+')
+        && is_named
+    {
         let start = seed(first)?;
         let count = count.parse().ok().filter(|count| (1..=1 << SEED_BLOCK_BITS).contains(count));
-        let count: u64 =
-            count.ok_or(format!("a commit or a day has 1 to {} seeds", 1u64 << SEED_BLOCK_BITS))?;
+        let count: u64 = count
+            .ok_or(format!("the number after `+` must be from 1 to {}", 1u64 << SEED_BLOCK_BITS))?;
         return Ok(start..start + count);
     }
     let range = match text.split_once("..") {
@@ -82,6 +91,9 @@ pub fn seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 /// Parses a shard of a campaign or sweep, such as `2/5`.
+///
+/// # Errors
+/// If the text is not `K/N` with K from 1 to N.
 pub fn shard(text: &str) -> Result<Shard, String> {
     let parts = text.split_once('/').and_then(|(k, n)| Some((k.parse().ok()?, n.parse().ok()?)));
     match parts {
@@ -94,6 +106,9 @@ pub fn shard(text: &str) -> Result<Shard, String> {
 }
 
 /// Parses a duration of virtual time. Also accepts `m` for minutes and `d` for days.
+///
+/// # Errors
+/// If the number or the unit is invalid.
 pub fn span(text: &str) -> Result<Span, String> {
     let number = |unit: char| {
         text.strip_suffix(unit).filter(|rest| rest.trim_end().ends_with(|c: char| c.is_numeric()))
@@ -110,15 +125,25 @@ pub fn span(text: &str) -> Result<Span, String> {
 }
 
 /// Parses a virtual time, given as the duration since the start of the run.
+///
+/// # Errors
+/// As [`span`].
 pub fn instant(text: &str) -> Result<Instant, String> {
     span(text).map(|span| Instant::ZERO + span)
 }
 
 /// Parses a wall-clock duration.
+///
+/// # Errors
+/// As [`span`].
 pub fn wall(text: &str) -> Result<Duration, String> {
     span(text).map(|span| Duration::from_nanos(span.as_nanos()))
 }
 
+/// Parses the number of parallel runs.
+///
+/// # Errors
+/// If the text is not a positive integer.
 pub fn jobs(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(0) => Err("the number of jobs must be at least 1".to_string()),
@@ -128,11 +153,17 @@ pub fn jobs(text: &str) -> Result<usize, String> {
 }
 
 /// Parses a number with a unit, in the syntax of scenario files.
+///
+/// # Errors
+/// If the text is not a valid `T`. The message describes the valid form.
 pub fn unit<T: Text>(text: &str) -> Result<T, String> {
     T::parse(text).map_err(|error| format!("{}; {}", error.message, error.help))
 }
 
 /// Parses `NAME=VALUE`.
+///
+/// # Errors
+/// If the text contains no `=`.
 pub fn pair(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("write a name, `=` and a value")?;
     Ok((name.into(), value.into()))

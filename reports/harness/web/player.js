@@ -1,11 +1,13 @@
 "use strict";
-// The data, the formats, and the clock that all views follow. Times are microseconds since the
-// start of the run.
+// Shared core of a run's HTML report: the embedded data, number formats, and the playback clock
+// that all views follow. Times are microseconds since the start of the run.
 const $ = id => document.getElementById(id);
+// `D` is the embedded data, which `TimelineData` in html/player.rs describes.
 const D = JSON.parse($("data").textContent), END = Math.max(D.end, 1);
 const root = document.documentElement;
 if (/^#(dark|light)\b/.test(location.hash)) root.dataset.theme = location.hash.match(/dark|light/)[0];
 
+// Decodes a delta-encoded column.
 const unrolled = deltas => { let sum = 0; return deltas.map(delta => sum += delta); };
 // Times of a long run are in minutes and hours.
 function seconds(t, digits = 3) {
@@ -19,6 +21,7 @@ const scaled = (n, units) => { const [one, name] = units.find(([one]) => n >= on
 const span = us => us ? scaled(us, [[3.6e9, " h"], [6e7, " min"], [1e6, " s"], [1e3, " ms"], [1, " µs"]]) : "0";
 const bytes = n => scaled(n, [[1e9, " GB"], [1e6, " MB"], [1e3, " kB"], [1, " B"]]);
 const count = n => Math.round(n).toLocaleString("en");
+// Escapes a value for HTML.
 const text = value => String(value).replace(/[&<>"]/g, c => "&#" + c.charCodeAt(0) + ";");
 const colour = name => getComputedStyle(root).getPropertyValue("--" + name).trim();
 // Round distances between the ticks of a time axis.
@@ -38,12 +41,15 @@ function element(tag, attributes = {}, ...children) {
 // Views listen for "time" (the slider), "range" (the zoom) and "layout" (size or colours).
 const views = new EventTarget(), tell = name => views.dispatchEvent(new Event(name));
 const listen = (names, act) => names.split(" ").forEach(name => views.addEventListener(name, act));
+// `now` is the time of the slider, and `t0` to `t1` the visible range.
 let now = 0, t0 = 0, t1 = END;
+// Sets the visible range, within the run and at least 200 microseconds long.
 function look(from, to) {
   const length = Math.min(Math.max(to - from, 200), END);
   t0 = Math.min(Math.max((from + to - length) / 2, 0), END - length); t1 = t0 + length;
   tell("range");
 }
+// Moves the slider, and pans the visible range if the time is outside it.
 function seek(t) {
   now = Math.min(Math.max(t, 0), END);
   $("slider").value = now; $("now").textContent = $("slider").ariaValueText = seconds(now);
@@ -92,8 +98,8 @@ const processes = D.nodes.map(name => element("div", {}, element("b", {}, name),
 $("processes").append(...processes);
 $("processes").classList.toggle("many", processes.length > 40);
 listen("time", () => {
-  const up = new Set(D.lives.filter(life => life.from <= now && (life.until < 0 || now < life.until)).map(life => life.node));
-  const started = new Set(D.lives.filter(life => life.from <= now).map(life => life.node));
+  const up = new Set(D.incarnations.filter(incarnation => incarnation.from <= now && (incarnation.until < 0 || now < incarnation.until)).map(incarnation => incarnation.node));
+  const started = new Set(D.incarnations.filter(incarnation => incarnation.from <= now).map(incarnation => incarnation.node));
   const faults = new Map(D.bands.filter(band => band.from <= now && now <= band.until).map(band => [band.node, D.faults[band.fault - 1].what]));
   processes.forEach((box, node) => {
     box.className = up.has(node) ? faults.has(node) ? "harmed" : "" : started.has(node) ? "down" : "unborn";
@@ -136,7 +142,7 @@ function chart(title, times, series, show, { tick = show, steps, fromZero = true
   listen("layout", () => plot.setSize({ width: box.clientWidth, height: 170 }));
 }
 
-// The address may select a range or an instant: #at=12.5s..13s, #now=12.7s.
+// The URL fragment may select a range or an instant: #at=12.5s..13s, #now=12.7s.
 addEventListener("DOMContentLoaded", () => {
   const range = location.hash.match(/at=([\d.]+)s\.\.([\d.]+)s/), instant = location.hash.match(/now=([\d.]+)s/);
   tell("layout");

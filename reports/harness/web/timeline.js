@@ -1,6 +1,9 @@
 "use strict";
-// The timeline: violations, faults, and the events of each process with their causes.
-const S = D.story, T = unrolled(S.t), E = D.events, ET = unrolled(E.t);
+// Draws the timeline of a run: violations, faults, and each process's events with their causes.
+// Uses the helpers of player.js. Each process has a lane, which is its row in the drawing.
+// `S` holds the drawn observations and `E` the simulator events that caused them, as columns (see
+// `ObservationColumns` and `Events` in the Rust sources). `T` and `ET` are their times.
+const S = D.history, T = unrolled(S.t), E = D.events, ET = unrolled(E.t);
 const WAYS = { k: "", s: "process start", c: "connection event", p: "internal message", t: "timer",
   d: "disk reply", x: "child process exit" };
 
@@ -11,7 +14,8 @@ S.n.forEach((node, at) => lanes[node].push(at));
 // Layout. Other views add rows to `tracks`, each with a name, a height, `draw` and `under`.
 const RIGHT = 14, LANE = 19, ROW = 22, MAX_LANES = 24, tracks = [], rows = {};
 let LEFT = 118, chosen = -1, hovered = null, width = 0, height = 0;
-// A large cluster starts with the processes that faults and violations concern, and the first others.
+// A large cluster initially shows the processes involved in faults and violations, plus the first
+// few others.
 const concerned = [...S.n.filter((_, at) => S.s[at] === "✗"), ...D.bands.map(band => band.node)].filter(node => node >= 0);
 let shown = [...new Set([...concerned, ...D.nodes.keys()])].slice(0, MAX_LANES).sort((a, b) => a - b);
 const laneTop = node => shown.includes(node) ? rows.lanes.y + shown.indexOf(node) * LANE : NaN;
@@ -26,7 +30,9 @@ function placeRows() {
 const canvas = $("drawing"), pen = canvas.getContext("2d");
 const x = t => LEFT + (t - t0) / (t1 - t0) * (width - LEFT - RIGHT);
 const timeAt = px => t0 + (px - LEFT) / (width - LEFT - RIGHT) * (t1 - t0);
+// Like `x`, but on the scale of the whole run, for the overview.
 const whole = t => LEFT + t / END * (width - LEFT - RIGHT);
+// The colours of the theme by name, cached until the next layout.
 let ink;
 listen("layout", () => { ink = new Proxy({}, { get: (known, name) => known[name] ??= colour(name) }); });
 // Colours of events by their signs; the rest is grey.
@@ -99,16 +105,16 @@ function drawGround(list) {
     pen.moveTo(x(at), top); pen.lineTo(x(at), height); pen.stroke(); pen.setLineDash([]);
   }
 }
-// When invariants were found broken. A name without room is left out.
+// Marks the time of each violation. A name that does not fit is left out.
 function drawViolations() {
   if (!D.violations.length) return;
   const { y, h } = rows.violations;
   label("violations", "violations");
   let free = LEFT;
-  for (const { at, law } of D.violations) if (at >= t0 && at <= t1) {
+  for (const { at, invariant } of D.violations) if (at >= t0 && at <= t1) {
     pen.font = "700 12px system-ui, sans-serif";
-    const wide = pen.measureText("✗ " + law).width, left = Math.min(x(at) - 4, width - RIGHT - wide);
-    cover(left < free ? "✗" : "✗ " + law, left < free ? x(at) - 4 : left, y + h / 2, "ink", "left", 12, "700");
+    const wide = pen.measureText("✗ " + invariant).width, left = Math.min(x(at) - 4, width - RIGHT - wide);
+    cover(left < free ? "✗" : "✗ " + invariant, left < free ? x(at) - 4 : left, y + h / 2, "ink", "left", 12, "700");
     if (left >= free) free = left + wide + 8;
   }
 }
@@ -129,16 +135,17 @@ function drawFaults() {
 }
 function drawLanes() {
   for (const node of shown) say(D.nodes[node], LEFT - 10, laneTop(node) + LANE / 2, "ink", "right", 12);
-  for (const life of D.lives) if (life.node >= 0) {
-    const top = laneTop(life.node);
-    box("process", x(life.from), top + 6, x(life.until < 0 ? END : life.until), top + LANE - 6);
+  for (const incarnation of D.incarnations) if (incarnation.node >= 0) {
+    const top = laneTop(incarnation.node);
+    box("process", x(incarnation.from), top + 6, x(incarnation.until < 0 ? END : incarnation.until), top + LANE - 6);
   }
   for (const band of D.bands) if (band.node >= 0) {
     const top = laneTop(band.node);
     box("fault", x(band.from), top + 1, Math.max(x(band.until), x(band.from) + 2), top + LANE - 1, 0.4);
   }
 }
-function drawStory() {
+// Draws each observation as its symbol if there is room, and otherwise as a thin bar.
+function drawHistory() {
   shown.forEach(node => {
     const top = laneTop(node), told = lanes[node];
     let last = -99;
@@ -157,15 +164,17 @@ function drawStory() {
     }
   });
 }
+// Returns the position of the first observation at or after `t` in the lane `told`.
 const first = (told, t) => {
   let low = 0, high = told.length;
   while (low < high) { const mid = (low + high) >> 1; if (T[told[mid]] < t) low = mid + 1; else high = mid; }
   return low;
 };
 
-// The causes of the chosen event.
+// The causes of the chosen event. `toldBy` maps a simulator event to its first observation.
 const toldBy = new Map();
 S.e.forEach((e, at) => { if (e >= 0 && !toldBy.has(e)) toldBy.set(e, at); });
+// Returns the event of an observation and its causes: at most 60 events, or 4 with an observation.
 function chain(at) {
   const list = [];
   let told = 0;
@@ -200,7 +209,7 @@ function paint() {
   pen.clearRect(0, 0, width, height);
   drawOverview(); drawGround(ticks()); drawViolations(); drawFaults(); drawLanes();
   for (const track of tracks) { label(track.name, track.name); clip(track.draw); }
-  clip(drawStory);
+  clip(drawHistory);
   box("accent", x(now) - 1, rows.axis.y + rows.axis.h, x(now) + 1, height);
   drawChain();
   if (hovered) box("ink", x(hovered.t), rows.axis.y + rows.axis.h, x(hovered.t) + 1, height, 0.25);
@@ -210,7 +219,7 @@ function paint() {
 }
 const zoom = (factor, at = (t0 + t1) / 2) => look(at - (at - t0) * factor, at + (t1 - at) * factor);
 
-// The thing under the pointer.
+// Finds the item under the pointer.
 const within = (name, py) => py >= rows[name].y && py < rows[name].y + rows[name].h;
 function under(px, py) {
   const t = timeAt(px), near = 6 / (width - LEFT - RIGHT) * (t1 - t0);
@@ -226,35 +235,35 @@ function under(px, py) {
       .sort((a, b) => Math.abs(T[a] - t) - Math.abs(T[b] - t))[0];
     if (best !== undefined) {
       const same = told.filter(at => Math.abs(T[at] - T[best]) < near / 3).length - 1;
-      return { t, open: () => showStory(best), head: S.w[best], body: `${D.nodes[node]}, ${seconds(T[best], 6)}` + (same ? `\n${same} more here: zoom in` : "") };
+      return { t, open: () => showHistoryEntry(best), head: S.w[best], body: `${D.nodes[node]}, ${seconds(T[best], 6)}` + (same ? `\n${same} more here: zoom in` : "") };
     }
-    const life = D.lives.find(l => l.node === node && l.from <= t && (l.until < 0 || l.until > t));
+    const incarnation = D.incarnations.find(l => l.node === node && l.from <= t && (l.until < 0 || l.until > t));
     const band = D.bands.find(b => b.node === node && b.from <= t && b.until >= t);
     const fault = band && D.faults[band.fault - 1];
-    return { t, head: D.nodes[node], body: `${seconds(t)}\n` + (life ? `process ${life.life}, running since ${seconds(life.from)}` : "not running") + (fault ? `\nfault ${fault.number}: ${fault.what}` : "") };
+    return { t, head: D.nodes[node], body: `${seconds(t)}\n` + (incarnation ? `process ${incarnation.number}, running since ${seconds(incarnation.from)}` : "not running") + (fault ? `\nfault ${fault.number}: ${fault.what}` : "") };
   }
   return { t };
 }
 
-// The panel.
+// The details panel.
 function showPanel(html) { $("panel").innerHTML = html; $("panel").hidden = !html; draw(); }
 // The last fault before an event without a cause in the cluster.
 function struck(t) {
   const fault = D.faults.filter(fault => fault.at >= 0 && fault.at <= t && t - fault.at < 1e7).sort((a, b) => b.at - a.at)[0];
   return fault ? ` Fault ${fault.number} (${text(fault.target)}, ${text(fault.what)}) was injected ${span(t - fault.at)} earlier.` : "";
 }
-function showStory(at) {
+function showHistoryEntry(at) {
   chosen = at;
   const steps = chain(at), told = e => toldBy.get(e) ?? -1;
   const line = (e, i) => {
     const node = E.n[e] < 0 ? "" : D.nodes[E.n[e]], sender = D.nodes[E.n[E.c[e]]];
     const how = E.m[e] < 0 ? WAYS[E.w[e]] || "" : E.messages[E.m[e]] + (sender ? " from " + sender : "");
     const other = i === 0 ? -1 : told(e);
-    const what = other >= 0 ? `<a data-story="${other}">${text(S.w[other])}</a><br>` : "";
+    const what = other >= 0 ? `<a data-history="${other}">${text(S.w[other])}</a><br>` : "";
     return `<li class="${i === 0 || other >= 0 ? "told" : ""}">${i === 0 ? `<b>${text(S.w[at])}</b><br>` : what}<span class="soft">${text(node)}, ${seconds(ET[e], 6)}${how ? ", " + text(how) : ""}</span></li>`;
   };
   const lane = lanes[S.n[at]], i = lane.indexOf(at), before = lane[i - 1], after = lane[i + 1];
-  const jump = (to, words) => to === undefined ? "" : `<p class="soft">${words} <a class="at" data-story="${to}">${text(S.w[to])}</a></p>`;
+  const jump = (to, words) => to === undefined ? "" : `<p class="soft">${words} <a class="at" data-history="${to}">${text(S.w[to])}</a></p>`;
   const last = steps[steps.length - 1], end = steps.length ? E.c[last] : -1;
   const note = !steps.length ? "No causes are recorded for this event." : end === -1 ? "First cause: a process start, a fault or other external event." + struck(ET[last])
     : end >= 0 && toldBy.has(last) ? "Click the last event to see its causes." : "Earlier causes are omitted.";
@@ -264,7 +273,7 @@ function showStory(at) {
 }
 function showViolation() {
   look(...D.focus);
-  if (D.witness >= 0) showStory(D.witness);
+  if (D.witness >= 0) showHistoryEntry(D.witness);
 }
 function rest() { chosen = -1; showPanel(""); }
 
@@ -321,14 +330,15 @@ $("in").onclick = () => zoom(0.5);
 $("out").onclick = () => zoom(2);
 $("all").onclick = () => look(0, END);
 $("violation").onclick = showViolation;
+$("violation").hidden = !D.violations.length;
 $("lanes").hidden = shown.length === D.nodes.length;
 $("lanes").onclick = () => { shown = [...D.nodes.keys()]; $("lanes").hidden = true; draw(); };
 document.addEventListener("click", event => {
-  const link = event.target.closest("[data-story]"), row = event.target.closest("tr[data-from]");
+  const link = event.target.closest("[data-history]"), row = event.target.closest("tr[data-from]");
   if (link) {
-    const to = Number(link.dataset.story), half = (t1 - t0) / 2;
+    const to = Number(link.dataset.history), half = (t1 - t0) / 2;
     if (T[to] < t0 || T[to] > t1) look(T[to] - half, T[to] + half);
-    showStory(to);
+    showHistoryEntry(to);
   } else if (row) {
     const from = Number(row.dataset.from), to = Number(row.dataset.to), margin = Math.max((to - from) * 0.6, 2e5);
     look(from - margin, to + margin);
@@ -337,8 +347,8 @@ document.addEventListener("click", event => {
   }
 });
 listen("time range layout", draw);
-// The address may select an event: #story=17.
+// The URL fragment may select an event: #history=17.
 addEventListener("DOMContentLoaded", () => {
-  const which = location.hash.match(/story=(\d+)/);
-  if (which && T[which[1]] !== undefined) showStory(Number(which[1]));
+  const which = location.hash.match(/history=(\d+)/);
+  if (which && T[which[1]] !== undefined) showHistoryEntry(Number(which[1]));
 });

@@ -1,11 +1,11 @@
-"""Tests of stream-processing jobs under faults.
+"""Test stream-processing jobs under faults.
 
-This module calls the program `stormglass` and reads its JSON. The program decides each verdict.
+This module calls the `stormglass` executable and reads its JSON. The executable decides each verdict.
 With pytest, use the fixture `stormglass`; elsewhere, create a `Stormglass`.
 """
 
 from ._commands import Stormglass
-from ._results import Effect, Failure, Hazard, JobWarning, ProgramError, Result, Verdict
+from ._results import Effect, Failure, Hazard, JobWarning, StormglassError, Result, Verdict
 from ._rows import Row, Rows
 
 __all__ = [
@@ -13,7 +13,7 @@ __all__ = [
     "Failure",
     "Hazard",
     "JobWarning",
-    "ProgramError",
+    "StormglassError",
     "Result",
     "Row",
     "Rows",

@@ -1,4 +1,4 @@
-"""The commands `run`, `check`, `review` and `upgrade`."""
+"""The commands `run`, `check` and `review`."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile, TemporaryDirectory
 from typing import Any, TypeVar
 
-from . import _program
+from . import _executable
 from ._results import Effect, Failure, Hazard, JobWarning, Result, Verdict
 from ._rows import File, Row, Rows, read_tables, to_json
 
+# Makes pytest leave the frames of this module out of tracebacks.
 __tracebackhide__ = True
 
 _ROWS_FOLDER = "stormglass-runs/rows"
@@ -24,10 +25,10 @@ _Finding = TypeVar("_Finding", Hazard, Effect)
 
 
 class Stormglass:
-    """Runs the program in a folder. All paths are relative to that folder.
+    """Runs the executable in a folder. All paths are relative to that folder.
 
     Each method raises `Failure` unless the job passes, or has the given `verdict`. `allow` names
-    hazards or effects that are accepted. `options` are further words for the command line.
+    hazards or effects that are accepted. `options` are extra command-line arguments.
     With `accept`, `run` stores its snapshots instead of comparing them.
     """
 
@@ -53,9 +54,9 @@ class Stormglass:
     ) -> Result:
         """Runs a job of any kind once; by default that of `stormglass.toml`.
 
-        The seed draws the faults, unless `faults` is `False`, or lists lines as for `--fault`.
+        The seed chooses the faults. Set `faults` to `False`, or to a list of `--fault` values.
         A table that `inputs` leaves out gets generated rows. `expected` has the final rows of
-        sinks, in any order. `snapshot` is a folder with the rows and the story that the run must
+        sinks, in any order. `snapshot` is a folder with the rows and the history that the run must
         have.
         """
         if expected is not None and len(expected) == 0:
@@ -72,7 +73,7 @@ class Stormglass:
         arguments += _common_options(allow, options)
         with TemporaryDirectory() as temporary:
             file = Path(temporary, "rows.jsonl")
-            answer = _program.call(self.folder, arguments, ["--rows", str(file), "--final"])
+            answer = _executable.call(self.folder, arguments, ["--rows", str(file), "--final"])
             columns = {sink["name"]: sink["columns"] for sink in answer["sinks"]}
             with file.open(encoding="utf-8") as lines:
                 rows = read_tables(lines, columns)
@@ -119,10 +120,10 @@ class Stormglass:
         verdict: Verdict | None = None,
     ) -> Result:
         """Starts the new script from a savepoint of the old one."""
-        arguments = ["upgrade", os.fspath(old), os.fspath(new), "--seed", str(seed)]
+        arguments = ["review", "--savepoint-only", os.fspath(old), os.fspath(new), "--seed", str(seed)]
         arguments += self._input_options(_by_table("inputs", inputs))
         arguments += _common_options(allow, options)
-        answer = _program.call(self.folder, arguments, outputs=[])
+        answer = _executable.call(self.folder, arguments, outputs=[])
         return self._conclude(arguments, answer, verdict, rows={})
 
     def _test(
@@ -136,7 +137,7 @@ class Stormglass:
         arguments += self._input_options(_by_table("inputs", inputs))
         arguments += self._expect_options(_by_table("expected", expected))
         arguments += options
-        answer = _program.call(self.folder, arguments, outputs=[])
+        answer = _executable.call(self.folder, arguments, outputs=[])
         return self._conclude(arguments, answer, verdict, rows={})
 
     def _input_options(self, inputs: Mapping[str, Rows]) -> Iterator[str]:
@@ -151,6 +152,7 @@ class Stormglass:
             else:
                 yield from ["--expect", f"{sink}={self._file(sink, rows, hexlify)}"]
 
+    # Returns the path of a file with the rows, which it writes unless `rows` is already a path.
     def _file(self, table: str, rows: Rows, encode_bytes: Callable[[bytes], bytes]) -> str:
         if isinstance(rows, (str, os.PathLike)):
             return os.fspath(rows)
@@ -164,7 +166,7 @@ class Stormglass:
         raise TypeError(f"the rows of `{table}` must be a list of dicts or of strings, or a file")
 
     def _save(self, lines: Iterable[str], ending: str) -> str:
-        """Writes a file that outlasts the test, so that the printed command can read it."""
+        """Writes a file that outlives the test, so that the printed command can read it."""
         content = "".join(f"{line}\n" for line in lines).encode()
         name = f"{_ROWS_FOLDER}/{sha256(content).hexdigest()[:12]}{ending}"
         path = self.folder / name
@@ -177,6 +179,8 @@ class Stormglass:
             os.replace(file.name, path)
         return name
 
+    # Builds the result from the executable's JSON answer. Raises `Failure` if a snapshot differs,
+    # the verdict is not the wanted one, or expected rows were not compared.
     def _conclude(
         self, arguments: list[str], answer: Any, wanted: Verdict | None, rows: dict[str, list[Row]]
     ) -> Result:
@@ -184,7 +188,7 @@ class Stormglass:
             verdict=answer["verdict"],
             summary=answer["summary"],
             seed=None if answer["seed"] is None else int(answer["seed"]),
-            command=_program.shell_line(self.folder, arguments),
+            command=_executable.shell_line(self.folder, arguments),
             report=answer["report"],
             warnings=answer["warnings"],
             hazards=[_from_json(Hazard, hazard) for hazard in answer["hazards"]],
@@ -215,7 +219,7 @@ def _by_table(argument: str, tables: Mapping[str, Rows] | None) -> Mapping[str, 
 
 def _common_options(allow: Iterable[str], options: Sequence[str]) -> list[str]:
     if isinstance(options, str):
-        raise TypeError(f"`options` is a list of words: write {options.split()}")
+        raise TypeError(f"`options` is a list of arguments: write {options.split()}")
     names = allow if isinstance(allow, str) else ",".join(allow)
     return ["--allow", names, *options] if names else list(options)
 

@@ -1,4 +1,4 @@
-"""Results of commands, and the exceptions for the unwanted ones."""
+"""Command results, and the exceptions for unexpected verdicts and errors."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Literal
 from ._rows import Row
 
 Verdict = Literal[
-    "holds",
+    "passed",
     "clear",
     "warning",
     "restores",
@@ -18,11 +18,11 @@ Verdict = Literal[
     "harmful",
     "hazard",
     "defect",
-    "broken",
+    "failed",
     "missed",
     "refused",
     "wrong",
-    "not judged",
+    "inconclusive",
 ]
 
 
@@ -73,19 +73,19 @@ class Result:
 
 
 class Failure(AssertionError):
-    """The verdict is not the wanted one."""
+    """The verdict is not the expected one."""
 
     __module__ = "stormglass"
     result: Result
 
 
-class ProgramError(Exception):
-    """There is no verdict: the job, a row or an argument is invalid, or the program failed."""
+class StormglassError(Exception):
+    """There is no verdict: the job, a row or an argument is invalid, or Stormglass failed."""
 
     __module__ = "stormglass"
 
 
 class JobWarning(UserWarning):
-    """A warning in a result that has the wanted verdict."""
+    """A warning in a result that has the expected verdict."""
 
     __module__ = "stormglass"

@@ -1,4 +1,4 @@
-"""Conversion between Python's values and the program's files of rows."""
+"""Converts between Python values and Stormglass's row files."""
 
 from __future__ import annotations
 
@@ -15,12 +15,13 @@ from uuid import UUID
 File = Union[str, os.PathLike[str]]
 Row = dict[str, Any]
 Rows = Union[File, Iterable[Mapping[str, object]], Iterable[str]]
-"""A file, rows by the names of their columns, or records in the format of their table."""
+"""A file, dicts keyed by column name, or raw records in the format of their table."""
 
 
 class Column(TypedDict):
     name: str
     type: str | None
+    # The element of an ARRAY, the fields of a ROW, or the key and the value of a MAP.
     parts: list[Column]
 
 
@@ -43,7 +44,7 @@ def to_json(value: object, encode_bytes: Callable[[bytes], bytes]) -> str:
     if isinstance(value, (datetime, time)) and value.microsecond % 1000:
         raise ValueError(f"{value} has microseconds, but the simulation has milliseconds: round it")
     if isinstance(value, datetime):
-        # As the program prints it, so that a missing and an unexpected row line up.
+        # As Stormglass prints it, so that a missing and an unexpected row line up.
         return _quoted(value.isoformat(" ", "milliseconds"))
     if isinstance(value, (date, time, UUID)):
         return _quoted(str(value))
@@ -71,6 +72,7 @@ def read_tables(lines: Iterable[str], sinks: Mapping[str, list[Column]]) -> dict
     return tables
 
 
+# Converts a JSON value to the Python type that matches the SQL type of its column.
 def _typed(value: Any, column: Column) -> Any:
     kind, parts = column["type"], column["parts"]
     if value is None or kind is None:
@@ -88,6 +90,7 @@ def _typed(value: Any, column: Column) -> Any:
     return parse(value) if parse else _untyped(value)
 
 
+# Converts a JSON value without a known SQL type. Its decimals become floats.
 def _untyped(value: Any) -> Any:
     if isinstance(value, list):
         return [_untyped(item) for item in value]

@@ -6,7 +6,7 @@ from decimal import Decimal
 from pathlib import Path
 
 import pytest
-from stormglass import Failure, JobWarning, ProgramError, Stormglass
+from stormglass import Failure, JobWarning, StormglassError, Stormglass
 
 TEMPLATES = Path(__file__).parents[2] / "templates"
 KAFKA = "'connector' = 'kafka', 'topic' = 't', "
@@ -17,18 +17,18 @@ KEYED = "id INT PRIMARY KEY NOT ENFORCED, n INT"
 
 
 @pytest.fixture
-def program(tmp_path):
+def client(tmp_path):
     folder = tmp_path / "my jobs"
     folder.mkdir()
     return Stormglass(folder)
 
 
 @pytest.fixture
-def script(program):
+def script(client):
     """Writes a script that reads the table `t` and writes `o`."""
 
     def write(columns="id INT", source=JSON, query="SELECT * FROM t", settings=""):
-        (program.folder / "job.sql").write_text(
+        (client.folder / "job.sql").write_text(
             f"{settings}CREATE TABLE t ({columns}) WITH ({source});\n"
             f"CREATE TABLE o WITH ('connector' = 'print') AS {query};"
         )
@@ -38,7 +38,7 @@ def script(program):
 
 
 @pytest.mark.parametrize("zone", ["UTC", "Asia/Tokyo"])
-def test_values_come_back_as_they_were_given(program, script, zone):
+def test_values_come_back_as_they_were_given(client, script, zone):
     values = {
         "BIGINT": 2**63 - 1,
         "BOOLEAN": True,
@@ -58,16 +58,16 @@ def test_values_come_back_as_they_were_given(program, script, zone):
     row = {f"c{index}": value for index, value in enumerate(values.values())}
     rows = [dict.fromkeys(row), row]
     job = script(columns, settings=f"SET 'table.local-time-zone' = '{zone}';")
-    result = program.run(job, inputs={"t": rows}, expected={"o": rows}, faults=False)
+    result = client.run(job, inputs={"t": rows}, expected={"o": rows}, faults=False)
     assert result.rows == {"o": rows}
 
 
 @pytest.mark.parametrize("wrong", [{"m": {1: 3}}, {"m": {2: 2}}, {"m": {1: 2}, "x": 1}, {}])
-def test_nested_values_are_compared(program, script, wrong):
+def test_nested_values_are_compared(client, script, wrong):
     job = script(query="SELECT CAST(ROW(MAP[id, 2]) AS ROW<m MAP<INT, INT>>) AS r FROM t")
     inputs = {"t": [{"id": 1}]}
-    program.run(job, inputs=inputs, expected={"o": [{"r": {"m": {1: 2}}}]})
-    program.run(job, inputs=inputs, expected={"o": [{"r": wrong}]}, verdict="broken")
+    client.run(job, inputs=inputs, expected={"o": [{"r": {"m": {1: 2}}}]})
+    client.run(job, inputs=inputs, expected={"o": [{"r": wrong}]}, verdict="failed")
 
 
 @pytest.mark.parametrize(
@@ -80,31 +80,31 @@ def test_nested_values_are_compared(program, script, wrong):
         "'connector' = 'datagen'",
     ],
 )
-def test_rows_do_not_depend_on_the_format(program, script, source):
+def test_rows_do_not_depend_on_the_format(client, script, source):
     rows = [{"name": "a;b", "ts": datetime(2026, 1, 1)}]
     job = script("name STRING, ts TIMESTAMP(3)", source)
-    program.run(job, inputs={"t": rows}, expected={"o": rows})
+    client.run(job, inputs={"t": rows}, expected={"o": rows})
 
 
 @pytest.mark.parametrize("source", [DEBEZIUM, KAFKA + "'format' = 'canal-json'", UPSERTS])
-def test_updates_and_deletes(program, script, source):
+def test_updates_and_deletes(client, script, source):
     first, second, updated = {"id": 1, "n": 1}, {"id": 2, "n": 2}, {"id": 1, "n": 3}
     changes = [first, second, {**updated, "row_before": first}, {**second, "row_kind": "-D"}]
-    program.run(script(KEYED, source), inputs={"t": changes}, expected={"o": [updated]})
+    client.run(script(KEYED, source), inputs={"t": changes}, expected={"o": [updated]})
 
 
-def test_files_and_records(program, script):
-    (program.folder / "t.csv").write_text("id\n1\n")
-    (program.folder / "o.jsonl").write_text('{"id": 1}\n')
-    for rows in ["t.csv", program.folder / "t.csv", ['{"id": 1, "other": 2}']]:
-        program.run(script(), inputs={"t": rows}, expected={"o": "o.jsonl"})
+def test_files_and_records(client, script):
+    (client.folder / "t.csv").write_text("id\n1\n")
+    (client.folder / "o.jsonl").write_text('{"id": 1}\n')
+    for rows in ["t.csv", client.folder / "t.csv", ['{"id": 1, "other": 2}']]:
+        client.run(script(), inputs={"t": rows}, expected={"o": "o.jsonl"})
 
 
-def test_a_table_can_be_empty(program):
+def test_a_table_can_be_empty(client):
     order, shop = {"id": 1, "shop": 1}, {"id": 1, "name": "a"}
     for orders, shops, receipts in [([order], [], [{"id": 1, "name": None}]), ([], [shop], [])]:
         inputs = {"orders": orders, "shops": shops}
-        program.run("example-ttl.sql", inputs=inputs, expected={"receipts": receipts})
+        client.run("example-ttl.sql", inputs=inputs, expected={"receipts": receipts})
 
 
 @pytest.mark.parametrize(
@@ -116,15 +116,15 @@ def test_a_table_can_be_empty(program):
         (DEBEZIUM, {"id": 1, "row_kind": "+U"}, "row_before"),
     ],
 )
-def test_a_row_that_does_not_fit_is_refused(program, script, source, row, message):
-    with pytest.raises(ProgramError) as error:
-        program.run(script(source=source), inputs={"t": [row]})
+def test_a_row_that_does_not_fit_is_refused(client, script, source, row, message):
+    with pytest.raises(StormglassError) as error:
+        client.run(script(source=source), inputs={"t": [row]})
     assert message in " ".join(str(error.value).split())
 
 
-def test_a_failure_shows_the_difference_and_a_command_that_repeats_it(program, script):
+def test_a_failure_shows_the_difference_and_a_command_that_repeats_it(client, script):
     with pytest.raises(Failure) as failure:
-        program.run(script(), inputs={"t": [{"id": 4711}]}, expected={"o": [{"id": 4712}]}, seed=5)
+        client.run(script(), inputs={"t": [{"id": 4711}]}, expected={"o": [{"id": 4712}]}, seed=5)
     result = failure.value.result
     for part in ["4711", "4712", "seed     5", result.command]:
         assert part in str(failure.value)
@@ -133,81 +133,81 @@ def test_a_failure_shows_the_difference_and_a_command_that_repeats_it(program, s
     assert again.stdout.startswith(result.report)
 
 
-def test_a_run_that_is_not_judged_fails(program):
-    with pytest.raises(Failure, match="not judged"):
-        program.run("word-count", options=["--set=limits.events=1000"])
+def test_a_run_that_is_inconclusive_fails(client):
+    with pytest.raises(Failure, match="inconclusive"):
+        client.run("word-count", options=["--set=limits.events=1000"])
 
 
-def test_a_run_without_rows_warns_unless_none_are_expected(program, script):
+def test_a_run_without_rows_warns_unless_none_are_expected(client, script):
     job = script(query="SELECT * FROM t WHERE id > 1")
     with pytest.warns(JobWarning, match="no sink got a row|published nothing"):
-        program.run(job, inputs={"t": [{"id": 1}]})
-    assert program.run(job, inputs={"t": [{"id": 1}]}, expected={"o": []}).rows == {"o": []}
+        client.run(job, inputs={"t": [{"id": 1}]})
+    assert client.run(job, inputs={"t": [{"id": 1}]}, expected={"o": []}).rows == {"o": []}
 
 
-def test_expected_rows_that_were_not_compared_fail(program):
+def test_expected_rows_that_were_not_compared_fail(client):
     settings = ["recovery=acking", "guarantee=at-least-once", "input.csv.limit=2000"]
     options = [f"--set={setting}" for setting in settings] + ["--allow=lost-state"]
-    (program.folder / "rows.jsonl").touch()
+    (client.folder / "rows.jsonl").touch()
     with pytest.raises(Failure, match="`publish` was not compared"):
-        program.run("flight-delays", expected={"publish": "rows.jsonl"}, options=options)
+        client.run("flight-delays", expected={"publish": "rows.jsonl"}, options=options)
 
 
-def test_another_verdict_than_the_wanted_one_fails(program, script):
-    with pytest.raises(Failure, match="is `holds`, not `hazard`"):
-        program.run(script(), verdict="hazard")
+def test_another_verdict_than_the_wanted_one_fails(client, script):
+    with pytest.raises(Failure, match="is `passed`, not `hazard`"):
+        client.run(script(), verdict="hazard")
 
 
-def test_the_hazard_of_the_guide(program):
+def test_the_hazard_of_the_guide(client):
     job = (TEMPLATES / "sql/job.sql").read_text()
-    (program.folder / "job.sql").write_text("SET 'table.exec.state.ttl' = '10 min';\n" + job)
+    (client.folder / "job.sql").write_text("SET 'table.exec.state.ttl' = '10 min';\n" + job)
     with pytest.raises(Failure, match="hazard: ttl in revenue") as failure:
-        program.check("job.sql")
+        client.check("job.sql")
     [hazard] = failure.value.result.hazards
     assert (hazard.name, hazard.sink, hazard.allowed) == ("ttl", "revenue", False)
-    (program.folder / "job.sql").write_text("SET 'table.exec.state.ttl' = '3 h';\n" + job)
+    (client.folder / "job.sql").write_text("SET 'table.exec.state.ttl' = '3 h';\n" + job)
     with pytest.warns(JobWarning, match="3 h"):
-        program.check("job.sql")
+        client.check("job.sql")
 
 
-def test_a_run_lists_its_hazards(program, script):
+def test_a_run_lists_its_hazards(client, script):
     query = "SELECT id, COUNT(*) AS n FROM t GROUP BY id"
     job = script(query=query, settings="SET 'table.exec.state.ttl' = '1 s';")
-    [hazard] = program.run(job, inputs={"t": [{"id": 1}] * 3}, allow=["ttl"], faults=False).hazards
+    [hazard] = client.run(job, inputs={"t": [{"id": 1}] * 3}, allow=["ttl"], faults=False).hazards
     assert (hazard.name, hazard.line, hazard.allowed) == ("ttl", 2, True)
 
 
-def test_a_check_compares_expected_rows(program, script):
+def test_a_check_compares_expected_rows(client, script):
     job, rows = script(), [{"id": 1}, {"id": 2}]
-    assert program.check(job, inputs={"t": rows}, expected={"o": rows}).verdict == "clear"
-    with pytest.raises(Failure, match="broken"):
-        program.check(job, inputs={"t": rows}, expected={"o": rows[:1]})
+    assert client.check(job, inputs={"t": rows}, expected={"o": rows}).verdict == "clear"
+    with pytest.raises(Failure, match="failed"):
+        client.check(job, inputs={"t": rows}, expected={"o": rows[:1]})
 
 
-def test_review(program):
-    assert program.review("sales.sql", "sales.sql").verdict == "no change"
+def test_review(client):
+    assert client.review("sales.sql", "sales.sql").verdict == "no change"
     with pytest.raises(Failure, match="harmful: the savepoint is refused"):
-        program.review("sales.sql", "sales-filtered.sql")
-    result = program.review("sales.sql", "sales-filtered.sql", allow=["restore:refused"])
+        client.review("sales.sql", "sales-filtered.sql")
+    result = client.review("sales.sql", "sales-filtered.sql", allow=["restore:refused"])
     assert result.verdict == "changed"
 
 
-def test_upgrade(program):
-    assert program.upgrade("sales.sql", "sales.sql").verdict == "restores"
-    result = program.upgrade("sales.sql", "sales-reordered.sql", verdict="wrong")
+def test_upgrade(client):
+    assert client.upgrade("sales.sql", "sales.sql").verdict == "restores"
+    result = client.upgrade("sales.sql", "sales-reordered.sql", verdict="wrong")
     assert [effect.name for effect in result.effects if effect.harmful] == ["mixed"]
 
 
-def test_warnings_reach_the_test(program, script):
+def test_warnings_reach_the_test(client, script):
     job = script(source=JSON + ", 'scan.startup.mode' = 'latest-offset'")
     with pytest.warns(JobWarning):
-        program.run(job, inputs={"t": ['{"id": 1}']})
+        client.run(job, inputs={"t": ['{"id": 1}']})
 
 
-def test_another_version_of_the_json_is_refused(program, monkeypatch):
-    monkeypatch.setattr("stormglass._program.JSON_VERSION", 0)
-    with pytest.raises(ProgramError, match="same wheel"):
-        program.run("example.sql")
+def test_another_version_of_the_json_is_refused(client, monkeypatch):
+    monkeypatch.setattr("stormglass._executable.JSON_VERSION", 0)
+    with pytest.raises(StormglassError, match="same wheel"):
+        client.run("example.sql")
 
 
 def test_the_fixture_works_in_the_folder_of_the_test(stormglass):
@@ -225,38 +225,38 @@ def test_the_fixture_works_in_the_folder_of_the_test(stormglass):
         ("TIMESTAMP(6)", "2026-01-01 00:00:00.0001", "milliseconds"),
     ],
 )
-def test_a_value_that_would_change_is_refused(program, script, kind, value, message):
-    with pytest.raises(ProgramError) as error:
-        program.run(script(f"c {kind}"), inputs={"t": [{"c": value}]})
+def test_a_value_that_would_change_is_refused(client, script, kind, value, message):
+    with pytest.raises(StormglassError) as error:
+        client.run(script(f"c {kind}"), inputs={"t": [{"c": value}]})
     assert message in " ".join(str(error.value).split())
 
 
 @pytest.mark.parametrize("expected", [[], {}, {"o": [{"id": time(microsecond=900)}]}])
-def test_an_expectation_that_cannot_be_compared_is_refused(program, script, expected):
+def test_an_expectation_that_cannot_be_compared_is_refused(client, script, expected):
     with pytest.raises(ValueError, match="no sink|microseconds"):
-        program.run(script(), expected=expected)
+        client.run(script(), expected=expected)
 
 
-def test_a_wanted_hazard_does_not_excuse_expected_rows(program, script):
+def test_a_wanted_hazard_does_not_excuse_expected_rows(client, script):
     query = "SELECT id, COUNT(*) AS n FROM t GROUP BY id"
     job = script(query=query, settings="SET 'table.exec.state.ttl' = '1 s';")
     inputs, expected = {"t": [{"id": 1}] * 3}, {"o": [{"id": 1, "n": 999}]}
     with pytest.raises(Failure, match="was not compared"):
-        program.run(job, inputs=inputs, expected=expected, faults=False, verdict="hazard")
+        client.run(job, inputs=inputs, expected=expected, faults=False, verdict="hazard")
 
 
-def test_an_ignored_start_is_a_warning(program, script):
+def test_an_ignored_start_is_a_warning(client, script):
     with pytest.warns(JobWarning, match="latest offset"):
-        program.run(script(source=JSON + ", 'scan.startup.mode' = 'latest-offset'"))
+        client.run(script(source=JSON + ", 'scan.startup.mode' = 'latest-offset'"))
 
 
-def test_snapshots_are_compared_and_accepted(program, script):
+def test_snapshots_are_compared_and_accepted(client, script):
     job, rows = script(), {"t": [{"id": 1}, {"id": 2}]}
     with pytest.raises(Failure, match="rows.txt does not exist yet"):
-        program.run(job, inputs=rows, snapshot="kept")
-    Stormglass(program.folder, accept=True).run(job, inputs=rows, snapshot="kept")
-    program.run(job, inputs=rows, snapshot="kept")
+        client.run(job, inputs=rows, snapshot="kept")
+    Stormglass(client.folder, accept=True).run(job, inputs=rows, snapshot="kept")
+    client.run(job, inputs=rows, snapshot="kept")
     with pytest.raises(Failure, match=r"old +\(id=2\)\nnew +\(id=3\)"):
-        program.run(job, inputs={"t": [{"id": 1}, {"id": 3}]}, snapshot="kept")
+        client.run(job, inputs={"t": [{"id": 1}, {"id": 3}]}, snapshot="kept")
     with pytest.raises(Failure, match="old +fault 1 "):
-        program.run(job, inputs=rows, snapshot="kept", faults=False, verdict="holds")
+        client.run(job, inputs=rows, snapshot="kept", faults=False, verdict="passed")

@@ -1,5 +1,7 @@
-//! Avro container files. The library decodes the header and the rows. The blocks are split here,
-//! because its reader takes an empty block or a cut count for the end of the file.
+//! Decodes Avro container files.
+//!
+//! The `apache-avro` crate decodes the header and the rows. Blocks are split here, because its
+//! reader mistakes an empty block or a truncated count for the end of the file.
 
 use apache_avro::Schema;
 use apache_avro::error::Details;
@@ -14,12 +16,15 @@ use crate::errors::{Fallible, guarded};
 
 /// Maximum memory of a decoded row.
 const MAX_ROW_BYTES: usize = 32 << 20;
+/// Length of the sync marker that follows the header and each block.
 const MARKER_BYTES: usize = 16;
-const CUT: &str = "the file ends within it";
+const CUT: &str = "the file is truncated";
 
+/// Passes each row of the file to `consume`, until that returns false.
 pub(crate) fn decode(file: Vec<u8>, consume: &mut RowConsumer<'_>) -> Result<(), String> {
     // The library has one limit per process, which the first call sets.
     apache_avro::util::max_allocation_bytes(MAX_ROW_BYTES);
+    // `place` names the part of the file that is being read, for error messages.
     guarded(|place| {
         *place = "header".into();
         let mut rest = file.strip_prefix(b"Obj\x01").ok_or("it does not begin with `Obj`")?;
@@ -74,6 +79,7 @@ fn describe(error: apache_avro::Error) -> String {
     }
 }
 
+/// Removes a zigzag-encoded count from the front of `bytes`. Odd codes are negative numbers.
 fn take_count(bytes: &mut &[u8]) -> Fallible<usize> {
     match take_varint(bytes).ok_or(CUT)? {
         zigzag if zigzag.is_multiple_of(2) => Ok(usize::try_from(zigzag / 2)?),
@@ -98,13 +104,15 @@ fn decompress(codec: &str, block: &[u8]) -> Fallible<Vec<u8>> {
     }
 }
 
-/// Follows the schema, because only that has the scale of a decimal.
+/// Converts a value. The schema is needed because a decimal value does not carry its scale.
 fn convert(value: Value, schema: &Schema, names: &NamesRef<'_>) -> Fallible<SampleValue> {
     use SampleValue as V;
     Ok(match (value, schema) {
-        (value, Schema::Ref { name }) => {
-            convert(value, names.get(name).ok_or_else(|| format!("`{name}` is no type"))?, names)?
-        }
+        (value, Schema::Ref { name }) => convert(
+            value,
+            names.get(name).ok_or_else(|| format!("`{name}` is not a type"))?,
+            names,
+        )?,
         (Value::Union(at, value), Schema::Union(union)) => {
             convert(*value, &union.variants()[at as usize], names)?
         }
@@ -119,7 +127,7 @@ fn convert(value: Value, schema: &Schema, names: &NamesRef<'_>) -> Fallible<Samp
             V::List(items.collect::<Fallible<_>>()?)
         }
         (Value::Map(entries), Schema::Map(map)) => {
-            // The library's order is random.
+            // The library returns map entries in random order.
             let entries = std::collections::BTreeMap::from_iter(entries).into_iter();
             let entries =
                 entries.map(|(key, value)| Ok((V::Text(key), convert(value, &map.types, names)?)));

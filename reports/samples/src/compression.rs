@@ -1,5 +1,7 @@
-//! Decompression up to a limit in bytes. The codecs of Parquet's library have no limit, and both
-//! libraries would compile Zstandard from C, although the engine has it in Rust.
+//! Decompression with a limit on the output size.
+//!
+//! The codecs of the `parquet` crate have no limit, and both the Avro and Parquet crates would
+//! compile Zstandard from C, although the engine already has a Rust implementation.
 
 use std::io::Read;
 
@@ -12,6 +14,7 @@ fn check(size: usize, limit: usize) -> Fallible<()> {
     if size > limit { Err(too_large("the uncompressed data").into()) } else { Ok(()) }
 }
 
+/// Reads `decoder` to its end. Fails if it yields more than `limit` bytes.
 pub(crate) fn inflate(decoder: impl Read, limit: usize) -> Fallible<Vec<u8>> {
     let mut plain = Vec::new();
     decoder.take(limit as u64 + 1).read_to_end(&mut plain)?;
@@ -23,12 +26,13 @@ pub(crate) fn snappy(bytes: &[u8], limit: usize) -> Fallible<Vec<u8>> {
     Ok(snap::raw::Decoder::new().decompress_vec(bytes)?)
 }
 
+/// Decompresses consecutive Zstandard frames. Fails if they yield more than `limit` bytes in total.
 pub(crate) fn zstandard(mut bytes: &[u8], limit: usize) -> Fallible<Vec<u8>> {
-    const DAMAGED: &str = "its Zstandard frame is damaged";
+    const CORRUPT: &str = "its Zstandard frame is corrupt";
     let (mut plain, mut buffer) = (Vec::new(), [0; 1 << 13]);
     while !bytes.is_empty() {
-        let mut frame = StreamingDecoder::new(&mut bytes).map_err(|_| DAMAGED)?;
-        while let count @ 1.. = ruzstd::io::Read::read(&mut frame, &mut buffer).or(Err(DAMAGED))? {
+        let mut frame = StreamingDecoder::new(&mut bytes).map_err(|_| CORRUPT)?;
+        while let count @ 1.. = ruzstd::io::Read::read(&mut frame, &mut buffer).or(Err(CORRUPT))? {
             check(plain.len() + count, limit)?;
             plain.extend_from_slice(&buffer[..count]);
         }

@@ -1,8 +1,10 @@
-//! Errors and panics of the libraries, as messages with a place.
+//! Turns errors and panics of the decoding libraries into messages that name the position in the
+//! file.
 
 pub(crate) type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
-/// Runs a decoder, which keeps its place in the file up to date. A panic of a library is an error.
+/// Runs a decoder, which keeps a description of its position in the file up to date. A panic in a
+/// library becomes an error.
 pub(crate) fn guarded<T>(decode: impl FnOnce(&mut String) -> Fallible<T>) -> Result<T, String> {
     let mut place = String::new();
     let why = match stormglass_runner::panics::catch(|| decode(&mut place)) {

@@ -1,7 +1,8 @@
-//! Decoders for samples in `avro`, `parquet` and `protobuf`. Each is a feature.
+//! Decoders for sample data in `avro`, `parquet` and `protobuf` files. Each is a Cargo feature.
 //!
-//! A file is untrusted: a damaged one gives an error with its place, and the sizes that it declares
-//! are checked before they are allocated. `compression` has the codecs, and `errors` the messages.
+//! Files are untrusted: a corrupt one gives an error that names the position, and declared sizes
+//! are checked before memory is allocated. `compression` provides the codecs, and `errors` the
+//! error messages.
 
 use stormglass_inputs::decoding::Decoders;
 

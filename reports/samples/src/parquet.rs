@@ -14,16 +14,21 @@ use crate::errors::guarded;
 mod pages;
 mod schema;
 
+/// Passes each row of a file to `consume`, until it returns `false`.
 pub(crate) fn decode(file: Vec<u8>, consume: &mut RowConsumer<'_>) -> Result<(), String> {
+    // `place` names the part of the file that is being read, for error messages.
     guarded(|place| {
         *place = format!("footer before byte {}", file.len());
         schema::check(&file)?;
         let file = Bytes::from(file);
         let metadata = ParquetMetaDataReader::new().parse_and_finish(&file)?;
         let declared = metadata.file_metadata().num_rows();
-        let rows: i128 = metadata.row_groups().iter().map(|it| i128::from(it.num_rows())).sum();
+        let rows: i128 =
+            metadata.row_groups().iter().map(|group| i128::from(group.num_rows())).sum();
         if rows != i128::from(declared) {
-            return Err(format!("it declares {declared} rows, but its row groups {rows}").into());
+            return Err(
+                format!("it declares {declared} rows, but its row groups have {rows}").into()
+            );
         }
         for (number, group) in (1..).zip(metadata.row_groups()) {
             *place = format!("row group {number}");
@@ -45,7 +50,8 @@ fn convert_row(row: &Row, ty: &Type) -> SampleValue {
     SampleValue::Row(fields.map(|((name, field), ty)| (name.clone(), convert(field, ty))).collect())
 }
 
-/// Follows the schema, because a field has lost logical types such as nanoseconds.
+/// Converts a field by its schema, because a `Field` has lost logical types such as nanosecond
+/// times.
 fn convert(field: &Field, ty: &Type) -> SampleValue {
     use SampleValue as V;
     let digits = |unit: &TimeUnit| match unit {
@@ -87,12 +93,15 @@ fn convert(field: &Field, ty: &Type) -> SampleValue {
         Field::ListInternal(ref list) => convert_list(list.elements(), ty),
         Field::MapInternal(ref map) => {
             let (types, entries) = (ty.get_fields()[0].get_fields(), map.entries().iter());
-            let pairs = entries.map(|it| (convert(&it.0, &types[0]), convert(&it.1, &types[1])));
+            let pairs =
+                entries.map(|entry| (convert(&entry.0, &types[0]), convert(&entry.1, &types[1])));
             V::Map(pairs.collect())
         }
     }
 }
 
+/// Converts a list, whose element type is nested at a depth that depends on the writer.
+///
 /// Source: the rules for backward compatibility in Parquet's `LogicalTypes.md`.
 fn convert_list(items: &[Field], ty: &Type) -> SampleValue {
     let list = |ty: &Type| SampleValue::List(items.iter().map(|item| convert(item, ty)).collect());
@@ -102,6 +111,8 @@ fn convert_list(items: &[Field], ty: &Type) -> SampleValue {
         return list(ty);
     }
     let repeated = &*ty.get_fields()[0];
+    // In the legacy two-level layout, the repeated field is the element. In the standard
+    // three-level layout, it is a group that wraps the element.
     let has_two_levels = repeated.is_primitive()
         || repeated.get_fields().len() > 1
         || !is_annotated(repeated)

@@ -34,11 +34,12 @@ pub(crate) fn decoder(ty: MessageType<'_>) -> Result<MessageDecoder, String> {
     }))
 }
 
-/// Finds the message whose name has the longest ending in common with a class of Java. Without a
-/// class, finds the only one that is part of no other.
+/// Finds the message whose name shares the longest suffix with a Java class name. Without a class,
+/// finds the only message that no other message contains.
 fn find_message(pool: &DescriptorPool, class: Option<&str>) -> Fallible<MessageDescriptor> {
-    let all = pool.all_messages().filter(|message| !message.is_map_entry());
-    let all = Vec::from_iter(all.filter(|message| message.package_name() != "google.protobuf"));
+    let candidates = pool.all_messages().filter(|message| !message.is_map_entry());
+    let candidates =
+        Vec::from_iter(candidates.filter(|message| message.package_name() != "google.protobuf"));
     let score = |message: &MessageDescriptor| match class {
         Some(class) => {
             let parts = class.rsplit(['.', '$']).zip(message.full_name().rsplit('.'));
@@ -50,15 +51,18 @@ fn find_message(pool: &DescriptorPool, class: Option<&str>) -> Fallible<MessageD
             }))
         }
     };
-    let best = all.iter().map(score).max().filter(|score| *score > 0);
-    if let [message] = Vec::from_iter(all.iter().filter(|it| Some(score(it)) == best))[..] {
+    let best = candidates.iter().map(score).max().filter(|score| *score > 0);
+    if let [message] =
+        Vec::from_iter(candidates.iter().filter(|message| Some(score(message)) == best))[..]
+    {
         return Ok(message.clone());
     }
-    let names = Vec::from_iter(all.iter().map(MessageDescriptor::full_name)).join(", ");
+    let names = Vec::from_iter(candidates.iter().map(MessageDescriptor::full_name)).join(", ");
     let given = class.map_or("is not set".into(), |class| format!("is `{class}`"));
     Err(format!("'protobuf.message-class-name' {given}, and must name one of: {names}").into())
 }
 
+/// Converts a decoded message to a `SampleValue`, within the limits on fields and nesting.
 struct Converter {
     reads_defaults: bool,
     /// The types of the messages around the current value.
@@ -78,6 +82,8 @@ impl Converter {
         for field in descriptor.fields() {
             let kind = field.kind();
             let is_recursive = kind.as_message().is_some_and(|ty| self.parents.contains(ty));
+            // Whether an absent field reads as its default value instead of null. A recursive
+            // message has no default, because expanding it would never end.
             let has_default = match field.is_list() || field.is_map() {
                 true => self.reads_defaults,
                 false => !field.supports_presence() || self.reads_defaults && !is_recursive,
@@ -107,7 +113,10 @@ impl Converter {
             Value::Bytes(ref bytes) => V::Bytes(bytes.to_vec()),
             Value::EnumNumber(number) => {
                 let constant = kind.as_enum().and_then(|ty| ty.get_value(number));
-                V::Enum(number, constant.as_ref().map_or("UNRECOGNIZED", |it| it.name()).into())
+                V::Enum(
+                    number,
+                    constant.as_ref().map_or("UNRECOGNIZED", |constant| constant.name()).into(),
+                )
             }
             Value::Message(ref message) => self.message(message)?,
             Value::List(ref items) => {
@@ -116,7 +125,7 @@ impl Converter {
             Value::Map(ref entries) => {
                 let entry = kind.as_message().ok_or("a map has no type")?;
                 let kind = entry.map_entry_value_field().kind();
-                // The library's order is random.
+                // The library returns map entries in random order.
                 let entries = BTreeMap::from_iter(entries).into_iter().map(|(key, value)| {
                     Ok((self.value(&key.clone().into(), &kind)?, self.value(value, &kind)?))
                 });

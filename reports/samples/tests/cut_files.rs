@@ -1,4 +1,4 @@
-//! Files that end too early. `write_files.py` has written the whole ones.
+//! Tests the decoders on truncated files. `write_files.py` wrote the complete files.
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
@@ -27,7 +27,8 @@ fn counter(name: &str, decoders: Decoders) -> impl Fn(&[u8]) -> Result<u64, Diag
     }
 }
 
-/// Returns the numbers of records of the prefixes that are valid. The others name their place.
+/// Returns the record count of each valid prefix. The error of any other prefix must name its
+/// position.
 fn valid_prefixes(name: &str, start: usize, places: &[&str]) -> Vec<u64> {
     let (whole, count) = (bytes_of(name), counter(name, DECODERS));
     let check = |error: Diagnostic| {

@@ -3,14 +3,15 @@
 //! Examples use the shipped scripts and scenarios, so that they work in an empty folder.
 
 use clap::Command;
-use stormglass_harness::help::{CommandExample, CommandGroup, CommandHelp, ProgramHelp};
+use stormglass_harness::help::{CliHelp, CommandExample, CommandGroup, CommandHelp};
 
-pub const HELP: ProgramHelp = ProgramHelp {
+/// The command groups and examples that `--help` and the manual pages show.
+pub const HELP: CliHelp = CliHelp {
     everyday: &[TEST, UNDERSTAND],
-    occasional: &[SETTINGS, INSPECT, SET_UP],
+    occasional: &[SETTINGS, SET_UP],
     examples: &[
         CommandExample {
-            purpose: "Run a script that comes with the program",
+            purpose: "Run a script that comes with Stormglass",
             arguments: "run example.sql",
         },
         CommandExample {
@@ -40,6 +41,10 @@ const TEST: CommandGroup = CommandGroup {
                     arguments: "run example.sql --input orders=example-orders.jsonl \
                                 --rows - --final",
                 },
+                CommandExample {
+                    purpose: "Show the faults of a seed without running it",
+                    arguments: "run example.sql --seed 7 --dry-run",
+                },
             ],
         },
         CommandHelp {
@@ -56,31 +61,23 @@ const TEST: CommandGroup = CommandGroup {
             ],
         },
         CommandHelp {
-            name: "upgrade",
-            examples: &[CommandExample {
-                purpose: "Check a changed script against the one that is deployed",
-                arguments: "upgrade sales.sql sales-filtered.sql",
-            }],
-        },
-        CommandHelp {
             name: "review",
-            examples: &[CommandExample {
-                purpose: "Review a change, and write a comment for its pull request",
-                arguments: "review sales.sql sales-filtered.sql --markdown review.md",
-            }],
+            examples: &[
+                CommandExample {
+                    purpose: "Review a change, and write a comment for its pull request",
+                    arguments: "review sales.sql sales-filtered.sql --markdown review.md",
+                },
+                CommandExample {
+                    purpose: "Check only that it starts from a savepoint of the deployed script",
+                    arguments: "review sales.sql sales-filtered.sql --savepoint-only",
+                },
+            ],
         },
         CommandHelp {
             name: "campaign",
             examples: &[CommandExample {
                 purpose: "Run a script under 20 different sets of faults",
                 arguments: "campaign example.sql --seeds 20",
-            }],
-        },
-        CommandHelp {
-            name: "survey",
-            examples: &[CommandExample {
-                purpose: "Write job.toml, with stand-ins and sample records",
-                arguments: "survey job.jar",
             }],
         },
         CommandHelp {
@@ -113,6 +110,11 @@ const UNDERSTAND: CommandGroup = CommandGroup {
                     purpose: "Follow the third record of the table orders",
                     arguments: "explain example.sql --record orders:0:2",
                 },
+                CommandExample {
+                    purpose: "Query the state after ten seconds",
+                    arguments: "explain word-count --query \"SELECT * FROM count LIMIT 5\" --at \
+                                10s",
+                },
             ],
         },
         CommandHelp {
@@ -144,10 +146,20 @@ const SETTINGS: CommandGroup = CommandGroup {
     commands: &[
         CommandHelp {
             name: "import",
-            examples: &[CommandExample {
-                purpose: "Write orders/scenario.toml for the job on a cluster",
-                arguments: "import flink http://localhost:8081 --out orders",
-            }],
+            examples: &[
+                CommandExample {
+                    purpose: "Write orders/scenario.toml for the job on a cluster",
+                    arguments: "import flink http://localhost:8081 --out orders",
+                },
+                CommandExample {
+                    purpose: "Write job.toml, with stubs and sample records",
+                    arguments: "import jar job.jar",
+                },
+                CommandExample {
+                    purpose: "Fit costs, which other commands then read with --set costs.toml",
+                    arguments: "import failures flink --measured failures.csv --out costs.toml",
+                },
+            ],
         },
         CommandHelp {
             name: "plot",
@@ -170,77 +182,21 @@ const SETTINGS: CommandGroup = CommandGroup {
             ],
         },
         CommandHelp {
-            name: "compare",
+            name: "sweep",
             examples: &[
                 CommandExample {
+                    purpose: "Vary the checkpoint interval of the shipped scenario `recovery`",
+                    arguments: "sweep recovery --vary checkpoint.interval=1s,4s,8s --seeds 3",
+                },
+                CommandExample {
                     purpose: "Measure the effect of one setting",
-                    arguments: "compare example.sql --against checkpoint.interval=10s --seeds 10",
+                    arguments: "sweep example.sql --against checkpoint.interval=10s --seeds 10",
                 },
                 CommandExample {
                     purpose: "Compare all recovery mechanisms",
-                    arguments: "compare word-count --recovery all --seeds 3",
+                    arguments: "sweep word-count --recovery all --seeds 3",
                 },
             ],
-        },
-        CommandHelp {
-            name: "sweep",
-            examples: &[CommandExample {
-                purpose: "Plot the recovery time by checkpoint interval",
-                arguments: "sweep recovery --vary checkpoint.interval=1s,4s,8s --seeds 3",
-            }],
-        },
-        CommandHelp {
-            name: "calibrate",
-            examples: &[CommandExample {
-                purpose: "Fit costs, which other commands then read with --set costs.toml",
-                arguments: "calibrate flink --measured failures.csv --out costs.toml",
-            }],
-        },
-    ],
-};
-
-const INSPECT: CommandGroup = CommandGroup {
-    purpose: "Inspect scenarios",
-    commands: &[
-        CommandHelp {
-            name: "list",
-            examples: &[
-                CommandExample {
-                    purpose: "List the scenarios that come with the program",
-                    arguments: "list",
-                },
-                CommandExample {
-                    purpose: "List the faults that a scenario can inject",
-                    arguments: "list --faults",
-                },
-            ],
-        },
-        CommandHelp {
-            name: "query-state",
-            examples: &[
-                CommandExample {
-                    purpose: "List the tables that can be queried",
-                    arguments: "query-state example.sql",
-                },
-                CommandExample {
-                    purpose: "Query the state after ten seconds",
-                    arguments: "query-state word-count \"SELECT * FROM count LIMIT 5\" --at 10s",
-                },
-            ],
-        },
-        CommandHelp {
-            name: "fault-plan",
-            examples: &[CommandExample {
-                purpose: "Show the faults that `run` injects with this seed",
-                arguments: "fault-plan example.sql --seed 7",
-            }],
-        },
-        CommandHelp {
-            name: "fault-budget",
-            examples: &[CommandExample {
-                purpose: "Show the limits for each service",
-                arguments: "fault-budget",
-            }],
         },
     ],
 };
@@ -248,6 +204,20 @@ const INSPECT: CommandGroup = CommandGroup {
 const SET_UP: CommandGroup = CommandGroup {
     purpose: "Set up CI and tools",
     commands: &[
+        CommandHelp {
+            name: "list",
+            examples: &[
+                CommandExample { purpose: "List the shipped scenarios", arguments: "list" },
+                CommandExample {
+                    purpose: "List the faults that a scenario can inject",
+                    arguments: "list --faults",
+                },
+                CommandExample {
+                    purpose: "Show which faults each service must tolerate",
+                    arguments: "list --fault-budget",
+                },
+            ],
+        },
         CommandHelp {
             name: "merge",
             examples: &[
@@ -266,25 +236,21 @@ const SET_UP: CommandGroup = CommandGroup {
             ],
         },
         CommandHelp {
-            name: "schema",
-            examples: &[CommandExample {
-                purpose: "Save the schema for an editor",
-                arguments: "schema > scenario.schema.json",
-            }],
-        },
-        CommandHelp {
-            name: "completions",
-            examples: &[CommandExample {
-                purpose: "Save completions, to load them with `source`",
-                arguments: "completions bash > completions.bash",
-            }],
-        },
-        CommandHelp {
-            name: "manual",
-            examples: &[CommandExample {
-                purpose: "Write all pages, to read them with `man -M ./man`",
-                arguments: "manual --out man/man1",
-            }],
+            name: "generate",
+            examples: &[
+                CommandExample {
+                    purpose: "Save the schema for an editor",
+                    arguments: "generate schema > scenario.schema.json",
+                },
+                CommandExample {
+                    purpose: "Save completions, to load them with `source`",
+                    arguments: "generate complete-bash > completions.bash",
+                },
+                CommandExample {
+                    purpose: "Write all pages, to read them with `man -M ./man`",
+                    arguments: "generate man --out man/man1",
+                },
+            ],
         },
     ],
 };

@@ -9,6 +9,7 @@ use stormglass_format::scenario::Override;
 use stormglass_harness::help::heading;
 use stormglass_sim::settings::{SettingsValue, TreeNode};
 
+/// Arguments for a job in a jar, or for a script that runs on a real Flink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct JarArgs {
     /// The class whose main builds the job [default: that of the manifest]
@@ -17,16 +18,16 @@ pub struct JarArgs {
     /// Add a jar, or a folder of jars or classes, such as a connector; may be repeated
     #[arg(long, value_name = "JAR", help_heading = heading::JAR, hide_short_help = true)]
     pub class_path: Vec<PathBuf>,
-    /// Create and fill the tables of the embedded database with this SQL
+    /// SQL that sets up the H2 database which replaces the job's JDBC databases
     #[arg(long, value_name = "FILE", help_heading = heading::JAR, hide_short_help = true)]
     pub database: Option<PathBuf>,
     /// Flink's state backend [default: rocksdb; in a campaign both]
     #[arg(long, value_name = "NAME", value_parser = ["heap", "rocksdb"])]
     #[arg(help_heading = heading::JAR, hide_short_help = true)]
     pub backend: Option<String>,
-    /// Do not start this source or sink; may be repeated
+    /// Replace this source or sink by a stub; may be repeated
     ///
-    /// The source reads the lines of `--input NAME=FILE`. Of the sink only the input is kept.
+    /// The source reads the lines of `--input NAME=FILE`. A replaced sink only records its input.
     #[arg(long, value_name = "NAME", help_heading = heading::JAR, hide_short_help = true)]
     pub replace: Vec<String>,
     /// Let the job connect to HOST:PORT, or write in a folder; may be repeated
@@ -38,7 +39,7 @@ pub struct JarArgs {
 }
 
 impl JarArgs {
-    /// Fails if an argument has no effect on a job that is no jar.
+    /// Fails if an argument has no effect on a job that is not a jar.
     pub(crate) fn refuse(&self, runs_on_flink: bool) -> Result<(), Diagnostic> {
         let (message, help) =
             if self.class.is_some() || !self.replace.is_empty() || !self.arguments.is_empty() {

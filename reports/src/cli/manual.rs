@@ -1,34 +1,30 @@
-//! `manual`: the help as pages for `man`.
+//! `generate man`: the help as pages for `man`.
 
-use std::path::PathBuf;
+use std::path::Path;
 
 use clap::Command;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
-use stormglass_harness::help::{CommandExample, heading};
+use stormglass_harness::help::CommandExample;
 use stormglass_harness::output::{self, Unwritable};
 
 use super::help::HELP;
 use crate::command::result::{CommandResult, Error, ExitStatus};
-
-#[derive(Clone, Debug, clap::Args)]
-pub struct ManualArgs {
-    /// Write this page and one for each command into a folder
-    #[arg(short, long, value_name = "DIR", help_heading = heading::OUTPUT)]
-    pub out: Option<PathBuf>,
-}
 
 struct ManualPage {
     file: String,
     roff: String,
 }
 
+/// Writes the overview and one page per command into `folder`. Without a folder, returns the
+/// overview as text.
+///
 /// # Errors
 /// If a page cannot be written.
-pub(super) fn manual(args: &ManualArgs, root: &Command) -> Result<CommandResult, Error> {
+pub(super) fn manual(folder: Option<&Path>, root: &Command) -> Result<CommandResult, Error> {
     let options_together = root.clone().mut_args(|option| option.help_heading(None));
     let overview = page(root, &options_together, &groups(root), HELP.examples);
-    let Some(folder) = &args.out else {
+    let Some(folder) = folder else {
         return Ok(CommandResult::plain(overview.roff));
     };
     let mut pages = vec![overview];
@@ -45,6 +41,7 @@ pub(super) fn manual(args: &ManualArgs, root: &Command) -> Result<CommandResult,
     Ok(CommandResult::plain(text))
 }
 
+/// Renders the page of one command. `groups` is the list of commands, which only the overview has.
 fn page(
     root: &Command,
     command: &Command,
@@ -82,7 +79,7 @@ fn section(title: &str) -> Roff {
     roff
 }
 
-/// The synopsis of `clap_mangen` would repeat all options.
+/// Builds a short synopsis, because that of `clap_mangen` would repeat all options.
 fn synopsis(command: &Command) -> Roff {
     let mut roff = section("SYNOPSIS");
     roff.text([roman(super::help::usage(command))]);
@@ -101,11 +98,11 @@ fn groups(root: &Command) -> Roff {
     roff
 }
 
-fn examples_section(examples: &[CommandExample], program: &str) -> Roff {
+fn examples_section(examples: &[CommandExample], invocation: &str) -> Roff {
     let mut roff = section("EXAMPLES");
     for CommandExample { purpose, arguments } in examples {
         roff.control("TP", ["2"]).text([roman(format!("{purpose}:"))]);
-        roff.control("nf", []).text([bold(format!("{program} {arguments}"))]).control("fi", []);
+        roff.control("nf", []).text([bold(format!("{invocation} {arguments}"))]).control("fi", []);
     }
     roff
 }

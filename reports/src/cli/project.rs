@@ -4,18 +4,19 @@ use clap::Args;
 use stormglass_format::scenario::Override;
 use stormglass_harness::help::heading;
 
+/// Arguments that add files and variables to a SQL project, or exclude files from it.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ProjectArgs {
-    /// The files after the first, for the commands that take these.
+    /// The SQL files after the first, for commands that accept several.
     #[arg(skip)]
     pub scripts: Vec<String>,
     /// Run this SQL first, as `sql-client.sh -i` does; may be repeated
     #[arg(long, value_name = "FILE", help_heading = heading::JOB, hide_short_help = true)]
     pub init: Vec<String>,
-    /// Take the declarations that the job lacks from a file or folder of SQL; may be repeated
+    /// Take the declarations that the job lacks from a SQL file or folder; may be repeated
     #[arg(long, value_name = "PATH", help_heading = heading::JOB, hide_short_help = true)]
     pub catalog: Vec<String>,
-    /// Fill the placeholder ${NAME}, in place of the environment; may be repeated
+    /// Set the placeholder ${NAME}, overriding the environment; may be repeated
     #[arg(long = "var", alias = "vars", value_name = "NAME=VALUE", value_parser = variable)]
     #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub vars: Vec<(String, String)>,

@@ -10,7 +10,7 @@ const LEFT_OUT: [&str; 10] =
 
 /// Returns the command line of the `options`, or `None` if that prints JSON.
 pub(super) fn command(options: &Options) -> Option<String> {
-    let mut words = vec![options.command.clone()];
+    let mut words = Vec::from_iter(options.command.split(' ').map(String::from));
     for given in &options.given {
         match given.definition.get_long() {
             Some("json") => return None,

@@ -1,5 +1,8 @@
 //! Arguments for SQL scripts, Flux files and Flink's configuration. Each is a short form of a
 //! setting.
+//!
+//! A *setting* is a key of the scenario. The functions here turn the arguments into `Override`s, as
+//! `--set` does, and decide whether the job may start external programs.
 
 use std::path::{Path, PathBuf};
 
@@ -41,12 +44,13 @@ pub struct ScriptArgs {
     pub expected: Vec<(String, PathBuf)>,
     /// State what holds for all records of a table; may be repeated
     ///
-    /// Write 'TABLE: never deleted', 'TABLE: equal COLUMN, .. are equal rows' or
-    /// 'TABLE: at most 20s late'. A fact that a sample contradicts is an error.
+    /// Write 'TABLE: never deleted', 'TABLE: at most 20s late' or 'TABLE: equal id are equal rows'
+    /// (rows with the same id are identical; list any columns). A fact that a sample contradicts is
+    /// an error.
     #[arg(long = "fact", alias = "facts", value_name = "FACT")]
     #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub facts: Vec<String>,
-    /// Apply the rules of this release of Flink: those of 1.20 to Flink 1, and of 2.3 to Flink 2
+    /// Flink release to simulate; any 1.x behaves like 1.20, and any 2.x like 2.3
     #[arg(long, value_name = "RELEASE", value_parser = release)]
     #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub flink_version: Option<String>,
@@ -57,32 +61,35 @@ pub struct ScriptArgs {
     pub flink_config: Option<PathBuf>,
     /// Accept a hazard, e.g. ttl, or ttl:SINK in one sink; may be repeated
     ///
-    /// A rule that loses, alters or repeats data takes a place and a limit, e.g. late-rows=3 or
-    /// parse-errors:orders=1%.
-    /// NAME can also be an input that is not simulated, or unaudited:SINK. The name of a known
-    /// defect of Flink turns its warning off, and flink-defects all of these.
+    /// To tolerate some lost, altered or repeated rows, write the cause, optionally where, and a
+    /// limit, e.g. late-rows=3 or parse-errors:orders=1%. NAME can also be an input that is not
+    /// simulated, or unaudited:SINK for a sink whose rows cannot be verified. The name of a known
+    /// Flink defect turns its warning off; flink-defects turns off all of them.
     #[arg(long = "allow", value_name = "NAME", value_delimiter = ',')]
     #[arg(help_heading = heading::VERDICT)]
     pub allowed: Vec<String>,
-    /// Audit the operators for all keys, also above 100,000 records
+    /// With `all`, verify each built-in operator's output for all keys, even above 100,000 records
     #[arg(long, value_name = "KEYS", value_parser = ["auto", "all"])]
     #[arg(help_heading = heading::VERDICT, hide_short_help = true)]
     pub audit: Option<String>,
     /// Take user-defined functions from a Python file; may be repeated
     #[arg(long, value_name = "FILE", help_heading = heading::JOB, hide_short_help = true)]
     pub functions: Vec<PathBuf>,
+    /// Arguments for a SQL project.
     #[command(flatten)]
     pub project: ProjectArgs,
-    /// Fill the placeholders of a Flux file from this file of properties
+    /// Fill the placeholders of a Flux file from this properties file
     #[arg(long, value_name = "FILE", help_heading = heading::FLUX, hide_short_help = true)]
     pub filter: Option<PathBuf>,
     /// Fill the placeholders ${ENV-NAME} of a Flux file from the environment
     #[arg(long, help_heading = heading::FLUX, hide_short_help = true)]
     pub env_filter: bool,
+    /// Arguments for a jar.
     #[command(flatten)]
     pub jar: JarArgs,
 }
 
+/// Parses `TABLE=FILE`.
 pub(crate) fn input(text: &str) -> Result<(String, PathBuf), String> {
     let pair = text.split_once('=').filter(|(table, file)| !table.is_empty() && !file.is_empty());
     let (table, file) = pair.ok_or("write the table and its file: orders=orders.jsonl")?;
@@ -93,6 +100,7 @@ fn release(text: &str) -> Result<String, String> {
     flink_version(text).map(|_| text.to_string())
 }
 
+/// Validates the name of a hazard, and suggests a similar name if it is unknown.
 pub(crate) fn hazard(text: &str) -> Result<String, String> {
     let names = HazardKind::ALL.iter().map(|kind| kind.name()).chain([Operation::UPGRADE_HAZARD]);
     match names.clone().any(|name| name == text) {
@@ -101,7 +109,7 @@ pub(crate) fn hazard(text: &str) -> Result<String, String> {
     }
 }
 
-/// Returns the registry with the consent and the Flink that the global options give.
+/// Returns the registry configured by `--allow-programs` and `--flink`.
 pub(crate) fn configured(registry: &Registry, options: &Options) -> Registry {
     let mut registry = registry.clone().with_hosts();
     if options.is_given("allow_programs") {
@@ -121,7 +129,7 @@ impl ScriptArgs {
         args
     }
 
-    /// Returns the settings that bear on the format of the job at `name`.
+    /// Returns the settings that affect how the path `name` is classified and read.
     pub(crate) fn implied_settings(&self, name: &str, is_on_flink: bool) -> Vec<Override> {
         let mut settings = self.project.settings();
         if is_on_flink {
@@ -145,7 +153,9 @@ impl ScriptArgs {
             || options.is_given("flink");
         let is_program =
             matches!(path.format, PathFormat::Flux { is_named: true } | PathFormat::Jar);
-        if let Some(file) = options.file.as_ref().filter(|_| adds_programs || is_program) {
+        if let Some(file) = options.file.as_ref()
+            && (adds_programs || is_program)
+        {
             let programs = format!("the code of `{}`", path.name);
             options.ask_consent(&file.display().to_string(), &programs)?;
         }
@@ -208,22 +218,23 @@ impl ScriptArgs {
         let is_folder = kind == Some(PathFormat::Project)
             && scenario.is_some_and(|name| Path::new(name).is_dir());
         if let Some(path) = self.flink_config.as_ref().filter(|path| is_folder && path.is_file()) {
-            // It takes the place of the configurations in the folder.
+            // The named file replaces the configuration files in the project's folder.
             let path = path.display().to_string();
             settings.push(Override::new("project.config", path).with_origin("--flink-config"));
         } else if let Some(path) = &self.flink_config {
             let script = scenario.filter(|_| has_script);
             sets_version = script.is_some();
+            // Returns what the script itself sets, when it is read with the `configured` settings.
             let sets = |configured: &[Override]| {
-                let all = [configured, &settings[..]].concat();
-                script.and_then(|name| files::script_sets(name, &all)).unwrap_or_default()
+                let combined = [configured, &settings[..]].concat();
+                script.and_then(|name| files::script_sets(name, &combined)).unwrap_or_default()
             };
             let configured =
                 files::flink_config::settings(path, version, script.map(|_| &sets as _))?;
-            // `--set` has the last word.
+            // `--set` takes precedence.
             settings.splice(0..0, configured);
         }
-        let has_jar = job.is_some_and(|it| it.has_jar);
+        let has_jar = job.is_some_and(|job| job.has_jar);
         if !has_jar {
             self.jar.refuse(runs_on_flink)?;
         }
@@ -274,7 +285,9 @@ impl ScriptArgs {
             let setting = Override::at(&["expected-rows", sink], path);
             add(&format!("--expect {sink}={}", file.display()), setting);
         }
-        if let Some(release) = self.flink_version.as_deref().filter(|_| sets_version) {
+        if let Some(release) = self.flink_version.as_deref()
+            && sets_version
+        {
             add("--flink-version", Override::new("topology.flink-version", release));
         }
         if let Some(scope) = self.audit.as_deref() {

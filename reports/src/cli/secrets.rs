@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use clap::{ArgMatches, Command, FromArgMatches};
+use clap::{Command, FromArgMatches};
 use stormglass_format::scenario::{Override, SourceText, folder_of};
 use stormglass_format::secrets::{Secrets, hide_arguments, hide_value};
 use stormglass_harness::command::options::Options;
@@ -15,8 +15,8 @@ use super::project::ProjectArgs;
 use crate::files::project::Project;
 use crate::files::read;
 
-/// Returns the names of the placeholders that fill only passwords in a job. The command reports a
-/// job that does not open.
+/// Returns the names of the placeholders that fill only passwords in a job. Errors are ignored
+/// here, because the command reports them when it loads the job.
 fn passwords(job: &str, args: &ProjectArgs) -> Vec<String> {
     let script = read(Path::new(job)).ok().and_then(|text| SourceText::script_name(&text));
     let name = script.map_or(job.into(), |file| folder_of(job).join(file).display().to_string());
@@ -24,26 +24,28 @@ fn passwords(job: &str, args: &ProjectArgs) -> Vec<String> {
     project.map_or(Vec::new(), |project| project.passwords)
 }
 
-/// Replaces secrets by stand-ins: in `--var` for the command, and in the words that it prints.
+/// Replaces secrets by substitutes: in `--var` for the command, and in the words that it prints.
 pub(super) fn hide(mut options: Options, root: &Command) -> Result<Options, CommandError> {
-    if let Some(hidden) = hide_variables(&options.words, &options.all_matches) {
+    if let Some(hidden) = hide_variables(&options) {
         let Options { file, file_paths, .. } = options;
         options = Options { file, file_paths, ..Options::parse(root, hidden)? };
     }
     for given in &mut options.given {
+        // The words after `--` are the arguments of a jar's main method.
         if given.definition.is_last_set() {
             let words = Vec::from_iter(given.values.iter().map(String::as_str));
             given.values = hide_arguments("jar.arguments", &words, &mut Secrets::default());
         } else if matches!(given.definition.get_long(), Some("set" | "against")) {
+            // Converting a setting to an `Override` and back hides a secret value.
             given.values = given.values.iter().map(|text| Override::from(text).into()).collect();
         }
     }
     Ok(options)
 }
 
-/// Returns the arguments with stand-ins, or `None` if they have no `--var`.
-fn hide_variables(arguments: &[OsString], matches: &ArgMatches) -> Option<Vec<OsString>> {
-    let (command, matches) = matches.subcommand()?;
+/// Returns the arguments with substitutes, or `None` if they have no `--var`.
+fn hide_variables(options: &Options) -> Option<Vec<OsString>> {
+    let matches = options.matches();
     let values = |id: &str| {
         let raw = matches.try_get_raw(id).ok().flatten().into_iter().flatten();
         Vec::from_iter(raw.map(|value| value.to_string_lossy().into_owned()))
@@ -54,15 +56,16 @@ fn hide_variables(arguments: &[OsString], matches: &ArgMatches) -> Option<Vec<Os
     let mut args = ProjectArgs::from_arg_matches(matches).ok()?;
     let mut jobs = JOB_IDS.map(values).concat();
     // The second file of a review is the new version, and no part of the old one.
-    let further = if command == "review" { &mut jobs } else { &mut args.scripts };
+    let further = if options.command == "review" { &mut jobs } else { &mut args.scripts };
     further.extend(values("more"));
     let passwords = Vec::from_iter(jobs.iter().flat_map(|job| passwords(job, &args)));
-    let mut arguments = arguments.to_vec();
+    let mut arguments = options.words.clone();
     for (name, value) in &args.vars {
         let hidden = match passwords.contains(name) {
             true => Secrets::default().hide(name, value),
             false => hide_value(name, value, &mut Secrets::default()),
         };
+        // The variable is written as either `--var NAME=VALUE` or `--var=NAME=VALUE`.
         for prefix in ["", "--var="] {
             let written = format!("{prefix}{name}={value}");
             for argument in arguments.iter_mut().filter(|argument| **argument == *written) {

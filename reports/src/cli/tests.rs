@@ -39,8 +39,8 @@ fn a_commit_has_seeds_of_its_own() {
     assert_eq!(seeds(&format!("commit:{hash}+100")), Ok(first..first + 100));
     assert_eq!(seeds("commit:1A2B3C4+100"), seeds(&format!("commit:{hash}+100")));
     assert!(seeds("commit:1a2b3c5+1").unwrap().start >= first + (1 << 20), "no other has them");
-    assert!(seed("commit:1a2b3c").unwrap_err().contains("seven digits"));
-    assert!(seed("commit:v1.2.3-rc1").unwrap_err().contains("not a commit's hash"));
+    assert!(seed("commit:1a2b3c").unwrap_err().contains("seven hexadecimal digits"));
+    assert!(seed("commit:v1.2.3-rc1").unwrap_err().contains("not a commit hash"));
     assert!(seeds("commit:1a2b3c4").unwrap_err().contains("commit:1a2b3c4+100"));
     for count in ["0", "x", "1048577"] {
         assert!(seeds(&format!("commit:{hash}+{count}")).unwrap_err().contains("1 to 1048576"));
@@ -68,9 +68,9 @@ fn times_have_units() {
 #[test]
 fn a_verdict_decides_the_exit_code() {
     let codes = [
-        Verdict::Holds.into(),
-        Verdict::Broken.into(),
-        Verdict::CouldNotJudge.into(),
+        Verdict::Passed.into(),
+        Verdict::Failed.into(),
+        Verdict::Inconclusive.into(),
         ExitStatus::Usage,
         ExitStatus::Internal,
         ExitStatus::Unwritable,

@@ -1,4 +1,4 @@
-//! `fault-budget`: which faults a cluster must tolerate, as a table.
+//! `list --fault-budget`: which faults a cluster must tolerate, as a table.
 
 use stormglass_format::budget::{BudgetCell, BudgetGuarantee, Service, cell};
 use stormglass_format::scenario::{ActionKind, Harm};
@@ -9,8 +9,8 @@ use crate::page::{Style, Table, Terminal, labelled};
 /// Width of the label column below the table.
 const LABEL_WIDTH: usize = 15;
 
-/// Renders the fault budget table with its legend, the reasons for weaker promises, and the faults
-/// of each row.
+/// Renders the fault budget table with its legend, the reasons for weaker guarantees, and the
+/// faults of each row.
 pub fn budget() -> CommandResult {
     let terminal = Terminal::of_stdout();
     let services = Vec::from_iter(Service::ALL.iter().map(|service| service.name()));
@@ -26,16 +26,16 @@ pub fn budget() -> CommandResult {
     };
     line(
         symbol(BudgetGuarantee::Survives),
-        "tolerated: the job completes within `phases.lull` after the fault, and all invariants \
+        "tolerated: the job completes within `phases.recovery` after the fault, and all invariants \
          hold",
     );
     line(
         symbol(BudgetGuarantee::MayStop),
-        "the job may stop for good, but no safety invariant breaks",
+        "the job may stop permanently, but no safety invariant is violated",
     );
     line(
         symbol(BudgetGuarantee::Outside),
-        "out of scope: nothing is promised, and no fault generator injects it",
+        "out of scope: nothing is guaranteed, and no fault generator injects it",
     );
     line(
         "a/b",
@@ -81,8 +81,8 @@ fn format_cell(harm: Harm, service: Service, notes: &mut Vec<&'static str>) -> (
     (text, style)
 }
 
-const fn symbol(promise: BudgetGuarantee) -> &'static str {
-    match promise {
+const fn symbol(guarantee: BudgetGuarantee) -> &'static str {
+    match guarantee {
         BudgetGuarantee::Survives => "●",
         BudgetGuarantee::MayStop => "○",
         BudgetGuarantee::Outside => "×",

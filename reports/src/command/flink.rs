@@ -1,4 +1,4 @@
-//! The commands about jobs of Flink.
+//! The commands for Flink jobs: `check`, `review`, `import flink` and `import jar`.
 
 pub mod check;
 pub mod import;

@@ -1,21 +1,15 @@
-//! `list`, `schema` and `completions`: the names and keys that this program knows.
+//! `list`: the scenarios, faults and planted bugs that this binary knows.
 
-use clap::builder::PossibleValuesParser;
-use clap::{Args, Command};
+use clap::Args;
 use serde::Serialize;
 use stormglass_format::scenario::{ActionEntry, ActionKind};
-use stormglass_format::schema;
 use stormglass_harness::help::heading;
 use stormglass_scenarios::catalog::{self, CatalogEntry};
 use stormglass_studies::planted_bugs::{ALL, Bug};
-use stormglass_studies::sweep::facts::Measure;
-use stormglass_topologies::Registry;
 
-use crate::cli;
 use crate::command::result::CommandResult;
 use crate::page::{Terminal, labelled};
-use crate::text::facts;
-use crate::{figure, shell};
+use crate::shell;
 
 /// The scenarios that show a job or an incident. The others test the engine itself.
 const EXAMPLES: &[&str] = &[
@@ -41,6 +35,7 @@ const EXAMPLES: &[&str] = &[
     "word-count",
 ];
 
+/// Arguments of `list`.
 #[derive(Clone, Debug, Args)]
 pub struct ListArgs {
     /// Also list the scenarios that test the engine itself
@@ -52,6 +47,10 @@ pub struct ListArgs {
     /// List the faults that a scenario can inject
     #[arg(long, conflicts_with = "bugs", help_heading = "Instead of scenarios")]
     pub faults: bool,
+    /// Show which faults a cluster must tolerate
+    #[arg(long, conflicts_with_all = ["all", "bugs", "faults", "json"])]
+    #[arg(help_heading = "Instead of scenarios")]
+    pub fault_budget: bool,
     /// Print the list as JSON
     #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
@@ -66,12 +65,17 @@ struct Item {
     scenario: Option<&'static str>,
 }
 
+/// Runs the `list` command. Without options, it lists the example scenarios.
 pub fn list(args: &ListArgs) -> CommandResult {
+    if args.fault_budget {
+        return super::budget::budget();
+    }
     let (sections, help) = if args.bugs {
-        let help = "See one caught: PROGRAM campaign SCENARIO --bug NAME --seeds 300 --max-fail 1";
+        let help =
+            "See one caught: STORMGLASS campaign SCENARIO --bug NAME --seeds 300 --max-fail 1";
         (vec![("Planted bugs", bug_items())], help)
     } else if args.faults {
-        (vec![("Faults", fault_items())], "The keys of each fault: PROGRAM schema")
+        (vec![("Faults", fault_items())], "The keys of each fault: STORMGLASS generate schema")
     } else {
         let (examples, tests): (Vec<_>, Vec<_>) =
             catalog::list().iter().partition(|entry| EXAMPLES.contains(&entry.name));
@@ -80,9 +84,9 @@ pub fn list(args: &ListArgs) -> CommandResult {
             sections.push(("Tests of the engine", scenario_items(tests)));
             sections
                 .push(("For one planted bug or figure each", scenario_items(special_scenarios())));
-            (sections, "Run one: PROGRAM run NAME")
+            (sections, "Run one: STORMGLASS run NAME")
         } else {
-            (sections, "Run one: PROGRAM run NAME\nTests of the engine: PROGRAM list --all")
+            (sections, "Run one: STORMGLASS run NAME\nTests of the engine: STORMGLASS list --all")
         }
     };
     let all_items = Vec::from_iter(sections.iter().flat_map(|(_, items)| items));
@@ -95,18 +99,19 @@ pub fn list(args: &ListArgs) -> CommandResult {
     for (title, items) in sections {
         text += &terminal.heading(title);
         for item in items {
-            let location = item.scenario.map_or(String::new(), |name| format!(" (in {name})"));
+            let location =
+                item.scenario.map_or(String::new(), |name| format!(" (scenario: {name})"));
             let words = format!("{}{location}", item.description);
             text.push_str(&labelled(item.name, &words, 2, widest + 2, terminal));
         }
         text.push('\n');
     }
-    let help = help.replace("PROGRAM", &shell::program());
+    let help = help.replace("STORMGLASS", &shell::invocation());
     CommandResult::plain(format!("{text}{help}\n"))
 }
 
 /// Returns the scenarios outside the general catalog.
-fn special_scenarios() -> impl Iterator<Item = &'static CatalogEntry> + Clone {
+pub(crate) fn special_scenarios() -> impl Iterator<Item = &'static CatalogEntry> + Clone {
     catalog::bug_scenarios().iter().chain(catalog::figure_scenarios())
 }
 
@@ -131,48 +136,8 @@ fn fault_items() -> Vec<Item> {
     let entries = ActionKind::ALL.iter().map(|kind| kind.entry());
     let item = |entry: ActionEntry| Item {
         name: entry.kind.name(),
-        description: entry.doc.to_string(),
+        description: entry.doc.replace("Not drawn:", "Never chosen at random:"),
         scenario: None,
     };
     entries.map(item).collect()
-}
-
-/// Returns the JSON schema of scenario files.
-pub fn schema(registry: &Registry) -> CommandResult {
-    CommandResult::plain(super::to_json(&schema::scenario_schema(registry)))
-}
-
-pub fn observation_schema() -> CommandResult {
-    CommandResult::plain(super::to_json(&facts::schema()))
-}
-
-/// Generates shell completions, including the names of scenarios, planted bugs, measures and
-/// figures.
-pub fn completions(shell: clap_complete::Shell) -> CommandResult {
-    let mut text = Vec::new();
-    let mut cli = with_possible_values(cli::with_all_options());
-    clap_complete::generate(shell, &mut cli, shell::program_name(), &mut text);
-    CommandResult::plain(String::from_utf8_lossy(&text).into_owned())
-}
-
-/// Adds the known names as possible values of the arguments.
-fn with_possible_values(cli: Command) -> Command {
-    let scenarios = catalog::list().iter().chain(special_scenarios()).map(|entry| entry.name);
-    // clap needs static strings. The leak happens only once per process.
-    let figures = figure::presets().into_iter().map(|preset| &*preset.name.leak());
-    let names: [(&str, Vec<&'static str>); 5] = [
-        ("scenario", scenarios.clone().collect()),
-        ("scenarios", scenarios.collect()),
-        ("bugs", ALL.iter().map(|bug| bug.planted.name()).collect()),
-        ("measure", Measure::ALL.iter().map(|measure| measure.name()).collect()),
-        ("figure", figures.collect()),
-    ];
-    let with_values = |arg: clap::Arg| {
-        let known = names.iter().find(|(id, _)| arg.get_id().as_str() == *id);
-        match known.filter(|_| arg.get_action().takes_values()) {
-            Some((_, values)) => arg.value_parser(PossibleValuesParser::new(values.clone())),
-            None => arg,
-        }
-    };
-    cli.mut_subcommands(|command| command.mut_args(with_values))
 }

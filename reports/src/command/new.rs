@@ -26,22 +26,22 @@ pub struct NewArgs {
     /// A topology in Python, with a Flux file and tests for pytest
     #[arg(long, conflicts_with_all = ["git", "protocol"], help_heading = "Without Rust")]
     pub python: bool,
-    /// A Flink job in Java, with Maven and a test for JUnit
+    /// A Flink job in Java, with Maven and a JUnit test
     #[arg(long, conflicts_with_all = ["git", "protocol", "python", "sql"])]
     #[arg(help_heading = "Without Rust")]
     pub java: bool,
-    /// An application of Kafka Streams, with Maven and a test for JUnit
+    /// A Kafka Streams application, with Maven and a JUnit test
     #[arg(long, conflicts_with_all = ["git", "java", "protocol", "python", "sql"])]
     #[arg(help_heading = "Without Rust")]
     pub kafka_streams: bool,
-    /// A topology of Storm in Java, with Maven and a test for JUnit
+    /// A Storm topology in Java, with Maven and a JUnit test
     #[arg(long, conflicts_with_all = ["git", "java", "kafka_streams", "protocol", "python", "sql"])]
     #[arg(help_heading = "Without Rust")]
     pub storm: bool,
     /// A protocol of your own instead of a topology; it compiles no stream engine
     #[arg(long, help_heading = "In Rust (the default)")]
     pub protocol: bool,
-    /// Take Stormglass from this Git repository, not from the folder that built this program
+    /// Take Stormglass from this Git repository, not from the folder that built this binary
     #[arg(long, value_name = "URL", help_heading = "In Rust (the default)")]
     pub git: Option<String>,
 }
@@ -70,7 +70,7 @@ const TOPOLOGY: Template = Template {
     package: "stormglass",
     files: files!("topology": "README.md", "stormglass.toml",
         "src/lib.rs", "src/main.rs", "tests/faults.rs",
-        "tests/snapshots/faults__rows.snap", "tests/snapshots/faults__story.snap",
+        "tests/snapshots/faults__rows.snap", "tests/snapshots/faults__history.snap",
         "scenarios/faults.toml", "scenarios/scans.csv"),
     manifest: r#"[dev-dependencies]
 insta = "1"
@@ -81,7 +81,7 @@ lto = "off"
 # Only the simulator is optimised: tests are fast, and the first build is short.
 [profile.dev.package]
 "*" = { debug = false, debug-assertions = false, incremental = false, codegen-units = 2 }
-stormglass.debug-assertions = true # By them, these two know the profile for printed commands.
+stormglass.debug-assertions = true # Tells these two crates the profile for printed commands.
 stormglass-harness.debug-assertions = true
 stormglass-sim.opt-level = 1
 stormglass-api.opt-level = "z"
@@ -124,10 +124,10 @@ struct PlainTemplate {
 const SQL: PlainTemplate = PlainTemplate {
     files: files!("sql": "README.md", "stormglass.toml",
         "requirements.txt", "job.sql", "test_job.py",
-        "tests/snapshots/rows.txt", "tests/snapshots/story.txt"),
+        "tests/snapshots/rows.txt", "tests/snapshots/history.txt"),
     contents: "a Flink SQL script, and tests of its rows and its hazards",
     gitignore: "stormglass-runs\n__pycache__\n",
-    environment: "in the Python environment that has the wheel",
+    environment: "in the Python environment where Stormglass is installed",
     next: "pip install pytest\n  pytest\n  stormglass run job.sql",
 };
 
@@ -135,10 +135,10 @@ const PYTHON: PlainTemplate = PlainTemplate {
     files: files!("python": "README.md", "stormglass.toml",
         "requirements.txt", "topology.yaml", "in-memory.yaml",
         "test_topology.py", "resources/lines.py", "resources/lines.txt", "resources/split.py",
-        "resources/count.py", "tests/snapshots/rows.txt", "tests/snapshots/story.txt"),
+        "resources/count.py", "tests/snapshots/rows.txt", "tests/snapshots/history.txt"),
     contents: "a word count in Python, its Flux file, and a test",
     gitignore: "stormglass-runs\n__pycache__\n",
-    environment: "in the Python environment that has the wheel",
+    environment: "in the Python environment where Stormglass is installed",
     next: "pip install pystorm==3.1.4 pytest\n  pytest\n  stormglass run topology.yaml",
 };
 
@@ -146,7 +146,7 @@ const JAVA: PlainTemplate = PlainTemplate {
     files: files!("java": "README.md", "stormglass.toml",
         "pom.xml", "orders.jsonl",
         "src/main/java/example/OrderCounts.java", "src/test/java/example/FaultsIT.java",
-        "src/test/snapshots/rows.txt", "src/test/snapshots/story.txt"),
+        "src/test/snapshots/rows.txt", "src/test/snapshots/history.txt"),
     gitignore: "/target\n/stormglass-runs\n",
     contents: "a Flink job from Kafka to Kafka, its input, and a test",
     environment: "with a JDK 17 or later and Maven",
@@ -158,9 +158,9 @@ const KAFKA_STREAMS: PlainTemplate = PlainTemplate {
     files: files!("kafka-streams": "README.md", "stormglass.toml",
         "pom.xml", "orders.jsonl",
         "src/main/java/example/OrderTotals.java", "src/test/java/example/FaultsIT.java",
-        "src/test/snapshots/rows.txt", "src/test/snapshots/story.txt"),
+        "src/test/snapshots/rows.txt", "src/test/snapshots/history.txt"),
     gitignore: "/target\n/stormglass-runs\n",
-    contents: "an application of Kafka Streams, its input, and a test",
+    contents: "a Kafka Streams application, its input, and a test",
     environment: "with a JDK 17 or later and Maven",
     next: "mvn verify\n  stormglass run --allow-programs",
 };
@@ -170,7 +170,7 @@ const STORM: PlainTemplate = PlainTemplate {
         "pom.xml", "lines.txt",
         "src/main/java/example/SplitTopology.java", "src/test/java/example/FaultsIT.java"),
     gitignore: "/target\n/stormglass-runs\n",
-    contents: "a topology of Storm from Kafka to Kafka, its input, and a test",
+    contents: "a Storm topology from Kafka to Kafka, its input, and a test",
     environment: "with a JDK 17 or later and Maven",
     next: "mvn verify\n  stormglass run --allow-programs",
 };
@@ -249,6 +249,7 @@ overflow-checks = true
 [workspace]
 "#
     );
+    // Replace the example's name in string literals, in paths and in the README's title.
     let renamed = files.iter().map(|(path, text)| {
         let text = text
             .replace(&format!("\"{example}\""), &format!("\"{name}\""))
@@ -261,7 +262,7 @@ overflow-checks = true
 }
 
 /// Returns the `git`, `version` or `path` key of the Cargo dependency on Stormglass. `source` is
-/// the folder of the package that this program was built from.
+/// the folder of the package that this binary was built from.
 fn dependency(template: &Template, git: Option<&str>, source: &Path) -> Result<String, Diagnostic> {
     if let Some(url) = git {
         return Ok(format!("git = {}", toml_string(url)));
@@ -303,7 +304,7 @@ fn check_name(name: &str) -> Result<(), Diagnostic> {
         return Ok(());
     } else {
         format!(
-            "`{name}` is not a valid name of a crate: it must start with a letter, and contain \
+            "`{name}` is not a valid crate name: it must start with a letter, and contain \
              only letters from a to z, digits, `-` and `_`"
         )
     };

@@ -1,4 +1,4 @@
-//! Capture of panic messages, which commands print in their own words.
+//! Captures panic messages, so that commands can report them in their own format.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -11,6 +11,8 @@ use crate::stderr::note;
 
 static LAST_PANIC: Mutex<Option<String>> = Mutex::new(None);
 
+/// Installs a panic hook that stores the message instead of printing it.
+///
 /// A panic in the engine or in a user's component is reported as a verdict. With
 /// RUST_BACKTRACE=1 its backtrace is also printed, once per location, even if the run is
 /// repeated.
@@ -36,8 +38,11 @@ pub(crate) fn take_last() -> Option<String> {
 
 /// Prints the location of a panic in the engine or in user code. The outcome has only the message.
 pub(crate) fn print_location(outcome: &RunOutcome) {
-    let panicked = outcome.violations().iter().any(|found| found.invariant() == Invariant::NoPanic);
-    if let Some(panic) = take_last().filter(|_| panicked) {
+    let panicked =
+        outcome.violations().iter().any(|violation| violation.invariant() == Invariant::NoPanic);
+    if let Some(panic) = take_last()
+        && panicked
+    {
         note!("note: {panic}\nnote: RUST_BACKTRACE=1 shows a backtrace");
     }
 }

@@ -8,13 +8,16 @@ use stormglass_harness::output::Unwritable;
 /// Error that prevents a command from producing a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
+    /// The message, with its source location and help text.
     pub problem: Box<Diagnostic>,
+    /// The status with which the process should exit.
     pub exit: ExitStatus,
 }
 
 impl From<Diagnostic> for Error {
     fn from(problem: Diagnostic) -> Error {
-        let exit = if problem.is_unjudged { ExitStatus::CouldNotJudge } else { ExitStatus::Usage };
+        let exit =
+            if problem.is_inconclusive { ExitStatus::Inconclusive } else { ExitStatus::Usage };
         Error { problem: Box::new(problem), exit }
     }
 }
@@ -29,7 +32,7 @@ impl From<CommandError> for Error {
     fn from(CommandError { status, cause }: CommandError) -> Error {
         let plain = |other: Box<_>| Box::new(Diagnostic::new("", format!("{other}")));
         let problem: Box<Diagnostic> = cause.downcast().unwrap_or_else(plain);
-        let exit = if problem.is_unjudged { ExitStatus::CouldNotJudge } else { status };
+        let exit = if problem.is_inconclusive { ExitStatus::Inconclusive } else { status };
         Error { problem, exit }
     }
 }

@@ -1,4 +1,8 @@
 //! Figure of variants side by side, and the conclusions that their differences support.
+//!
+//! Each variant is one cell of a sweep with a single axis. Runs of two variants with the same seed
+//! form a *pair*, and a difference is significant if the confidence interval over the pairs
+//! excludes 0.
 
 use stormglass_runner::verdict::Verdict;
 use stormglass_studies::sweep::SweepResults;
@@ -10,7 +14,7 @@ use crate::page::columns;
 use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle, quantity};
 use crate::text::words::{count, plural, unless_empty};
 
-/// In table order. Lower is better for each.
+/// The measures that are compared, in table order. Lower is better for each.
 pub(super) const MEASURES: [Measure; 10] = [
     Measure::RecoveryTime,
     Measure::Overhead,
@@ -90,14 +94,14 @@ pub(super) fn plot(&FigureInput { swept, scenario, notes }: &FigureInput<'_>) ->
     Plot { title, subtitle, legend: Vec::new(), panels, columns: 2, notes }
 }
 
-/// Names the variants that break their guarantee, or else the best in recovery time and latency.
+/// Names the variants that violate their guarantee, or else the best in recovery time and latency.
 fn title(swept: &SweepResults) -> String {
     let (mut failures, mut winners) = (Vec::new(), Vec::new());
     for (cell, point) in swept.points.iter().enumerate() {
         let (mut name, guarantee) = (label(swept, cell).to_string(), point.guarantee());
-        let (failure, times) = match point.count(Verdict::Broken) {
+        let (failure, times) = match point.count(Verdict::Failed) {
             0 => ("a hazard occurs".to_string(), point.count(Verdict::Hazard)),
-            broken => (format!("{guarantee} is broken"), broken),
+            failed => (format!("{guarantee} is violated"), failed),
         };
         if times > 0 {
             let runs = plural(point.runs.len() as u64, "run");
@@ -107,6 +111,7 @@ fn title(swept: &SweepResults) -> String {
         if swept.points.iter().any(|other| other.guarantee() != guarantee) {
             name += &format!(" ({guarantee})");
         }
+        // A variant wins a measure only if every other variant is significantly worse.
         let mut merits = Vec::new();
         for (measure, phrase) in HEADLINES {
             let worse =
@@ -127,17 +132,17 @@ fn title(swept: &SweepResults) -> String {
     } else if !winners.is_empty() {
         winners.join(", ")
     } else if swept.points[0].runs.len() < MIN_PAIRS {
-        format!("fewer than {MIN_PAIRS} seeds do not tell the variants apart")
+        format!("with fewer than {MIN_PAIRS} seeds, differences may be noise")
     } else {
         "no variant is clearly best in recovery time or latency".to_string()
     }
 }
 
-/// Describes the significant differences, if there are exactly two variants.
+/// Describes the significant differences, if there are exactly two variants and enough seeds.
 pub fn significant_differences(swept: &SweepResults) -> Option<String> {
     let [first, second] = &swept.points[..] else { return None };
     if MEASURES.iter().all(|measure| second.difference(first, *measure).interval.is_none()) {
-        return Some(format!("unknown: that takes at least {MIN_PAIRS} seeds"));
+        return None;
     }
     let mut parts = Vec::new();
     for (direction, high, low) in [("lower", first, second), ("higher", second, first)] {
@@ -150,7 +155,7 @@ pub fn significant_differences(swept: &SweepResults) -> Option<String> {
     }
     let (first, second) = (label(swept, 0), label(swept, 1));
     Some(match parts.is_empty() {
-        true => format!("{second} and {first} do not differ"),
-        false => format!("compared with {first}, {second} is {}", parts.join("; ")),
+        true => format!("{second} and {first} do not differ significantly"),
+        false => format!("compared with {first}, {second} is significantly {}", parts.join("; ")),
     })
 }

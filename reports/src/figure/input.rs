@@ -4,11 +4,14 @@ use stormglass_format::scenario::Scenario;
 use stormglass_studies::sweep::SweepResults;
 use stormglass_studies::sweep::grid::GridAxis;
 
+/// The data from which a figure is drawn.
 #[derive(Clone, Copy, Debug)]
 pub struct FigureInput<'a> {
+    /// The results of all runs, by grid cell.
     pub swept: &'a SweepResults,
     /// Scenario of the first cell.
     pub scenario: &'a Scenario,
+    /// Footnotes to print below the plot.
     pub notes: &'a [String],
 }
 

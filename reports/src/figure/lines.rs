@@ -19,7 +19,7 @@ pub fn plot(input: &FigureInput<'_>, measures: &[Measure], subject: Option<Title
     let has_legend = data.len() > 1 && data[0].series.len() > 1;
     let lines = if has_legend { &data[0].series[..] } else { &[] };
     let legend =
-        lines.iter().enumerate().map(|(at, line)| (SeriesStyle::nth(at), line.label.clone()));
+        lines.iter().enumerate().map(|(index, line)| (SeriesStyle::nth(index), line.label.clone()));
     let panels: Vec<Panel> = data.iter().map(|shown| panel(axis, shown, &data)).collect();
     let columns = match panels.len() {
         1 => 1,
@@ -40,6 +40,7 @@ pub fn plot(input: &FigureInput<'_>, measures: &[Measure], subject: Option<Title
 /// and 2 % do not.
 const COMPLEMENT_THRESHOLD: f64 = 0.8;
 
+/// Groups the cells of the sweep into panels and lines.
 fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelData> {
     let is_nearly_one = |measure: Measure| {
         let summaries = input.swept.points.iter().map(|point| point.summary(measure));
@@ -55,6 +56,7 @@ fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelDat
     let lines = grid.axes.get(1).map_or(1, |axis| axis.points.len());
     // One panel per combination of points on the third and later axes, which vary fastest.
     let facets: usize = grid.axes.iter().skip(2).map(|axis| axis.points.len()).product();
+    // Cells are in row-major order, so those of one line are `lines * facets` apart.
     let series = |measure, first_cell: usize| {
         let line_cells = cells[first_cell..].iter().step_by(lines * facets);
         let along = grid.axes[0].points.iter().zip(line_cells);

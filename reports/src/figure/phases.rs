@@ -16,7 +16,7 @@ mod tests;
 /// Measure and bar style of each phase, in chronological order.
 pub(super) const PHASES: [(Measure, Colour, Hatch); 6] = [
     (Measure::Detection, Colour::Vermillion, Hatch::Plain),
-    (Measure::Decision, Colour::Purple, Hatch::Crossed),
+    (Measure::Rescheduling, Colour::Purple, Hatch::Crossed),
     (Measure::Restore, Colour::Orange, Hatch::Rising),
     (Measure::Replay, Colour::Blue, Hatch::Plain),
     (Measure::CatchUp, Colour::Sky, Hatch::Falling),
@@ -26,9 +26,11 @@ pub(super) const PHASES: [(Measure, Colour, Hatch); 6] = [
 /// Recovery times at one x value, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct RecoveryBreakdown {
+    /// The value of the varied setting, in the unit of its axis.
     pub x: f64,
     /// Median duration of each phase.
     pub phases: [f64; 6],
+    /// Statistics of the whole recovery time.
     pub total: Summary,
 }
 
@@ -41,6 +43,7 @@ impl RecoveryBreakdown {
     }
 }
 
+/// Builds the plot: a stacked bar of the phases for each point of the first axis.
 pub fn plot(input: &FigureInput<'_>) -> Plot {
     let axis = &with_readable_name(&input.swept.grid.axes[0]);
     let breakdowns =
@@ -80,13 +83,14 @@ pub(super) fn stacked_panel(
 ) -> Panel {
     let mut cells = swept.along_first_axis();
     cells.sort_by(|(a, _), (b, _)| a.total_cmp(b));
-    let places = Vec::from_iter(cells.iter().map(|(x, _)| *x));
-    let is_geometric = matches!(places[..], [a, b, c, ..] if (a * c / (b * b) - 1.0).abs() < 0.1);
-    let log = is_geometric || Axis::suits_log_scale(places.iter().copied());
+    let x_values = Vec::from_iter(cells.iter().map(|(x, _)| *x));
+    // Use a logarithmic axis if the first three values grow by a roughly constant factor.
+    let is_geometric = matches!(x_values[..], [a, b, c, ..] if (a * c / (b * b) - 1.0).abs() < 0.1);
+    let log = is_geometric || Axis::suits_log_scale(x_values.iter().copied());
     // Leave room for half a bar at both ends.
-    let mut x = Axis::covering(&axis.name, axis.unit, log, places.iter().copied());
-    if let [first, .., last] = places[..] {
-        let half_step = 0.45 / (places.len() - 1) as f64;
+    let mut x = Axis::covering(&axis.name, axis.unit, log, x_values.iter().copied());
+    if let [first, .., last] = x_values[..] {
+        let half_step = 0.45 / (x_values.len() - 1) as f64;
         let (factor, margin) = (libm::pow(last / first, half_step), (last - first) * half_step);
         (x.from, x.to) =
             if log { (first / factor, last * factor) } else { (first - margin, last + margin) };
@@ -130,11 +134,15 @@ pub fn title(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> String {
         true => String::new(),
         false => format!("at {} ", quantity(last.x, axis.unit)),
     };
-    // Faster tasks may only wait longer for the same commit, so their phases are not the cause.
-    let is_work = |phase: &Measure| longest == [phase.label()];
+    // If output waits for a commit anyway, a faster replay or catch-up may only lengthen that wait,
+    // so these phases are not named as the cause.
+    let is_longest = |phase: &Measure| longest == [phase.label()];
     let [.., commit_wait] = last.phases;
-    if commit_wait > 0.0 && [Measure::Replay, Measure::CatchUp].iter().any(is_work) {
-        return format!("{trend}; at {} it lasts until a commit", quantity(last.x, axis.unit));
+    if commit_wait > 0.0 && [Measure::Replay, Measure::CatchUp].iter().any(is_longest) {
+        return format!(
+            "{trend}; at {} recovery ends only with the next commit",
+            quantity(last.x, axis.unit)
+        );
     }
     match &longest[..] {
         [] => trend,

@@ -25,10 +25,13 @@ pub(super) fn centre_and_band(measure: Measure, summary: &Summary) -> (f64, f64,
     }
 }
 
+/// The lines of one panel.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PanelData {
+    /// The measure on the y axis.
     pub measure: Measure,
     /// Labels of the panel's points on the third and later axes; may be empty.
     pub facet: String,
+    /// One line for each point of the second axis.
     pub series: Vec<Series>,
 }

@@ -17,13 +17,23 @@ pub enum LineShape {
     /// No two points differ significantly.
     Flat,
     /// Rising or falling between two points, and flat outside them.
-    Slope { from: usize, to: usize },
+    Slope {
+        /// The last point of the flat start.
+        from: usize,
+        /// The first point of the flat end.
+        to: usize,
+    },
     /// One point is higher than both ends.
     Peak(usize),
     /// One point is lower than both ends.
     Valley(usize),
     /// None of the other shapes.
-    Uneven { low: usize, high: usize },
+    Uneven {
+        /// The lowest point.
+        low: usize,
+        /// The highest point.
+        high: usize,
+    },
 }
 
 /// Minimum significant difference, as a share of the larger value.
@@ -50,7 +60,7 @@ impl LineShape {
     /// Classifies a line whose points are sorted by x.
     pub fn classify(line: &[DataPoint]) -> LineShape {
         let indexed = || line.iter().enumerate();
-        let any_differ = indexed().any(|(at, a)| line[at + 1..].iter().any(|b| differ(a, b)));
+        let any_differ = indexed().any(|(index, a)| line[index + 1..].iter().any(|b| differ(a, b)));
         let (Some(first), Some(last), true) = (line.first(), line.last(), any_differ) else {
             return LineShape::Flat;
         };
@@ -61,7 +71,9 @@ impl LineShape {
         let extreme = |sign: f64, interior_only: bool| {
             let points =
                 indexed().filter(|(_, point)| !interior_only || exceeds_both_ends(point, sign));
-            points.max_by(|(_, a), (_, b)| (sign * a.y).total_cmp(&(sign * b.y))).map(|(at, _)| at)
+            points
+                .max_by(|(_, a), (_, b)| (sign * a.y).total_cmp(&(sign * b.y)))
+                .map(|(index, _)| index)
         };
         let (lowest, highest) = (-1.0, 1.0);
         match (extreme(lowest, true), extreme(highest, true)) {
@@ -75,6 +87,7 @@ impl LineShape {
         }
     }
 
+    /// Finds the flat start and the flat end of a line that rises or falls.
     fn slope(line: &[DataPoint]) -> LineShape {
         let end = line.len() - 1;
         let total_change = line[end].y - line[0].y;
@@ -85,8 +98,9 @@ impl LineShape {
                 && (line[b].y - line[a].y).abs() <= linear_change.abs() / 4.0
         };
         // Cut off the longest flat start, then the longest flat end.
-        let from = (0..end).rev().find(|at| (0..=*at).all(|b| is_flat(0, b))).unwrap_or(0);
-        let to = (from + 1..=end).find(|at| (*at..=end).all(|a| is_flat(a, end))).unwrap_or(end);
+        let from = (0..end).rev().find(|index| (0..=*index).all(|b| is_flat(0, b))).unwrap_or(0);
+        let to =
+            (from + 1..=end).find(|index| (*index..=end).all(|a| is_flat(a, end))).unwrap_or(end);
         LineShape::Slope { from, to }
     }
 }
@@ -102,14 +116,14 @@ pub(super) fn range_text(values: impl Iterator<Item = f64> + Clone, unit: Unit) 
 /// y values.
 pub fn describe_line(name: &str, unit: Unit, axis: &GridAxis, line: &[DataPoint]) -> String {
     let axis_name = &axis.name;
-    let format_x = |at: usize| quantity(line[at].x, axis.unit);
-    let format_y = |at: usize| quantity(line[at].y, unit);
+    let format_x = |index: usize| quantity(line[index].x, axis.unit);
+    let format_y = |index: usize| quantity(line[index].y, unit);
     let end = line.len().saturating_sub(1);
-    let extreme = |word: &str, at: usize| {
+    let extreme = |word: &str, index: usize| {
         format!(
             "{name} is {word}, {}, where the {axis_name} is {}; it is {} at {} and {} at {}",
-            format_y(at),
-            format_x(at),
+            format_y(index),
+            format_x(index),
             format_y(0),
             format_x(0),
             format_y(end),
@@ -138,8 +152,8 @@ pub fn describe_line(name: &str, unit: Unit, axis: &GridAxis, line: &[DataPoint]
                 format_x(end)
             )
         }
-        LineShape::Peak(at) => extreme("highest", at),
-        LineShape::Valley(at) => extreme("lowest", at),
+        LineShape::Peak(index) => extreme("highest", index),
+        LineShape::Valley(index) => extreme("lowest", index),
         LineShape::Uneven { low, high } => format!(
             "{name} is lowest, {}, where the {axis_name} is {}, and highest, {}, where it is {}",
             format_y(low),

@@ -1,10 +1,11 @@
-//! The numbers of a sweep: a table for people, and two CSV files.
+//! The numbers of a sweep: a table for people, and two CSV files. A *cell* is one combination of
+//! the settings that the sweep varies.
 //!
 //! `runs.csv` has one line per run. Each axis contributes its label and, if it is numeric, its
 //! value in the unit that the column name ends with. The verdict and all measures follow.
 //!
 //! `points.csv` has a line for each cell and measure that has a sample. `error` is the standard
-//! error of the mean. `difference` is the median of those from the first cell, seed by seed.
+//! error of the mean. `difference` is the median of the per-seed differences from the first cell.
 
 use stormglass_runner::verdict::Verdict;
 use stormglass_studies::sweep::facts::{Measure, SweepFacts};
@@ -24,19 +25,19 @@ const POINT_COLUMNS: &str = "measure,unit,runs,samples,mean,error,min,p5,p50,p95
 /// Returns a row for each cell, with the median of each measure and optionally its spread.
 pub fn by_cell(swept: &SweepResults, measures: &[Measure], has_spread: bool) -> Table {
     let axes = swept.grid.axes.iter().map(|axis| axis.name.as_str());
-    let header = axes.chain(["holds"]).chain(measures.iter().map(|measure| measure.name()));
+    let header = axes.chain(["passed"]).chain(measures.iter().map(|measure| measure.label()));
     let mut table = Table::default().numbers(&Vec::from_iter(header));
     for (cell, point) in swept.points.iter().enumerate() {
         let mut row = swept.grid.labels(cell);
-        row.push(runs_with(Verdict::Holds, point));
+        row.push(runs_with(Verdict::Passed, point));
         row.extend(measures.iter().map(|measure| cell_text(*measure, point, has_spread)));
         table.row(row);
     }
     table
 }
 
-/// Returns the same with a column for each cell. Two cells get a third for their difference, whose
-/// spread is a confidence interval.
+/// Returns a row for each measure and a column for each cell. With two cells, a third column shows
+/// their difference, whose spread is a confidence interval.
 pub fn by_measure(swept: &SweepResults, measures: &[Measure], has_spread: bool) -> Table {
     let mut table = Table::default().texts(&[&swept.grid.axes[0].name]);
     for cell in 0..swept.points.len() {
@@ -44,19 +45,24 @@ pub fn by_measure(swept: &SweepResults, measures: &[Measure], has_spread: bool) 
     }
     let is_pair = swept.points.len() == 2;
     if is_pair {
-        table =
-            table.numbers(&[if has_spread { "difference (95 % interval)" } else { "difference" }]);
+        table = table.numbers(&[if has_spread {
+            "difference (95 % interval)"
+        } else {
+            "median difference"
+        }]);
     }
     let mut row = |label: &str, value: &dyn Fn(&CellResults) -> String, difference: &str| {
         let mut cells = vec![label.to_string()];
         cells.extend(swept.points.iter().map(value));
-        cells.extend(is_pair.then(|| difference.to_string()));
+        if is_pair {
+            cells.push(difference.to_string());
+        }
         table.row(cells);
     };
     row("guarantee", &|point| point.guarantee().to_string(), "");
-    row("holds", &|point| runs_with(Verdict::Holds, point), "");
-    if swept.points.iter().any(|point| point.count(Verdict::CouldNotJudge) > 0) {
-        row("not judged", &|point| runs_with(Verdict::CouldNotJudge, point), "");
+    row("passed", &|point| runs_with(Verdict::Passed, point), "");
+    if swept.points.iter().any(|point| point.count(Verdict::Inconclusive) > 0) {
+        row("inconclusive", &|point| runs_with(Verdict::Inconclusive, point), "");
     }
     row("faults with effect", &effective_faults, "");
     for &measure in measures {
@@ -101,6 +107,7 @@ fn or_empty(value: Option<impl ToString>) -> String {
     value.map_or(String::new(), |value| value.to_string())
 }
 
+/// Returns the contents of `runs.csv`: one line per run.
 pub fn runs_csv(swept: &SweepResults) -> Vec<u8> {
     let mut lines = vec![header(&swept.grid, RUN_COLUMNS)];
     lines[0].extend(Measure::ALL.iter().map(|measure| format!("{measure}_{}", measure.unit())));
@@ -116,6 +123,7 @@ pub fn runs_csv(swept: &SweepResults) -> Vec<u8> {
     to_csv(lines)
 }
 
+/// Returns the contents of `points.csv`: one line per cell and measure.
 pub fn points_csv(swept: &SweepResults) -> Vec<u8> {
     let mut lines = vec![header(&swept.grid, POINT_COLUMNS)];
     for (cell, point) in swept.points.iter().enumerate() {

@@ -17,6 +17,7 @@ mod tests;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TitleSubject {
+    /// Detection time and false suspicions, by heartbeat timeout.
     Heartbeat,
     /// Checkpoints under load. The first lines are aligned, then unaligned.
     Alignment,
@@ -28,6 +29,8 @@ pub enum TitleSubject {
     RemoteState,
 }
 
+/// Returns a title that states the conclusion of the data. It is generic if there is no `subject`,
+/// or if the subject's measures are missing.
 pub fn title(subject: Option<TitleSubject>, axis: &GridAxis, panels: &[PanelData]) -> String {
     let specific = subject.and_then(|subject| match subject {
         TitleSubject::Heartbeat => heartbeat_title(axis, panels),
@@ -79,6 +82,7 @@ fn times(ratio: f64) -> String {
     format!("{} times", quantity(ratio, Unit::Number))
 }
 
+/// Names the heartbeat timeout that detects a failure soonest while false suspicions stay rare.
 fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let (detection, suspicions) = (Measure::Noticed, Measure::FalseSuspicions);
     let lines = lines_of(panels, suspicions);
@@ -107,6 +111,8 @@ fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     ))
 }
 
+/// Compares aligned with unaligned checkpoints: by the share that expires or, if aligned ones
+/// expire no more often, by duration.
 fn alignment_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let (expired, duration) = (Measure::Expired, Measure::CheckpointDuration);
     let both_series = |measure| lines_of(panels, measure).first_chunk::<2>();
@@ -147,6 +153,7 @@ fn alignment_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     })
 }
 
+/// Names the spare capacity from which catching up takes less time than the downtime.
 fn headroom_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let (catch_up, downtime) = (Measure::Arrears, Measure::Down);
     // Ratio of catch-up time to downtime, in the series where it is largest.
@@ -192,6 +199,7 @@ fn headroom_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
 /// Maximum acceptable share of late records.
 const MAX_LATE_SHARE: f64 = 0.01;
 
+/// Names how long windows must wait so that at most `MAX_LATE_SHARE` of the records are late.
 fn lateness_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let late = Measure::Late;
     let completeness = quantity(1.0 - MAX_LATE_SHARE, late.unit());
@@ -233,7 +241,7 @@ fn remote_state_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     for panel in panels.iter().filter(|panel| panel.measure == Measure::Throughput) {
         let [stores, disk] = &panel.series[..] else { return None };
         match crossing(&series_points(stores, panel.measure), &series_points(disk, panel.measure)) {
-            // No point shows where the local disk is faster.
+            // Remote state is faster at every point, so there is no threshold to name.
             Some(x) if x.is_infinite() => return None,
             Some(x) => remote.push(format!("{} (with {})", quantity(x, axis.unit), panel.facet)),
             None => local.push(panel.facet.as_str()),

@@ -1,4 +1,7 @@
 //! Figure of the cost and the recovery time by checkpoint interval.
+//!
+//! A cell holds the runs of one interval. The figure has two panels of stacked bars, overhead and
+//! recovery time, and shades the range of intervals with the lowest overhead.
 
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{GridAxis, Unit};
@@ -17,6 +20,7 @@ pub(super) const MEASURES: [Measure; 5] = [
     Measure::DownShare,
     Measure::RecoveryTime,
 ];
+/// The parts of the overhead, each with the style of its bars.
 const COSTS: [(Measure, Colour, Hatch); 3] = [
     (Measure::DownShare, Colour::Vermillion, Hatch::Plain),
     (Measure::RepeatedWork, Colour::Blue, Hatch::Plain),
@@ -26,9 +30,11 @@ const COSTS: [(Measure, Colour, Hatch); 3] = [
 /// The parts of the figure that no run measures.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Annotations {
+    /// The assumptions about failures and load, which start the subtitle.
     pub subtitle: String,
-    /// Intervals in seconds, each with its name: those that are set, and those of formulas.
+    /// Configured intervals to mark, in seconds, each with its label.
     pub settings: Vec<(&'static str, f64)>,
+    /// Optimal intervals according to formulas such as Young's, in seconds, each with its label.
     pub formulas: Vec<(&'static str, f64)>,
 }
 
@@ -39,8 +45,8 @@ pub(super) fn cost_panel(axis: &GridAxis, swept: &SweepResults) -> Panel {
     panel
 }
 
-/// Returns the cheapest cell whose runs all hold and recover, with its neighbours of that kind
-/// that cost hardly more.
+/// Returns the cheapest cell whose runs all pass and recover, and the adjacent such cells whose
+/// extra cost is negligible.
 fn best_range(swept: &SweepResults) -> Vec<(f64, &CellResults)> {
     let cost = |(_, cell): &(f64, &CellResults)| match cell.unknown_recoveries() {
         None if cell.failed() == 0 => cell.centre(Measure::Overhead),
@@ -52,22 +58,23 @@ fn best_range(swept: &SweepResults) -> Vec<(f64, &CellResults)> {
     ranges.find(|range| range.iter().any(|cell| cost(cell) == lowest)).unwrap_or_default().to_vec()
 }
 
+/// States the result. `best` is the best range, and `tried` the number of all intervals.
 fn title(best: &[(f64, &CellResults)], tried: usize) -> String {
     let centres = |measure| best.iter().map(move |(_, cell)| cell.centre(measure));
     let cost = quantity(centres(Measure::Overhead).fold(0.0, f64::max), Unit::Share);
     let recovery = range_text(centres(Measure::RecoveryTime), Unit::Seconds);
     let intervals = range_text(best.iter().map(|(interval, _)| *interval), Unit::Seconds);
     if best.is_empty() {
-        "At no interval tried do all runs hold and recover".into()
+        "At no interval tried do all runs pass and recover".into()
     } else if best.len() == tried {
         format!(
-            "All intervals tried, {intervals}, cost about the same: up to {cost} of the time. A \
-             recovery takes {recovery}"
+            "All intervals tried, {intervals}, cost about the same: up to {cost} of task time. \
+             Recovery takes {recovery}"
         )
     } else {
         format!(
-            "Of the intervals tried, {intervals} cost least: up to {cost} of the time. A recovery \
-             then takes {recovery}"
+            "Overhead is lowest (within 1 percentage point) at intervals of {intervals}: up to \
+             {cost} of task time. Recovery then takes {recovery}"
         )
     }
 }
@@ -82,7 +89,8 @@ pub(super) fn plot(input: &FigureInput<'_>, annotations: &Annotations) -> Plot {
     for panel in &mut panels {
         mark(panel, &annotations.settings, SeriesStyle::line(Colour::Ink, Dash::Short));
         let (Some((first, _)), Some((last, _))) = (best.first(), best.last()) else { continue };
-        // The axis begins half a bar before the first interval.
+        // Shade the best range, widened by half a bar on each side. The axis begins half a bar
+        // before the first interval, which gives that margin as a factor.
         let margin = swept.along_first_axis()[0].0 / panel.x.from;
         let end = panel.x.to.min(last * margin);
         let points = [first / margin, end].map(|x| (x, 0.0, panel.y.to)).to_vec();

@@ -1,5 +1,9 @@
 //! Figure of useful work against the checkpoint interval, compared with the formulas of Young and
 //! Daly and with the exact formula.
+//!
+//! *Useful work* is the share of a task's time that is not lost to checkpoints, restarts and
+//! repeated work. The formulas predict the interval that maximizes it from the checkpoint cost and
+//! the mean time between failures (MTBF).
 
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{GridAxis, Unit};
@@ -19,6 +23,7 @@ mod tests;
 /// Useful work as measured and as predicted by the formulas.
 #[derive(Clone, Debug)]
 pub struct MeasuredWork {
+    /// The checkpoint cost, MTBF and restart time that the formulas use.
     pub assumptions: FormulaParameters,
     /// Measurement and prediction at each interval, shortest first.
     pub compared: Vec<UsefulWorkComparison>,
@@ -35,6 +40,7 @@ pub fn analyse(input: &FigureInput<'_>) -> Option<MeasuredWork> {
     points.retain(|(_, point)| !point.runs.is_empty());
     let compared = compare(assumptions, &points);
     let grid = &input.swept.grid;
+    // The adaptive interval is the point of the axis that has no number.
     let adaptive_cell = (0..grid.cells()).find(|cell| grid.cell(*cell)[0].number.is_none());
     let adaptive = adaptive_cell.map(|cell| {
         let point = &input.swept.points[cell];
@@ -45,7 +51,7 @@ pub fn analyse(input: &FigureInput<'_>) -> Option<MeasuredWork> {
 }
 
 impl MeasuredWork {
-    /// Times are in seconds.
+    /// Returns the parameters, the predicted intervals and the measurements. Times are in seconds.
     pub fn to_json(&self) -> serde_json::Value {
         serde_json::json!({
             "assumptions": self.assumptions,
@@ -186,7 +192,7 @@ fn useful_work_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
     Panel { title: "Useful work".to_string(), x, y, layers }
 }
 
-/// Names the intervals that the runs cannot tell from the one with the most useful work.
+/// Returns a title that names the best interval, and all that do not differ significantly from it.
 pub fn title(analysis: &MeasuredWork) -> String {
     // Compare the lost share, because shares near 1 have only tiny relative differences.
     let loss = |point: &UsefulWorkComparison| DataPoint {

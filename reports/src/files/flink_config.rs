@@ -1,4 +1,4 @@
-//! Loads a configuration file of Flink as settings, and lists its keys without effect.
+//! Loads a Flink configuration file as settings, and lists the keys that have no effect.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use stormglass_sql_plan::{FlinkVersion, TableOption};
 
 use crate::page::{Terminal, labelled_list, printable};
 
-/// Returns the statements `SET` of a script that starts with some settings.
+/// Returns the `SET` statements of a script, given the settings with which it starts.
 pub(crate) type ScriptSets<'a> = &'a dyn Fn(&[Override]) -> Vec<TableOption>;
 
 /// Returns the settings that a file or folder stands for. Keys without effect are listed on
@@ -43,13 +43,17 @@ pub(super) fn convert(
     let config = FlinkConfig::parse(text, source, version)?;
     let is_script = script.is_some();
     let overrides = config.overrides(&config.options(is_used)?, is_script);
-    // The effect of a key also depends on `SET`. The command reports the mistakes of the script.
+    // Whether a key has an effect also depends on the script's `SET` statements. Errors in the
+    // script are ignored here; the command reports them later.
     let sets = script.map(|sets| sets(&overrides));
     let options = config.options_after(is_used, &sets.unwrap_or_default())?;
     let unused = config.unused_keys(is_used, &options);
     let unknown = unused.iter().filter(|(_, why)| *why == UnusedKey::Unknown).count();
-    if let Some((first, _)) = unused.first().filter(|_| unknown == config.loaded().count()) {
-        let problem = Diagnostic::new(source, format!("no key is an option of Flink: `{first}`"));
+    if let Some((first, _)) = unused.first()
+        && unknown == config.loaded().count()
+    {
+        let problem =
+            Diagnostic::new(source, format!("none of its keys is a Flink option: `{first}`"));
         let meant = meant_key(first).map(|key| format!("did you mean `{key}`?"));
         return Err(problem.help(meant.unwrap_or("name a config.yaml or a FlinkDeployment".into())));
     }
@@ -70,20 +74,20 @@ pub(crate) fn unused_notes(
 ) -> Vec<(&'static str, String)> {
     let mut ignored: Vec<String> =
         config.skipped_lines.iter().map(|line| format!("line {line} (not `key: value`)")).collect();
-    let mut others = Vec::new();
+    let mut not_simulated = Vec::new();
     for (key, why) in unused {
         match why {
-            UnusedKey::NotSimulated => others.push(key.to_string()),
+            UnusedKey::NotSimulated => not_simulated.push(key.to_string()),
             UnusedKey::Unknown => ignored.push(format!("{key} (no such option)")),
             UnusedKey::OtherRelease => ignored.push(format!("{key} (not in this release)")),
-            UnusedKey::Replaced(by) => ignored.push(format!("{key} ({by} counts)")),
+            UnusedKey::Replaced(winner) => ignored.push(format!("{key} (overridden by {winner})")),
             UnusedKey::OtherStrategy => {
                 ignored.push(format!("{key} (restart-strategy.type does not name it)"))
             }
         }
     }
     let mut notes =
-        vec![("ignored by Flink", ignored.join(", ")), ("not simulated", others.join(", "))];
+        vec![("ignored by Flink", ignored.join(", ")), ("not simulated", not_simulated.join(", "))];
     notes.retain(|(_, keys)| !keys.is_empty());
     notes
 }

@@ -1,4 +1,4 @@
-//! Loads a Flux file in place of a scenario.
+//! Loads a Flux file, the YAML definition of a Storm topology, in place of a scenario.
 
 use std::path::Path;
 
@@ -36,6 +36,8 @@ pub(super) fn implied_scenario(
     if folder_of(file).join("resources").is_dir() {
         keys.set("topology.storm.folder", "resources");
     }
+    // The user's settings follow those of the Flux file. Settings for the first spout's topic move
+    // to `input`.
     let given = settings.iter().filter(|setting| ![FILTER, ENV_FILTER].contains(&setting.key()));
     let overrides = flux.settings().chain(given.cloned());
     let overrides =

@@ -1,4 +1,5 @@
-//! The list of hosts, and their settings in a [`Registry`].
+//! Configures the hosts in a [`Registry`]: the adapters that run Flink jobs and multilang
+//! subprocesses.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -27,10 +28,13 @@ pub trait Hosts: Sized {
     #[must_use]
     fn with_flink(self, folder: PathBuf) -> Self;
 
+    /// Returns whether multilang subprocesses may start. They are refused if no host is registered.
     fn programs(&self) -> &Programs;
 
+    /// Returns the Flink host. If none is registered, the result refuses to start a JVM.
     fn flink_host(&self) -> &FlinkHost;
 
+    /// Returns the folder that [`Hosts::with_flink`] has set, if any.
     fn flink(&self) -> Option<&Path> {
         self.flink_host().folder.as_deref()
     }

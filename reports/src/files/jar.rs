@@ -29,13 +29,14 @@ pub(super) const FILE_KEY: &str = "topology.jar.file";
 pub(crate) fn with_real_connectors(script: &str, class_path: &[PathBuf]) -> Option<Override> {
     let text = std::fs::read_to_string(script).ok().filter(|_| is_script(script))?;
     let tokens = stormglass_sql_syntax::spelling(&text);
+    // A connector or format counts if the script has an option `'key' = 'name'` and the class path
+    // has a matching entry.
     let is_given = |name: &&str| {
         let entries = [format!("/{name}/"), format!("{name}-")];
         let value = format!("'{name}'");
-        tokens
-            .array_windows()
-            .any(|&[key, is, own]| key.starts_with('\'') && [is, own] == ["=", &value])
-            && has_entry("", class_path, &[&entries[0], &entries[1]])
+        tokens.array_windows().any(|&[key, operator, option_value]| {
+            key.starts_with('\'') && [operator, option_value] == ["=", &value]
+        }) && has_entry("", class_path, &[&entries[0], &entries[1]])
     };
     let names = ["jdbc", "iceberg", "paimon", "parquet", "orc"];
     names.iter().any(is_given).then(|| Override::new(FILE_KEY, script))
@@ -56,8 +57,8 @@ pub(super) fn implied_scenario(
     Ok(scenario)
 }
 
-/// Adds to the printed commands what the jar of a scenario needs. A case has no answers of the JVM,
-/// and does not say where Flink is.
+/// Adds the options that a scenario's jar needs to printed commands. A case does not record the
+/// JVM's responses or the location of Flink.
 pub(crate) fn complete_commands(scenario: &Scenario, registry: &Registry) {
     if scenario.topology.jar.is_some() {
         let flink = shell::options("flink", registry.flink().map(|folder| folder.display()));
@@ -66,6 +67,8 @@ pub(crate) fn complete_commands(scenario: &Scenario, registry: &Registry) {
         let is_only_sql =
             scenario.hosting() == Hosting::Script && scenario.topology.functions.is_empty();
         let is_named = is_script(source) || is_only_sql && !source.ends_with(".toml");
+        // `run` needs no `--allow-programs` if its command line names the jar, or a script together
+        // with `--flink`. `replay` always needs it.
         let is_allowed = is_jar(source) || is_named && !flink.is_empty();
         let run = if is_allowed { flink } else { replay.clone() };
         shell::set_needed_options(shell::NeededOptions { run, replay });
@@ -85,6 +88,7 @@ pub(super) fn print_notes(scenario: &Scenario, registry: &Registry) -> Result<()
     Ok(())
 }
 
+/// Returns the ways in which the simulated job differs from what the jar asks for.
 fn notes(job: &LoadedJob, scenario: &Scenario) -> Vec<String> {
     let mut notes = Vec::from_iter(job.flink.warning());
     notes.extend(job.graph.notes.iter().cloned());
@@ -100,7 +104,10 @@ fn notes(job: &LoadedJob, scenario: &Scenario) -> Vec<String> {
              loses all progress (--set checkpoint.interval=0s)"
                 .into(),
         ),
-        Some(own) if own != used => Some(format!("checkpoints are taken every {used}, not {own}")),
+        Some(declared) if declared != used => Some(format!(
+            "checkpoints are taken every {used}, \
+            not {declared}"
+        )),
         Some(_) => None,
     });
     if !job.graph.restart_options.is_empty() && scenario.restart_strategy.is_none() {
@@ -109,7 +116,9 @@ fn notes(job: &LoadedJob, scenario: &Scenario) -> Vec<String> {
     let sources = job.graph.chains.iter().filter_map(|chain| chain.source.as_ref());
     notes.extend(sources.filter(|source| source.is_truncated).map(|source| {
         let (name, records) = (&source.name, source.recorded.len());
-        format!("`{name}` is cut after {records} records; see --set topology.jar.max-records=N")
+        format!(
+            "`{name}` is truncated after {records} records; see --set topology.jar.max-records=N"
+        )
     }));
     notes
 }

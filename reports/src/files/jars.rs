@@ -1,4 +1,4 @@
-//! A look into jars, to tell which engine they are for.
+//! Inspects a jar to determine whether it is a Flink job, a Storm topology or a Kafka application.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::Read;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use flate2::read::DeflateDecoder;
 use rawzip::{CompressionMethod, ZipArchive, ZipArchiveEntryWayfinder, ZipSliceArchive};
 
-/// The engines in the order of their claims: jobs for the first two also use Kafka's clients.
+/// The engines in order of precedence: Flink and Storm jobs may also use Kafka's clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Engine {
     Flink,
@@ -27,10 +27,11 @@ const APIS: [(&str, Engine); 9] = [
     ("org/apache/kafka/", Engine::Kafka),
     ("org/springframework/kafka/", Engine::Kafka),
 ];
-/// The starts of the names of the engines' own jars.
+/// File name prefixes of the engines' own jars.
 const LIBRARIES: [(&str, Engine); 3] =
     [("flink-", Engine::Flink), ("storm-client", Engine::Storm), ("kafka-clients", Engine::Kafka)];
-/// The keys of a manifest that name the first class: Flink's, Spring Boot's and Java's.
+/// The manifest keys that name the entry class: Flink's (`PackagedProgram` in Flink 1.20), Spring
+/// Boot's and Java's.
 const ENTRY_KEYS: [&str; 3] = ["program-class:", "Start-Class:", "Main-Class:"];
 /// Libraries of many classes, none of which builds a job.
 const SKIPPED_PACKAGES: [&str; 6] = [
@@ -43,8 +44,8 @@ const SKIPPED_PACKAGES: [&str; 6] = [
 ];
 const MAX_CLASS_BYTES: u64 = 1 << 20;
 
-/// Returns the engine whose API the main `class` of a jar reaches. If it reaches none, any class
-/// and any library counts. `None` if nothing tells, or the jar cannot be read.
+/// Returns the engine whose API the main `class` of a jar reaches. If it reaches none, all classes
+/// and libraries are searched. `None` if there is no evidence, or the jar cannot be read.
 pub(crate) fn engine_of(path: &str, class: Option<&str>, class_path: &[PathBuf]) -> Option<Engine> {
     let jar = Jar::open(path.as_ref())?;
     let main = class.map(String::from).or_else(|| jar.main_class());
@@ -56,12 +57,12 @@ pub(crate) fn engine_of(path: &str, class: Option<&str>, class_path: &[PathBuf])
     for path in class_path {
         libraries.extend(jars_in(path).into_iter().chain([path.display().to_string()]));
     }
-    let of_libraries = libraries.iter().filter_map(|path| {
+    let library_engines = libraries.iter().filter_map(|path| {
         let file = Path::new(path).file_name()?.to_str().filter(|file| file.ends_with(".jar"))?;
         LIBRARIES.iter().find(|(start, _)| file.starts_with(start)).map(|(_, engine)| *engine)
     });
-    let of_classes = jar.reached_engine(classes.map(String::from));
-    of_libraries.chain(of_classes).min()
+    let class_engine = jar.reached_engine(classes.map(String::from));
+    library_engines.chain(class_engine).min()
 }
 
 /// Whether a jar or its class path has an entry with one of these texts in its name.
@@ -122,23 +123,25 @@ impl Jar {
         ENTRY_KEYS.into_iter().find_map(value).map(|class| class.trim().to_string())
     }
 
-    /// Follows the references of the jar's classes from these `roots`, nearest first.
+    /// Searches the class references from `roots` breadth-first for the API of an engine. Kafka is
+    /// the result only if neither Flink nor Storm is reached.
     fn reached_engine(&self, roots: impl IntoIterator<Item = String>) -> Option<Engine> {
-        let (mut next, mut seen, mut found) = (VecDeque::from_iter(roots), BTreeSet::new(), None);
-        while let Some(class) = next.pop_front() {
+        let (mut queue, mut seen, mut fallback) =
+            (VecDeque::from_iter(roots), BTreeSet::new(), None);
+        while let Some(class) = queue.pop_front() {
             match APIS.iter().find(|(package, _)| class.starts_with(package)) {
-                Some((_, Engine::Kafka)) => found = Some(Engine::Kafka),
+                Some((_, Engine::Kafka)) => fallback = Some(Engine::Kafka),
                 Some((_, engine)) => return Some(*engine),
                 None if SKIPPED_PACKAGES.iter().any(|package| class.starts_with(package)) => {}
                 None => {
                     let file = seen.insert(class.clone()).then(|| self.read(&(class + ".class")));
-                    next.extend(
+                    queue.extend(
                         file.flatten().and_then(|file| references(&file)).unwrap_or_default(),
                     );
                 }
             }
         }
-        found
+        fallback
     }
 }
 
@@ -146,26 +149,29 @@ impl Jar {
 /// its constant pool (The Java Virtual Machine Specification, section 4.4).
 fn references(class: &[u8]) -> Option<Vec<String>> {
     let number =
-        |at: usize| Some(usize::from(u16::from_be_bytes(*class.get(at..)?.first_chunk()?)));
+        |offset: usize| Some(usize::from(u16::from_be_bytes(*class.get(offset..)?.first_chunk()?)));
     let (mut texts, mut classes) = (BTreeMap::new(), Vec::new());
-    let (count, mut index, mut at) = (number(8)?, 1, 10);
+    // The entry count is at byte 8. Entries start at byte 10 and are numbered from 1.
+    let (count, mut index, mut offset) = (number(8)?, 1, 10);
     while index < count {
-        let tag = *class.get(at)?;
+        let tag = *class.get(offset)?;
+        // Tags: 1 Utf8, 5 Long, 6 Double, 7 Class, 8 String, 15 MethodHandle, 16 MethodType, 19
+        // Module, 20 Package. All other entries have 4 bytes.
         let size = match tag {
-            1 => 2 + number(at + 1)?,
+            1 => 2 + number(offset + 1)?,
             7 | 8 | 16 | 19 | 20 => 2,
             15 => 3,
             5 | 6 => 8,
             _ => 4,
         };
         match tag {
-            1 => _ = texts.insert(index, class.get(at + 3..at + 1 + size)?),
-            7 => classes.push(number(at + 1)?),
+            1 => _ = texts.insert(index, class.get(offset + 3..offset + 1 + size)?),
+            7 => classes.push(number(offset + 1)?),
             _ => {}
         }
         // A long or a double takes two entries.
         index += if matches!(tag, 5 | 6) { 2 } else { 1 };
-        at += 1 + size;
+        offset += 1 + size;
     }
     classes.iter().map(|name| Some(String::from_utf8_lossy(texts.get(name)?).into())).collect()
 }

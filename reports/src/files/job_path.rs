@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use stormglass_flink::project::content::FileContent;
-use stormglass_flink::project::programs::is_parsed;
+use stormglass_flink::project::source_files::is_parsed;
 use stormglass_format::scenario::{Override, SourceText, is_jar, is_script};
 use stormglass_scenarios::catalog;
 
@@ -15,14 +15,15 @@ pub(crate) enum PathFormat {
     /// A name without a path, which is looked up in the catalog.
     Shipped,
     Scenario,
-    /// A script, a folder, a program, a manifest, models of dbt, or a project file.
+    /// A script, a folder, a source file, a Kubernetes manifest, dbt models, or a project file.
     Project,
     Jar,
-    /// A Flux file. If its name says so, the user knows that its programs will start.
+    /// A Flux file. `is_named` is set if it has the extension of one (`.yaml`, `.yml` or `.flux`).
+    /// Naming such a file on the command line allows its subprocesses to start.
     Flux {
         is_named: bool,
     },
-    /// A file that is no job.
+    /// A file that is not a job.
     Other(FileContent),
 }
 
@@ -31,7 +32,8 @@ impl PathFormat {
         use FileContent::*;
         let (path, is_shipped) = (Path::new(name), catalog::find(name).is_some());
         if path.is_dir() {
-            // The user's own job must not get the verdict of a shipped scenario with its name.
+            // A folder that contains a job takes precedence over a shipped scenario of the same
+            // name. Otherwise the user would get the verdict of the wrong job.
             let is_job = |path: &String| {
                 matches!(PathFormat::of(path), PathFormat::Project | PathFormat::Flux { .. })
             };
@@ -47,8 +49,9 @@ impl PathFormat {
         } else if is_jar(name) {
             return PathFormat::Jar;
         }
-        let is_named =
-            path.extension().is_some_and(|it| it == "yaml" || it == "yml" || it == "flux");
+        let is_named = path.extension().is_some_and(|extension| {
+            extension == "yaml" || extension == "yml" || extension == "flux"
+        });
         match Checkout::default().content(name) {
             ProjectFile => PathFormat::Project,
             _ if name.ends_with(".toml") => PathFormat::Scenario,
@@ -63,7 +66,8 @@ impl PathFormat {
     }
 }
 
-/// A classified name, with the code that its job runs. Loading reports a job that does not open.
+/// A classified name, with the code that its job runs. Errors are reported later, when the job is
+/// loaded.
 #[derive(Clone, Debug)]
 pub(crate) struct JobPath {
     pub(crate) name: String,
@@ -86,6 +90,8 @@ impl JobPath {
             (false, format == PathFormat::Jar, false);
         match format {
             PathFormat::Project => {
+                // A single script without project settings names no program, so it need not be
+                // opened.
                 let is_plain = is_script(name)
                     && !Path::new(name).is_dir()
                     && !project::has_settings(settings);
@@ -94,9 +100,10 @@ impl JobPath {
                 } else {
                     project::programs(name, settings)
                 };
-                has_jar = programs.is_some_and(|it| it.has_jar);
+                has_jar = programs.is_some_and(|programs| programs.has_jar);
                 has_script = !has_jar;
-                is_only_sql = programs.is_some_and(|it| !it.has_jar && !it.has_functions);
+                is_only_sql =
+                    programs.is_some_and(|programs| !programs.has_jar && !programs.has_functions);
             }
             PathFormat::Shipped | PathFormat::Scenario => {
                 let text =

@@ -1,7 +1,8 @@
-//! Opens a job as it is kept: a script, a folder, a manifest, models of dbt, or a project file.
+//! Loads a job from the files in which users keep it: a script, a folder, a Kubernetes manifest,
+//! dbt models, or a project file.
 //!
 //! `checkout` reads files, `file` parses `stormglass.toml`, and `sources` finds the parts of the
-//! job, among them its `programs` and the files of its `deployment`. They become one script and
+//! job, among them its `source_files` and the files of its `deployment`. They become one script and
 //! ordinary settings, so cases need none of these files.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,14 +39,14 @@ use crate::page::{Terminal, printable};
 mod checkout;
 mod deployment;
 mod file;
-mod programs;
+mod source_files;
 mod sources;
 
 /// Number of files that a note names, unless it is verbose.
 const MAX_LISTED: usize = 4;
 
-/// Returns the name by which `folder_of` finds the rows of a project: beside its project file, or
-/// else in the working directory, as for a script.
+/// Returns the source name of a project's scenario. `folder_of` derives from it the folder to which
+/// the paths of samples are relative: that of the project file, if there is one.
 pub(crate) fn source_name(root: &Path, name: &str) -> String {
     let (checkout, file) = (Checkout(root.into()), join(name, checkout::PROJECT_FILE));
     if checkout.real(&file).is_file() && !join(name, "").is_empty() {
@@ -64,7 +65,7 @@ pub(super) struct StartedPrograms {
     pub(super) has_functions: bool,
 }
 
-/// Returns `None` if the project does not open.
+/// Returns the programs that a project would start, or `None` if it cannot be loaded.
 pub(super) fn programs(name: &str, settings: &[Override]) -> Option<StartedPrograms> {
     let sources = ProjectSources::find(Path::new(""), name, settings).ok()?;
     let has_functions = !sources.file.functions.is_empty();
@@ -76,7 +77,7 @@ pub(super) fn has_settings(settings: &[Override]) -> bool {
     settings.iter().any(|setting| setting.starts_with("project."))
 }
 
-/// A part of a project beside the SQL that runs.
+/// A part of a project other than the SQL that runs. `review` compares two versions part by part.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ProjectPart {
     Configuration,
@@ -84,9 +85,9 @@ pub(crate) enum ProjectPart {
     /// The image, jar, class and arguments of a manifest.
     Runner,
     Functions,
-    /// The code of programs beside their SQL.
+    /// The code of source files, other than their SQL.
     Code,
-    /// The part of it that decides about statements, or that continues their rows.
+    /// The part of that code that decides which statements run, or processes their rows further.
     UnfollowedCode,
     Facts,
     Allowed,
@@ -94,23 +95,24 @@ pub(crate) enum ProjectPart {
     Expected(String),
     /// The SQL that no job runs.
     Unused,
-    /// A file by its path within the project.
+    /// A file that is left out of the job, by its path within the project.
     LeftOut(String),
 }
 
+/// A project whose files have been read: its joined script and the settings of its configuration.
 pub(crate) struct Project {
     name: String,
     sources: ProjectSources,
     pub(crate) script: JoinedScript,
     /// The settings that the configuration stands for.
     configured: Vec<Override>,
-    /// The list of its keys without effect.
+    /// The printable list of configuration keys that have no effect.
     unused_keys: String,
     /// The release of Flink that its deployment names, unless one is given.
     found_release: Option<String>,
     /// Names of the placeholders that fill only passwords.
     pub(crate) passwords: Vec<String>,
-    /// The secrets of the other placeholders, which can bear on the real result.
+    /// Secrets in the other placeholders, whose values can affect the real job's result.
     pub(crate) shown_secrets: Secrets,
     /// The variables of the environment whose values a report can show.
     pub(crate) exposed: BTreeSet<String>,
@@ -123,7 +125,8 @@ impl Project {
         Self::open_with(root, name, settings, FlinkOption::acts_on_script)
     }
 
-    /// As [`Self::open`], for a command that uses these options of the configuration.
+    /// As [`Self::open`]. `is_used` selects the Flink options that the command takes from the
+    /// configuration.
     pub(crate) fn open_with(
         root: &Path,
         name: &str,
@@ -145,21 +148,25 @@ impl Project {
         let found_release = sources.choose_release(given.as_deref());
         let deployed = sources.deployed_settings(&mut variables);
         let mut script = JoinedScript::new(name, std::mem::take(&mut sources.sql), &mut variables)?;
-        for unused in sources.file.values.keys().filter(|it| !variables.seen.contains(*it)) {
+        for unused in sources.file.values.keys().filter(|name| !variables.seen.contains(*name)) {
             let meant = suggest(unused, variables.seen.iter().map(String::as_str), "placeholders");
             script.notes.push(format!("no file has the placeholder ${{{unused}}}; {meant}"));
         }
         script.notes.append(&mut sources.notes);
         sources.left_out.iter().for_each(|(path, reason)| script.leave_out(path, reason));
-        // A jar runs its programs.
-        for (path, line, reason) in sources.unread.iter().filter(|_| sources.jar.is_none()) {
-            script.leave_unread(path, *line, reason);
+        // Files that are not understood matter only for a script, because a jar runs the real code.
+        if sources.jar.is_none() {
+            for (path, line, reason) in sources.unread.iter() {
+                script.leave_unread(path, *line, reason);
+            }
         }
         if let Some((path, job)) = &sources.manifest {
             if job.is_stateless {
                 script.mark(STATELESS_MARK, path);
             }
-            if sources.jar.is_none() && job.arguments.iter().any(|it| !it.starts_with('-')) {
+            if sources.jar.is_none()
+                && job.arguments.iter().any(|argument| !argument.starts_with('-'))
+            {
                 script.notes.push(format!(
                     "the jar of {path} does not run, so its other `args` have no effect"
                 ));
@@ -179,11 +186,13 @@ impl Project {
             shown_secrets: variables.shown_secrets,
             found_release,
         };
-        let of_jar: fn(&FlinkOption) -> bool = |it| it.sets_scenario() || it.key == PARALLELISM;
-        let is_used = if project.has_jar() { of_jar } else { is_used };
+        let is_used_by_jar: fn(&FlinkOption) -> bool =
+            |option| option.sets_scenario() || option.key == PARALLELISM;
+        let is_used = if project.has_jar() { is_used_by_jar } else { is_used };
         let mut cluster = String::new();
         for (path, mut text) in configs.iter().zip(texts) {
-            // A job and its cluster are one configuration, but a mistake names its own file.
+            // A session cluster's configuration is appended to that of its job. It is first
+            // validated alone, so that an error names the right file.
             text += &cluster;
             let config = FlinkConfig::parse(&text, path, version)?;
             if project.sources.cluster.as_ref() == Some(path) {
@@ -207,7 +216,7 @@ impl Project {
         Ok(project)
     }
 
-    /// Returns the statements `SET` that are in force at the end of the job.
+    /// Returns the `SET` statements that are in force at the end of the job.
     pub(super) fn sets(&self) -> Vec<TableOption> {
         ScenarioScript::parse(
             &self.name,
@@ -247,7 +256,7 @@ impl Project {
             }
             let inside = Path::new(path).strip_prefix(join(folder_of(&self.name), ""));
             let inside = Path::new(path).strip_prefix(join(&self.name, "")).or(inside);
-            let part = LeftOut(inside.map_or(path.clone(), |it| join("", it)));
+            let part = LeftOut(inside.map_or(path.clone(), |inside| join("", inside)));
             // Of an excluded file, only the exclusion counts.
             hashers.entry(part.clone()).or_default();
             if !sources::is_within(path, &file.exclude) {
@@ -263,8 +272,13 @@ impl Project {
         }
         let release = file.flink_version.as_ref().or(self.found_release.as_ref());
         release.and_then(|name| release_number(name)).hash(hashers.entry(Release).or_default());
-        for (at, part) in [Code, UnfollowedCode].into_iter().enumerate() {
-            let code = self.sources.code.iter().map(|code| &code[at]).filter(|it| !it.is_empty());
+        for (index, part) in [Code, UnfollowedCode].into_iter().enumerate() {
+            let code = self
+                .sources
+                .code
+                .iter()
+                .map(|code| &code[index])
+                .filter(|source| !source.is_empty());
             BTreeSet::from_iter(code).hash(hashers.entry(part).or_default());
         }
         unused.hash(hashers.entry(Unused).or_default());
@@ -277,8 +291,9 @@ impl Project {
     /// Says on standard error how the files were understood.
     pub(crate) fn print_notes(&self) {
         let terminal = Terminal::of_stdout();
+        // Lists a few of the paths, and names their common folder only once.
         let list = |paths: &[String]| {
-            let mut folders = paths[0].rmatch_indices('/').map(|(at, _)| &paths[0][..=at]);
+            let mut folders = paths[0].rmatch_indices('/').map(|(slash, _)| &paths[0][..=slash]);
             let shared = folders.find(|folder| paths.iter().all(|path| path.starts_with(folder)));
             let folder = shared.filter(|_| paths.len() > 2).unwrap_or_default();
             let names = Vec::from_iter(paths.iter().map(|path| &path[folder.len()..]));
@@ -301,7 +316,9 @@ impl Project {
         if terminal.is_verbose() && !foreign.is_empty() {
             by_reason.insert("SQL of another database", foreign.clone());
         }
-        lines.extend(by_reason.iter().map(|(why, all)| format!("left out ({why}): {}", list(all))));
+        lines.extend(
+            by_reason.iter().map(|(why, files)| format!("left out ({why}): {}", list(files))),
+        );
         let lines = lines.iter().chain(notes).map(|text| terminal.line("note", &printable(text)));
         crate::stderr::write(format_args!("{}{}", String::from_iter(lines), self.unused_keys));
     }
@@ -319,7 +336,8 @@ impl Project {
         std::path::absolute(&real).unwrap_or(real).display().to_string()
     }
 
-    /// A run starts programs from the working directory, also those of another checkout.
+    /// Returns the path of a program. It is absolute for another checkout, because a run starts all
+    /// programs from the working directory.
     fn program(&self, path: &str) -> String {
         let is_here = self.sources.checkout.0.as_os_str().is_empty();
         if is_here { self.relative(path) } else { self.absolute(path) }
@@ -348,7 +366,7 @@ impl Project {
         for (sink, path) in &file.expected {
             settings.push(Override::at(&["expected-rows", sink], self.relative(path)));
         }
-        // An installation has the rules of its own release.
+        // With `--flink`, the installed release applies instead of the one found in the files.
         let found = self.found_release.as_deref().filter(|_| registry.flink().is_none());
         let release = file
             .flink_version
@@ -374,20 +392,23 @@ impl Project {
         registry: &Registry,
     ) -> Result<(Scenario, Files), Diagnostic> {
         let Project { name, sources, script, .. } = self;
-        if let Some(reason) = unread_reason(&script.text).filter(|_| script.jobs.is_empty()) {
-            return Err(Diagnostic { is_unjudged: true, ..Diagnostic::new(name, reason) });
+        if let Some(reason) = unread_reason(&script.text)
+            && script.jobs.is_empty()
+        {
+            return Err(Diagnostic { is_inconclusive: true, ..Diagnostic::new(name, reason) });
         }
-        let mut all = [self.configured.clone(), self.file_settings(registry)?].concat();
-        all.retain(|own| !settings.contains(own));
-        all.extend_from_slice(settings);
+        let mut combined = [self.configured.clone(), self.file_settings(registry)?].concat();
+        combined.retain(|setting| !settings.contains(setting));
+        combined.extend_from_slice(settings);
         let files = Files::Folder(sources.checkout.0.join(folder_of(name)));
         let read = |file: &str| match file == name {
             true => Ok(script.text.clone()),
             false => sources.checkout.read(&join(folder_of(name), file)),
         };
         let (Some(jar), Some((_, job))) = (&sources.jar, &sources.manifest) else {
-            let scenario = super::script::implied_scenario(name, &all, &read, registry);
-            // A table that is missing may be that of a file which is not read.
+            let scenario = super::script::implied_scenario(name, &combined, &read, registry);
+            // The error may be about a table that a file declares whose SQL could not be read, so
+            // mention that file.
             if let (Err(problem), Some(reason)) = (&scenario, unread_reason(&script.text)) {
                 let mut problem = self.with_remedy(problem.clone());
                 problem.others.push(Diagnostic::new("", reason));
@@ -397,25 +418,31 @@ impl Project {
         };
         let mut text = format!("[topology.jar]\nfile = {}\n", TreeNode::from(self.program(jar)));
         text += &format!("arguments = {}\n", job.arguments.write());
-        text.extend(job.class.as_deref().map(|it| format!("class = {}\n", TreeNode::from(it))));
-        let scenario = Scenario::parse_job(&text, name, &all, &read, registry)?;
+        text.extend(
+            job.class.as_deref().map(|class| format!("class = {}\n", TreeNode::from(class))),
+        );
+        let scenario = Scenario::parse_job(&text, name, &combined, &read, registry)?;
         super::jar::print_notes(&scenario, registry)?;
         super::jar::complete_commands(&scenario, registry);
         files.with_samples(scenario)
     }
 
-    /// Tells how to open the jobs without a mistake, if there are any.
+    /// Adds a hint on how to load only the jobs that have no errors, if there are any.
     fn with_remedy(&self, mut problem: Diagnostic) -> Diagnostic {
-        // A file that prepares several sessions has its mistakes in each.
+        // A file that several jobs share reports its errors once per job, so remove the repeats.
         let mut seen = BTreeSet::new();
         let others = std::mem::take(&mut problem.others).into_iter();
         seen.insert(problem.to_string());
         problem.others = others.filter(|other| seen.insert(other.to_string())).collect();
-        let all = problem.others.iter().chain([&problem]).filter(|it| it.location.is_some());
-        let wrong = Vec::from_iter(BTreeSet::from_iter(all.map(|it| it.source.clone())));
+        let located =
+            problem.others.iter().chain([&problem]).filter(|problem| problem.location.is_some());
+        let failing_files =
+            Vec::from_iter(BTreeSet::from_iter(located.map(|problem| problem.source.clone())));
         let jobs = &self.script.jobs;
-        if (1..jobs.len()).contains(&wrong.len()) && wrong.iter().all(|it| jobs.contains(it)) {
-            let remedy = format!("`--exclude {}` opens the other files", wrong.join(","));
+        if (1..jobs.len()).contains(&failing_files.len())
+            && failing_files.iter().all(|source| jobs.contains(source))
+        {
+            let remedy = format!("`--exclude {}` opens the other files", failing_files.join(","));
             problem.others.push(Diagnostic::new("", remedy));
         }
         problem

@@ -23,6 +23,7 @@ pub(super) fn implied_scenario(
     registry: &Registry,
 ) -> Result<Scenario, Diagnostic> {
     let keys = ScenarioScript::own_scenario(file, &read(file)?);
+    // Naming a Flink folder implies the permission to start programs.
     let registry = match registry.flink() {
         Some(_) => &registry.clone().with_programs(Programs::allowed()),
         None => registry,

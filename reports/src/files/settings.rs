@@ -1,11 +1,12 @@
-//! The settings for files of rows and functions, which an argument or a project file names.
+//! Builds the settings for sample files, facts and user-defined functions that an option or a
+//! project file names.
 
 use std::path::Path;
 
 use stormglass_flink_jobs::JarSettings;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{FunctionSpec, Override};
-use stormglass_multilang::{ChildProgram, Programs, PythonFile};
+use stormglass_multilang::{ExternalProgram, Programs, PythonFile};
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Span;
 
@@ -15,12 +16,14 @@ pub(crate) fn input_setting(table: &str, file: &Path, path: &str) -> Override {
     Override::at(&["topics", table, if is_csv { "csv" } else { "jsonl" }, "file"], path)
 }
 
-/// Returns the setting that `--input` stands for. Each line is a value, whatever the file's format.
+/// Returns the setting that `--input` stands for with a jar's topic. Each line is a value, whatever
+/// the file's format.
 pub(crate) fn topic_setting(topic: &str, path: &str) -> Override {
     Override::at(&["topics", &JarSettings::topic_key(topic), "jsonl", "file"], path)
 }
 
-/// Returns the setting that adds a fact, which is stated at a `place`.
+/// Returns the setting that adds a fact, which is a user's statement about the input data. `place`
+/// says where it was stated, for error messages.
 pub(crate) fn fact_setting(fact: &str, place: &str) -> Override {
     Override::new("topology.facts", vec![fact.to_string()].write()).with_origin(place)
 }
@@ -30,7 +33,7 @@ pub(crate) fn function_settings(file: &Path, path: &str) -> Result<Vec<Override>
     let name = file.display().to_string();
     let command = vec![PythonFile::INTERPRETER.into(), name.clone()];
     let (env, folder, seed, secrets) = Default::default();
-    let python = PythonFile::new(ChildProgram {
+    let python = PythonFile::new(ExternalProgram {
         command,
         env,
         folder,
@@ -41,7 +44,7 @@ pub(crate) fn function_settings(file: &Path, path: &str) -> Result<Vec<Override>
     });
     let types = python.result_types().map_err(|why| Diagnostic::new(&name, why))?;
     if types.is_empty() {
-        return Err(Diagnostic::new(&name, "no function has a known type of result")
+        return Err(Diagnostic::new(&name, "no function has a known result type")
             .help("write `def f(x) -> str:`, or `@udf(result_type='STRING')`"));
     }
     let setting = |(name, returns): (String, String)| {

@@ -1,6 +1,9 @@
-//! Keeps the records of a large input in a temporary file without a name.
+//! Spills the records of a large input to an anonymous temporary file.
 //!
 //! A run reads this copy, so it does not matter if the user's file changes meanwhile.
+//!
+//! Records are stored in segments, which are runs of consecutive encoded records. A segment is
+//! decoded as a whole, and the most recently loaded segments are cached.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -18,6 +21,7 @@ use crate::stderr::note;
 pub(super) const MAX_RESIDENT_BYTES: u64 = 1_000_000;
 /// Number of segments that stay loaded, besides those that a reader still holds.
 const CACHED_SEGMENTS: usize = 16;
+/// Number of segment loads between two evictions from the cache.
 const LOADS_PER_SWEEP: u64 = 8;
 /// Writes are multiples of this size, so that the page cache can use a few large blocks.
 const WRITE_BYTES: usize = 128 << 10;
@@ -34,7 +38,7 @@ struct Segments {
     unwritten: Vec<u8>,
     /// By segment: its bytes in the file.
     places: Vec<Range<u64>>,
-    /// Segments with their numbers, the one that was loaded last in front.
+    /// The cache of decoded segments with their numbers, most recently loaded first.
     loaded: VecDeque<(usize, Arc<Vec<Record>>)>,
     loads: u64,
     buffer: Vec<u8>,
@@ -86,7 +90,7 @@ impl SegmentStore for SpillFile {
         if let Some((_, records)) = loaded.iter().find(|(number, _)| *number == segment) {
             return Arc::clone(records);
         }
-        // Not for each load: the reference counts are cache misses.
+        // Evict only on some loads, because reading the reference counts causes cache misses.
         *loads += 1;
         if loads.is_multiple_of(LOADS_PER_SWEEP) {
             let mut age = 0;
@@ -95,8 +99,10 @@ impl SegmentStore for SpillFile {
                 age <= CACHED_SEGMENTS || Arc::strong_count(records) > 1
             });
         }
+        // Read the part of the segment that is in the file, then append the rest, which is
+        // `unwritten[from..to]`.
         let Range { start, end } = places[segment];
-        let [from, to] = [start, end].map(|at| at.saturating_sub(*written) as usize);
+        let [from, to] = [start, end].map(|offset| offset.saturating_sub(*written) as usize);
         buffer.resize((end - start) as usize - (to - from), 0);
         #[cfg(unix)]
         let read = std::os::unix::fs::FileExt::read_exact_at(file, buffer, start);

@@ -1,11 +1,11 @@
-//! Reads files of text.
+//! Reads text files.
 
 use std::path::Path;
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::output::describe_io_error;
 
-/// Reads a text file that an argument names. Line ends of Windows become `\n`.
+/// Reads a text file that an argument names. Windows line endings become `\n`.
 ///
 /// # Errors
 /// If it cannot be read.

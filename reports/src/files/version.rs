@@ -1,4 +1,4 @@
-//! Version of this program.
+//! Version of this binary.
 
 use std::process::Command;
 
@@ -7,12 +7,12 @@ use stormglass_harness::case_file::BUILD;
 /// Number of hex digits of the commit hash that are shown.
 const COMMIT_DIGITS: usize = 12;
 
-/// Returns the program's name, version, build and, if known, commit.
+/// Returns the binary's name, version, build and, if known, commit.
 ///
-/// The commit is known if `STORMGLASS_COMMIT` was set at build time, or if Cargo runs the program
+/// The commit is known if `STORMGLASS_COMMIT` was set at build time, or if Cargo runs the binary
 /// from a checkout. No build script looks it up, because that would force a rebuild after every
 /// commit.
-pub fn program() -> String {
+pub fn description() -> String {
     let version = BUILD.as_str();
     match commit() {
         Some(commit) => format!("{version}, commit {commit}"),

@@ -1,5 +1,8 @@
 //! Chart data of the HTML page, as compact JSON. Times are whole microseconds since the start of
 //! the run. Processes and tasks are indices into their lists. -1 denotes a missing time or index.
+//!
+//! A *lane* is the row of one process in the timeline. A *witness* is an observation that proves a
+//! violation.
 
 use std::collections::BTreeMap;
 
@@ -86,6 +89,8 @@ struct CheckpointJson {
     parts: Vec<[i64; 8]>,
 }
 
+/// The time series of the charts, with one value per bucket of `width` microseconds. `again` counts
+/// replayed records.
 #[derive(Debug, Default, Serialize)]
 struct SeriesColumns {
     width: u64,
@@ -109,13 +114,14 @@ impl<'a> TaskList<'a> {
         let old = report.outcome.old_topologies.iter().map(|old| &*old.topology);
         let mut names = Vec::new();
         for topology in [report.topology].into_iter().chain(old) {
-            let own = (1..=topology.tasks()).map(|task| topology.task_name(TaskId(task)));
-            let added = Vec::from_iter(own.filter(|name| !names.contains(name)));
+            let task_names = (1..=topology.tasks()).map(|task| topology.task_name(TaskId(task)));
+            let added = Vec::from_iter(task_names.filter(|name| !names.contains(name)));
             names.extend(added);
         }
         TaskList { outcome: report.outcome, names }
     }
 
+    /// Returns the index in `names` of a task of the deployment that ran at time `at`.
     fn index_of(&self, task: TaskId, at: Instant) -> usize {
         let old = self.outcome.old_topology_at(at).map(|topology| topology.task_name(task));
         let index = old.and_then(|old| self.names.iter().position(|name| *name == old));
@@ -142,7 +148,7 @@ impl ChartData {
         let mut entries = timeline::collect_events(report);
         add_witnesses(&mut entries, outcome, &names);
         let nodes = timeline::column_nodes(&names.places, &entries);
-        let lanes = Lanes((0..).zip(&nodes).map(|(at, node)| (*node, at)).collect());
+        let lanes = Lanes((0..).zip(&nodes).map(|(index, node)| (*node, index)).collect());
         let shown = thin_out(&entries, MAX_OBSERVATIONS);
         let observed = || shown.iter().filter_map(|entry| entry.event);
         let events = match &outcome.causes {
@@ -152,21 +158,25 @@ impl ChartData {
         let timeline = TimelineData {
             end: micros(outcome.ended),
             nodes: nodes.iter().map(|node| names.node(*node)).collect(),
-            lives: history.lifetimes.iter().map(|life| lanes.incarnation(life)).collect(),
+            incarnations: history
+                .lifetimes
+                .iter()
+                .map(|lifetime| lanes.incarnation(lifetime))
+                .collect(),
             faults: outcome.faults.iter().map(fault).collect(),
             bands: history.faults.iter().map(|band| lanes.band(band)).collect(),
             violations: (outcome.violations().iter())
                 .map(|violation| ViolationJson {
                     at: micros(violation.at),
-                    law: violation.invariant().name().to_string(),
+                    invariant: violation.invariant().name().to_string(),
                 })
                 .collect(),
             focus: focus_range(outcome),
             witness: (outcome.violations().first())
                 .and_then(|violation| violation.events.last())
                 .and_then(|last| shown.iter().position(|entry| is_witness(entry, last)))
-                .map_or(-1, |at| at as i64),
-            story: observation_columns(&shown, &lanes, &events),
+                .map_or(-1, |index| index as i64),
+            history: observation_columns(&shown, &lanes, &events),
             events,
         };
         let tasks = TaskList::new(report);
@@ -189,7 +199,11 @@ impl ChartData {
             generations: (history.generations.iter())
                 .map(|generation| lanes.generation(&tasks, generation))
                 .collect(),
-            checkpoints: history.checkpoints.iter().map(|it| checkpoint(&tasks, it)).collect(),
+            checkpoints: history
+                .checkpoints
+                .iter()
+                .map(|entry| checkpoint(&tasks, entry))
+                .collect(),
             tasks: tasks.names,
             series: series_columns(&history.series),
             omitted: entries.len() - shown.len(),
@@ -237,11 +251,11 @@ fn focus_range(outcome: &RunOutcome) -> Option<[u64; 2]> {
 }
 
 impl Lanes {
-    fn incarnation(&self, life: &recording::ProcessLifetime) -> IncarnationJson {
-        let recording::ProcessLifetime { node, incarnation, from, until } = *life;
+    fn incarnation(&self, lifetime: &recording::ProcessLifetime) -> IncarnationJson {
+        let recording::ProcessLifetime { node, incarnation, from, until } = *lifetime;
         IncarnationJson {
             node: self.index_of(node),
-            life: incarnation,
+            number: incarnation,
             from: micros(from),
             until: optional_micros(until),
         }
@@ -373,23 +387,25 @@ fn series_columns(series: &TimeSeries) -> SeriesColumns {
     }
 }
 
+/// Encodes the observations as the columns `t` (microseconds since the previous one), `n`
+/// (process), `s` (symbol), `w` (text) and `e` (event).
 fn observation_columns(
     shown: &[&TimelineEvent],
     lanes: &Lanes,
     events: &Events,
 ) -> ObservationColumns {
-    let mut story = ObservationColumns::default();
+    let mut columns = ObservationColumns::default();
     let mut last = 0;
     for entry in shown {
         let t = micros(entry.at);
-        story.t.push(t - last);
-        story.n.push(entry.node.map_or(0, |node| lanes.index_of(node)));
-        story.s.push(entry.symbol);
-        story.w.push(entry.description.clone());
-        story.e.push(entry.event.map_or(-1, |event| events.index_of(event)));
+        columns.t.push(t - last);
+        columns.n.push(entry.node.map_or(0, |node| lanes.index_of(node)));
+        columns.s.push(entry.symbol);
+        columns.w.push(entry.description.clone());
+        columns.e.push(entry.event.map_or(-1, |event| events.index_of(event)));
         last = t;
     }
-    story
+    columns
 }
 
 /// Selects at most `limit` observations: all of the rare kinds, and the first ones of the frequent

@@ -1,5 +1,9 @@
-//! The parts of a run's page that show the job: its graph with gauges, and its rows with the lives
-//! of their records.
+//! The parts of a run's page that show the job: its graph with gauges, and its rows with the
+//! lineage of their records.
+//!
+//! *Gauges* are periodic samples of each component's counters. A *lineage* is the path of records
+//! through the job, and a `Root` identifies an input record. A run with upgrades has several
+//! *deployments*, each with its own trace.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +20,8 @@ use stormglass_scenarios::outcome::rows::SinkRows;
 use stormglass_scenarios::trace::gauges::{ComponentGauges, GaugeSample};
 use stormglass_scenarios::trace::{TRACED_FILTERED, TRACED_ROWS};
 use stormglass_sim::time::Span;
-use stormglass_studies::failure::explain::lives::{
-    LifeEvent, LifeFinder, Lives, behind_change, is_about_data, wrong_tables,
+use stormglass_studies::failure::explain::record_lineage::{
+    LineageEvent, LineageFinder, RecordLineage, behind_change, is_about_data, wrong_tables,
 };
 use stormglass_studies::lineage::DropReason;
 use stormglass_verdict::expectations::WrongTable;
@@ -27,12 +31,13 @@ use super::document::{Section, TableCell, TableRow};
 use crate::page::Align::{self, Left, Right};
 use crate::summary::Report;
 use crate::text::difference::paired;
-use crate::text::lives::{LifeLine, LifeWriter, shortened};
+use crate::text::lineage::{EventLine, LineageWriter, shortened};
 use crate::text::words::{self, Names, count, event_time, plural};
 
 /// Maximum number of rows that are listed for a sink.
 const MAX_SINK_ROWS: usize = 1_000;
-/// Maximum number of wrong rows, of late records, and of dropped ones. A browser is slow with more.
+/// Maximum number of rows in the tables of wrong rows, late records and dropped records. More would
+/// slow down a browser.
 const MAX_LISTED: usize = 10_000;
 
 #[derive(Debug, Serialize)]
@@ -42,8 +47,8 @@ pub(super) struct JobData {
     edges: Vec<EdgeJson>,
     /// Times of the gauges, in microseconds.
     times: Vec<u64>,
-    /// [`LivesJson`], as gzip in base64.
-    lives: String,
+    /// [`LineageJson`], as gzip in base64.
+    lineage: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -71,10 +76,10 @@ struct EdgeJson {
 }
 
 #[derive(Debug, Default, Serialize)]
-struct LivesJson {
-    lines: Vec<LifeLine>,
+struct LineageJson {
+    lines: Vec<EventLine>,
     /// A title, and indices in `lines`.
-    lives: Vec<(String, Vec<usize>)>,
+    lineages: Vec<(String, Vec<usize>)>,
 }
 
 impl JobData {
@@ -90,7 +95,9 @@ impl JobData {
                     .filter(|input| input.from == writer.id && !topology.is_watermark_input(input));
                 let label =
                     Vec::from_iter(inputs.map(|input| edge_label(topology, input))).join("; ");
-                edges.extend((!label.is_empty()).then_some(EdgeJson { from, to, label }));
+                if !label.is_empty() {
+                    edges.push(EdgeJson { from, to, label });
+                }
             }
         }
         let mut packed = GzEncoder::new(Vec::new(), Compression::new(3));
@@ -103,11 +110,13 @@ impl JobData {
                 .collect(),
             edges,
             times: samples.iter().map(|sample| sample.at.nanos() / 1_000).collect(),
-            lives: BASE64_STANDARD.encode(packed.finish().expect("it is written to memory")),
+            lineage: BASE64_STANDARD.encode(packed.finish().expect("it is written to memory")),
         }
     }
 }
 
+/// Labels an edge with its key fields or its grouping, and with its stream unless that is the
+/// default one.
 fn edge_label(topology: &Topology, input: &Input) -> String {
     let from = topology.component(input.from);
     let stream = &from.streams[usize::from(input.stream.0)];
@@ -159,14 +168,14 @@ fn component(component: &Component, samples: &[GaugeSample], names: &Names<'_>) 
     }
 }
 
-/// Builds the tables of rows, and collects the lives that they link to.
+/// Builds the tables of rows, and collects the lineage that they link to.
 pub(super) struct RowTables<'a> {
     report: &'a Report<'a>,
     /// By deployment. Empty if the run was not traced.
-    writers: &'a [LifeWriter<'a>],
-    json: LivesJson,
-    /// Index of each event of each deployment in [`LivesJson::lines`].
-    known: BTreeMap<(usize, LifeEvent), usize>,
+    writers: &'a [LineageWriter<'a>],
+    json: LineageJson,
+    /// Index of each event of each deployment in [`LineageJson::lines`].
+    known: BTreeMap<(usize, LineageEvent), usize>,
 }
 
 fn cell_text(value: &Value) -> String {
@@ -179,6 +188,7 @@ fn listed(total: usize, limit: usize, noun: &str) -> String {
     if total > limit { format!("the first {} of {whole}", count(limit as u64)) } else { whole }
 }
 
+/// Returns the columns of a sink. Those with numbers are aligned right.
 fn field_columns(rows: &SinkRows) -> impl Iterator<Item = (&str, Align)> {
     rows.fields.iter().map(|field| {
         let mut values =
@@ -190,35 +200,40 @@ fn field_columns(rows: &SinkRows) -> impl Iterator<Item = (&str, Align)> {
 }
 
 impl<'a> RowTables<'a> {
-    pub(super) fn new(report: &'a Report<'a>, writers: &'a [LifeWriter<'a>]) -> Self {
-        RowTables { report, writers, json: LivesJson::default(), known: BTreeMap::new() }
+    pub(super) fn new(report: &'a Report<'a>, writers: &'a [LineageWriter<'a>]) -> Self {
+        RowTables { report, writers, json: LineageJson::default(), known: BTreeMap::new() }
     }
 
-    /// Adds lives of the last deployment. Returns `None` if the run was not traced.
-    fn add_lives(&mut self, find: impl FnOnce(&LifeFinder<'_>) -> Lives) -> Option<u64> {
-        let lives = find(&self.writers.last()?.finder);
-        Some(self.add_lives_of(self.writers.len() - 1, &lives))
+    /// Adds a lineage from the last deployment. Returns `None` if the run was not traced.
+    fn add_lineage(
+        &mut self,
+        find: impl FnOnce(&LineageFinder<'_>) -> RecordLineage,
+    ) -> Option<u64> {
+        let lineage = find(&self.writers.last()?.finder);
+        Some(self.add_lineage_of(self.writers.len() - 1, &lineage))
     }
 
-    /// Adds lives, and returns their number.
-    fn add_lives_of(&mut self, deployment: usize, lives: &Lives) -> u64 {
+    /// Adds a lineage, and returns its index.
+    fn add_lineage_of(&mut self, deployment: usize, lineage: &RecordLineage) -> u64 {
         let writer = &self.writers[deployment];
-        let lines = lives.events.iter().map(|&(at, event)| {
+        let lines = lineage.events.iter().map(|&(at, event)| {
             *self.known.entry((deployment, event)).or_insert_with(|| {
                 self.json.lines.push(writer.line((at, event)));
                 self.json.lines.len() - 1
             })
         });
-        self.json.lives.push((writer.title(lives), lines.collect()));
-        self.json.lives.len() as u64 - 1
+        self.json.lineages.push((writer.title(lineage), lines.collect()));
+        self.json.lineages.len() as u64 - 1
     }
 
-    fn link(&mut self, row: &mut TableRow, find: impl FnOnce(&LifeFinder<'_>) -> Lives) {
-        row.data.extend(self.add_lives(find).map(|number| ("life", number)));
+    /// Lets a click on `row` show the lineage that `find` returns.
+    fn link(&mut self, row: &mut TableRow, find: impl FnOnce(&LineageFinder<'_>) -> RecordLineage) {
+        row.data.extend(self.add_lineage(find).map(|number| ("lineage", number)));
     }
 
-    pub(super) fn life_of_violation(&mut self, violation: &Violation) -> Option<u64> {
-        is_about_data(violation).then(|| self.add_lives(|finder| finder.of_violation(violation)))?
+    pub(super) fn lineage_of_violation(&mut self, violation: &Violation) -> Option<u64> {
+        is_about_data(violation)
+            .then(|| self.add_lineage(|finder| finder.of_violation(violation)))?
     }
 
     /// Returns the tables of wrong rows, of each sink, and of late and dropped records.
@@ -230,7 +245,8 @@ impl<'a> RowTables<'a> {
             .map(|writer| wrong_tables(writer.trace, outcome))
             .unwrap_or_default();
         let mut sections = Vec::from_iter(wrong.iter().filter_map(|table| self.wrong_rows(table)));
-        sections.extend(outcome.rows.iter().enumerate().map(|(at, rows)| self.sink(at, rows)));
+        sections
+            .extend(outcome.rows.iter().enumerate().map(|(index, rows)| self.sink(index, rows)));
         sections.extend([self.late(), self.dropped()]);
         sections
     }
@@ -268,21 +284,23 @@ impl<'a> RowTables<'a> {
 
     fn sink(&mut self, number: usize, sink: &SinkRows) -> Section {
         let changes = &sink.changes;
-        // The sinks of other jobs are not in this topology, and have no lives.
+        // The sinks of other jobs are not in this topology, and have no lineage.
         let component = self.report.topology.find(&sink.sink);
         let finders = Vec::from_iter(self.writers.iter().map(|writer| &writer.finder));
         let has_kinds = changes.iter().any(|change| change.kind != RowKind::Insert);
         let mut rows = Vec::new();
         for (index, change) in changes.iter().take(MAX_SINK_ROWS).enumerate() {
             let mut cells = vec![words::instant(change.at)];
-            cells.extend(has_kinds.then(|| change.kind.name().to_string()));
+            if has_kinds {
+                cells.push(change.kind.name().to_string());
+            }
             let values = sink.fields.iter().map(|field| change.row.get(&field.name));
             cells.extend(values.map(|value| value.map(cell_text).unwrap_or_default()));
             let mut row = TableRow::from_iter(cells);
             if index < TRACED_ROWS
-                && let Some((deployment, lives)) = behind_change(&finders, sink, index)
+                && let Some((deployment, lineage)) = behind_change(&finders, sink, index)
             {
-                row.data.extend([("life", self.add_lives_of(deployment, &lives))]);
+                row.data.extend([("lineage", self.add_lineage_of(deployment, &lineage))]);
             }
             rows.push(row);
         }
@@ -320,11 +338,12 @@ impl<'a> RowTables<'a> {
             .into_iter()
             .flat_map(|writer| writer.trace.traced_steps())
             .filter(|(_, step)| step.is_late && step.get().feeds.is_some());
+        // The late records that still contributed to some output.
         let partial = BTreeSet::from_iter(
             steps.map(|(_, step)| (topology.component_of(step.task).name.as_str(), step.root)),
         );
         let rows = late.iter().take(MAX_LISTED).map(|late| {
-            let fate = match late.dropped {
+            let status = match late.dropped {
                 true if partial.contains(&(late.component.as_str(), late.root)) => {
                     "missed some windows"
                 }
@@ -332,10 +351,13 @@ impl<'a> RowTables<'a> {
                 false => "processed",
             };
             let [time, watermark] = [late.time, late.watermark].map(event_time);
-            self.record_row(late.root, [late.component.clone(), fate.to_string(), time, watermark])
+            self.record_row(
+                late.root,
+                [late.component.clone(), status.to_string(), time, watermark],
+            )
         });
         let columns =
-            ["record", "component", "treatment", "time, or end of window", "watermark", "text"]
+            ["record", "component", "outcome", "time, or end of window", "watermark", "text"]
                 .map(|name| (name, Left));
         Section::new("late", "Late records", &listed(late.len(), MAX_LISTED, "record"))
             .with_rows(&columns, rows)
@@ -344,6 +366,8 @@ impl<'a> RowTables<'a> {
     fn dropped(&mut self) -> Section {
         let Some(writer) = self.writers.last() else { return Section::default() };
         let dropped = writer.finder.dropped();
+        // Show at most `TRACED_FILTERED` filtered records, but all that were dropped for other
+        // reasons.
         let mut filtered = 0..;
         let shown = dropped.iter().filter(|(_, reason)| {
             **reason != DropReason::NothingEmitted || filtered.next() < Some(TRACED_FILTERED)

@@ -1,10 +1,10 @@
-//! The page of a run.
+//! Assembles the HTML page of a run.
 
 use minijinja::context;
 use stormglass_scenarios::outcome::recording::{CheckpointEnd, CheckpointHistory, RunHistory};
 use stormglass_scenarios::outcome::{ComponentFacts, LoadFacts, RecoveryFacts};
 use stormglass_scenarios::run::Setup;
-use stormglass_studies::failure::explain::lives;
+use stormglass_studies::failure::explain::record_lineage;
 
 use super::data::ChartData;
 use super::document::{Document, Section, TableCell, TableRow};
@@ -13,8 +13,8 @@ use super::player;
 use crate::page::Align::{Left, Right};
 use crate::page::Terminal;
 use crate::summary::{PHASE_IDS, PHASES, Report, failure};
-use crate::text::lives::LifeWriter;
-use crate::text::lives::difference::Difference;
+use crate::text::lineage::LineageWriter;
+use crate::text::lineage::difference::Difference;
 use crate::text::recovery as text;
 use crate::text::words::{self, count, plural};
 
@@ -24,10 +24,10 @@ const SCRIPTS: [&str; 2] =
 const MIN_RECORDS_FOR_STATS: u64 = 100;
 
 /// Returns the setup with all the recording that a page shows. The outcome of a long run then
-/// needs [`lives::complete_trace`].
+/// needs [`record_lineage::complete_trace`].
 #[must_use]
 pub fn recording(setup: Setup) -> Setup {
-    lives::briefly_traced(setup).recording(|record| {
+    record_lineage::briefly_traced(setup).recording(|record| {
         (record.control_events, record.causes, record.recovery_time) = (true, true, true);
         (record.history, record.brief_history) = (true, false);
     })
@@ -38,9 +38,10 @@ pub fn recording(setup: Setup) -> Setup {
 pub fn page(report: &Report<'_>) -> String {
     let (outcome, empty) = (report.outcome, RunHistory::default());
     let history = outcome.recording.as_ref().unwrap_or(&empty);
-    let writers = LifeWriter::by_deployment(report, false);
+    let writers = LineageWriter::by_deployment(report, false);
     let mut tables = RowTables::new(report, &writers);
-    let life = outcome.violations().iter().find_map(|found| tables.life_of_violation(found));
+    let lineage =
+        outcome.violations().iter().find_map(|violation| tables.lineage_of_violation(violation));
     let mut sections = tables.sections();
     let plan = if outcome.faults.is_empty() { String::new() } else { outcome.plan.to_json() };
     sections.extend([
@@ -67,7 +68,7 @@ pub fn page(report: &Report<'_>) -> String {
     let document = Document::new(title, page, lead(report), sections);
     let values = context! {
         tiles => tiles(report),
-        life,
+        lineage,
         plan,
         omitted => (data.omitted > 0).then(|| plural(data.omitted as u64, "event")),
         legend => legend(report, history),
@@ -108,6 +109,7 @@ fn legend(report: &Report<'_>, history: &RunHistory) -> Vec<(&'static str, &'sta
     legend
 }
 
+/// Returns the key figures at the top of the page, each with its caption.
 fn tiles(report: &Report<'_>) -> Vec<(String, String)> {
     let outcome = report.outcome;
     let (flow, checkpoints) = (&outcome.flow, &outcome.checkpoints);
@@ -118,7 +120,7 @@ fn tiles(report: &Report<'_>) -> Vec<(String, String)> {
         tile(format!("{rate}/s"), format!("throughput; {} records replayed", count(flow.replayed)));
         let p99 = words::span(flow.latency.p99);
         tile(words::span(flow.latency.p50), format!("latency p50; p99 {p99}"));
-        let baseline_lag = count(flow.calm_lag);
+        let baseline_lag = count(flow.warm_up_lag);
         tile(
             count(flow.max_lag),
             format!("max lag in records; {baseline_lag} (p99) without faults"),
@@ -128,7 +130,7 @@ fn tiles(report: &Report<'_>) -> Vec<(String, String)> {
         let effective = outcome.effective_faults();
         tile(format!("{effective} of {}", outcome.faults.len()), "faults took effect".to_string());
     }
-    let restarts = plural(outcome.restarts.len() as u64, "restart");
+    let restarts = words::plural_or_no(outcome.restarts.len() as u64, "restart");
     if let Some(time) = text::format_time(outcome.recovery_time) {
         tile(time, format!("recovery time; {restarts}"));
     } else if !outcome.restarts.is_empty() {
@@ -142,6 +144,7 @@ fn tiles(report: &Report<'_>) -> Vec<(String, String)> {
     tiles
 }
 
+/// Returns the table of recoveries, each with a bar of its phases, scaled to the longest recovery.
 fn recoveries(report: &Report<'_>) -> Section {
     let recoveries = &report.outcome.recoveries;
     let longest = recoveries.iter().map(RecoveryFacts::length).max().unwrap_or_default();

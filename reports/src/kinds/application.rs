@@ -1,8 +1,9 @@
-//! The kinds of job that run as processes of their own against the simulated Kafka: a Kafka
-//! application in a jar or behind a command, and a Storm topology.
+//! Applications that run as separate processes against the simulated Kafka: a Kafka application (a
+//! jar or a shell command), or a Storm topology.
 //!
-//! `options` turns arguments into a `job`, and `case` runs and saves one seed. `report` has the
-//! pages, `history` the events, and `sentences` the findings. `storm` has what a topology adds.
+//! `options` turns arguments into a `job`, and `case` runs and saves one seed. `report` renders the
+//! result, `history` the events, and `sentences` the findings. `storm` has the parts that are
+//! specific to Storm.
 
 use std::rc::Rc;
 
@@ -16,7 +17,7 @@ use stormglass_harness::job::{Case, Job, JobKind, Result};
 use super::classify::{Classifier, Kind};
 use super::cluster::RunOptions;
 use super::cluster::explain::ExplainArgs;
-use crate::cli::program::ProgramArgs;
+use crate::cli::application::ApplicationArgs;
 use crate::cli::script::ScriptArgs;
 
 #[cfg(feature = "kafka")]
@@ -34,7 +35,8 @@ mod sentences;
 #[cfg(feature = "kafka")]
 mod storm;
 
-/// Ids of the options that act only on a jar, on a command, and on a topology.
+/// Ids of the options that act only on a jar. The next two lists are those for a command and for a
+/// Storm topology.
 const JAR_OPTIONS: [&str; 6] =
     ["class", "class_path", "allow_access", "arguments", "kafka_config", "properties"];
 const COMMAND_OPTIONS: [&str; 2] = ["program", "port"];
@@ -57,13 +59,13 @@ impl JobKind for ApplicationKind {
     }
 
     fn options(&self, command: &str) -> Vec<Arg> {
-        let mut shared = match command {
+        let mut accepted = match command {
             "run" => definitions::<RunOptions>(),
             "explain" => definitions::<ExplainArgs>(),
-            "campaign" | "fault-plan" => Vec::new(),
+            "campaign" => Vec::new(),
             // These commands refuse an application by its kind, not by its options.
             _ if CLUSTER_COMMANDS.contains(&command) => {
-                return definitions::<ProgramArgs>()
+                return definitions::<ApplicationArgs>()
                     .into_iter()
                     .map(|arg| arg.hide(true))
                     .collect();
@@ -71,16 +73,17 @@ impl JobKind for ApplicationKind {
             _ => return Vec::new(),
         };
         let id_is_in = |option: &Arg, ids: &[&str]| ids.contains(&option.get_id().as_str());
-        shared.extend(definitions::<ScriptArgs>());
-        shared.retain(|option| id_is_in(option, &SHARED_OPTIONS) || id_is_in(option, &JAR_OPTIONS));
-        let of_others = match self.kind {
+        accepted.extend(definitions::<ScriptArgs>());
+        accepted
+            .retain(|option| id_is_in(option, &SHARED_OPTIONS) || id_is_in(option, &JAR_OPTIONS));
+        let other_kinds_options = match self.kind {
             Kind::KafkaCommand => [&JAR_OPTIONS[..], &STORM_OPTIONS].concat(),
             Kind::StormJar => COMMAND_OPTIONS.to_vec(),
             _ => [COMMAND_OPTIONS, STORM_OPTIONS].concat(),
         };
-        shared.extend(definitions::<ProgramArgs>());
-        shared.retain(|option| !id_is_in(option, &of_others));
-        shared
+        accepted.extend(definitions::<ApplicationArgs>());
+        accepted.retain(|option| !id_is_in(option, &other_kinds_options));
+        accepted
     }
 
     fn recognizes(&self, name: &str, options: &Options) -> bool {
@@ -107,7 +110,7 @@ mod job {
     pub(super) use refuse as restore;
 
     pub(super) fn refuse<T, R>(kind: super::Kind, _: T, _: &super::Options) -> super::Result<R> {
-        let help = "build it with `--features kafka`; released programs have that";
+        let help = "build it with `--features kafka`; release binaries have it";
         Err(format!("this build cannot run {}\nhelp: {help}", kind.noun()).into())
     }
 }

@@ -13,7 +13,7 @@ use crate::cli::script::ScriptArgs;
 use crate::files::jars::{Engine, engine_of};
 use crate::files::{JobPath, PathFormat};
 
-/// The names are the values of `kind` in case files and campaign manifests.
+/// A kind of job. The names are the values of `kind` in case files and campaign manifests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Names)]
 pub(crate) enum Kind {
     Scenario,
@@ -33,7 +33,7 @@ impl Kind {
             Kind::FlinkJar => "a Flink jar",
             Kind::Flux => "a Flux file",
             Kind::KafkaJar => "a Kafka application in a jar",
-            Kind::KafkaCommand => "a Kafka application that a command starts",
+            Kind::KafkaCommand => "a Kafka application started by --program",
             Kind::StormJar => "a Storm jar",
         }
     }
@@ -58,12 +58,13 @@ impl Kind {
     }
 }
 
-/// Classifies each path of one command once: that can mean a search of a folder or of a jar.
+/// Caches the kind of each path, because classifying one may search a folder or a jar.
 #[derive(Default)]
 pub(crate) struct Classifier(RefCell<BTreeMap<String, (Kind, JobPath)>>);
 
 impl Classifier {
-    /// `name` is empty if the command line names no job.
+    /// Returns the kind and the path of the job `name`. `name` is empty if the command line names
+    /// no job.
     pub(crate) fn classify(&self, name: &str, options: &Options) -> (Kind, JobPath) {
         let mut known = self.0.borrow_mut();
         known.entry(name.into()).or_insert_with(|| classify(name, options)).clone()
@@ -78,6 +79,8 @@ fn classify(name: &str, options: &Options) -> (Kind, JobPath) {
     let path = JobPath::of(name, &settings);
     let is_for_application =
         |given: &GivenOption| given.definition.get_help_heading() == Some(heading::KAFKA);
+    // Explicit options decide first. Otherwise a jar is classified by its contents, or failing
+    // that, by whether a Kafka option is given.
     let kind = match path.format {
         _ if options.is_given("program") => Kind::KafkaCommand,
         PathFormat::Jar | PathFormat::Flux { .. } if options.is_given("storm") => Kind::StormJar,

@@ -1,8 +1,9 @@
 //! The kinds of job that run on the simulated cluster: scenarios, SQL, Flink jars and Flux files.
 //!
-//! Each of them is loaded as a scenario. A `job` draws the `case` of a seed, which gives a `run`.
-//! `explain`, `fault_plan` and [`export`] present these. A campaign reduces a run to its `row`, and
-//! adds up the `coverage` with its `fault_matrix`. `rescale` is an option of `run`.
+//! Each of them is loaded as a scenario. A `job` creates the `case` of a seed, and executing that
+//! gives a `run`. `explain`, `fault_plan` and [`export`] present the results. A campaign reduces
+//! each run to a `row`, and sums the rows into `coverage`, which includes the `fault_matrix`.
+//! `rescale` implements `run --rescale`.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -45,11 +46,12 @@ mod rescale;
 mod row;
 mod run;
 
-/// The scenario whose seeds enumerate fault plans. A few of them say little.
+/// The scenario whose seeds enumerate fault plans. A catalog campaign skips it, because a few seeds
+/// would cover little.
 const ENUMERATED_SCENARIO: &str = "aimed";
 /// Default number of seeds per scenario when the whole catalog runs.
 const CATALOG_SEEDS: u64 = 10;
-/// The options that need a single run.
+/// The ids of the options that cannot be used if a path contains several jobs.
 const SINGLE_OUTPUTS: [&str; 8] =
     ["json", "junit", "exports", "html", "rows", "case", "plan", "snapshot"];
 
@@ -70,10 +72,10 @@ struct JobOptions {
 
 #[derive(Args)]
 pub(super) struct RunOptions {
-    /// More files of SQL, which run after the first in one session
+    /// More SQL files, which run after the first in one session
     #[arg(value_name = "SQL", hide_short_help = true)]
     more: Vec<String>,
-    /// Take the seed and the faults from a file that `fault-plan --json` wrote
+    /// Take the seed and the faults from a file that `run --dry-run --json` wrote
     #[arg(long = "fault-plan", value_name = "FILE", conflicts_with_all = ["seed", "faults"])]
     #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     plan: Option<PathBuf>,
@@ -82,7 +84,7 @@ pub(super) struct RunOptions {
     #[arg(long, value_name = "COMPONENT=TASKS", conflicts_with = "plan")]
     #[arg(value_parser = rescale::tasks_of, help_heading = heading::FAULTS, hide_short_help = true)]
     rescale: Vec<(String, u16)>,
-    /// Write the logs of child processes to standard error
+    /// Write the logs of subprocesses to standard error
     #[arg(long, help_heading = heading::OUTPUT, hide_short_help = true)]
     logs: bool,
 }
@@ -132,12 +134,13 @@ fn fault_settings(options: &Options) -> Result<Vec<Override>> {
     Ok(options.faults()?.into_iter().flat_map(fault_overrides).collect())
 }
 
-/// Whether the faults of a scenario fit its input.
+/// Whether a run of the scenario can be set up, which includes fitting its faults to its input.
 fn has_plan(scenario: &Scenario, files: &Files, registry: &Registry) -> bool {
     Setup::new(&Arc::new(scenario.clone()), registry, &|name| files.load(name), 0).is_ok()
 }
 
-/// Returns the settings with which the seeds of a campaign differ, if the job is no scenario.
+/// Returns the settings that make a campaign's seeds differ, such as random faults. Empty for a
+/// scenario file, which defines its own.
 fn variations(kind: Kind, is_on_flink: bool) -> Vec<Override> {
     let (faults, hosted) = (files::script::RANDOM_FAULTS.into(), files::jar::VARIATIONS.into());
     match kind {
@@ -161,7 +164,7 @@ impl JobKind for ClusterKind {
         let job = definitions::<JobOptions>;
         match command {
             "run" => [definitions::<RunOptions>(), job(), definitions::<OutputArgs>()].concat(),
-            "campaign" | "fault-plan" => job(),
+            "campaign" => job(),
             "explain" => [definitions::<ExplainArgs>(), job()].concat(),
             "replay" => definitions::<OutputArgs>(),
             _ => Vec::new(),
@@ -196,11 +199,11 @@ impl JobKind for ClusterKind {
         let (mut scenario, mut files) = path.load(&settings, registry)?;
         let has_faults = options.faults()?.is_some_and(|faults| !faults.is_empty());
         if has_faults && !has_plan(&scenario, &files, registry) {
-            // A line may name any time of the input, also one outside the job's own fault phase.
-            settings.insert(0, Override::new("phases.storm", "0%..100%"));
+            // `--fault` may name any time of the input, even one outside the job's own fault phase.
+            settings.insert(0, Override::new("phases.faults", "0%..100%"));
             (scenario, files) = path.load(&settings, registry)?;
         }
-        let runs_each_job = ["run", "campaign"].contains(&command);
+        let runs_each_job = ["run", "campaign"].contains(&command) && !options.is_given("dry_run");
         if runs_each_job {
             files::note_missing_secrets(&scenario, registry);
             verify_facts(&scenario, &files, registry)?;
@@ -214,13 +217,16 @@ impl JobKind for ClusterKind {
             settings.extend(rescale::settings(scenario, &files, &tasks, seed, registry)?);
             (scenario, files) = path.load(&settings, registry)?;
         }
+        // A script whose jobs have different settings is split into one scenario per job.
         let scenarios = if runs_each_job { scenario.split_jobs()? } else { vec![scenario] };
         let has_several = scenarios.len() > 1;
         if has_several && command == "run" && SINGLE_OUTPUTS.iter().any(|id| options.is_given(id)) {
             let numbers = scenarios.iter().map(|job| job.topology.job.unwrap_or(0).to_string());
             let numbers = Vec::from_iter(numbers).join(", ");
-            let problem =
-                Diagnostic::new(name, "its jobs have different settings, and so a run each");
+            let problem = Diagnostic::new(
+                name,
+                "its jobs have different settings, so each needs its own run",
+            );
             return Err(problem
                 .help(format!("choose one with --set topology.job=N, from {numbers}"))
                 .into());
@@ -259,7 +265,8 @@ impl JobKind for ClusterKind {
     }
 }
 
-/// Shows the `EXPLAIN` of a script that `run` could not open. `None` unless it has nothing else.
+/// Prints the output of a script that has only `EXPLAIN` statements. Returns `None` for any other
+/// job.
 pub(crate) fn explain_script(options: &Options) -> Option<Result<CommandResult>> {
     const HARMLESS: [&str; 4] = ["scenario", "flink_version", "verbose", "quiet"];
     let name: String = options.value("scenario")?;

@@ -1,4 +1,5 @@
-//! The cases of `check` and `upgrade`. They have no seed, and run without a cluster.
+//! The case files that `check` and `review` write. They have no seed, and are replayed without a
+//! simulated cluster.
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::campaign::manifest::SavedJob;
@@ -20,6 +21,8 @@ use crate::report::Page;
 const NO_CLUSTER: &str = "this case runs without a cluster\n\
     help: use `pin`, or a plain `replay` or `explain`; a hazard is already shrunk";
 
+/// The job kind of these case files. A finding is a hazard from `check` or an upgrade result from
+/// `review`. This kind only reads cases: it recognises no job on the command line.
 pub(super) struct FindingKind(pub(super) Registry);
 
 #[derive(serde::Deserialize)]
@@ -58,7 +61,7 @@ impl JobKind for FindingKind {
         let saved = file.keys.get(FINDING).cloned().unwrap_or_default();
         let saved = serde_json::from_value(saved).map_err(|error| {
             Diagnostic::new(source, format!("`finding` is invalid: {error}"))
-                .help("write the case again with `check` or `upgrade`")
+                .help("write the case again with `check` or `review`")
         })?;
         let registry = configured(&self.0, options);
         Ok(Box::new(FindingCase { saved, recorded: file.header.clone(), registry }))
@@ -85,10 +88,14 @@ impl Case for FindingCase {
         Ok(Box::new(self.rerun(Detail::Finding)?))
     }
 
+    fn shrink(&self, _: &CaseFile, _: ShrinkBudget, _: OnProgress<'_>) -> Result<Box<dyn Run>> {
+        Err(NO_CLUSTER.into())
+    }
+
     fn explain(&self, is_json: bool) -> Result<CommandResult> {
         let run = self.rerun(Detail::AllSteps)?;
         let mut page = run.page.clone();
-        let comparison = Reproduction::new(&self.recorded, run.header()).weigh(&mut page);
+        let comparison = Reproduction::new(&self.recorded, run.header()).report_to(&mut page);
         let mut result = explanation(&run, page, is_json);
         if !is_json {
             result.text += &comparison;
@@ -118,7 +125,7 @@ impl Run for Rerun {
         self.contents(terminal)
     }
 
-    fn story(&self) -> String {
+    fn history(&self) -> String {
         self.page.text(Terminal::NONE)
     }
 

@@ -1,4 +1,5 @@
-//! Layout of a plot.
+//! Lays out a plot from top to bottom (title, subtitle, legend, a grid of panels, notes) and draws
+//! it on a `plotters` back end.
 
 use std::cell::RefCell;
 
@@ -24,7 +25,7 @@ const SUBTITLE_SIZE: f64 = 12.5;
 const LABEL_SIZE: f64 = 11.0;
 const NOTE_SIZE: f64 = 9.5;
 const LINE_HEIGHT: f64 = 15.0;
-/// Least distance between bars that each have a tick and a value.
+/// Minimum distance between bars at which each gets its own tick and value label.
 const BAR_LABEL_WIDTH: f64 = 60.0;
 const BAR_ROW_HEIGHT: f64 = 22.0;
 
@@ -201,7 +202,8 @@ impl<B: DrawingBackend> Pen<B> {
         self.backend.borrow_mut().draw_rect(from, to, &colour.filled(), true).expect(IN_MEMORY);
     }
 
-    /// Draws a panel with margins that suit all the `aligned` ones.
+    /// Draws a panel. Its margins are wide enough for all `aligned` panels, so that their axes line
+    /// up.
     fn panel(&self, panel: &Panel, aligned: &[Panel], frame: Frame) {
         let mut top = frame.top;
         if !panel.title.is_empty() {
@@ -226,6 +228,8 @@ impl<B: DrawingBackend> Pen<B> {
         top += vertical_labels.rows as f64 * LINE_HEIGHT + 4.0;
         let inner = Frame { left, top, right, bottom: frame.bottom - 40.0 };
         let projection = PanelProjection { x: &panel.x, y: &panel.y, inner };
+        // Put a tick at each bar if the bars are far enough apart; otherwise allow one label per 74
+        // pixels.
         let (bars, max_labels) = (panel.bar_places(), ((right - left) / 74.0) as usize);
         let labels_bars = !bars.is_empty()
             && bars.is_sorted_by(|a, b| projection.x(*a) + BAR_LABEL_WIDTH < projection.x(*b));

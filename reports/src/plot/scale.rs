@@ -5,22 +5,30 @@ use stormglass_studies::sweep::grid::Unit;
 #[cfg(test)]
 mod tests;
 
+/// The range, scale and label of one axis of a panel.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Axis {
+    /// Label of the axis; may be empty.
     pub label: String,
+    /// Unit in which tick labels are formatted.
     pub unit: Unit,
     /// Whether the scale is logarithmic. Values of zero and below are then drawn at the low end.
     pub log: bool,
+    /// Lowest value shown.
     pub from: f64,
+    /// Highest value shown.
     pub to: f64,
 }
 
 impl Axis {
+    /// Creates a linear axis that covers zero and all `values`.
     pub fn linear(label: &str, unit: Unit, values: impl Iterator<Item = f64>) -> Axis {
         let log = false;
         Axis::covering(label, unit, log, values)
     }
 
+    /// Creates an axis that covers all `values`, with a margin. A linear axis includes zero. Values
+    /// that are not finite, or not positive on a logarithmic axis, are ignored.
     pub fn covering(label: &str, unit: Unit, log: bool, values: impl Iterator<Item = f64>) -> Axis {
         let values: Vec<f64> =
             values.filter(|value| value.is_finite() && (!log || *value > 0.0)).collect();
@@ -84,6 +92,8 @@ pub(super) fn ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
     linear_ticks(axis, max_labels)
 }
 
+/// Returns a tick at each multiple 1 to 9 of each power of ten. The densest set of leading digits
+/// that fits `max_labels` gets labels.
 fn log_ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
     const DIGIT_SETS: [&[u32]; 4] = [&[1, 2, 3, 4, 5, 6, 7, 8, 9], &[1, 2, 5], &[1, 3], &[1]];
     let (from, to) = (axis.from * 0.999, axis.to * 1.001); // Tolerates rounding at the ends.
@@ -115,6 +125,7 @@ fn times_power_of_ten(digit: u32, power: i32) -> f64 {
     if power < 0 { f64::from(digit) / factor } else { f64::from(digit) * factor }
 }
 
+/// Returns ticks at the smallest step of 1, 2 or 5 times a power of ten that fits `max_labels`.
 fn linear_ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
     let span = axis.to - axis.from;
     if span.is_nan() || span <= 0.0 {

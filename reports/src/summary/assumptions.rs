@@ -1,15 +1,19 @@
-//! The words for the end of the tested path.
+//! Describes the limits of a passing verdict: stubbed sources and sinks, assumed settings, and rows
+//! that were not compared.
+//!
+//! The claim is the sentence that follows "passed" on the first line of a report.
 
 use stormglass_scenarios::outcome::assumptions::Assumed;
 use stormglass_verdict::checks::Warning;
 
 use super::Report;
 use super::script_notes::{NoteKind, distinct};
-use crate::text::fates;
+use crate::text::record_outcomes;
 use crate::text::words::{plural, unless_empty};
 
 const MAX_NAMES: usize = 2;
 
+/// Joins the names, or only counts them ("3 sinks") if there are more than `MAX_NAMES`.
 fn list(names: &[&str], noun: &str) -> String {
     if names.len() > MAX_NAMES { plural(names.len() as u64, noun) } else { names.join(" and ") }
 }
@@ -35,31 +39,37 @@ pub(crate) fn scope(assumptions: &[Assumed]) -> String {
 }
 
 impl Report<'_> {
-    /// Returns the claim of a run that holds, if no sink has got a row.
+    /// Returns the claim of a run that passes, if no sink has got a row.
     pub(super) fn claim_without_rows(&self) -> Option<String> {
-        self.outcome.assumptions.iter().find(|it| matches!(it, Assumed::NoRows { .. }))?;
+        self.outcome
+            .assumptions
+            .iter()
+            .find(|assumption| matches!(assumption, Assumed::NoRows { .. }))?;
         let (guarantee, records) =
             (self.scenario.guarantee, plural(self.outcome.flow.records, "record"));
-        let claim =
-            format!("but {guarantee} is untested, because no sink got a row from {records}");
-        let harms = self.outcome.fates.harms().map(fates::describe).collect();
+        let claim = format!(
+            "but {guarantee} is untested, because no sink received a row (input: \
+                     {records})"
+        );
+        let harms = self.outcome.record_outcomes.harms().map(record_outcomes::describe).collect();
         Some([vec![claim], harms, self.untested_parts(), self.caveats()].concat().join("; "))
     }
 
-    /// Returns the claim of a run that holds, if order, clock or chance has changed its rows.
+    /// Returns the claim of a run that passes, if nondeterminism (record order, the clock or random
+    /// numbers) changed its rows.
     pub(super) fn claim_of_open_rows(&self) -> Option<String> {
-        let all = &self.outcome.assumptions;
-        let sinks = distinct(all.iter().filter_map(|assumed| match assumed {
+        let assumptions = &self.outcome.assumptions;
+        let sinks = distinct(assumptions.iter().filter_map(|assumed| match assumed {
             Assumed::OpenRows { sink, .. } => Some(sink.as_str()),
             _ => None,
         }));
         let claim = format!(
-            "each operator continues rightly from its checkpoint{}; but the rows of {} are not \
-             those without faults",
-            scope(all),
+            "each operator resumes correctly from its checkpoint{}; but the rows of {} differ from \
+             a run without faults",
+            scope(assumptions),
             list(&sinks, "sink")
         );
-        let harms = self.outcome.fates.harms().map(fates::describe).collect();
+        let harms = self.outcome.record_outcomes.harms().map(record_outcomes::describe).collect();
         (!sinks.is_empty()).then(|| {
             [vec![claim], harms, self.untested_parts(), self.caveats()].concat().join("; ")
         })
@@ -68,21 +78,22 @@ impl Report<'_> {
     /// Describes the assumptions that the first line does not state in full.
     pub(super) fn assumption_notes(&self) -> Vec<(NoteKind, String)> {
         let mut notes = Vec::new();
-        for assumed in self.outcome.assumptions.iter().filter(|_| self.outcome.findings.is_empty())
-        {
-            let kind = match assumed {
-                Assumed::Sink { reason: Some(_), .. }
-                | Assumed::OpenRows { .. }
-                | Assumed::NoRows { .. } => NoteKind::Limit,
-                Assumed::EndOfInput { .. } => NoteKind::StandIn,
-                _ => continue,
-            };
-            notes.push((kind, self.names().assumption(assumed).1));
+        if self.outcome.findings.is_empty() {
+            for assumed in self.outcome.assumptions.iter() {
+                let kind = match assumed {
+                    Assumed::Sink { reason: Some(_), .. }
+                    | Assumed::OpenRows { .. }
+                    | Assumed::NoRows { .. } => NoteKind::Limit,
+                    Assumed::EndOfInput { .. } => NoteKind::Stub,
+                    _ => continue,
+                };
+                notes.push((kind, self.names().assumption(assumed).1));
+            }
         }
         notes
     }
 
-    /// Returns the clauses of the first line on the other parts that were not tested.
+    /// Returns the remaining clauses of the verdict line about parts that were not tested.
     pub(crate) fn untested_parts(&self) -> Vec<String> {
         let mut clauses = Vec::from_iter(self.scenario.input_caveat());
         for assumed in &self.outcome.assumptions {
@@ -94,12 +105,13 @@ impl Report<'_> {
                 clauses.push(self.names().assumption(assumed).1);
             }
         }
-        let empty = Vec::from_iter(self.outcome.warnings.iter().filter_map(|it| match it {
-            Warning::NothingPublished { sink, .. } => Some(sink.0.as_str()),
-            _ => None,
-        }));
-        if !empty.is_empty() && self.outcome.published.values().any(|rows| *rows > 0) {
-            clauses.push(format!("{} got no row", list(&empty, "sink")));
+        let empty_sinks =
+            Vec::from_iter(self.outcome.warnings.iter().filter_map(|warning| match warning {
+                Warning::NothingPublished { sink, .. } => Some(sink.0.as_str()),
+                _ => None,
+            }));
+        if !empty_sinks.is_empty() && self.outcome.published.values().any(|rows| *rows > 0) {
+            clauses.push(format!("{} received no rows", list(&empty_sinks, "sink")));
         }
         clauses
     }

@@ -1,4 +1,4 @@
-//! Report section on a broken run: the invariant, the finding, the relevant events, the faults and
+//! Report section on a failed run: the invariant, the finding, the relevant events, the faults and
 //! the options.
 
 use stormglass_studies::failure::shrink::Shrinkage;
@@ -17,25 +17,29 @@ const MAX_EVENTS_IN_SHORT: usize = 4;
 pub fn section(report: &Report<'_>) -> PagePart {
     let [first, rest @ ..] = report.outcome.violations() else { return PagePart::default() };
     let (invariant, names) = (first.invariant(), report.names());
-    let verdict = if report.misses_thresholds() { "Missed" } else { "Broken" };
+    let verdict = if report.misses_thresholds() { "Missed" } else { "Failed" };
     let heading = match &first.finding {
         Finding::HazardOccurred { hazard, .. } => format!("Hazard: {}", hazard.0),
         Finding::NoCheckpoints { .. } => "Hazard: no-checkpoints".to_string(),
         Finding::UpgradeHarmed { .. } | Finding::UpgradeRefused { .. } => {
             "Hazard: upgrade".to_string()
         }
-        _ => format!("{verdict}: {}", report.invariant_name(invariant)),
+        _ => format!("{verdict}: {}", invariant.name()),
     };
     let mut part = PagePart::titled(heading);
     part.urgency = Urgency::Failure;
-    part.paragraph(&names.terms(invariant.statement()));
+    part.paragraph(&format!("Expected: {}", names.terms(invariant.statement())));
     part.gap();
-    part.paragraph(&format!("At {}: {}", words::instant(first.at), names.finding(&first.finding)));
+    part.paragraph(&format!(
+        "Detected at {}: {}",
+        words::instant(first.at),
+        names.finding(&first.finding)
+    ));
     part.verbatim(witness_events(report, first));
     part.lines(names.wrong_rows(&first.finding));
     part.gap();
     for other in rest {
-        let name = report.invariant_name(other.invariant());
+        let name = other.invariant().name();
         part.line("also", format!("{name}: {}", names.finding(&other.finding)));
         part.lines(names.wrong_rows(&other.finding));
     }
@@ -67,7 +71,7 @@ fn witness_events(report: &Report<'_>, violation: &Violation) -> String {
     out
 }
 
-/// Adds the options of the run: faults, scenario, settings, planted bugs and rare events.
+/// Adds the options of the run: faults, scenario, settings, planted bugs and buggify points.
 fn add_options(report: &Report<'_>, part: &mut PagePart) {
     let outcome = report.outcome;
     let (effective, total) = (outcome.effective_faults(), outcome.faults.len());
@@ -79,14 +83,14 @@ fn add_options(report: &Report<'_>, part: &mut PagePart) {
     let (_, settings) = report.scenario.origin.text_and_settings().unwrap_or_default();
     part.line("settings", settings.join(", "));
     for (name, times) in &outcome.reached {
-        part.line("planted", format!("{name}, reached {}", plural(*times, "time")));
+        part.line("planted", format!("bug {name}; its code ran {}", words::how_often(*times)));
     }
     let events =
-        outcome.rare_events.iter().map(|(name, times)| format!("{name} {}", count(*times)));
-    part.line("provoked", Vec::from_iter(events).join(", "));
+        outcome.buggify_points.iter().map(|(name, times)| format!("{name} {}", count(*times)));
+    part.line("buggify", Vec::from_iter(events).join(", "));
 }
 
-/// Describes how far a case was shrunk: `21 faults to 2, 60,000 records to 4,000, in 143 runs`.
+/// Describes how far a case was shrunk: `21 faults to 2; 60,000 records to 4,000; in 143 runs`.
 pub fn describe_shrinkage(shrinkage: &Shrinkage) -> String {
     let Shrinkage { runs, before, after, ended_early } = shrinkage;
     let sizes = [
@@ -95,7 +99,7 @@ pub fn describe_shrinkage(shrinkage: &Shrinkage) -> String {
         ("machine", before.machines, after.machines),
         ("task", before.tasks, after.tasks),
         ("operation", before.operations, after.operations),
-        ("rare event", before.rare_events, after.rare_events),
+        ("buggify point", before.buggify_points, after.buggify_points),
         ("planted bug", before.bugs, after.bugs),
     ];
     let mut parts = Vec::new();
@@ -106,5 +110,5 @@ pub fn describe_shrinkage(shrinkage: &Shrinkage) -> String {
         parts.push("nothing could be removed".to_string());
     }
     let limit_note = if *ended_early { " (limit reached)" } else { "" };
-    format!("{}, in {}{limit_note}", parts.join(", "), plural(*runs, "run"))
+    format!("{}; in {}{limit_note}", parts.join("; "), plural(*runs, "run"))
 }

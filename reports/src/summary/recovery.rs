@@ -15,7 +15,7 @@ const BAR_MARGIN: usize = 44;
 /// Name and bar symbol of each of the six recovery phases.
 pub const PHASES: [(&str, char); 6] = [
     ("detection", '░'),
-    ("decision", '▒'),
+    ("rescheduling", '▒'),
     ("restore", '▓'),
     ("replay", '█'),
     ("catch-up", '▄'),
@@ -23,7 +23,7 @@ pub const PHASES: [(&str, char); 6] = [
 ];
 /// Names of the phases in style sheets and metrics.
 pub const PHASE_IDS: [&str; 6] =
-    ["detection", "decision", "restore", "replay", "catch-up", "commit-wait"];
+    ["detection", "rescheduling", "restore", "replay", "catch-up", "commit-wait"];
 
 impl Report<'_> {
     pub(crate) fn restarts_section(&self) -> PagePart {
@@ -55,7 +55,7 @@ impl Report<'_> {
         };
         let fault = text::fault_of_longest(self.outcome);
         let mut part = PagePart::titled(format!("Recovery time: {time_text}{fault}{longest}"));
-        let harmless = recoveries.is_empty().then_some("no output was later than without faults");
+        let harmless = recoveries.is_empty().then_some("no output was delayed by the faults");
         if let Some(note) = time.unknown().map(text::unknown_reason).or(harmless) {
             part.paragraph(note);
         }

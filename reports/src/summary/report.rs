@@ -13,15 +13,21 @@ use crate::text::words::Names;
 /// A finished run, with the options for rendering it.
 #[derive(Clone, Copy, Debug)]
 pub struct Report<'a> {
+    /// The scenario, with the settings that the seed drew.
     pub scenario: &'a Scenario,
+    /// The topology of the job; after an upgrade, that of the last deployment.
     pub topology: &'a Topology,
+    /// The verdict and the measurements of the run.
     pub outcome: &'a RunOutcome,
     /// Command that repeats the run.
     pub rerun_command: &'a str,
+    /// Whether to include the timeline of control-plane events.
     pub show_timeline: bool,
     /// Whether a case was saved that may read its input files.
     pub has_usable_case: bool,
+    /// Width, colours and verbosity of the output.
     pub terminal: Terminal,
+    /// How far the case was shrunk; `None` if it was not.
     pub shrunk: Option<Shrinkage>,
 }
 
@@ -54,6 +60,7 @@ impl<'a> Report<'a> {
         Report::new(&setup.scenario, &setup.topology, outcome, rerun_command)
     }
 
+    /// Returns the resolver from process and task ids to display names.
     pub fn names(&self) -> Names<'_> {
         // The components of an upgrade belong to two scripts.
         let script = self.scenario.origin.script().filter(|_| self.outcome.upgrades.is_empty());
@@ -61,16 +68,6 @@ impl<'a> Report<'a> {
             trace: self.outcome.trace.as_deref(),
             script,
             ..Names::new(self.scenario, self.topology)
-        }
-    }
-
-    /// Names a broken invariant. A short report on a script does so in plain words.
-    pub(crate) fn invariant_name(&self, invariant: Invariant) -> &'static str {
-        let is_plain = self.scenario.origin.script().is_some() && !self.terminal.is_verbose();
-        match invariant {
-            Invariant::StateEqualsOracle if is_plain => "wrong state",
-            Invariant::OutputEqualsOracle if is_plain => "wrong rows",
-            _ => invariant.name(),
         }
     }
 

@@ -1,10 +1,14 @@
 //! Notes on a SQL script: its tables, and its differences from the job that ran.
+//!
+//! The planner attaches notes to a script: a `Stub` for a part that is replaced by a simpler one, a
+//! `Cut` for a value that is reduced to the limits of the simulation, and `PassedOver` for an
+//! option that is ignored.
 
 use std::ops::Range;
 
 use stormglass_flink_rules::script_hazards;
-use stormglass_flink_rules::stand_ins::ignored_recovery_options;
 use stormglass_flink_rules::starts_at_end;
+use stormglass_flink_rules::stubs::ignored_recovery_options;
 use stormglass_format::problem::source_map::ScriptPlace;
 use stormglass_format::scenario::{
     InputSource, MAX_SCRIPT_INTERVAL, Scenario, ScenarioScript, TableOrigin,
@@ -15,10 +19,9 @@ use crate::page::{LABEL_WIDTH, WIDTH, columns};
 use crate::report::{Page, Urgency};
 use crate::text::words::{join_with_and, plural};
 
-/// Width of the text behind a label, in columns.
+/// Width of the text after a label, in columns.
 const ROOM: usize = WIDTH - LABEL_WIDTH;
-pub(crate) const STAND_INS_AND_CUTS: &[ScriptNoteKind] =
-    &[ScriptNoteKind::StandIn, ScriptNoteKind::Cut];
+pub(crate) const STUBS_AND_CUTS: &[ScriptNoteKind] = &[ScriptNoteKind::Stub, ScriptNoteKind::Cut];
 
 /// The kind of a line in a short report.
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +32,7 @@ pub(crate) enum NoteKind {
     Error,
     Limit,
     Assumed,
-    StandIn,
+    Stub,
     Ignored,
 }
 
@@ -42,7 +45,7 @@ impl NoteKind {
             Self::Error => "error",
             Self::Limit => "limit",
             Self::Assumed => "assumed",
-            Self::StandIn => "stand-in",
+            Self::Stub => "stub",
             Self::Ignored => "ignored",
         }
     }
@@ -76,10 +79,10 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
     let spans = [parsed.options.checkpoint_interval(), parsed.options.min_pause()];
     if spans.iter().flatten().any(|span| *span > MAX_SCRIPT_INTERVAL) {
         let text = format!(
-            "the interval and pause of checkpoints are cut to {MAX_SCRIPT_INTERVAL}, \
+            "the checkpoint interval and pause are capped at {MAX_SCRIPT_INTERVAL}, \
              unless keys such as `checkpoint.interval` set them"
         );
-        lines.push(("stand-in", text));
+        lines.push(("stub", text));
     }
     for (first, topic) in scenario.script_topics() {
         let InputSource::Rows { count, .. } = topic.source else { continue };
@@ -89,8 +92,7 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
         let remedy = format!("`topics.{}.rows.count` sets their number", first.name);
         let is_json = first.format.as_ref().is_some_and(|format| format.name == "json");
         for table in script.sources().into_iter().filter(|source| source.storage == first.storage) {
-            let mut note =
-                |text| lines.push(("stand-in", format!("table `{}`: {text}", table.name)));
+            let mut note = |text| lines.push(("stub", format!("table `{}`: {text}", table.name)));
             if let Ok(Some(rows)) = generator_rows(table)
                 && rows as u64 > count
             {
@@ -104,11 +106,14 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
             }
         }
     }
+    // Remove from each note's list the options that the run does simulate.
     let followed = followed(scenario);
     for (label, text) in located(parsed) {
         let (place, list) = text.rsplit_once(": ").expect("it is located");
         let rest = Vec::from_iter(list.split(", ").filter(|key| !followed.contains(key)));
-        lines.extend((!rest.is_empty()).then(|| (label, format!("{place}: {}", rest.join(", ")))));
+        if !rest.is_empty() {
+            lines.push((label, format!("{place}: {}", rest.join(", "))));
+        }
     }
     lines.extend(ignored_start(parsed).map(|text| ("warning", text)));
     let inputs = scenario.unsimulated();
@@ -122,7 +127,8 @@ pub(crate) fn lines(scenario: &Scenario) -> Vec<(&'static str, String)> {
 }
 
 /// Returns the labelled notes of a short report. Notes of one kind are merged, except for warnings.
-/// `replaced` has the kinds of notes that count as stand-ins.
+/// `replaced` lists the kinds of notes that count as stubs, and `followed` the options that a run
+/// simulates, which are not reported as ignored.
 pub(crate) fn brief(
     parsed: &ScenarioScript,
     replaced: &[ScriptNoteKind],
@@ -130,7 +136,7 @@ pub(crate) fn brief(
 ) -> Vec<(NoteKind, String)> {
     let mut lines =
         Vec::from_iter(warnings(parsed).into_iter().map(|text| (NoteKind::Warning, text)));
-    lines.extend(stand_ins(parsed, replaced).map(|text| (NoteKind::StandIn, text)));
+    lines.extend(stubs(parsed, replaced).map(|text| (NoteKind::Stub, text)));
     lines.extend(passed_over(parsed, followed).map(|text| (NoteKind::Ignored, text)));
     lines
 }
@@ -138,7 +144,7 @@ pub(crate) fn brief(
 /// Adds labelled lines such as those of [`brief`].
 pub(crate) fn add(page: &mut Page, lines: &[(NoteKind, String)]) {
     for (kind, text) in lines {
-        let is_note = matches!(kind, NoteKind::Assumed | NoteKind::StandIn | NoteKind::Ignored);
+        let is_note = matches!(kind, NoteKind::Assumed | NoteKind::Stub | NoteKind::Ignored);
         page.line(if is_note { Urgency::Note } else { Urgency::Warning }, kind.label(), text);
     }
 }
@@ -147,9 +153,9 @@ pub(crate) fn add(page: &mut Page, lines: &[(NoteKind, String)]) {
 pub(crate) fn located(parsed: &ScenarioScript) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     for (kind, label) in [
-        (ScriptNoteKind::Cut, "stand-in"),
-        (ScriptNoteKind::StandIn, "stand-in"),
-        (ScriptNoteKind::PassedOver, "passed over"),
+        (ScriptNoteKind::Cut, "stub"),
+        (ScriptNoteKind::Stub, "stub"),
+        (ScriptNoteKind::PassedOver, "ignored"),
         (ScriptNoteKind::Version, "release"),
     ] {
         for note in parsed.notes().filter(|note| note.kind == kind) {
@@ -164,13 +170,16 @@ fn warnings(parsed: &ScenarioScript) -> Vec<String> {
         (NoteTopic::OnConflict, _) => {
             Some("Flink 2.3 needs ON CONFLICT here, such as DO DEDUPLICATE".to_string())
         }
-        (NoteTopic::LikelyMistake, _) => Some(format!("no effect of {}", note.text)),
+        (NoteTopic::LikelyError, _) => Some(format!("ignoring {}", note.text)),
         (_, ScriptNoteKind::Version) => Some(note.text.clone()),
         _ => None,
     };
     let notes = parsed.notes();
-    let found = notes.filter_map(|note| Some((warning(note)?, note.location.clone())));
-    with_lines(parsed, found).into_iter().map(|(text, lines)| format!("{lines}: {text}")).collect()
+    let located_texts = notes.filter_map(|note| Some((warning(note)?, note.location.clone())));
+    with_lines(parsed, located_texts)
+        .into_iter()
+        .map(|(text, lines)| format!("{lines}: {text}"))
+        .collect()
 }
 
 /// Warns of sources that skip existing records in Flink, but not in a run.
@@ -185,7 +194,7 @@ pub(super) fn ignored_start(parsed: &ScenarioScript) -> Option<String> {
     })
 }
 
-fn stand_ins(parsed: &ScenarioScript, kinds: &[ScriptNoteKind]) -> Option<String> {
+fn stubs(parsed: &ScenarioScript, kinds: &[ScriptNoteKind]) -> Option<String> {
     let replaced = parsed.notes().filter(|note| kinds.contains(&note.kind));
     let texts = replaced.map(|note| match &note.topic {
         NoteTopic::TablePart(text) => text.clone(),
@@ -194,7 +203,7 @@ fn stand_ins(parsed: &ScenarioScript, kinds: &[ScriptNoteKind]) -> Option<String
     first_that_fit(distinct(texts), ROOM * 7 / 4)
 }
 
-/// Returns the options that the planner passes over, and that a run follows.
+/// Returns the options that the planner ignores but a run simulates.
 pub(crate) fn followed(scenario: &Scenario) -> &'static [&'static str] {
     let mut tables = scenario.script_topics().into_iter();
     match tables.any(|(table, _)| scenario.auto_commit(&table.name).is_some()) {
@@ -209,48 +218,50 @@ pub(crate) fn followed(scenario: &Scenario) -> &'static [&'static str] {
     }
 }
 
+/// Summarizes the ignored options in one line, except for the `followed` ones.
 fn passed_over(parsed: &ScenarioScript, followed: &[&str]) -> Option<String> {
     let notes = parsed.notes();
     let notes = notes.filter(|note| note.kind == ScriptNoteKind::PassedOver);
     let tables = notes.clone().filter(|note| note.topic == NoteTopic::TableOptions).count() as u64;
     let options =
-        (tables > 0).then(|| format!("addresses or other options of {}", plural(tables, "table")));
+        (tables > 0).then(|| format!("some connector options of {}", plural(tables, "table")));
     let others = notes.filter(|note| note.topic == NoteTopic::Other).map(|note| note.text.clone());
     let mut keys = ignored_recovery_options(&parsed.script().job);
     keys.retain(|key| !followed.contains(key));
     let keys = Vec::from_iter(keys).join(", ");
-    let recovery = (tables > 0 && !keys.is_empty()).then(|| format!("options of recovery: {keys}"));
+    let recovery = (tables > 0 && !keys.is_empty()).then(|| format!("recovery options: {keys}"));
     first_that_fit(distinct(recovery.into_iter().chain(options).chain(others)), ROOM)
 }
 
 /// Lists the hazards that the plan shows, whether or not they occur in a run.
 pub(super) fn risks(parsed: &ScenarioScript) -> Option<String> {
     let hazards = script_hazards(parsed.script()).into_iter();
-    let found = hazards.map(|it| (it.kind.name().to_string(), it.location));
-    let kinds =
-        with_lines(parsed, found).into_iter().map(|(kind, lines)| format!("{kind} in {lines}"));
+    let located_kinds = hazards.map(|hazard| (hazard.kind.name().to_string(), hazard.location));
+    let kinds = with_lines(parsed, located_kinds)
+        .into_iter()
+        .map(|(kind, lines)| format!("{kind} in {lines}"));
     let kinds = kinds.reduce(|list, kind| format!("{list}; {kind}"))?;
-    Some(format!("{kinds} can make rows wrong; `check` tries that"))
+    Some(format!("{kinds} may cause wrong rows; run `check` to find out"))
 }
 
-/// Returns each text once, with all its lines: `lines 3 and 8`.
+/// Returns each distinct text with the script lines at which it occurs: `lines 3 and 8`.
 pub(crate) fn with_lines(
     parsed: &ScenarioScript,
-    found: impl Iterator<Item = (String, Range<usize>)>,
+    located_texts: impl Iterator<Item = (String, Range<usize>)>,
 ) -> Vec<(String, String)> {
-    let mut found = Vec::from_iter(found);
-    found.sort_by_key(|(_, location)| parsed.place(location));
+    let mut located_texts = Vec::from_iter(located_texts);
+    located_texts.sort_by_key(|(_, location)| parsed.place(location));
     let locate = |text: &String| {
-        let equal = found.iter().filter(|(other, _)| other == text);
+        let equal = located_texts.iter().filter(|(other, _)| other == text);
         let locations = Vec::from_iter(equal.map(|(_, location)| location));
         let places = Vec::from_iter(locations.iter().map(|location| parsed.place(location)));
         let lines = lines_text(places.iter(), &|lines| join_with_and(lines));
         (text.clone(), lines + &parsed.sinks_at(&locations))
     };
-    distinct(found.iter().map(|(text, _)| text)).into_iter().map(locate).collect()
+    distinct(located_texts.iter().map(|(text, _)| text)).into_iter().map(locate).collect()
 }
 
-/// Names places file by file. `join` lists the lines of one file.
+/// Formats script locations, grouped by file. `join` lists the lines of one file.
 pub(crate) fn lines_text<'a>(
     places: impl Iterator<Item = &'a ScriptPlace>,
     join: &dyn Fn(&[String]) -> String,
@@ -265,14 +276,15 @@ pub(crate) fn lines_text<'a>(
     Vec::from_iter(files).join(", ")
 }
 
+/// Removes duplicates, and keeps the order of first appearance.
 pub(crate) fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
-    let mut kept = Vec::new();
+    let mut unique = Vec::new();
     for item in items {
-        if !kept.contains(&item) {
-            kept.push(item);
+        if !unique.contains(&item) {
+            unique.push(item);
         }
     }
-    kept
+    unique
 }
 
 /// Joins the texts that fit into `width` columns, at least one, and counts the others.

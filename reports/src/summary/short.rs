@@ -16,12 +16,12 @@ use super::checkpoints;
 use super::report::Report;
 use super::script_notes::{self, NoteKind, distinct};
 use crate::report::{Page, PagePart, Urgency};
-use crate::text::words::{self, count, join_with_and, plural, unless_empty};
+use crate::text::words::{self, count, join_with_and, plural, plural_or_no, unless_empty};
 use crate::text::{recovery, rows, script};
 
-/// Number of lines up to which rows fill the report on a script.
+/// Line budget of the report on a script. Result rows use the lines that are left.
 const SCRIPT_LINES: usize = 15;
-/// The same for any other job, whose report is also about the cluster.
+/// Line budget of the report on any other job, which also describes the cluster.
 const TOPOLOGY_LINES: usize = 25;
 /// Maximum number of faults that are listed one by one.
 const MAX_LISTED_FAULTS: usize = 6;
@@ -31,8 +31,9 @@ const MAX_NAMED_KINDS: usize = 2;
 const NOTABLE_COMMIT_WAIT: Span = Span::secs(10);
 
 impl Report<'_> {
+    /// Adds the sections of the short report. Result rows fill what is left of the line budget.
     pub(super) fn add_essentials(&self, page: &mut Page) {
-        page.add(self.findings());
+        page.add(self.findings(self.outcome.verdict == Verdict::Failed));
         script_notes::add(page, &self.warning_notes());
         let (mut facts, budget) = match self.scenario.origin.script() {
             Some(parsed) => {
@@ -40,7 +41,7 @@ impl Report<'_> {
                     page,
                     &script_notes::brief(
                         parsed,
-                        script_notes::STAND_INS_AND_CUTS,
+                        script_notes::STUBS_AND_CUTS,
                         script_notes::followed(self.scenario),
                     ),
                 );
@@ -64,24 +65,30 @@ impl Report<'_> {
         }
     }
 
-    pub(crate) fn findings(&self) -> PagePart {
-        // The headline has the whole finding of a threshold.
+    /// Lists the violations. If one `is_in_headline`, it comes first, with only its time and rows.
+    pub(crate) fn findings(&self, is_in_headline: bool) -> PagePart {
+        // Missed thresholds are already described in full in the headline.
         let violations = if self.misses_thresholds() { &[][..] } else { self.outcome.violations() };
         let (names, mut part) = (self.names(), PagePart::new(Urgency::Failure));
-        for Violation { finding, at, .. } in violations {
+        let mut ordered = Vec::from_iter(violations);
+        if is_in_headline && !ordered.is_empty() {
+            ordered[..=self.headline_violation()].rotate_right(1);
+        }
+        for (index, Violation { finding, at, .. }) in ordered.into_iter().enumerate() {
             if let Some(lines) = self.hazard(finding) {
                 part.lines(lines);
                 continue;
             }
-            let time = match finding.invariant() {
-                Invariant::ExpectedRows => String::new(),
-                _ => format!("at {}: ", words::instant(*at)),
-            };
-            part.line("found", time + &names.finding(finding));
+            let has_time = finding.invariant() != Invariant::ExpectedRows;
+            let time = has_time.then(|| format!("at {}", words::instant(*at)));
+            let sentence = (index > 0 || !is_in_headline).then(|| names.finding(finding));
+            let text = Vec::from_iter(time.into_iter().chain(sentence)).join(": ");
+            part.line(if index == 0 { "detected" } else { "also" }, text);
             part.lines(names.wrong_rows(finding));
         }
-        let needs_analysis =
-            |it: &Violation| !matches!(it.invariant(), Invariant::Hazard | Invariant::ExpectedRows);
+        let needs_analysis = |violation: &Violation| {
+            !matches!(violation.invariant(), Invariant::Hazard | Invariant::ExpectedRows)
+        };
         let next = violations.iter().any(needs_analysis).then_some(match self.shrunk {
             _ if !self.has_usable_case => {
                 "`explain` the job with the same inputs and seed, to see the cause"
@@ -118,12 +125,12 @@ impl Report<'_> {
 
     fn warning_notes(&self) -> Vec<(NoteKind, String)> {
         let (outcome, names) = (self.outcome, self.names());
-        let uncompared = outcome.uncompared().filter(|_| outcome.verdict == Verdict::Holds);
+        let uncompared = outcome.uncompared().filter(|_| outcome.verdict == Verdict::Passed);
         let inputs = self.scenario.unsimulated();
-        // The reason why a run is not judged has the input or the error already.
-        let is_judged = outcome.unjudged().is_none();
-        let left_out = inputs.iter().filter(|_| is_judged);
-        let errors = outcome.errors.iter().filter(|_| is_judged);
+        // The verdict line of an inconclusive run already names the input or the error.
+        let is_conclusive = outcome.inconclusive_reason().is_none();
+        let left_out = inputs.iter().filter(|_| is_conclusive);
+        let errors = outcome.errors.iter().filter(|_| is_conclusive);
         let start = self.scenario.origin.script().and_then(script_notes::ignored_start);
         let warnings = outcome.warnings.iter().map(|warning| names.warning(warning)).chain(start);
         let mut notes = Vec::from_iter(warnings.map(|text| (NoteKind::Warning, text)));
@@ -145,8 +152,9 @@ impl Report<'_> {
     }
 
     fn expected_rows(&self) -> Option<String> {
-        let checks = self.outcome.checks.iter().filter(|_| self.outcome.verdict == Verdict::Holds);
-        let ran = checks.filter(|it| it.check == CheckKind::ExpectedRows && it.skipped.is_none());
+        let checks = self.outcome.checks.iter().filter(|_| self.outcome.verdict == Verdict::Passed);
+        let ran = checks
+            .filter(|check| check.check == CheckKind::ExpectedRows && check.skipped.is_none());
         let sinks = Vec::from_iter(ran.filter_map(|facts| facts.subject.clone()));
         let results = self.outcome.results.iter().filter(|result| sinks.contains(&result.sink));
         let mut deviations = results.flat_map(|result| &result.deviations);
@@ -169,6 +177,7 @@ impl Report<'_> {
         part
     }
 
+    /// Returns a note if skipping idle time has left heartbeat losses untested.
     fn skipped_losses(&self) -> Vec<String> {
         let quiet = self.outcome.quiet;
         let time = words::span(quiet.skipped);
@@ -180,13 +189,13 @@ impl Report<'_> {
     fn inputs(&self) -> Vec<String> {
         let topics = self.scenario.script_topics();
         let names = |origin: TableOrigin<'_>| {
-            let own = topics.iter().filter(|(table, topic)| {
+            let matching = topics.iter().filter(|(table, topic)| {
                 !table.is_internal && self.scenario.origin_of(table, topic) == origin
             });
-            let tables = Vec::from_iter(own.map(|(table, _)| table.name.clone()));
+            let tables = Vec::from_iter(matching.map(|(table, _)| table.name.clone()));
             match tables.len() {
                 0 => None,
-                all @ 3.. if all == topics.len() => Some(format!("all {all} tables")),
+                number @ 3.. if number == topics.len() => Some(format!("all {number} tables")),
                 _ => Some(join_with_and(&tables)),
             }
         };
@@ -197,7 +206,7 @@ impl Report<'_> {
         generated.into_iter().chain(written).collect()
     }
 
-    /// States the keys that only generated rows repeat.
+    /// States which keys are assumed to be unique, although generated rows could repeat them.
     fn assumed_keys(&self) -> Option<String> {
         let oracle = JobOracle::of(self.topology)?;
         let keys = oracle.sinks.iter().flat_map(|sink| self.scenario.assumed_keys(&sink.plan));
@@ -206,13 +215,15 @@ impl Report<'_> {
             .reduce(|a, b| format!("{a}; {b}"))
     }
 
+    /// Describes how the arrival times of the sample records were chosen, and over what time they
+    /// are replayed.
     fn pace(&self) -> Option<String> {
         let input = &self.outcome.input;
         let describe = |source: &PaceSource| {
             let tables = input.pace.iter().filter(|(_, other)| *other == source);
             let tables = join_with_and(&Vec::from_iter(tables.map(|(table, _)| table.clone())));
             match source {
-                PaceSource::Timestamps => format!("{tables} by the times of records"),
+                PaceSource::Timestamps => format!("{tables} by record timestamps"),
                 PaceSource::Column(column) => format!("{tables} by `{column}`"),
                 PaceSource::Start => format!("{tables} at the start"),
                 PaceSource::Spread => format!("{tables} spread evenly"),
@@ -224,8 +235,10 @@ impl Report<'_> {
         let is_scaled = input.duration < input.recorded
             || input.duration.scale(1, 2) > input.recorded.max(RecordedPace::FIRST_ARRIVAL);
         let length = match input.recorded.is_zero() {
-            true => format!("the samples have no rising times, and pass in {simulated}"),
-            false if is_scaled => format!("{recorded} of samples, in {simulated}"),
+            true => format!(
+                "the samples have no increasing timestamps, and are replayed in {simulated}"
+            ),
+            false if is_scaled => format!("{recorded} of samples, replayed in {simulated}"),
             false => format!("{recorded} of samples"),
         };
         (!sources.is_empty()).then(|| format!("{length}: {sources}"))
@@ -238,7 +251,7 @@ impl Report<'_> {
         let place = match titles.len() {
             0 => return None,
             1 => titles[0].clone(),
-            all => format!("{} and {} more", titles[0], all - 1),
+            number => format!("{} and {} more", titles[0], number - 1),
         };
         Some(format!("{} at {place}", plural(self.outcome.flow.late, "record")))
     }
@@ -246,7 +259,7 @@ impl Report<'_> {
     fn fault_summary(&self) -> String {
         let faults = &self.outcome.faults;
         if faults.is_empty() {
-            return "none".to_string();
+            return "none injected".to_string();
         }
         let effective = faults.iter().filter(|fault| fault.took_effect);
         let kinds = distinct(effective.map(|fault| fault.planned.kind()));
@@ -256,7 +269,7 @@ impl Report<'_> {
             self.outcome.effective_faults(),
             faults.len(),
             unless_empty(" (", &kinds, ")"),
-            plural(self.outcome.restarts.len() as u64, "restart")
+            plural_or_no(self.outcome.restarts.len() as u64, "restart")
         )
     }
 
@@ -275,18 +288,25 @@ impl Report<'_> {
         part.each("latency", (samples > 0).then_some(latency));
         part.each("busiest", self.bottleneck());
         part.each("late", self.late_records());
-        part.each("effects", effects);
+        part.each("delivery", effects);
         part
     }
 
     fn recovery_summary(&self) -> Option<String> {
         let time = self.outcome.recovery_time;
+        let restarts = self.outcome.restarts.len() as u64;
+        let mut totals = plural_or_no(restarts, "restart");
+        if self.outcome.flow.replayed > 0 {
+            totals += &format!(", {} replayed", plural(self.outcome.flow.replayed, "record"));
+        }
         let longest = match time.unknown() {
             Some(why) => format!("time unknown: {}", recovery::unknown_reason(why)),
-            None => format!("took up to {}", words::span(time.known()?)),
+            None => match time.known()? {
+                longest if !longest.is_zero() => format!("took up to {}", words::span(longest)),
+                _ if restarts == 0 && self.outcome.upgrades.is_empty() => return Some(totals),
+                _ => "delayed no output".into(),
+            },
         };
-        let restarts = plural(self.outcome.restarts.len() as u64, "restart");
-        let replayed = plural(self.outcome.flow.replayed, "record");
         let phases = self.outcome.longest_recovery().map(|recovery| recovery.phases());
         let wait = match phases {
             Some([.., wait]) if wait < NOTABLE_COMMIT_WAIT => String::new(),
@@ -297,8 +317,7 @@ impl Report<'_> {
             _ => String::new(),
         };
         let fault = recovery::fault_of_longest(self.outcome);
-        let mut parts =
-            vec![format!("{longest}{fault}{wait}; in all {restarts}, {replayed} replayed")];
+        let mut parts = vec![format!("{longest}{fault}{wait}"), totals];
         parts.extend(recovery::upgrade_notes(self.outcome));
         Some(parts.join("; "))
     }

@@ -1,7 +1,7 @@
-//! The two snapshots of a run: its rows, and the story of its faults and recoveries.
+//! The two snapshots of a run: its rows, and the history of its faults and recoveries.
 //!
-//! A small change of a job should change few lines. So no line is aligned with another, the story
-//! has an order but no instants, and its durations are rounded.
+//! A small change to a job should change few lines. Therefore column widths do not depend on the
+//! data, the history is ordered but has no timestamps, and its durations are rounded.
 
 use stormglass_scenarios::outcome::{FaultOutcome, RecoveryFacts, RunOutcome};
 use stormglass_sim::time::{Instant, Span};
@@ -28,10 +28,11 @@ pub(crate) fn rows(outcome: &RunOutcome) -> String {
 }
 
 /// Returns the faults, operations, elections, restarts and recoveries in order, and the verdict.
-pub(crate) fn story(report: &Report<'_>) -> String {
+pub(crate) fn history(report: &Report<'_>) -> String {
     let (outcome, names) = (report.outcome, report.names());
     let mut events = Vec::new();
-    // At the same instant, an election is the trigger of a fault, and a restart is its effect.
+    // The sort below is stable, so this order decides ties: an election can trigger a fault at the
+    // same instant, and a restart is the effect of one.
     for leader in &outcome.leaders.terms {
         let text = format!("{} leads in term {}", names.node(leader.node), leader.term.0);
         events.push((leader.elected, line("election", &text)));
@@ -88,7 +89,8 @@ fn recovery_line(recovery: &RecoveryFacts) -> String {
     line("recovery", &format!("from {cause} in {time}{phases}"))
 }
 
-/// Lists all numbers of checkpoints in one line, because one more checkpoint shifts the later ones.
+/// Puts all checkpoint counts and ids on one line, because one additional checkpoint changes all
+/// later ids.
 fn checkpoints_line(outcome: &RunOutcome) -> String {
     let restored = outcome.restarts.iter().filter_map(|restart| restart.checkpoint);
     let restored = Vec::from_iter(restored.map(|id| format!("chk{id}"))).join(", ");

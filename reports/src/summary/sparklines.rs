@@ -100,7 +100,8 @@ pub fn sparkline(values: &[u64]) -> String {
     let max = u128::from(values.iter().copied().max().unwrap_or(0).max(1));
     let block = |value: &u64| match *value {
         0 => ' ',
-        // 8 * sqrt(share) = sqrt(64 * share).
+        // The height in eighths is 8 * sqrt(value / max), computed in integers as sqrt(64 * value /
+        // max).
         value => BLOCKS[((u128::from(value) * 64).div_ceil(max) - 1).isqrt() as usize],
     };
     values.iter().map(block).collect()

@@ -7,9 +7,9 @@
 //! columns = a cell for each node: "." or, in the one that the event happens to, its sign
 //! ```
 //!
-//! Nodes are in machine order: `c` coordinators, `b` broker, `s` stores, `r` receiver, `w` workers.
-//! Supervisors (`u`), clients (`q`), query clients (`k`) and the operator (`o`) appear only if they
-//! have an event. `LEGEND` has the symbols.
+//! Nodes are in machine order: `c` coordinators, `b` broker, `s` stores, `r` sink system, `w`
+//! workers. Supervisors (`u`), clients (`q`), query clients (`k`) and the operator (`o`) appear
+//! only if they have an event. `LEGEND` has the symbols.
 //!
 //! Consecutive events with the same node, symbol and text share one line, with a count. Task
 //! restores are counted per worker, even if several workers interleave.
@@ -40,20 +40,22 @@ const LEGEND: [&str; 10] = [
     "(  a checkpoint is triggered   )  it is complete             x  it is aborted",
     "^  tasks are restored          |  a service is fenced        -  it refuses an old generation",
     "t  a transaction is aborted    e  the end of a partition     o  anything else",
-    "v  a vote is granted           E  a leader is elected        L  it takes up its duties",
+    "v  a vote is granted           E  a leader is elected        L  it starts to lead",
     "d  it steps down               <  a coordinator is back      m  the membership changes",
-    "i  the checkpoint interval     f  a generation is given up   S  the job ends with a savepoint",
-    "$  a transaction steps on      ~  tuples are saved         #  input or outputs are gone",
+    "i  the interval changes        f  a generation fails         S  the job ends with a savepoint",
+    "$  a transaction advances      ~  tuples are saved          #  input or outputs are lost",
 ];
 
 /// An observation or fault, as shown in the timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimelineEvent {
+    /// Virtual time of the event.
     pub at: Instant,
     /// Node that the event affects; `None` for a fault whose target was no process at the time.
     pub node: Option<NodeId>,
     /// Symbol from the legend.
     pub symbol: char,
+    /// One line of text, without the time.
     pub description: String,
     /// Number of the simulator event; `None` for a fault.
     pub event: Option<u64>,
@@ -67,6 +69,7 @@ struct Line {
     last_at: Instant,
 }
 
+/// Renders the timeline with its legend. The run must have recorded its control events.
 pub fn section(report: &Report<'_>) -> PagePart {
     let names = report.names();
     let events = collect_events(report);
@@ -125,6 +128,8 @@ pub fn collect_events(report: &Report<'_>) -> Vec<TimelineEvent> {
     events
 }
 
+/// Merges consecutive equal events into one line. A restore (`^`) merges with any equal line in the
+/// current run of restores.
 fn fold_repeats(events: Vec<TimelineEvent>) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     for entry in events {
@@ -221,7 +226,7 @@ fn all_nodes(places: &ClusterLayout) -> Vec<NodeId> {
         Role::Coordinator,
         Role::Broker,
         Role::Store,
-        Role::Receiver,
+        Role::SinkSystem,
         Role::Table,
         Role::Service,
         Role::Supervisor,
@@ -254,7 +259,7 @@ fn column_heading(places: &ClusterLayout, node: NodeId) -> String {
         Role::Coordinator => 'c',
         Role::Broker => 'b',
         Role::Store => 's',
-        Role::Receiver => 'r',
+        Role::SinkSystem => 'r',
         Role::Supervisor => 'u',
         Role::Worker => 'w',
         Role::Client => 'q',
@@ -265,7 +270,7 @@ fn column_heading(places: &ClusterLayout, node: NodeId) -> String {
         Role::Service => 'x',
     };
     match role {
-        Role::Receiver | Role::Operator => letter.into(),
+        Role::SinkSystem | Role::Operator => letter.into(),
         Role::Broker | Role::Store if places.node(role, 2).is_none() => letter.into(),
         _ => format!("{letter}{number}"),
     }

@@ -66,6 +66,7 @@ impl Rows {
         selected
     }
 
+    /// Returns the rows for which `keep` is true, in the same order.
     #[must_use]
     pub fn filter(&self, keep: impl Fn(&PublishedRow) -> bool) -> Rows {
         let rows = self.rows.iter().filter(|row| keep(row)).cloned().collect();
@@ -166,9 +167,9 @@ impl TestRun {
         snapshot::rows(&self.outcome)
     }
 
-    /// Returns the text that `run --story` prints: each fault, election, restart and recovery in
+    /// Returns the text that `run --history` prints: each fault, election, restart and recovery in
     /// order, with rounded durations, then the restored checkpoints and the verdict.
-    pub fn story_snapshot(&self) -> &str {
-        &self.story
+    pub fn history_snapshot(&self) -> &str {
+        &self.history
     }
 }

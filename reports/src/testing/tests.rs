@@ -31,7 +31,7 @@ fn a_page_is_what_the_command_prints() {
     let simulation = Simulation::set("word-count", &SMALL);
     let run = simulation.run(3);
     assert_eq!(run.page, simulation.run(3).page);
-    assert!(run.page.starts_with("holds: exactly-once, 5,000 records"), "{}", run.page);
+    assert!(run.page.starts_with("passed: exactly-once, 5,000 records"), "{}", run.page);
     assert!(run.page.contains(&run.outcome.digest.to_string()));
     let rerun_command = "run word-count --seed 3 --set input.words.count=5000\n";
     assert!(run.page.ends_with(rerun_command), "{}", run.page);
@@ -50,10 +50,10 @@ fn an_unknown_sink_or_field_is_named_with_the_nearest_one() {
 }
 
 #[test]
-fn a_mistake_is_reported_as_on_the_command_line() {
+fn an_error_is_reported_as_on_the_command_line() {
     let text = panic_message(|| drop(Simulation::load("word-cuont")));
     assert!(text.contains("did you mean `word-count`?"), "{text}");
-    let text = panic_message(|| Simulation::set("word-count", &SMALL).holds(3..3));
+    let text = panic_message(|| Simulation::set("word-count", &SMALL).passes(3..3));
     assert_eq!(text, "there is no seed in 3..3");
 }
 
@@ -67,7 +67,7 @@ fn a_missed_threshold_fails_a_run_its_case_and_a_campaign() {
     assert!(run.page.contains(", threshold < 1ms\n"), "{}", run.page);
     let [missed] = run.outcome.violations() else { panic!("{:?}", run.outcome.findings) };
     assert_eq!(missed.subject.to_string(), "latency.p99");
-    assert_eq!(ExitStatus::from(run.outcome.verdict), ExitStatus::Broken);
+    assert_eq!(ExitStatus::from(run.outcome.verdict), ExitStatus::Failed);
 
     let file = std::fs::read_dir(&folder).expect("it was made").next().expect("it has a case");
     let path = file.expect("it can be read").path();
@@ -80,9 +80,12 @@ fn a_missed_threshold_fails_a_run_its_case_and_a_campaign() {
     let cli = cli.map(OsString::from).into_iter().chain([thresholds.into(), "--out".into()]);
     let cli = cli.chain([results.into(), "--junit".into(), junit.clone().into()]);
     let campaign = cli::execute(cli, &Registry::default()).unwrap();
-    assert_eq!(campaign.exit, ExitStatus::Broken);
+    assert_eq!(campaign.exit, ExitStatus::Failed);
     let (page, junit) = (campaign.text, files::read(&junit).unwrap());
-    assert!(page.contains("threshold of latency.p99 without faults, in 2 of 2 runs"), "{page}");
+    assert!(
+        page.contains("threshold of latency.p99 missed without faults, in 2 of 2 runs"),
+        "{page}"
+    );
     let failure = junit.lines().find(|line| line.contains("<failure message=\"latency.p99 is "));
     assert!(failure.is_some_and(|line| line.contains(" type=\"threshold\"")), "{junit}");
     std::fs::remove_dir_all(folder).expect("it was made here");
@@ -117,7 +120,7 @@ fn fails_on_demand() {
     let Some(cases) = std::env::var_os(CASES_ENV) else { return };
     let settings = [SMALL[0], "topology.name=picky"];
     let registry = Registry::default().with("picky", panicking_topology);
-    Simulation::set("word-count", &settings).with(registry).cases_into(cases).holds(0..5);
+    Simulation::set("word-count", &settings).with(registry).cases_into(cases).passes(0..5);
 }
 
 /// Environment variable that names the case folder of [`fails_on_demand`].
@@ -130,14 +133,17 @@ fn a_failure_names_the_line_and_is_replayed_in_its_test() {
         let mut command = Command::new(std::env::current_exe().expect("this test runs"));
         command.args(["testing::tests::fails_on_demand", "--exact"]).env(CASES_ENV, &folder);
         command.env_remove("RUST_BACKTRACE");
-        replay.map(|case| command.env(REPLAY, case));
+        if let Some(case) = replay {
+            command.env(REPLAY, case);
+        }
         let output = command.output().expect("it can be run");
         assert!(!output.status.success());
         String::from_utf8(output.stdout).expect("it is text")
     };
     let first = fail(None);
     assert!(first.contains("panicked at reports/src/testing/tests.rs:"), "{first}");
-    assert_eq!(first.matches("this word is too much").count(), 1, "{first}");
+    // The headline and the violation have the message. The panic hook must not add it again.
+    assert_eq!(first.matches("this word is too much").count(), 2, "{first}");
     assert!(first.contains("\npanic    reports/src/testing/tests.rs:"), "{first}");
 
     let command = first.lines().find_map(|line| line.split_once(REPLAY)).expect("it is printed");

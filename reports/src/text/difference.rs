@@ -1,5 +1,5 @@
-//! The printer of differences between two tables: the key of a row, and the columns that differ,
-//! as expected and as they are.
+//! Formats the differences between two tables: each row's key, and the expected and actual values
+//! of the columns that differ.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,13 +9,13 @@ use stormglass_format::scenario::ScenarioScript;
 use stormglass_runner::difference::{count_rows, subtract};
 
 use crate::page::printable;
-use crate::text::script::{binary_value, columns_and_key};
+use crate::text::script::{columns_and_key, hex_if_binary};
 use crate::text::words::{count, plural};
 
 #[cfg(test)]
 mod tests;
 
-/// Number of surplus rows among which the partner of a missing row is searched.
+/// Maximum number of extra rows that are searched for the counterpart of a missing row.
 const MAX_CANDIDATES: usize = 50;
 /// Number of leading columns that identify a row without a key.
 const LEADING_COLUMNS: usize = 3;
@@ -40,7 +40,7 @@ pub(crate) struct TableDiff {
     pub(crate) wording: Wording,
 }
 
-/// The meaning of the two sides.
+/// Selects the labels of the two sides, such as "expected" and "actual".
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Wording {
     #[default]
@@ -65,7 +65,7 @@ impl Wording {
 }
 
 pub(crate) fn cells(row: &[Value]) -> Vec<String> {
-    row.iter().map(|value| binary_value(value).unwrap_or_else(|| value.to_string())).collect()
+    row.iter().map(|value| hex_if_binary(value).unwrap_or_else(|| value.to_string())).collect()
 }
 
 /// Returns the lines with surplus (above 0) or missing copies, in the order of their appearance.
@@ -82,38 +82,42 @@ pub(crate) fn excerpts(texts: [&str; 2]) -> [String; 2] {
     let end = start + 2 * CONTEXT_CHARS;
     let dots = |is_cut: bool| if is_cut { "…" } else { "" };
     texts.map(|text| {
-        // Wrapping joins blanks.
+        // Line wrapping would collapse repeated spaces.
         let part = String::from_iter(text.chars().take(end).skip(start)).replace("  ", "␣␣");
         format!("{}{}{}", dots(start > 0), printable(&part), dots(text.chars().count() > end))
     })
 }
 
-/// Puts each missing row beside the surplus row of its `key` that is most like it. Without a key, a
-/// later missing row that fits better takes precedence.
+/// Pairs each missing row with the most similar surplus row that has the same `key` columns.
+/// Without a key, a surplus row is left for a later missing row that matches it better. A row
+/// without a partner is paired with `None`.
 pub(crate) fn paired<'a, Row, Cell: Ord + 'a>(
     [missing, surplus]: [&'a [Row]; 2],
     key: &[usize],
     cells: impl Fn(&'a Row) -> &'a [Cell],
 ) -> Vec<[Option<&'a Row>; 2]> {
-    let key_of = |row: &'a Row| Vec::from_iter(key.iter().map(|at| cells(row).get(*at)));
+    let key_of = |row: &'a Row| Vec::from_iter(key.iter().map(|index| cells(row).get(*index)));
     let (mut by_key, mut pairs) = (BTreeMap::<_, VecDeque<&Row>>::new(), Vec::new());
     surplus.iter().for_each(|row| by_key.entry(key_of(row)).or_default().push_back(row));
     let is_certain = !key.is_empty() || missing.len() == 1 && surplus.len() == 1;
-    // Keys tend to come first, so the first columns decide a tie.
-    let likeness = |one: &'a Row, other: &'a Row| {
-        let same = Vec::from_iter(cells(one).iter().zip(cells(other)).map(|(a, b)| a == b));
+    // Similarity is the number of equal cells. Keys tend to come first, so the first columns decide
+    // a tie.
+    let likeness = |left: &'a Row, right: &'a Row| {
+        let same = Vec::from_iter(cells(left).iter().zip(cells(right)).map(|(a, b)| a == b));
         (same.iter().filter(|is_same| **is_same).count(), same)
     };
     for (number, row) in missing.iter().enumerate() {
-        let others = by_key.entry(key_of(row)).or_default();
-        let best =
-            (0..others.len().min(MAX_CANDIDATES)).rev().max_by_key(|at| likeness(row, others[*at]));
-        let best = best.filter(|at| {
-            let own = likeness(row, others[*at]);
+        let candidates = by_key.entry(key_of(row)).or_default();
+        let best = (0..candidates.len().min(MAX_CANDIDATES))
+            .rev()
+            .max_by_key(|index| likeness(row, candidates[*index]));
+        let best = best.filter(|index| {
+            let score = likeness(row, candidates[*index]);
             let mut later = missing[number..].iter().take(MAX_CANDIDATES);
-            is_certain || own.0 > 0 && later.all(|rival| likeness(rival, others[*at]) <= own)
+            is_certain
+                || score.0 > 0 && later.all(|rival| likeness(rival, candidates[*index]) <= score)
         });
-        pairs.push([Some(row), best.and_then(|at| others.remove(at))]);
+        pairs.push([Some(row), best.and_then(|index| candidates.remove(index))]);
     }
     pairs.extend(by_key.into_values().flatten().map(|row| [None, Some(row)]));
     pairs
@@ -160,27 +164,30 @@ impl TableDiff {
     }
 
     pub(crate) fn key_columns(&self) -> Vec<usize> {
-        (0..self.columns.len()).filter(|at| self.key.contains(&self.columns[*at])).collect()
+        (0..self.columns.len()).filter(|column| self.key.contains(&self.columns[*column])).collect()
     }
 
     /// Formats the key and the differing columns of two rows, of which one may be empty.
     fn sides(&self, rows: [&[String]; 2]) -> [String; 2] {
         let (width, key) = (rows[0].len().max(rows[1].len()), self.key_columns());
-        let identifies = |at| if key.is_empty() { at < LEADING_COLUMNS } else { key.contains(&at) };
-        let mut others = (0..width).filter(|at| rows[0].get(*at) != rows[1].get(*at));
-        let differing = Vec::from_iter(others.by_ref().take(MAX_COLUMNS));
-        let shown =
-            Vec::from_iter((0..width).filter(|at| identifies(*at) || differing.contains(at)));
+        let identifies =
+            |column| if key.is_empty() { column < LEADING_COLUMNS } else { key.contains(&column) };
+        let mut differences =
+            (0..width).filter(|column| rows[0].get(*column) != rows[1].get(*column));
+        let differing = Vec::from_iter(differences.by_ref().take(MAX_COLUMNS));
+        let shown = Vec::from_iter(
+            (0..width).filter(|column| identifies(*column) || differing.contains(column)),
+        );
         let is_pair = rows.iter().all(|row| !row.is_empty());
-        let rest = match others.filter(|at| !shown.contains(at)).count() {
+        let rest = match differences.filter(|column| !shown.contains(column)).count() {
             more @ 1.. if is_pair => format!(", and {more} more that differ"),
             _ if shown.len() < width => ", …".into(),
             _ => String::new(),
         };
         [0, 1].map(|side| {
-            let cell = |at: &usize| {
-                let values = excerpts(rows.map(|row| row.get(*at).map_or("", String::as_str)));
-                self.columns.get(*at).map_or(String::new(), |name| format!("{name}="))
+            let cell = |column: &usize| {
+                let values = excerpts(rows.map(|row| row.get(*column).map_or("", String::as_str)));
+                self.columns.get(*column).map_or(String::new(), |name| format!("{name}="))
                     + &values[side]
             };
             format!("({}{rest})", Vec::from_iter(shown.iter().map(cell)).join(", "))
@@ -217,6 +224,6 @@ impl TableDiff {
     /// Returns the first difference for a sentence: `expected (id=2, x=0), actual (id=2, x=1)`.
     pub(crate) fn example(&self) -> Option<String> {
         let sides = self.first().map(|(label, text)| format!("{label} {text}"));
-        sides.reduce(|one, other| format!("{one}, {other}"))
+        sides.reduce(|left, right| format!("{left}, {right}"))
     }
 }

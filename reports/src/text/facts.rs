@@ -1,5 +1,8 @@
-//! Machine-readable form of observations: a name and named fields ("facts"), identical in every
+//! Machine-readable view of observations: a name and named fields ("facts"), identical in every
 //! export. Both come from the engine's definition of each observation.
+//!
+//! An observation is an event that a simulated process reports, such as a completed checkpoint.
+//! The *form* of a fact is the name of its type, such as `task` or `duration`.
 
 use serde_json::{Map, Value, json};
 use stormglass_cluster::observation::Observation;
@@ -11,11 +14,13 @@ use crate::text::words::Names;
 #[cfg(test)]
 mod tests;
 
-/// Returns all observation kinds, in declaration order.
+/// Returns all observation kinds in declaration order: first those of `Observation` itself
+/// (`KINDS`), then those of the enums that its variants wrap (`INNER`).
 pub fn kinds() -> impl Iterator<Item = &'static ObservationKind> {
     Observation::KINDS.iter().chain(Observation::INNER.iter().copied().flatten())
 }
 
+/// Returns the name of an observation's kind, which exports write as `what`.
 pub fn name(observation: &Observation) -> &'static str {
     observation.kind().name
 }
@@ -30,11 +35,11 @@ pub fn facts(observation: &Observation, names: &Names<'_>) -> Vec<(&'static str,
 fn fact_to_json(fact: Fact, names: &Names<'_>) -> Value {
     match fact {
         Fact::Missing => Value::Null,
-        Fact::Word(word, _) => word.into(),
+        Fact::Word(variant_name, _) => variant_name.into(),
         Fact::Number(n) | Fact::Id(n, _) => n.into(),
         Fact::Generation(generation) => generation.0.into(),
         Fact::Partition(partition) => partition.0.into(),
-        Fact::Hex(word) => format!("{word:016x}").into(),
+        Fact::Hex(bits) => format!("{bits:016x}").into(),
         Fact::Flag(flag) => flag.into(),
         Fact::EventTime(time) => time.into(),
         Fact::Duration(span) => span.as_nanos().into(),
@@ -45,7 +50,8 @@ fn fact_to_json(fact: Fact, names: &Names<'_>) -> Value {
     }
 }
 
-/// Returns the JSON schema of a field's type.
+/// Returns the JSON schema of a field's form. Among the forms, `place` is a tuple's child number
+/// and `print` is short for fingerprint.
 fn fact_schema(fact: &FactKind) -> Value {
     let (kind, description) = match fact.form {
         "task" => ("string", "task: component and index, `count[3]`; records come from `broker`"),
@@ -56,7 +62,7 @@ fn fact_schema(fact: &FactKind) -> Value {
         "checkpoint" => ("integer", "checkpoint"),
         "transaction" => ("integer", "transaction of the checkpoint spout"),
         "record" => ("string", "record of the input: partition and offset, `p0@17`"),
-        "place" => ("integer", "number of a tuple below its record; 0 is the record"),
+        "place" => ("integer", "number of a tuple among its record's descendants; 0 is the record"),
         "group" => ("integer", "key group"),
         "partition" => ("integer", "partition of the input"),
         "print" => ("string", "fingerprint or register value: 16 hexadecimal digits"),
@@ -64,11 +70,12 @@ fn fact_schema(fact: &FactKind) -> Value {
         "sum" => ("string", "sum, in decimal digits"),
         "flag" => ("boolean", "true or false"),
         "duration" => ("integer", "duration in ns"),
-        "term" => ("integer", "term of Raft"),
+        "term" => ("integer", "Raft term"),
         "index" => ("integer", "index in the metadata log"),
         "replica" => ("string", "coordinator"),
         "operation" => ("string", "operation: client and number, `client-1#7`"),
         "call" => ("string", "`read`, `set N` or `add N`"),
+        // The field is an enum, and `words` are the names of its variants.
         _ if !fact.words.is_empty() => return json!({ "enum": fact.words }),
         _ => ("integer", "number"),
     };
@@ -76,7 +83,8 @@ fn fact_schema(fact: &FactKind) -> Value {
 }
 
 /// Converts an observation to a JSON object with the time (`t`, in ns), the process (`node`), its
-/// incarnation (`life`), the simulator `event`, the kind (`what`), and the observation's fields.
+/// incarnation (`node_incarnation`), the simulator `event`, the kind (`what`), and the
+/// observation's fields.
 pub fn to_object(
     stamp: &Stamp,
     observation: &Observation,
@@ -85,7 +93,7 @@ pub fn to_object(
     let mut object = Map::new();
     object.insert("t".to_string(), stamp.time.nanos().into());
     object.insert("node".to_string(), names.node(stamp.node).into());
-    object.insert("life".to_string(), stamp.incarnation.into());
+    object.insert("node_incarnation".to_string(), stamp.incarnation.into());
     object.insert("event".to_string(), stamp.event.into());
     object.insert("what".to_string(), name(observation).into());
     for (name, value) in facts(observation, names) {
@@ -138,6 +146,6 @@ pub fn schema() -> Value {
 const COMMON_FIELDS: [(&str, &str, &str); 4] = [
     ("t", "integer", "true time since the start, in ns"),
     ("node", "string", "the process that observed it"),
-    ("life", "integer", "number of the process's starts, from 1"),
+    ("node_incarnation", "integer", "number of the process's starts, from 1"),
     ("event", "integer", "number of the simulator event that it handled, from 1"),
 ];

@@ -19,7 +19,7 @@ use crate::text::words::{Names, amount, count, instant, plural, tuple};
 /// Maximum number of listed differences from the expected rows.
 const MAX_LISTED_ROWS: usize = 10;
 const POSITION_NOTE: &str =
-    " (for the result of a timer, the offset says when it fired and names no record)";
+    " (for a timer result, the offset is the input position at which the timer fired)";
 
 impl Names<'_> {
     /// Describes a checker's finding.
@@ -28,21 +28,25 @@ impl Names<'_> {
         let record = |root| self.topology.record_name(root);
         match finding {
             Finding::RecordsWithoutEffect { component, records, first } => {
-                let verb = if self.is_sink(*component) { "published" } else { "processed" };
+                let noun = if self.is_sink(*component) { "sink" } else { "operator" };
                 let mut listed: Vec<String> = first.iter().map(|root| record(*root)).collect();
                 let more = records.saturating_sub(first.len() as u64);
-                listed.extend((more > 0).then(|| format!("{} more", count(more))));
+                if more > 0 {
+                    listed.push(format!("and {} more", count(more)));
+                }
                 format!(
-                    "{} never {verb} {} that will not be read again: {}",
-                    self.title(self.component(*component)),
+                    "{} lost {}, at partition@offset {}",
+                    self.title_with_noun(noun, self.component(*component)),
                     plural(*records, "record"),
                     listed.join(", ")
                 )
             }
-            Finding::KeyGroupDiffers { task: by, owner, group, checkpoint, .. } if by != owner => {
+            Finding::KeyGroupDiffers { task: actor, owner, group, checkpoint, .. }
+                if actor != owner =>
+            {
                 format!(
                     "{} saved key group {group} in checkpoint {}; expected {}, its owner, to do so",
-                    task(*by),
+                    task(*actor),
                     checkpoint.0,
                     task(*owner)
                 )
@@ -54,15 +58,15 @@ impl Names<'_> {
             {
                 self.wrong_state(wrong)
             }
-            Finding::KeyGroupDiffers { task: by, checkpoint, keys, expected_keys, .. } => {
+            Finding::KeyGroupDiffers { task: actor, checkpoint, keys, expected_keys, .. } => {
                 let difference = match keys.cmp(expected_keys) {
                     Ordering::Less => "a key is missing",
-                    Ordering::Equal => "a key has other values",
+                    Ordering::Equal => "a key has wrong values",
                     Ordering::Greater => "a key should have no state",
                 };
                 format!(
                     "{} saved wrong state in checkpoint {}: {difference}",
-                    task(*by),
+                    task(*actor),
                     checkpoint.0
                 )
             }
@@ -88,8 +92,8 @@ impl Names<'_> {
             }
             Finding::Panicked { message, event, seed, executing } => {
                 let origin = match executing {
-                    Some((by, root)) => {
-                        format!("{} panicked while executing {}", task(*by), record(*root))
+                    Some((actor, root)) => {
+                        format!("{} panicked while executing {}", task(*actor), record(*root))
                     }
                     None => "user code panicked".to_string(),
                 };
@@ -115,8 +119,11 @@ impl Names<'_> {
                 format!("{} is {found}, threshold {}", threshold.metric, threshold.bound())
             }
             other => {
+                // All other findings have a message template, whose placeholders are filled from
+                // named facts.
                 let (template, mut facts) = other.told();
-                // The first fact of a name fills its placeholder.
+                // Put the formatted rows first, because the first fact of a name fills its
+                // placeholder.
                 if let Some(rows) = self.difference(other).example() {
                     facts.splice(
                         0..0,
@@ -160,7 +167,7 @@ impl Names<'_> {
                     .iter()
                     .for_each(|(row, copies)| diff.add_text(&row[0].unquoted(), *copies));
             }
-            Finding::RowsDamaged { missing, extra, .. } => {
+            Finding::RowAnomalies { missing, extra, .. } => {
                 missing.iter().for_each(|row| diff.add_text(&row.0, -1));
                 extra.iter().for_each(|row| diff.add_text(&row.0, 1));
             }
@@ -194,7 +201,7 @@ impl Names<'_> {
     fn may_name_timer_result(&self, facts: &[(&str, Fact)]) -> bool {
         let is_subject = |component: &&Component| {
             facts.iter().any(|(_, fact)| match *fact {
-                Fact::Task(task) => component.tasks().any(|own| own == task),
+                Fact::Task(task) => component.tasks().any(|component_task| component_task == task),
                 Fact::Component(id) => id == component.id,
                 _ => false,
             })
@@ -204,6 +211,7 @@ impl Names<'_> {
             && subjects.any(|component| self.follows_event_timers(component))
     }
 
+    /// Whether any component upstream of this one has event-time timers.
     fn follows_event_timers(&self, component: &Component) -> bool {
         component.inputs.iter().map(|input| self.topology.component(input.from)).any(|from| {
             let has_timers = from.timing.timer_slot.and(from.timing.watermark_slot).is_some();

@@ -14,12 +14,12 @@ use crate::text::words::Names;
 /// JSON form of a run's outcome and verdict.
 #[derive(Debug, Serialize)]
 pub struct OutcomeJson<'a> {
-    /// Verdict, with the violations or the reason why the run is not judged.
+    /// Verdict, with the violations or the reason why the run is inconclusive.
     verdict: Value,
     /// Checks that ran, and skipped checks with their reasons.
     checks: Vec<Value>,
     warnings: Vec<Value>,
-    /// Tables, settings, stand-ins and other notes on the script, if the scenario has one.
+    /// Tables, settings, stubs and other notes on the script, if the scenario has one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     script: Vec<Value>,
     /// Component that limits the throughput, if any is saturated.
@@ -30,6 +30,7 @@ pub struct OutcomeJson<'a> {
 }
 
 impl<'a> OutcomeJson<'a> {
+    /// Creates the JSON form of an outcome. `names` formats its messages.
     pub fn new(outcome: &'a RunOutcome, names: &Names<'_>) -> Self {
         let bottleneck = outcome.bottleneck();
         let bottleneck = bottleneck
@@ -72,14 +73,15 @@ fn warning(warning: &Warning, names: &Names<'_>) -> Value {
 fn verdict(outcome: &RunOutcome, names: &Names<'_>) -> Value {
     let mut value = json!({ "verdict": outcome.verdict });
     if outcome.verdict.is_failure() {
-        value["violations"] = outcome.violations().iter().map(|it| violation(it, names)).collect();
+        value["violations"] =
+            outcome.violations().iter().map(|found| violation(found, names)).collect();
     }
-    let Some(unjudged) = outcome.unjudged() else { return value };
-    value["cause"] = json!(unjudged.cause);
-    value["reason"] = json!(unjudged.why.name());
-    value["why"] = json!(names.doubt(unjudged));
-    value["proofs"] = json!(unjudged.proofs);
-    if let (Why::JobFailed { failures, strategy, last }, None) = (&unjudged.why, &unjudged.job) {
+    let Some(reason) = outcome.inconclusive_reason() else { return value };
+    value["cause"] = json!(reason.cause);
+    value["reason"] = json!(reason.why.name());
+    value["why"] = json!(names.inconclusive_reason(reason));
+    value["proofs"] = json!(reason.proofs);
+    if let (Why::JobFailed { failures, strategy, last }, None) = (&reason.why, &reason.job) {
         value["restart_strategy"] = json!(strategy);
         value["failures"] = json!(failures);
         value["last_failure"] = witness_json(last, names);
@@ -87,6 +89,7 @@ fn verdict(outcome: &RunOutcome, names: &Names<'_>) -> Value {
     value
 }
 
+/// Converts a violation to JSON: its invariant, subject, message, time and evidence.
 pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
     let events: Vec<Value> =
         violation.events.iter().map(|witness| witness_json(witness, names)).collect();
@@ -96,7 +99,7 @@ pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
         finding => finding.name(),
     };
     let mut value = json!({
-        "law": violation.invariant(),
+        "invariant": violation.invariant(),
         "subject": violation.subject.to_string(),
         "finding": finding,
         "sentence": names.finding(&violation.finding),

@@ -14,7 +14,8 @@ const MAX_LISTED: usize = 8;
 
 type Machines = BTreeSet<MachineId>;
 
-/// Returns the machines of each side, with the machines that they cannot send to.
+/// Returns the machines of each side, with the machines that they cannot send to. A side is a group
+/// of machines that are cut off from the same receivers.
 pub(crate) fn sides(fault: &FaultOutcome) -> BTreeMap<Machines, Machines> {
     let mut unreachable: BTreeMap<MachineId, Machines> = BTreeMap::new();
     for (from, to) in fault.partition.iter() {
@@ -39,6 +40,8 @@ pub(crate) fn describe(report: &Report<'_>, fault: &FaultOutcome) -> String {
     };
     let mut parts = Vec::new();
     for (side, others) in sides.iter().filter(|(_, others)| !others.is_empty()) {
+        // A one-way cut names its direction. A mutual cut appears under both sides, and is
+        // described once.
         if sides.get(others) != Some(side) {
             parts.push(format!("blocks messages from {} to {}", names(side), names(others)));
         } else if side < others {

@@ -41,7 +41,10 @@ pub(crate) fn named_restore_source(
     let state = checkpoint.unwrap_or(without_checkpoint.to_string());
     match restart.spared {
         Some(tasks) => {
-            format!("{state}, {} spared", crate::text::words::plural(tasks.get().into(), "task"))
+            format!(
+                "{state}, {} not restarted",
+                crate::text::words::plural(tasks.get().into(), "task")
+            )
         }
         None => state,
     }
@@ -67,6 +70,7 @@ pub fn fault_of_longest(outcome: &RunOutcome) -> String {
     }
 }
 
+/// Explains why a recovery time could not be measured.
 pub const fn unknown_reason(why: UnknownRecovery) -> &'static str {
     match why {
         UnknownRecovery::NotRecovered => "the run ended before the job had recovered",
@@ -112,7 +116,7 @@ pub fn upgrade_notes(outcome: &RunOutcome) -> Vec<String> {
 pub fn restarts_note(recovery: &RecoveryFacts, outcome: &RunOutcome) -> String {
     let upgrades = outcome.upgrades.iter().filter(|upgrade| interrupts(upgrade, recovery)).count();
     let restarts = match (recovery.generations.len() as u64, upgrades as u64) {
-        (0, 0) => "no restart".to_string(),
+        (0, 0) => "no restarts".to_string(),
         (restarts, 0) => words::plural(restarts, "restart"),
         (0, upgrades) => words::plural(upgrades, "upgrade"),
         (restarts, upgrades) => {

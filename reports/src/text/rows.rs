@@ -27,10 +27,10 @@ pub fn preview(report: &Report<'_>) -> Vec<PagePart> {
 fn sink_preview(report: &Report<'_>, rows: &SinkRows) -> PagePart {
     let shown = &rows.changes[..rows.changes.len().min(FIRST_ROWS)];
     let published = report.outcome.published.get(&rows.sink).copied();
-    let is_all = shown.len() < FIRST_ROWS || published == Some(shown.len() as u64);
-    let heading = match is_all {
-        true => format!("Rows of {}", rows.sink),
-        false => format!("First rows of {} (--rows FILE writes all)", rows.sink),
+    let shows_all = shown.len() < FIRST_ROWS || published == Some(shown.len() as u64);
+    let heading = match shows_all {
+        true => format!("Rows of sink `{}`", rows.sink),
+        false => format!("First rows of sink `{}` (--rows FILE writes all)", rows.sink),
     };
     let times = shown.iter().map(|change| words::instant(change.at)).collect();
     let mut columns =
@@ -83,49 +83,65 @@ struct SinkSample<'a> {
     title: String,
     fields: &'a [RowField],
     rows: Vec<PublishedRow>,
+    /// Whether the sink has more rows than `rows`.
+    is_partial: bool,
 }
 
 impl<'a> SinkSample<'a> {
     fn new(report: &Report<'_>, sink: &'a SinkRows) -> Self {
-        let name = report.names().title(&sink.sink);
+        let name = report.names().title_with_noun("sink", &sink.sink);
         let published = report.outcome.published.get(&sink.sink).copied();
         let first = SinkRows {
             changes: sink.changes.iter().take(FIRST_ROWS).cloned().collect(),
             ..SinkRows::default()
         };
         // Outside SQL the report is the same whether or not an export needs all rows.
-        let kept = if report.names().topology.is_sql() { sink } else { &first };
-        let is_cut = kept.changes.len() == FIRST_ROWS && published != Some(FIRST_ROWS as u64);
-        let mut rows = kept.table();
+        let sampled = if report.names().topology.is_sql() { sink } else { &first };
+        let is_truncated =
+            sampled.changes.len() == FIRST_ROWS && published != Some(FIRST_ROWS as u64);
+        let mut rows = sampled.table();
         let size = rows.len();
-        // Nulls sort first, and show little.
+        // Rows with nulls sort first but make poor examples, so prefer the others.
         if size > FIRST_ROWS {
             let has_null = |row: &&PublishedRow| row.values.contains(&Value::Null);
             let full = rows.iter().filter(|row| !has_null(row));
             rows = full.chain(rows.iter().filter(has_null)).take(FIRST_ROWS).cloned().collect();
         }
-        let title = match (is_cut, published) {
+        let title = match (is_truncated, published) {
             (false, _) => format!("{} of {name}", plural(size as u64, "row")),
-            (true, Some(outputs)) => format!("{} of {name}", plural(outputs, "output")),
-            (true, None) => format!("outputs of {name}"),
+            (true, Some(outputs)) => format!("{} of {name}", plural(outputs, "row")),
+            (true, None) => format!("rows of {name}"),
         };
-        SinkSample { title, fields: &sink.fields, rows }
+        SinkSample {
+            title,
+            fields: &sink.fields,
+            rows,
+            is_partial: is_truncated || size > FIRST_ROWS,
+        }
     }
 
+    /// Returns the columns of the first `rows` rows, without fields that none of them has.
     fn columns(&self, rows: usize) -> Vec<Column> {
         let shown = &self.rows[..rows.min(self.rows.len())];
-        let fields =
-            self.fields.iter().filter(|it| shown.iter().any(|row| row.get(&it.name).is_some()));
+        let fields = self
+            .fields
+            .iter()
+            .filter(|field| shown.iter().any(|row| row.get(&field.name).is_some()));
         fields.map(|field| Column::from_field(field, shown, MAX_VALUE_WIDTH)).collect()
     }
 
     fn table(&self, rows: usize, terminal: Terminal) -> String {
-        terminal.line("result", &format!("{} (--rows FILE writes all)", self.title))
+        let has_more = self.is_partial || rows < self.rows.len();
+        let examples = if has_more { ", such as these" } else { "" };
+        terminal.line("result", &format!("{}{examples} (--rows FILE writes all)", self.title))
             + &render_folded(&self.columns(rows), page::LABEL_WIDTH, terminal)
     }
 
     fn line(&self, terminal: Terminal) -> String {
-        let cells = self.columns(1).into_iter().map(|it| format!("{}={}", it.name, it.cells[0]));
+        let cells = self
+            .columns(1)
+            .into_iter()
+            .map(|column| format!("{}={}", column.name, column.cells[0]));
         let example = words::unless_empty(", such as ", &Vec::from_iter(cells).join(", "), "");
         let width = terminal.width() - page::LABEL_WIDTH;
         terminal.line("result", &truncated(self.title.clone() + &example, width))
@@ -146,6 +162,7 @@ pub fn table(
     render(&columns, indent, terminal)
 }
 
+/// Shortens a text to `width` terminal columns, ending it with an ellipsis if it was longer.
 fn truncated(text: String, width: usize) -> String {
     if page::columns(&text) <= width {
         return text;
@@ -168,7 +185,7 @@ impl Column {
         let values = || rows.iter().map(|row| row.get(&field.name));
         let cell = |value: Option<&Value>| {
             let text = match value {
-                _ if let Some(literal) = value.and_then(script::binary_value) => literal,
+                _ if let Some(literal) = value.and_then(script::hex_if_binary) => literal,
                 Some(Value::Str(text)) => page::printable(text).replace(['\n', '\t'], " "),
                 other => other.map_or(String::new(), Value::to_string),
             };

@@ -1,4 +1,7 @@
-//! The names by which reports speak of a SQL script: its tables, views, columns and lines.
+//! Names the parts of a SQL script in reports: its tables, views, columns and lines.
+//!
+//! A script is *unplanned* if only Flink can plan it, and the built-in planner cannot. Its text and
+//! plan are then those of a stub, whose lines and operators must not be shown as the user's.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,11 +20,14 @@ const TERMS: [(&str, &str); 8] = [
     ("spout", "source"),
     ("tuple", "row"),
     ("oracle", "reference run"),
+    // Some messages name both the SQL option and the Rust method, each in backticks. Drop the
+    // method there (the leading backtick closes the option's name), and replace it elsewhere.
     ("`, `.idle_after(..)`", "`"),
     ("`.idle_after(..)`", "`scan.watermark.idle-timeout`"),
 ];
 
-/// Puts a text of Stormglass into the terms of SQL. It must have no names or data of the user.
+/// Replaces engine terms by SQL terms, such as "bolt" by "operator". `text` must not contain the
+/// user's names or data.
 pub(crate) fn in_sql_terms(text: &str) -> String {
     TERMS.iter().fold(text.to_string(), |text, (engine, sql)| text.replace(engine, sql))
 }
@@ -33,7 +39,7 @@ pub(crate) fn place(parsed: &ScenarioScript, location: &Range<usize>) -> String 
 }
 
 /// Names the part of a script that a bolt computes, with the index of a `task` if one is meant:
-/// `join[1] in line 80 (view located_orders)`.
+/// `join[1] in line 80 (view located_orders)`. Returns `None` for an unplanned script.
 pub(crate) fn operator(parsed: &ScenarioScript, bolt: &str, task: Option<u16>) -> Option<String> {
     let origin = parsed.script().origin(bolt).filter(|_| parsed.unplanned.is_none())?;
     let index = task.map(|index| format!("[{index}]")).unwrap_or_default();
@@ -44,7 +50,8 @@ pub(crate) fn operator(parsed: &ScenarioScript, bolt: &str, task: Option<u16>) -
     Some(format!("{}{index} {place}", origin.operator))
 }
 
-/// Returns the column of a bolt's clause, if its line has another operator of the same kind.
+/// Returns the text column at which a bolt's clause starts, if the same line of the script has
+/// another operator of the same kind.
 pub(crate) fn column_if_ambiguous<'a>(
     parsed: &ScenarioScript,
     bolt: &str,
@@ -56,16 +63,17 @@ pub(crate) fn column_if_ambiguous<'a>(
         let OriginPlace::Clause(location) = &origin.place else { return None };
         Some(location.start)
     };
-    let own = offset_of(bolt)?;
-    let shares_line = |other: usize| {
-        let between = parsed.text().get(own.min(other)..own.max(other));
-        other != own && between.is_some_and(|text| !text.contains('\n'))
+    let offset = offset_of(bolt)?;
+    let shares_line = |other_offset: usize| {
+        let between = parsed.text().get(offset.min(other_offset)..offset.max(other_offset));
+        other_offset != offset && between.is_some_and(|text| !text.contains('\n'))
     };
     let is_ambiguous = others.filter_map(offset_of).any(shares_line);
-    is_ambiguous.then(|| SourceLocation::from_range(parsed.text(), own..own).column)
+    is_ambiguous.then(|| SourceLocation::from_range(parsed.text(), offset..offset).column)
 }
 
-/// Names the sink of a query without a target table: `SELECT in line 12`.
+/// Names the sink of a query without a target table: `SELECT in line 12`. Returns `None` for an
+/// unplanned script.
 pub(crate) fn bare_query(parsed: &ScenarioScript, sink: &str) -> Option<String> {
     let insert = parsed.script().job.inserts.iter().find(|insert| insert.sink == sink)?;
     (insert.target.is_none() && parsed.unplanned.is_none())
@@ -88,15 +96,16 @@ pub(crate) fn columns_and_key(parsed: &ScenarioScript, sink: &str) -> Option<[Ve
 }
 
 /// Formats bytes that are not readable text as a literal of SQL: `x'00000009'`.
-pub(crate) fn binary(bytes: &[u8]) -> Option<String> {
+pub(crate) fn hex_if_unreadable(bytes: &[u8]) -> Option<String> {
     let is_readable = |c: char| !c.is_control() || "\n\r\t".contains(c);
     let is_text = str::from_utf8(bytes).is_ok_and(|text| text.chars().all(is_readable));
     (!is_text).then(|| hex_literal(bytes))
 }
 
-pub(crate) fn binary_value(value: &Value) -> Option<String> {
+/// Formats a byte array, or a string that is not readable text, as a hexadecimal literal of SQL.
+pub(crate) fn hex_if_binary(value: &Value) -> Option<String> {
     match value {
-        Value::Str(text) if value.as_json().is_none() => binary(text.as_bytes()),
+        Value::Str(text) if value.as_json().is_none() => hex_if_unreadable(text.as_bytes()),
         Value::Bytes(bytes) => Some(hex_literal(bytes)),
         _ => None,
     }

@@ -13,7 +13,7 @@ use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{CodeFailure, Overload, Shortfall, TopicFacts, Why};
-use stormglass_sim::fault::DamageKind;
+use stormglass_sim::fault::DataLossKind;
 use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -119,7 +119,7 @@ fn every_finding_has_its_sentence() {
     let row = |n: i64| Some(StateRow { key: vec![Value::from("a")], cells: vec![Value::from(n)] });
     let after = Span::secs(60);
     let pending = Pending::Records { partition: Partition(0), covered: 0, records: 250 };
-    let (role, node, times) = (Role::Receiver, Some(cluster.node(Role::Receiver, 1)), 31);
+    let (role, node, times) = (Role::SinkSystem, Some(cluster.node(Role::SinkSystem, 1)), 31);
     let failing = Some(CrashLoop { role, processes: 1, total: 1, node, exits: times });
     let all = [
         F::RecordsWithoutEffect { component: counts, records: 16, first: vec![root] },
@@ -210,7 +210,7 @@ fn every_finding_has_its_sentence() {
         F::FlinkDiffers {
             component: sink,
             version: Name("2.3.0".into()),
-            reference: Name("its query means".into()),
+            reference: Name("the batch result".into()),
             rows: 1,
             example: WrongRows::default(),
         },
@@ -225,10 +225,14 @@ fn every_finding_has_its_sentence() {
         F::NotRepeatable { component: counts, root },
         F::RehearsalDiffers { seed: 7 },
         F::DrainIncomplete { component: sink },
-        F::SkipDiffers { until: Span::mins(9), worked: Span::mins(6), twin_worked: Span::mins(7) },
+        F::SkipDiffers {
+            until: Span::mins(9),
+            worked: Span::mins(6),
+            reference_worked: Span::mins(7),
+        },
         F::BranchDiffers { branched: Span::secs(3) },
         F::ScaleDiffers { place: Name("count".into()), percent: 50 },
-        F::ScaleBreaks { scale: 50 },
+        F::ScaleFails { scale: 50 },
         F::SampleDiffers { seed: 7 },
         F::ExecutedBeforeRestore { task, root, generation },
         F::OutOfOrder {
@@ -305,7 +309,7 @@ fn every_finding_has_its_sentence() {
             checkpoint,
             savepoint: Some(OLDER),
         },
-        F::ServiceRuleBroken {
+        F::ServiceRuleViolated {
             service: Name("lake".to_string()),
             rule: UserText("has two snapshots with the number 4".to_string()),
         },
@@ -378,7 +382,7 @@ fn every_finding_has_its_sentence() {
                 repeated: Vec::new(),
             },
         },
-        F::RowsDamaged {
+        F::RowAnomalies {
             sink: Name("count-out".into()),
             lost: 2,
             changed: 1,
@@ -387,14 +391,14 @@ fn every_finding_has_its_sentence() {
             extra: None,
             cause: Some(UserText("`count` forgets".into())),
         },
-        F::ProgramFailed {
+        F::SubprocessFailed {
             component: sink,
             error: UserText("it has ended".into()),
             output: UserText("KeyError".into()),
         },
         F::OperatorDiverged {
             operator: UserText("Map (Count)".into()),
-            mistake: UserText("state in a field".into()),
+            cause: UserText("state in a field".into()),
             effect: UserText("It emits 1 instead of 8".into()),
             steps: UserText("3.200s  count[0] emits `1`, instead of `8`".into()),
             example: WrongRows::default(),
@@ -406,7 +410,7 @@ fn every_finding_has_its_sentence() {
             example: WrongRows(vec![(vec![Value::from("a"), Value::from(2)], -1)]),
             cause: UserText("job.sql:3: a group expires, and starts again".to_string()),
         },
-        F::FateRefused {
+        F::OutcomeRefused {
             rule: Name("late-rows".into()),
             count: 3,
             effect: Name("rows lost".into()),
@@ -535,10 +539,10 @@ fn every_finding_about_the_cluster_has_its_sentence() {
         (broker, C::OutOfTurn { task, root: root(17), next: root(12) }),
         (broker, C::TwoActiveReaders { task, other: cluster.task("count"), root: root(17) }),
         (broker, C::DeliveredAgain { task, root: root(17) }),
-        (node(Role::Receiver), C::MessageInvented { task, root: root(17) }),
-        (node(Role::Receiver), C::MessageRepeated { task, root: root(17) }),
-        (node(Role::Receiver), C::MessageDropped { task, root: root(17) }),
-        (node(Role::Receiver), C::MessageLost { component: table, root: root(17) }),
+        (node(Role::SinkSystem), C::MessageInvented { task, root: root(17) }),
+        (node(Role::SinkSystem), C::MessageRepeated { task, root: root(17) }),
+        (node(Role::SinkSystem), C::MessageDropped { task, root: root(17) }),
+        (node(Role::SinkSystem), C::MessageLost { component: table, root: root(17) }),
         (worker, C::StaleRow { table, key }),
         (worker, C::UnwrittenRow { table, key }),
         (store, C::CounterOff { table, key, found: 6, least: 7, most: 9 }),
@@ -554,14 +558,14 @@ fn every_finding_about_the_cluster_has_its_sentence() {
         (broker, C::RenameLost { folder: Partition(1), end: 7, before: 9 }),
         (broker, C::UnderReplicated { partition: Partition(1), in_sync: 2, waited }),
         (broker, C::FileTooLong { folder: Partition(1), end: 10 }),
-        (node(Role::Receiver), C::TransactionLeft { task, generation: G1 }),
+        (node(Role::SinkSystem), C::TransactionLeft { task, generation: G1 }),
         (broker, C::NeverAcknowledged { root: root(17), waited }),
         (worker, C::OutputNotWritten { table, key }),
         (worker, C::ConditionMetInVain { table, key }),
         (leader, C::RunsInactive { task, generation: G2, killed: false }),
-        (node(Role::Receiver), C::ViewDiffers { rows: 3, all: 500 }),
-        (node(Role::Receiver), C::TopicDiffers { sink: ComponentId(1), records: 3 }),
-        (worker, C::NonceAgain { life: 2, count: 17 }),
+        (node(Role::SinkSystem), C::ViewDiffers { rows: 3, all: 500 }),
+        (node(Role::SinkSystem), C::TopicDiffers { sink: ComponentId(1), records: 3 }),
+        (worker, C::NonceAgain { incarnation: 2, count: 17 }),
         (node(Role::Worker), C::StateLeaked { task, key: Name("7".into()) }),
         (store, C::MemoryHeld { bytes: 14_600 }),
         (worker, C::MemoryLeaked { bytes: 600, site: Name("snapshot".into()) }),
@@ -664,14 +668,14 @@ fn every_reason_has_its_sentence() {
             sink: Name("sum-out".into()),
             key: Name("topology.components.sum.key".into()),
         },
-        Why::RecordsWithoutFate { records: 2 },
+        Why::RecordsUnaccounted { records: 2 },
         Why::JobFailed { failures: 4, strategy: Name("fixed-delay".to_string()), last },
         Why::NoSavepoint { error: None },
         Why::NotSimulated { reason: Name("`LOOKUP` in line 3 has no effect here".into()) },
     ];
     assert_all(Why::NAMES, all.iter().map(Why::name));
     let names = cluster.names();
-    let lines = all.map(|why| format!("{}: {}\n", why.name(), names.unjudged_reason(&why)));
+    let lines = all.map(|why| format!("{}: {}\n", why.name(), names.why_inconclusive(&why)));
     let copy = |node_name: &str, how| DestroyedCopy {
         node: NodeId::new(1, 1),
         who: Name(node_name.to_string()),
@@ -680,15 +684,15 @@ fn every_reason_has_its_sentence() {
         at: Instant::ZERO + Span::millis(5_100),
         fault: Some(1),
     };
-    let wiped = copy("coordinator-1", DamageKind::Wiped);
-    let rotted = copy("coordinator-2", DamageKind::Rotted);
+    let wiped = copy("coordinator-1", DataLossKind::Wiped);
+    let rotted = copy("coordinator-2", DataLossKind::Rotted);
     let file = Name("checkpoint/17".to_string());
-    let copies = vec![copy("store-1", DamageKind::NeverSynced)];
+    let copies = vec![copy("store-1", DataLossKind::NeverSynced)];
     let proofs = [
         LossProof::Quorum { voters: 3, logs: vec![wiped, rotted] },
         LossProof::Core { part: Name("store".into()) },
         LossProof::Checkpoint { checkpoint: 4, file, holders: Vec::new(), copies },
-        LossProof::Outputs { log: copy("receiver", DamageKind::Overwritten) },
+        LossProof::Outputs { log: copy("sink-system", DataLossKind::Overwritten) },
         LossProof::Assumption { outage, timeout },
     ];
     let proofs = proofs.map(|proof| describe_proof(&proof) + "\n");
@@ -705,12 +709,12 @@ fn every_invariant_is_stated() {
 #[test]
 fn a_topic_says_what_its_readers_miss_or_see_twice_or_late() {
     let facts = TopicFacts {
-        fates: Default::default(),
+        record_outcomes: Default::default(),
         assumptions: Vec::new(),
         findings: Default::default(),
-        children: Default::default(),
+        subprocesses: Default::default(),
         scenario: "page-views".to_string(),
-        verdict: "broken (no-loss)".to_string(),
+        verdict: "failed (no-loss)".to_string(),
         held: false,
         sink: "publish".to_string(),
         isolation: "read-committed",
@@ -746,7 +750,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Skipped::NoReference,
         Skipped::Abstained { reason: UserText("the check's own words".to_string()) },
         Skipped::RowsNotListed,
-        Skipped::DiskDamaged,
+        Skipped::DiskDataLost,
         Skipped::UnknownState { bolt: name("count"), key: OutputRow(vec![7.into()]) },
         Skipped::NoSample,
     ];
@@ -754,7 +758,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
     let (time, partition, newest) = (Span::secs(40), 2, Some(name("2026-01-01 00:00:00.000")));
     let warnings = [
         Warning::NothingPublished { sink: sink.clone(), records: 300 },
-        Warning::Program {
+        Warning::UserCode {
             component: sink.clone(),
             note: UserText("it has failed 2 of its tuples".into()),
         },
@@ -800,7 +804,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Warning::MisreadTime {
             table: name("orders"),
             column: name("ms"),
-            mistake: UserText("1,000 times too large".into()),
+            error: UserText("1,000 times too large".into()),
         },
         Warning::TightWatermark {
             table: name("orders"),
@@ -823,7 +827,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Warning::CoarseScale { scale: 500, fitting: 20 },
         Warning::BacklogReported { setting: name("checkpoint.interval-during-backlog") },
         Warning::BugNotReached { bug: name("zombie-accepted") },
-        Warning::UpgradeDamage {
+        Warning::UpgradeAnomaly {
             effect: name("lost"),
             component: name("count"),
             state: name("total"),

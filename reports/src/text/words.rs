@@ -1,4 +1,7 @@
 //! Human-readable formatting of numbers, durations and observations.
+//!
+//! An observation is an event that a simulated process reports. Its fields are called facts, and
+//! each kind of observation has a text template into which `Names` fills them.
 
 use std::borrow::Cow;
 
@@ -34,6 +37,16 @@ pub fn amount(amount: MetricValue) -> String {
     }
 }
 
+/// Like [`plural`], but writes zero as a word: `no restarts`.
+pub(crate) fn plural_or_no(n: u64, singular: &str) -> String {
+    if n == 0 { format!("no {singular}s") } else { plural(n, singular) }
+}
+
+/// Formats a number of occurrences: `once`, `3 times`.
+pub(crate) fn how_often(n: u64) -> String {
+    if n == 1 { "once".into() } else { plural(n, "time") }
+}
+
 /// Event times in this range are written as dates (1973 to 9999), others as numbers.
 pub(super) const DATES: std::ops::RangeInclusive<i64> = 100_000_000_000..=253_402_300_799_999;
 
@@ -66,15 +79,18 @@ pub fn tuple(values: &[Value]) -> String {
 /// Resolves the IDs of a run's processes and tasks to names.
 #[derive(Clone, Debug)]
 pub struct Names<'a> {
+    /// The layout of the cluster, which names its processes.
     pub places: ClusterLayout,
+    /// The topology, which names components, tasks and partitions.
     pub topology: &'a Topology,
-    /// Gives the values behind fingerprints and ids of tuples.
+    /// The trace, if there is one, which resolves fingerprints and tuple ids to values.
     pub trace: Option<&'a Trace>,
     /// The script of the topology, whose names and terms replace those of the engine.
     pub script: Option<&'a ScenarioScript>,
 }
 
 impl<'a> Names<'a> {
+    /// Creates the names for a scenario whose random settings have been chosen. They have no trace.
     pub fn new(scenario: &'a Scenario, topology: &'a Topology) -> Self {
         Names {
             places: ClusterLayout::new(scenario),
@@ -97,20 +113,27 @@ impl<'a> Names<'a> {
         self.places.name(node)
     }
 
-    /// Returns the name of a task for people.
+    /// Returns the display name of a task: `count[2]`, or `join[2] in line 80`.
     pub fn task(&self, task: TaskId) -> String {
         let exists = (1..=self.topology.tasks()).contains(&task.0);
         let component = exists.then(|| self.topology.component_of(task));
-        let operator =
-            component.and_then(|it| self.script_operator(&it.name, Some(task.0 - it.first_task.0)));
+        let operator = component.and_then(|component| {
+            self.script_operator(&component.name, Some(task.0 - component.first_task.0))
+        });
         operator.unwrap_or_else(|| self.task_id(task))
     }
 
-    /// Returns the name of a component for people: `count`, or `the join in line 80`.
+    /// Returns the display name of a component: `count`, or `the join in line 80`.
     pub fn title(&self, component: &str) -> String {
         let operator = self.script_operator(component, None);
         let part = operator.or_else(|| script::bare_query(self.script?, component));
         part.map_or_else(|| component.to_string(), |part| format!("the {part}"))
+    }
+
+    /// Like [`Self::title`], but a bare name follows its `noun`: "sink `publish`".
+    pub(crate) fn title_with_noun(&self, noun: &str, component: &str) -> String {
+        let title = self.title(component);
+        if title == component { format!("{noun} `{title}`") } else { title }
     }
 
     pub(crate) fn script_operator(&self, component: &str, task: Option<u16>) -> Option<String> {
@@ -122,7 +145,8 @@ impl<'a> Names<'a> {
         Some(name + &column.map(|column| format!(", column {column}")).unwrap_or_default())
     }
 
-    /// Puts a text without names or data into the terms that the author of the job knows.
+    /// Replaces engine terms by SQL terms if the job is a script. `text` must not contain the
+    /// user's names or data.
     pub fn terms(&self, text: &str) -> String {
         if self.script.is_some() { script::in_sql_terms(text) } else { text.to_string() }
     }
@@ -136,10 +160,12 @@ impl<'a> Names<'a> {
         }
     }
 
+    /// Returns the name of a component in the topology. See [`Names::title`] for its display name.
     pub fn component(&self, component: ComponentId) -> &str {
         &self.topology.component(component).name
     }
 
+    /// Whether the component is a sink.
     pub fn is_sink(&self, id: ComponentId) -> bool {
         self.topology.component(id).is_sink()
     }
@@ -229,6 +255,7 @@ impl<'a> Names<'a> {
             (",", _) => count(number),
             (_, Fact::Duration(time)) if spec.contains('=') => spec.replace('=', &time.to_string()),
             ("byte", _) => bytes(number),
+            ("time", _) => how_often(number),
             ("ppm", _) => format!("{}%", thousandths(number / 10)),
             ("milli", _) => thousandths(number),
             _ if spec.contains('*') => spec.replace('*', &self.format_for_people(fact)),
@@ -237,6 +264,7 @@ impl<'a> Names<'a> {
         }
     }
 
+    /// Formats the tuple with this fingerprint, if the trace recorded it.
     fn values(&self, fingerprint: u64) -> Option<String> {
         self.trace?.values_of(fingerprint).map(|values| tuple(values))
     }

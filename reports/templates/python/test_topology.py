@@ -11,7 +11,7 @@ COUNTS = [
 ]
 
 
-# Storm promises at-least-once, so the rows that a crash repeats are only a warning.
+# Storm guarantees at-least-once, so the rows that a crash repeats are only a warning.
 @pytest.mark.parametrize("seed", range(2))
 def test_every_word_is_counted(stormglass, seed):
     stormglass.run("topology.yaml", expected={"split-out": COUNTS}, seed=seed)

@@ -1,9 +1,9 @@
 //! Tests that invalid input gives one clear error and exit code 64, and that an unreadable row is
 //! counted and shown as a dead letter.
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
-/// Asserts that the program exits with code 64 and empty standard output. Returns the error text.
+/// Asserts that the binary exits with code 64 and empty standard output. Returns the error text.
 #[track_caller]
 fn usage_error(folder: &Folder, arguments: &[&str]) -> String {
     let output = folder.run(arguments);
@@ -30,11 +30,8 @@ fn an_unknown_scenario_is_answered_with_the_nearest_name() {
         &usage_error(&folder, &["run", "zebra"]),
         &["consensus, coordinator-storm, data-storm"],
     );
-    assert_contains(
-        &usage_error(&folder, &["run", "mine.toml"]),
-        &["mine.toml", "there is no such file"],
-    );
-    assert_contains(&usage_error(&folder, &["run", "./"]), &["has no file of SQL"]);
+    assert_contains(&usage_error(&folder, &["run", "mine.toml"]), &["mine.toml", "no such file"]);
+    assert_contains(&usage_error(&folder, &["run", "./"]), &["has no SQL file"]);
     assert_contains(
         &usage_error(&folder, &["campaign", "word-count", "zebra", "--seeds", "0..2"]),
         &["zebra"],
@@ -94,14 +91,16 @@ fn a_wrong_argument_is_reported_by_the_argument_parser() {
 }
 
 #[test]
-fn help_and_version_that_were_asked_for_are_no_mistake() {
+fn help_and_version_that_were_asked_for_are_not_errors() {
     let folder = Folder::new("help");
-    for arguments in [&["--help"][..], &["--version"], &["run", "--help"], &["list"], &["schema"]] {
+    for arguments in
+        [&["--help"][..], &["--version"], &["run", "--help"], &["list"], &["generate", "schema"]]
+    {
         let output = folder.run(arguments);
         assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{arguments:?}");
         assert!(!output.out.is_empty());
     }
-    assert!(folder.run(&["completions", "bash"]).out.contains("--class-path"));
+    assert!(folder.run(&["generate", "complete-bash"]).out.contains("--class-path"));
 }
 
 #[test]
@@ -119,9 +118,9 @@ fn a_plan_or_a_case_of_another_version_is_refused() {
     folder.write("torn.case.json", &case[..case.len() / 2]);
     assert_contains(
         &usage_error(&folder, &["replay", "torn.case.json"]),
-        &["torn.case.json:", "damaged"],
+        &["torn.case.json:", "corrupt"],
     );
-    assert_contains(&usage_error(&folder, &["replay", "no.case.json"]), &["there is no such file"]);
+    assert_contains(&usage_error(&folder, &["replay", "no.case.json"]), &["no such file"]);
 
     let plan = r#"{ "version": 99, "scenario": "word-count", "seed": "7", "faults": [] }"#;
     folder.write("plan.json", plan);
@@ -148,9 +147,9 @@ fn a_row_that_cannot_be_read_is_counted_and_shown() {
     folder.write("mine.csv", &format!("date,origin,destination,delay,distance\n{good}oops,,\n"));
     let output = folder.run(&["run", "mine.toml", "--case", "mine.case.json"]);
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
-    assert_contains(&output.out, &["50 records checked", "1 row of dead-letters"]);
+    assert_contains(&output.out, &["50 records checked", "1 row of sink `dead-letters`"]);
     let again = folder.run(&["replay", "mine.case.json"]);
-    assert_contains(&again.out, &["1 row of dead-letters", "reproduced: same digest"]);
+    assert_contains(&again.out, &["1 row of sink `dead-letters`", "reproduced: same digest"]);
     folder.write("mine.csv", &format!("date,origin,destination,delay,distance\n{good}"));
     let changed = usage_error(&folder, &["replay", "mine.case.json"]);
     assert_contains(
@@ -160,7 +159,7 @@ fn a_row_that_cannot_be_read_is_counted_and_shown() {
 }
 
 #[test]
-fn a_run_that_was_never_disturbed_could_not_be_judged() {
+fn a_run_that_was_never_disturbed_is_inconclusive() {
     let folder = Folder::new("vacuous");
     let fault =
         "fault=[{ on = { event = \"executed\", nth = 1_000_000 }, crash = { who = \"worker\" } }]";
@@ -169,11 +168,11 @@ fn a_run_that_was_never_disturbed_could_not_be_judged() {
     assert_eq!(output.code, Some(2), "{}{}", output.out, output.err);
     assert_contains(
         &output.out,
-        &["not judged: no fault", "never triggered", "Faults: 0 of 1 took"],
+        &["inconclusive: no injected fault", "never triggered", "Faults: 0 of 1 took"],
     );
     let campaign = folder.run(&[&["campaign", "--seeds", "0..3"][..], &small].concat());
     assert_eq!(campaign.code, Some(2));
-    assert_contains(&campaign.out, &["3 runs of word-count, first seed 0: no fault"]);
+    assert_contains(&campaign.out, &["3 runs of word-count, first seed 0: no injected fault"]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::program::{Folder, ProgramOutput};
+use crate::executable::{CliOutput, Folder};
 
 mod run_folders;
 mod signals;
@@ -32,12 +32,12 @@ fn small_campaign<'a>(more: &[&'a str]) -> Vec<&'a str> {
 }
 
 #[track_caller]
-fn assert_verdict(output: &ProgramOutput) {
+fn assert_verdict(output: &CliOutput) {
     assert!(matches!(output.code, Some(0..=2)), "{output:?}");
 }
 
 #[track_caller]
-fn assert_refused(output: &ProgramOutput, parts: &[&str]) {
+fn assert_refused(output: &CliOutput, parts: &[&str]) {
     assert_eq!((output.code, output.out.as_str()), (Some(64), ""), "{}", output.err);
     for part in parts {
         assert!(output.err.contains(part), "`{part}` is not in:\n{}", output.err);
@@ -76,7 +76,7 @@ fn a_campaign_killed_in_the_middle_loses_nothing() {
     let rows = merged(&folder, &["killed"], "merged-killed");
     assert_eq!(rows, merged(&folder, &["whole"], "merged-whole"));
     assert_eq!(rows.lines().count(), 8);
-    assert!(rows.contains(r#""verdict":"broken""#), "there is something to be lost");
+    assert!(rows.contains(r#""verdict":"failed""#), "there is something to be lost");
 }
 
 #[test]
@@ -100,8 +100,11 @@ fn three_shards_are_one_whole() {
     let two = folder.run(&two);
     assert!(two.err.contains("missing: word-count: 4, 7"), "{}", two.err);
     assert_eq!(two.code, Some(2));
-    assert!(two.out.starts_with("not judged: word-count has no result of seeds 4, 7"), "{two:?}");
-    assert!(folder.read("two.xml").contains(r#"<error message="no result of seeds 4, 7"/>"#));
+    assert!(
+        two.out.starts_with("inconclusive: word-count has no results for seeds 4, 7"),
+        "{two:?}"
+    );
+    assert!(folder.read("two.xml").contains(r#"<error message="no results for seeds 4, 7"/>"#));
     // Merging a shard twice adds no rows.
     assert_verdict(&folder.run(&["merge", "part-1", "part-1", "--out", "merged-same"]));
     let row = folder.read("part-1/rows.jsonl");
@@ -109,7 +112,10 @@ fn three_shards_are_one_whole() {
     let other = first.replace(r#""digest":""#, r#""digest":"f"#);
     folder.write("part-1/rows.jsonl", &format!("{other}\n{rest}"));
     let disagree = folder.run(&["merge", "whole", "part-1", "--out", "merged-disagree"]);
-    assert_refused(&disagree, &["part-1: word-count with seed 3 has another result", "in whole"]);
+    assert_refused(
+        &disagree,
+        &["part-1: word-count with seed 3 has a different result", "in whole"],
+    );
 }
 
 #[test]
@@ -160,7 +166,7 @@ fn medium_a_folder_of_another_campaign_is_refused() {
     assert_verdict(&folder.run(&small_campaign(&["--seeds", "2..4", BUG, "--out", "bug"])));
     assert_refused(
         &folder.run(&["merge", "it", "bug", "--out", "both"]),
-        &["bug: not of the same campaign as it"],
+        &["bug: not from the same campaign as it"],
     );
     assert_refused(&folder.run(&["merge", "no-such", "--out", "both"]), &["no such file"]);
     folder.write("log.txt", "");
@@ -171,7 +177,7 @@ fn medium_a_folder_of_another_campaign_is_refused() {
     let mut other = rows;
     other.replace_range(at..at + 8, "01234567");
     folder.write("it/rows.jsonl", &other);
-    assert_refused(&resume(&["--seeds", "0..2"]), &["seed 1 has another result now"]);
+    assert_refused(&resume(&["--seeds", "0..2"]), &["seed 1 now gives a different result"]);
 }
 
 #[test]
@@ -181,9 +187,9 @@ fn medium_a_campaign_stops_after_a_number_of_failures() {
     let arguments = small_campaign(&["--seeds", "0..1000000", BUG, "--max-fail", "2"]);
     let fast = folder.run(&[&arguments[..], &["--out", "fast"]].concat());
     assert_eq!(fast.code, Some(1));
-    assert!(fast.out.contains("of 1,000,000 seeds, stopped after 2 broken runs"), "{}", fast.out);
-    let broken = |name: &str| folder.read(name).matches(r#""verdict":"broken""#).count();
-    assert_eq!(broken("fast/rows.jsonl"), 2);
+    assert!(fast.out.contains("of 1,000,000 seeds, stopped after 2 failed runs"), "{}", fast.out);
+    let count_failed = |name: &str| folder.read(name).matches(r#""verdict":"failed""#).count();
+    assert_eq!(count_failed("fast/rows.jsonl"), 2);
     let jobs: Vec<&str> =
         arguments.iter().map(|a| if *a == "--jobs=1" { "--jobs=3" } else { *a }).collect();
     let more = folder.run(&[&jobs[..], &["--out", "jobs"]].concat());
@@ -228,7 +234,7 @@ fn an_interrupted_campaign_reports_and_can_be_continued() {
     }
     let kill = ["-INT", &child.id().to_string()].map(str::to_string);
     assert!(std::process::Command::new("kill").args(kill).status().unwrap().success());
-    let output = ProgramOutput::from(child.wait_with_output().unwrap());
+    let output = CliOutput::from(child.wait_with_output().unwrap());
     assert_eq!(output.code, Some(130), "{output:?}");
     assert!(output.out.contains("of 1,000,000 seeds, interrupted"), "{}", output.out);
     assert!(output.err.contains("continue with: "), "{}", output.err);
@@ -244,7 +250,7 @@ fn a_full_disk_does_not_hide_the_verdict() {
     let folder = Folder::new("full_disk");
     let output = folder.run(&small_campaign(&["--seeds", "3", "--junit", "/dev/full"]));
     assert_eq!(output.code, Some(74), "{output:?}");
-    assert!(output.out.starts_with("holds: 3 runs of word-count"), "{}", output.out);
+    assert!(output.out.starts_with("passed: 3 runs of word-count"), "{}", output.out);
     assert!(output.err.contains("/dev/full: cannot be written: no space left on the disk"));
 }
 

@@ -1,6 +1,6 @@
 //! Tests of the `explain` command: text, JSON, and the state of single processes.
 
-use crate::program::{FLIGHTS, Folder, ProgramOutput, flights_with_bug};
+use crate::executable::{CliOutput, FLIGHTS, Folder, flights_with_bug};
 
 /// Runs the flights scenario, with or without the planted bug, and saves its case as `it.json`.
 fn saved_case(test: &str, bug: bool) -> Folder {
@@ -18,7 +18,7 @@ const SHORT: [&str; 6] = ["explain", "it.json", "--forks", "2", "--points", "3"]
 #[ignore = "slow: a few seconds"]
 fn medium_continuations_that_are_asked_for_are_shown_in_a_short_report() {
     let text = saved_case("asked_forks", true).run(&SHORT).out;
-    assert!(text.contains("2 reseeded") || text.contains("other random choices"), "{text}");
+    assert!(text.contains("2 reseeded") || text.contains("other random choice"), "{text}");
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn the_explanation_is_available_as_json() {
     let output = saved_case("explained_json", true).run(&[&SHORT[..], &["--json"]].concat());
     assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
     let json: serde_json::Value = serde_json::from_str(&output.out).expect("it is JSON");
-    assert_eq!(json["violation"]["law"], "legal-order");
+    assert_eq!(json["violation"]["invariant"], "legal-order");
     assert!(json["chain"].as_array().is_some_and(|links| links.len() > 3), "{json}");
     assert!(json["curve"].as_array().is_some_and(|points| points.len() > 3), "{json}");
 }
@@ -49,7 +49,7 @@ fn the_explanation_is_available_as_json() {
 #[test]
 fn a_process_is_shown_at_a_moment() {
     let folder = saved_case("state", true);
-    let state = |arguments: &[&str]| -> ProgramOutput {
+    let state = |arguments: &[&str]| -> CliOutput {
         folder.run(&[&["explain", "it.json", "--state"][..], arguments].concat())
     };
     let output = state(&["worker-2", "--at", "3s"]);
@@ -82,7 +82,7 @@ const PER_MINUTE: &str = "SELECT city, window_start, COUNT(*) AS n
     GROUP BY city, window_start, window_end";
 
 /// Explains a query over the orders, without faults.
-fn explain_query(folder: &Folder, query: &str, arguments: &str) -> ProgramOutput {
+fn explain_query(folder: &Folder, query: &str, arguments: &str) -> CliOutput {
     folder.write("job.sql", &format!("{SCRIPT}{query}"));
     folder.write("orders.csv", ORDERS);
     let common = "explain job.sql --input orders=orders.csv --set topics.orders.partitions=1";
@@ -90,7 +90,7 @@ fn explain_query(folder: &Folder, query: &str, arguments: &str) -> ProgramOutput
 }
 
 #[test]
-fn records_and_keys_are_followed_in_a_run_that_holds() {
+fn records_and_keys_are_followed_in_a_run_that_passes() {
     let folder = Folder::new("followed");
     let answers = ["--record shop.orders:0:0", "--record p0@2", "--key Bern"].map(|question| {
         let output = explain_query(&folder, PER_MINUTE, &format!("{question} --allow late-rows"));
@@ -105,7 +105,7 @@ fn a_record_is_followed_in_the_deployment_that_reads_it() {
     let command = "explain word-count --set input.words.count=60 --set input.rate=10/s \
         --set fault=[] --set operation=[{at='3s',upgrade={}}] --record p0@1";
     let text = Folder::new("before_upgrade").run(&Vec::from_iter(command.split(' '))).out;
-    assert!(text.contains("\nLife of p0@1, before the upgrade"), "{text}");
+    assert!(text.contains("\nLineage of p0@1, before the upgrade"), "{text}");
     assert!(text.contains("reads p0@1") && !text.contains("does not read"), "{text}");
 }
 
@@ -236,10 +236,11 @@ fn the_old_job_of_an_upgrade_is_shown_if_the_new_one_does_not_start() {
         operation = [{ at = '15s', upgrade.query = 'SELECT word FROM words' }]";
     folder.write("job.toml", scenario);
     folder.write("words.csv", &format!("word\n{}", "a\n".repeat(40)));
-    let broken = folder.shell("stormglass explain job.toml --bug restore-one-too-far --all");
-    assert!(broken.code == Some(1) && broken.out.contains("Causal chain"), "{broken:?}");
-    assert!(broken.err.contains("before the upgrade"), "{broken:?}");
-    let refused = folder.run(&["query-state", "job.toml", "SELECT total FROM publish", "--json"]);
+    let failing = folder.shell("stormglass explain job.toml --bug restore-one-too-far --all");
+    assert!(failing.code == Some(1) && failing.out.contains("Causal chain"), "{failing:?}");
+    assert!(failing.err.contains("before the upgrade"), "{failing:?}");
+    let refused =
+        folder.run(&["explain", "job.toml", "--query", "SELECT total FROM publish", "--json"]);
     assert!(refused.code == Some(1) && refused.out.contains("total"), "{refused:?}");
 }
 
@@ -292,10 +293,10 @@ fn the_answers_to_a_lost_commit_are_shown() {
 }
 
 #[test]
-fn an_operation_is_shown_in_the_life_of_a_record() {
+fn an_operation_is_shown_in_the_lineage_of_a_record() {
     let settings = "operation = [{ at = '1300ms', savepoint = {} }]";
     let text = explain_words("savepoint-not-restored", settings);
-    assert!(text.contains("1.300 s operator requests: savepoint"), "{text}");
+    assert!(text.contains("1.300 s user requests: savepoint"), "{text}");
 }
 
 #[test]
@@ -362,7 +363,7 @@ fn named_records_are_no_guess_and_unused_views_are_left_out() {
         "operation = [{ at = '1s', rebalance.workers = 1 }]",
     );
     assert!(text.contains("INSERT INTO f") && !text.contains("CREATE VIEW"), "{text}");
-    assert!(text.contains("Lives of 2 records") && !text.contains("by a guess"), "{text}");
+    assert!(text.contains("Lineage of 2 records") && !text.contains("best guess"), "{text}");
 }
 
 /// Runs a line of the shell, and returns its text on one line.
@@ -419,7 +420,7 @@ fn the_first_wrong_changelog_is_named_with_its_records() {
     let folder = Folder::new("wrong-changelog");
     let first = r#"{"op":"c","after":{"id":1,"k":1}}
         {"op":"c","after":{"id":2,"k":1}}"#;
-    for (last, mistake) in [
+    for (last, expected) in [
         (r#"{"op":"d","before":{"id":3,"k":1}}"#, "-D (id=3, k=1, v=null) retracts a row"),
         (r#"{"op":"c","after":{"id":2,"k":5}}"#, "(id=2, k=5, v=null) remain with the same"),
     ] {
@@ -427,7 +428,7 @@ fn the_first_wrong_changelog_is_named_with_its_records() {
         let text =
             explain_changes(&folder, "SELECT k, COUNT(*) FROM o GROUP BY k", "--input o=o.jsonl");
         assert!(text.contains("first wrong changelog is that from o to the aggregation"), "{text}");
-        assert!(text.contains(mistake) && !text.contains("p0@0 arrives"), "{text}");
+        assert!(text.contains(expected) && !text.contains("p0@0 arrives"), "{text}");
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::program::{Folder, ProgramOutput};
+use crate::executable::{CliOutput, Folder};
 
 pub(crate) mod html;
 mod json;
@@ -13,7 +13,7 @@ pub(crate) mod traces;
 /// A short run with a crash and a slow store.
 const SHORT: [&str; 6] = ["run", "word-count", "--seed", "3", "--set", "input.words.count=3000"];
 
-fn run(folder: &Folder, arguments: &[&str]) -> ProgramOutput {
+fn run(folder: &Folder, arguments: &[&str]) -> CliOutput {
     let output = folder.run(&[&SHORT[..], arguments].concat());
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
     output
@@ -70,7 +70,7 @@ fn schema_error(schema: &Value, root: &Value, value: &Value) -> Option<String> {
 fn medium_json_lines_follow_their_schema() {
     let folder = Folder::new("json_lines");
     let schema: Value =
-        serde_json::from_str(&folder.run(&["schema", "--observations"]).out).unwrap();
+        serde_json::from_str(&folder.run(&["generate", "observation-schema"]).out).unwrap();
     // Lines of one kind are alike, so only the first 100 of each are validated.
     let mut seen: BTreeMap<String, u32> = BTreeMap::new();
     let scenarios: [&[&str]; 4] = [
@@ -100,7 +100,7 @@ fn medium_json_lines_follow_their_schema() {
     }
     assert!(seen.len() > 40, "only {seen:?}");
     // Check that the validator can fail.
-    let line = serde_json::json!({ "t": 1, "node": "broker", "life": 1, "event": 1,
+    let line = serde_json::json!({ "t": 1, "node": "broker", "node_incarnation": 1, "event": 1,
         "what": "running", "generation": "one" });
     let kinds = schema["oneOf"].as_array().unwrap();
     let running = kinds.iter().find(|kind| kind["title"] == "running").unwrap();
@@ -133,10 +133,10 @@ fn a_file_that_cannot_be_written_is_reported_after_the_verdict() {
     let folder = Folder::new("unwritable");
     let output = folder.run(&[&SHORT[..], &["--export", "jsonl=nowhere/run.jsonl"]].concat());
     assert_eq!(output.code, Some(74));
-    assert!(output.out.starts_with("holds: "), "{}", output.out);
+    assert!(output.out.starts_with("passed: "), "{}", output.out);
     let complaint = "nowhere/run.jsonl: cannot be written: its folder does not exist\n";
     assert_eq!(output.err, complaint);
     let output = folder.run(&[&SHORT[..], &["--export", "yaml=run.yaml"]].concat());
     assert_eq!(output.code, Some(64));
-    assert!(output.err.contains("`yaml` is not a format; there are "), "{}", output.err);
+    assert!(output.err.contains("`yaml` is not a format; formats are "), "{}", output.err);
 }

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use stormglass::cli::{Cli, HELP, definition};
 
+use crate::executable::{CliOutput, EXECUTABLE, Folder, flights_with_bug};
 use crate::flink::imports;
-use crate::program::{Folder, PROGRAM, ProgramOutput, flights_with_bug};
 
 /// Returns all commands, also nested ones.
 fn commands(parent: &clap::Command) -> Vec<clap::Command> {
@@ -14,21 +14,22 @@ fn commands(parent: &clap::Command) -> Vec<clap::Command> {
     parent.get_subcommands().flat_map(family).collect()
 }
 
-/// Returns the words that a shell passes to the program.
+/// Returns the words that a shell passes to the binary.
 fn words(arguments: &str) -> Vec<String> {
     let script = format!("words() {{ printf '%s\\n' \"$@\" >&2; }}; words stormglass {arguments}");
     Folder::new("help-words").shell(&script).err.lines().map(String::from).collect()
 }
 
-/// Runs a program without Cargo, with only `folder` in `PATH`.
-fn run_installed(program: &str, folder: &Path, arguments: &[&str]) -> String {
-    let output = Command::new(program).env_clear().env("PATH", folder).args(arguments).output();
-    ProgramOutput::from(output.unwrap()).out
+/// Runs a binary without Cargo, with only `folder` in `PATH`.
+fn run_installed(binary: &str, folder: &Path, arguments: &[&str]) -> String {
+    let output = Command::new(binary).env_clear().env("PATH", folder).args(arguments).output();
+    CliOutput::from(output.unwrap()).out
 }
 
 #[test]
-fn the_summaries_of_an_installed_program() {
-    let run = |arguments| run_installed(PROGRAM, Path::new(PROGRAM).parent().unwrap(), arguments);
+fn the_summaries_of_an_installed_binary() {
+    let run =
+        |arguments| run_installed(EXECUTABLE, Path::new(EXECUTABLE).parent().unwrap(), arguments);
     insta::assert_snapshot!(format!("{}\n{}", run(&["-h"]), run(&["run", "-h"])));
 }
 
@@ -60,6 +61,11 @@ fn each_option_has_a_heading_and_a_description() {
 }
 
 #[test]
+fn there_are_at_most_sixteen_commands() {
+    assert!(definition("stormglass").get_subcommands().count() <= 16);
+}
+
+#[test]
 fn each_summary_fits_on_a_screen() {
     for mut command in commands(&definition("stormglass")) {
         let help = command.render_help().to_string();
@@ -85,7 +91,7 @@ fn the_examples_run() {
     const FIND_A_FAILURE: [&str; 6] = [
         "review sales.sql sales-filtered.sql --markdown review.md",
         "check example-ttl.sql",
-        "upgrade sales.sql sales-filtered.sql",
+        "review sales.sql sales-filtered.sql --savepoint-only",
         "explain failure.case.json",
         "replay failure.case.json --html run.html",
         "shrink failure.case.json",
@@ -96,7 +102,7 @@ fn the_examples_run() {
     let cluster = imports::cluster_arguments();
     for example in HELP.commands().flat_map(|command| command.examples).chain(HELP.examples) {
         // The tests of jars run this one, since it needs Flink.
-        if example.arguments == "survey job.jar" {
+        if example.arguments == "import jar job.jar" {
             continue;
         }
         let arguments = example.arguments.replace("http://localhost:8081", &cluster);
@@ -107,23 +113,23 @@ fn the_examples_run() {
 }
 
 #[test]
-fn a_program_of_a_user_has_its_own_name() {
+fn a_binary_of_a_user_has_its_own_name() {
     let folder = Folder::new("help-name");
-    let program = folder.path("parcels");
-    std::fs::hard_link(PROGRAM, &program).unwrap();
-    let run = |arguments| run_installed(&program, Path::new(&folder.path("")), arguments);
+    let binary = folder.path("parcels");
+    std::fs::hard_link(EXECUTABLE, &binary).unwrap();
+    let run = |arguments| run_installed(&binary, Path::new(&folder.path("")), arguments);
     assert!(run(&["check", "--help"]).contains("\n  parcels check "));
-    assert!(run(&["completions", "fish"]).contains("complete -c parcels "));
-    assert!(run(&["manual"]).contains(r"parcels\-run(1)"));
-    let off_the_path = run_installed(&program, Path::new("elsewhere"), &["list", "-h"]);
-    assert!(off_the_path.contains(&program), "{off_the_path}");
+    assert!(run(&["generate", "complete-fish"]).contains("complete -c parcels "));
+    assert!(run(&["generate", "man"]).contains(r"parcels\-run(1)"));
+    let off_the_path = run_installed(&binary, Path::new("elsewhere"), &["list", "-h"]);
+    assert!(off_the_path.contains(&binary), "{off_the_path}");
 }
 
 #[test]
 fn the_manual_has_a_page_for_each_command() {
     let folder = Folder::new("help-manual");
-    assert_eq!(folder.run(&["manual", "--out", "man/man1"]).code, Some(0));
-    assert_eq!(folder.run(&["manual"]).out, folder.read("man/man1/stormglass.1"));
+    assert_eq!(folder.run(&["generate", "man", "--out", "man/man1"]).code, Some(0));
+    assert_eq!(folder.run(&["generate", "man"]).out, folder.read("man/man1/stormglass.1"));
     for command in commands(&definition("stormglass")) {
         let page = folder.read(&format!("man/man1/{}.1", command.get_display_name().unwrap()));
         assert!(page.contains(".SH EXAMPLES") && !page.contains("cargo run"), "{page}");
@@ -133,5 +139,5 @@ fn the_manual_has_a_page_for_each_command() {
         }
     }
     assert!(folder.read("man/man1/stormglass-run.1").contains("Plant a bug"));
-    assert_eq!(folder.run(&["manual", "--out", "man/man1/stormglass.1"]).code, Some(74));
+    assert_eq!(folder.run(&["generate", "man", "--out", "man/man1/stormglass.1"]).code, Some(74));
 }

@@ -1,19 +1,19 @@
 //! Every command works for every kind of job, and a path gets the right kind.
 //!
-//! The rows of jars are beside the other tests of their engines.
+//! The table rows for jars are with the other tests of their engines.
 
 use std::path::Path;
 
 use self::table::Row;
-use crate::program::{Folder, PROGRAM};
-use crate::programs::{self, COUNT, PASS, RELIABLE, assert_says};
+use crate::executable::{EXECUTABLE, Folder};
+use crate::subprocesses::{self, COUNT, PASS, RELIABLE, assert_says};
 
 pub(crate) mod table;
 
 fn row<'a>(kind: &'a str, folder: &'a str, job: &'a str, project_file: &'a str) -> Row<'a> {
     Row {
         kind,
-        program: PROGRAM,
+        executable: EXECUTABLE,
         folder: Path::new(folder),
         variables: &[],
         job,
@@ -50,7 +50,7 @@ fn medium_a_script_has_all_commands() {
 #[test]
 #[ignore = "slow: many child processes"]
 fn a_flux_file_has_all_commands() {
-    let Some(folder) = programs::job("kinds", RELIABLE, COUNT) else { return };
+    let Some(folder) = subprocesses::job("kinds", RELIABLE, COUNT) else { return };
     let (path, key) = (folder.path(""), "topology.components.work.key");
     let (job, file) = (
         format!("job.yaml --set '{key}=[\"key\"]'"),
@@ -64,7 +64,7 @@ fn a_flux_file_has_all_commands() {
     };
     row.check_commands();
     // A bolt that counts in its memory is wrong after each crash.
-    let right = programs::job("kinds-studies", RELIABLE, PASS).unwrap();
+    let right = subprocesses::job("kinds-studies", RELIABLE, PASS).unwrap();
     Row { folder: Path::new(&right.path("")), ..row }.check_studies("job.yaml");
 }
 
@@ -83,14 +83,39 @@ fn an_option_of_another_kind_is_refused_by_the_name_of_this_one() {
         ("run example.sql --instances 3", "`--instances` has no effect on a SQL script"),
         ("campaign word-count --tuples 3", "`--tuples` has no effect on a scenario"),
         ("plot example.sql --instances 3", "`--instances` has no effect on a SQL script"),
-        ("run --program true --bug x", "`--bug` has no effect on a Kafka application that a"),
-        ("plot --program true", "`plot` does not support a Kafka application that a command"),
+        ("run --program true --bug x", "`--bug` has no effect on a Kafka application"),
+        ("plot --program true", "`plot` does not support a Kafka application"),
         ("sweep --vary a=1 --program true", "`sweep` does not support a Kafka application"),
         ("run word-count --fault none --fault 'crash worker at 1s'", "`none` cannot be combined"),
         ("run", "no job is named"),
     ] {
         assert_says(&folder.shell(&format!("stormglass {arguments}")), 64, refusal);
     }
+}
+
+#[test]
+fn an_option_that_a_command_would_ignore_is_refused() {
+    let folder = Folder::new("kinds-ignored");
+    for (arguments, refusal) in [
+        ("import failures flink --measured a.csv --database a.sql", "`--database` has no effect"),
+        ("check example.sql --env-filter", "`--env-filter` has no effect on `check`"),
+        ("--flink auto list", "`--flink` has no effect on `list`"),
+        ("run example.sql --dry-run --html a.html", "`--html` has no effect on a dry run"),
+        ("sweep word-count storm --shard 1/2", "`--shard` has no effect on a comparison"),
+        ("sweep word-count --vary a=1 --bug x", "`--bug` has no effect on a grid"),
+        ("explain example.sql --at 1s", "there is no state to show"),
+        ("review sales.sql sales.sql --seeds 3 --pause 2h", "add --savepoint-only"),
+        ("review sales.sql sales.sql --savepoint-only --sarif a", "cannot be used with"),
+        ("generate schema --out a", "only `man` writes a folder"),
+    ] {
+        assert_says(&folder.shell(&format!("stormglass {arguments}")), 64, refusal);
+    }
+    // A project file serves all commands, so such a key only gets a note.
+    folder.write("stormglass.toml", "job = 'word-count'\nbug = 'restore-one-too-far'");
+    let sweep = folder.shell("stormglass sweep . --seeds 1 --vary checkpoint.interval=1s,2s");
+    assert_says(&sweep, 0, "`bug` has no effect on `sweep`");
+    folder.write("stormglass.toml", "program = 'true'");
+    assert_says(&folder.shell("stormglass plot"), 64, "does not support a Kafka application");
 }
 
 #[test]
@@ -103,7 +128,7 @@ fn a_project_file_has_paths_of_its_own_and_yields_to_the_command_line() {
     );
     let plan = |keys: &str, arguments: &str| {
         folder.write("shop/stormglass.toml", &format!("job = 'job.toml'\n{keys}"));
-        folder.shell(&format!("stormglass fault-plan shop {arguments}"))
+        folder.shell(&format!("stormglass run --dry-run shop {arguments}"))
     };
     let crash = "fault = ['crash worker-3 at 1s']";
     assert_says(&plan(crash, ""), 0, "worker-3 crash");
@@ -119,7 +144,9 @@ fn a_project_file_has_paths_of_its_own_and_yields_to_the_command_line() {
     folder.write("stormglass.toml", "job = '--allow-programs'\nprogram = 'true'");
     assert_says(&folder.run(&["run"]), 64, "`job` must name a job");
     folder.write("stormglass.toml", "scripts = ['example.sql']\nexpectd = {}");
-    for command in ["campaign word-count .", "review example.sql .", "upgrade . example.sql"] {
+    for command in
+        ["campaign word-count .", "review example.sql .", "review . example.sql --savepoint-only"]
+    {
         assert_says(&folder.shell(&format!("stormglass {command}")), 64, "unknown key `expectd`");
     }
     for (keys, error) in [
@@ -128,9 +155,9 @@ fn a_project_file_has_paths_of_its_own_and_yields_to_the_command_line() {
         ("html = 'page.html'", "unknown key `html`"),
         ("instances = 'many'", "shop/stormglass.toml: invalid value 'many'"),
         ("input = 'rows.jsonl'", "`input` must be a table of TABLE=FILE"),
-        ("input.orders = '/etc/hosts'", "no file of the project's repository"),
-        ("set.input.csv.file = '/etc/hosts'", "no file of the project's repository"),
-        ("input.orders = 'none'", "no file of the project's repository"),
+        ("input.orders = '/etc/hosts'", "outside the project's repository"),
+        ("set.input.csv.file = '/etc/hosts'", "outside the project's repository"),
+        ("input.orders = 'none'", "outside the project's repository"),
         ("input.'a=b' = 'rows.jsonl'", "cannot have the name `a=b`"),
         ("flink-version = 1.20", "needs quotes"),
         ("functions = ['job.toml']", "add --allow-programs"),

@@ -3,14 +3,13 @@
 mod api;
 mod bad_input;
 mod campaigns;
+mod executable;
 mod explain;
 mod exports;
 mod flink;
 mod help;
 mod kinds;
 mod pages;
-mod program;
-mod programs;
 mod readme;
 mod replay;
 mod rows;
@@ -18,4 +17,5 @@ mod shrinking;
 #[path = "../../../engine/tests/it/stored.rs"]
 mod stored;
 mod studies;
+mod subprocesses;
 mod verdict;

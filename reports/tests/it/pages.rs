@@ -1,7 +1,7 @@
 //! Snapshot tests of the text reports. After an intended change, update the files in `snapshots`:
 //! `INSTA_UPDATE=always cargo test -p stormglass --test it`.
 
-use crate::program::{FLIGHTS, Folder, flights_with_bug};
+use crate::executable::{FLIGHTS, Folder, flights_with_bug};
 
 #[test]
 fn a_summary() {
@@ -15,12 +15,15 @@ fn a_summary() {
 fn the_short_report_has_faults_and_rows_or_the_finding() {
     let folder = Folder::new("short_report");
     for (arguments, parts) in [
-        (FLIGHTS.to_vec(), ["holds: ", "slow-disk", "\nrecovery ", "\nresult ", "\nrerun "]),
-        (flights_with_bug(&[]), ["broken: ", "slow-disk", "\nfound ", "`shrink`", "\nreplay "]),
+        (FLIGHTS.to_vec(), ["passed: ", "slow-disk", "\nrecovery ", "\nresult ", "\nrerun "]),
+        (flights_with_bug(&[]), ["failed: ", "slow-disk", "\ndetected ", "`shrink`", "\nreplay "]),
     ] {
         let page = folder.run(&arguments).out;
         assert_plain_layout(&page);
-        assert!(page.lines().count() <= 30 && parts.iter().all(|it| page.contains(it)), "{page}");
+        assert!(
+            page.lines().count() <= 30 && parts.iter().all(|part| page.contains(part)),
+            "{page}"
+        );
     }
 }
 
@@ -31,7 +34,7 @@ fn a_failure() {
     assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
     assert_plain_layout(&output.out);
     let paragraph =
-        &output.out[output.out.find("Broken: ").unwrap()..output.out.find("\nFaults").unwrap()];
+        &output.out[output.out.find("Failed: ").unwrap()..output.out.find("\nFaults").unwrap()];
     insta::assert_snapshot!(paragraph);
 }
 
@@ -67,7 +70,7 @@ fn assert_plain_layout(page: &str) {
 }
 
 /// Reports of permanent losses: a corrupt log on two of three coordinators, a wiped store, and a
-/// wiped receiver.
+/// wiped sink system.
 #[test]
 fn what_is_gone_for_good() {
     let fault = |at: &str, action: &str, who: &str| {
@@ -84,11 +87,11 @@ fn what_is_gone_for_good() {
     let store = vec![fault("5s", wipe, "store"), fault("5010ms", die, "worker-1")];
     let completed = |action: &str| {
         let trigger = r#"{ "on": { "event": "checkpoint-completed", "nth": 2 } }"#;
-        format!(r#"{{ "trigger": {trigger}, "action": {{ {action} }}, "target": "receiver" }}"#)
+        format!(r#"{{ "trigger": {trigger}, "action": {{ {action} }}, "target": "sink-system" }}"#)
     };
-    let receiver = vec![completed(wipe), completed(crash)];
-    let pages =
-        [("quorum", quorum), ("store", store), ("receiver", receiver)].map(|(name, faults)| {
+    let sink_system = vec![completed(wipe), completed(crash)];
+    let pages = [("quorum", quorum), ("store", store), ("sink-system", sink_system)].map(
+        |(name, faults)| {
             let folder = Folder::new(name);
             let head = r#""version": 1, "scenario": "word-count", "seed": "3""#;
             folder
@@ -103,8 +106,8 @@ fn what_is_gone_for_good() {
             ];
             let output =
                 folder.run(&[&run[..], &["--set", "input.words.count=5000", "-v"]].concat());
-            // The job that has lost outputs still finishes, so it is judged.
-            let code = if name == "receiver" { 1 } else { 2 };
+            // The job that has lost outputs still finishes, so the run is not inconclusive.
+            let code = if name == "sink-system" { 1 } else { 2 };
             assert_eq!((output.code, output.err.as_str()), (Some(code), ""), "{}", output.out);
             assert_plain_layout(&output.out);
             output.out[..output
@@ -114,7 +117,8 @@ fn what_is_gone_for_good() {
                 .or(output.out.find("\nThroughput"))
                 .unwrap()]
                 .to_string()
-        });
+        },
+    );
     insta::assert_snapshot!(pages.join("\n\n"));
 }
 

@@ -1,9 +1,9 @@
-//! The README and the guide show what the program prints. After an intended change, refresh them:
+//! The README and the guide show what the binary prints. After an intended change, refresh them:
 //! `cargo xtask refresh guide`.
 //!
 //! In a `console` block, a line that starts with `$ ` is a command, and the lines up to the next
 //! one are its standard output, which must not be empty. Their last line states the exit code of
-//! the program: `# exit code 1`. A refresh never changes that line.
+//! the binary: `# exit code 1`. A refresh never changes that line.
 //!
 //! A `toml` block is a scenario, or a part of one. A `rust` block is a part of the examples
 //! `parcels`, `shop` and `own_sink`, which have tests of their own.
@@ -20,7 +20,7 @@ use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 
 use crate::api::own_sink::key_value;
-use crate::program::Folder;
+use crate::executable::Folder;
 
 /// Files with the Rust code that the guide shows.
 const RUST: [&str; 6] = [
@@ -94,9 +94,9 @@ fn refreshed(page: &str, folder: &Folder) -> (String, Vec<String>) {
         let last = std::iter::from_fn(|| lines.next_if(is_output)).last();
         let stated = last.filter(|line| line.starts_with(EXIT_CODE));
         let output = folder.shell(command);
-        // The test starts the program as Cargo does, but most readers have installed it.
-        let program = if command.contains("cargo run --") { "cargo run --" } else { "stormglass" };
-        out += &output.out.replace("cargo run --", program);
+        // The test starts the binary as Cargo does, but most readers have installed it.
+        let binary = if command.contains("cargo run --") { "cargo run --" } else { "stormglass" };
+        out += &output.out.replace("cargo run --", binary);
         out.extend(stated.map(|line| format!("{line}\n")));
         let actual = format!("{EXIT_CODE}{}", output.code.expect("no signal was sent"));
         if output.out.trim().is_empty() {
@@ -116,13 +116,13 @@ fn a_dead_example_is_noticed() {
     assert_eq!(dead("$ stormglass list | head -n 1\n# exit code 0"), 0);
     assert_eq!(dead("$ stormglass list | head -n 1"), 1);
     assert_eq!(dead("$ stormglass list | head -n 1\n# exit code 1"), 1);
-    assert_eq!(dead("$ stormglass list | sed -n '/^Broken/p'\n# exit code 0"), 1);
+    assert_eq!(dead("$ stormglass list | sed -n '/^Failed/p'\n# exit code 0"), 1);
     assert_eq!(dead("$ stormglass nothing 2>&1 | head -n 1\n# exit code 0"), 1);
 }
 
 #[test]
 #[ignore = "slow: every command of the guide"]
-fn readme_and_guide_show_the_output_of_the_program() {
+fn readme_and_guide_show_the_output_of_the_binary() {
     let pages = pages();
     let check = |at: u64| Ok::<String, Infallible>(check_outputs(&pages[at as usize]));
     let mut complaints = String::new();
@@ -137,7 +137,9 @@ fn readme_and_guide_show_the_output_of_the_program() {
 fn check_outputs(path: &Path) -> String {
     let name = path.strip_prefix(root()).unwrap().to_string_lossy();
     let page = std::fs::read_to_string(path).unwrap();
-    if page.contains("$ stormglass new words --python") && !crate::programs::has_python("pystorm") {
+    if page.contains("$ stormglass new words --python")
+        && !crate::subprocesses::has_python("pystorm")
+    {
         return String::new();
     }
     let (now, dead) = refreshed(&page, &Folder::new(&format!("readme-{}", name.replace('/', "-"))));

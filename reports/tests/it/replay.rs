@@ -1,6 +1,6 @@
 //! Tests that printed commands reproduce a run byte for byte.
 
-use crate::program::{BUG, FLIGHTS, Folder, flights_with_bug};
+use crate::executable::{BUG, FLIGHTS, Folder, flights_with_bug};
 
 fn last_line(page: &str) -> &str {
     page.lines().last().unwrap().trim().trim_start_matches("replay").trim()
@@ -15,7 +15,12 @@ fn the_printed_command_reproduces_a_failure_byte_for_byte() {
     assert!(command.starts_with("cargo run -- replay stormglass-runs/"), "{command}");
     let again = folder.shell(command);
     assert_eq!((again.code, again.err.as_str()), (Some(1), ""));
-    assert_eq!(again.out, first.out.clone() + "reproduced: same digest, same verdict\n");
+    assert_eq!(
+        again.out,
+        first.out.clone()
+            + "reproduced: same digest (hash of all events), same \
+        verdict\n"
+    );
 }
 
 #[test]
@@ -29,7 +34,14 @@ fn medium_a_campaign_prints_a_command_that_shows_its_first_failure() {
     let command = last_line(campaign.out.trim_end());
     let again = folder.shell(command);
     assert_eq!(again.code, Some(1));
-    assert!(again.out.ends_with("reproduced: same digest, same verdict\n"), "{}", again.out);
+    assert!(
+        again.out.ends_with(
+            "reproduced: same digest (hash of all events), same \
+                                 verdict\n"
+        ),
+        "{}",
+        again.out
+    );
     let one_job: Vec<&str> = arguments.iter().map(|a| if *a == "2" { "1" } else { *a }).collect();
     assert_eq!(folder.run(&one_job).out, campaign.out, "the number of jobs shows nowhere");
 }
@@ -53,7 +65,7 @@ fn an_export_can_go_to_standard_output() {
     let output = folder.run(&flights_with_bug(&["--export", "jsonl=-", "--from", "1s"]));
     assert_eq!(output.code, Some(1));
     assert!(output.out.lines().all(|line| line.starts_with('{')) && output.out.len() > 1_000);
-    assert!(output.err.contains("broken: "), "the summary is on standard error: {}", output.err);
+    assert!(output.err.contains("failed: "), "the summary is on standard error: {}", output.err);
 }
 
 #[test]
@@ -67,7 +79,7 @@ fn two_processes_print_the_same() {
 }
 
 #[test]
-fn the_case_of_a_broken_run_has_the_digest_of_its_input() {
+fn the_case_of_a_failed_run_has_the_digest_of_its_input() {
     let folder = Folder::new("digest_of_input");
     let report = folder.run(&flights_with_bug(&[])).out;
     let path = report.split_whitespace().find(|word| word.ends_with(".case.json")).unwrap();
@@ -99,17 +111,17 @@ fn a_case_with_a_changed_outcome_names_the_difference() {
     let output = folder.run(&["replay", "digest.case.json"]);
     assert_eq!(output.code, Some(1));
     let page = output.out;
-    assert!(page.contains("still broken: the build is the same"), "{page}");
+    assert!(page.contains("still fails: the build is the same"), "{page}");
     assert!(page.contains(&"0".repeat(32)) && page.contains(&case[at..at + 32]), "{page}");
 
     folder.write("verdict.case.json", &case.replace("\"legal-order\"", "\"progress\""));
     let output = folder.run(&["replay", "verdict.case.json"]);
     assert_eq!(output.code, Some(1));
-    assert!(output.out.contains("has another verdict now"), "{}", output.out);
+    assert!(output.out.contains("now gets a different verdict"), "{}", output.out);
 }
 
 #[test]
-fn a_case_of_another_build_is_still_broken() {
+fn a_case_of_another_build_still_fails() {
     let folder = Folder::new("another_build");
     let crash = r#"fault=[{ at = "3s", crash = { who = "worker" } }]"#;
     let run = ["run", "word-count", "--set", "input.words.count=4000", "--set", crash];
@@ -120,14 +132,14 @@ fn a_case_of_another_build_is_still_broken() {
     assert!(u64::from_str_radix(&build[..16], 16).is_ok(), "{build}");
     case["program"] = "stormglass 0.1.0, build 0123456789abcdef".into();
     case["digest"] = "0".repeat(32).into();
-    let assert_broken = |case: &serde_json::Value, sentence: &str| {
+    let assert_fails = |case: &serde_json::Value, sentence: &str| {
         folder.write("old.case.json", &case.to_string());
         let output = folder.run(&["replay", "old.case.json"]);
         assert_eq!(output.code, Some(1), "{output:?}");
-        assert!(output.out.starts_with("broken") && output.out.contains(sentence), "{output:?}");
+        assert!(output.out.starts_with("failed") && output.out.contains(sentence), "{output:?}");
     };
-    assert_broken(&case, "still broken: the case is of another build");
+    assert_fails(&case, "still fails: the case was saved by a different build");
     // The recorded time misses the bug, because there is no checkpoint yet.
     case["plan"]["faults"][0]["resolved"]["at"] = "1s".into();
-    assert_broken(&case, "instead of fixed times: still broken");
+    assert_fails(&case, "instead of fixed times: still fails");
 }

@@ -1,8 +1,8 @@
-//! Tests of a job's published rows: `--rows`, expected rows and `query-state`.
+//! Tests of a job's published rows: `--rows`, expected rows and `explain --query`.
 
 use serde_json::{Value, json};
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 const SHOP: &str = r#"
 name = "shop"
@@ -66,7 +66,7 @@ fn json_lines_are_an_input_like_csv() {
     assert!(changed.contains("`sales.jsonl` has changed"), "{changed}");
 
     folder.write("sales.jsonl", &sales.replace("1e0", "true"));
-    let refused = folder.run(&["query-state", "shop.toml"]).err;
+    let refused = folder.run(&["explain", "shop.toml", "--tables"]).err;
     for part in ["sales.jsonl:6:1", "`price` is DECIMAL(6, 2), not `true`"] {
         assert!(refused.contains(part), "{refused}");
     }
@@ -89,7 +89,11 @@ fn rows_are_json_lines_and_nothing_else() {
         let run = [&["run", "shop.toml", "--rows", "-", "--final"], &more[..], &EXPECT].concat();
         let output = folder.run(&run);
         assert_eq!(output.out, TABLE.trim_start(), "{more:?}: {}", output.err);
-        assert!(!output.err.contains("broken"), "{more:?}: {}", output.err);
+        assert!(
+            !output.err.lines().any(|line| line.starts_with("failed")),
+            "{more:?}: {}",
+            output.err
+        );
     }
     let two = folder.run(&["run", "shop.toml", "--rows", "-", "--export", "jsonl=-"]);
     assert_eq!((two.code, two.out.as_str()), (Some(64), ""));
@@ -102,7 +106,8 @@ fn other_rows_than_the_expected_ones_break_a_run_and_stay_so_in_its_case() {
     let output = folder.run(&[&["run", "shop.toml", "--case", "c.json"][..], &EXPECT].concat());
     assert_eq!(output.code, Some(1), "{}{}", output.out, output.err);
     for part in [
-        "broken: expected-rows",
+        "failed: the table of publish differs",
+        "`expected-rows`",
         r#"expected (shop="metz", revenue=10.75,"#,
         r#"actual   (shop="metz", revenue=10.50,"#,
     ] {
@@ -140,7 +145,8 @@ fn expected_rows_are_among_the_checks_and_allow_what_the_guarantee_allows() {
     folder.write("expected.jsonl", &format!("{rows}{{\"price\":2.25}}"));
     let output = run(&plain);
     assert_eq!(output.code, Some(0), "{}{}", output.out, output.err);
-    assert!(!output.out.contains("of state, 0 outputs"), "{}", output.out);
+    let duplicates = output.out.lines().find(|line| line.contains("duplicates"));
+    assert!(duplicates.is_some_and(|line| line.contains("output")), "{}", output.out);
     folder.write("expected.jsonl", rows);
     let output = run(&plain);
     assert!(output.out.contains("(price=2.25)"), "{}", output.out);
@@ -151,13 +157,15 @@ fn sql_reads_published_rows_in_their_types_under_any_mechanism() {
     let folder = shop("rows_sql");
     let query = "SELECT shop, revenue * 2 AS twice FROM publish WHERE revenue > 4";
     for recovery in ["recovery=checkpoints", "recovery=changelog", "recovery=active-replication"] {
-        let output = folder.run(&["query-state", "shop.toml", query, "--json", "--set", recovery]);
+        let output =
+            folder.run(&["explain", "shop.toml", "--query", query, "--json", "--set", recovery]);
         assert_eq!(output.out, "{\"shop\":\"metz\",\"twice\":21.00}\n", "{}", output.err);
         assert_eq!((output.code, output.err.as_str()), (Some(0), ""));
     }
     let state = folder.run(&[
-        "query-state",
+        "explain",
         "shop.toml",
+        "--query",
         "SELECT * FROM `group`",
         "--set",
         "recovery=changelog",
@@ -171,11 +179,11 @@ fn sql_fails_if_the_job_fails() {
     let folder = shop("rows_sql_fails");
     let fails = ["--set", "topology.query=SELECT SUM(6 / (price - 1)) FROM sales"];
     let run = folder.run(&[&["run", "shop.toml"][..], &fails].concat());
-    let sql =
-        folder.run(&[&["query-state", "shop.toml", "SELECT * FROM publish"][..], &fails].concat());
+    let sql = folder
+        .run(&[&["explain", "shop.toml", "--query", "SELECT * FROM publish"][..], &fails].concat());
     assert_eq!((run.code, sql.code), (Some(2), Some(2)));
     assert!(
-        sql.err.starts_with("not judged: ") && sql.err.contains("division by zero"),
+        sql.err.starts_with("inconclusive: ") && sql.err.contains("division by zero"),
         "{}",
         sql.err
     );

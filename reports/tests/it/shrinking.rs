@@ -3,7 +3,7 @@
 use stormglass::pinned;
 use stormglass_topologies::Registry;
 
-use crate::program::{Folder, ProgramOutput, flights_with_bug};
+use crate::executable::{CliOutput, Folder, flights_with_bug};
 
 const CASE: [&str; 2] = ["--case", "it.case.json"];
 
@@ -15,7 +15,7 @@ fn assert_contains(page: &str, parts: &[&str]) {
 }
 
 #[track_caller]
-fn assert_refused(output: &ProgramOutput, parts: &[&str]) {
+fn assert_refused(output: &CliOutput, parts: &[&str]) {
     assert_eq!((output.code, output.out.as_str()), (Some(64), ""), "{}", output.err);
     assert!(!output.err.contains("panicked"), "{}", output.err);
     assert_contains(&output.err, parts);
@@ -34,17 +34,24 @@ fn medium_a_failure_is_shrunk_replayed_and_pinned() {
 
     let shrunk = folder.run(&["shrink", "it.case.json", "--jobs", "1"]);
     assert_eq!((shrunk.code, shrunk.err.as_str()), (Some(1), ""), "{}", shrunk.out);
-    assert_contains(&shrunk.out, &["shrunk: 5 faults to 1, 2,000 records to ", " runs\n"]);
+    assert_contains(&shrunk.out, &["shrunk: 5 faults to 1; 2,000 records to ", " runs\n"]);
     assert_contains(
         &shrunk.out,
-        &["Broken: legal-order", "\n  shrunk        5 faults to 1", "  flight-delays"],
+        &["Failed: legal-order", "\n  shrunk        5 faults to 1", "  flight-delays"],
     );
     let side_by_side = folder.run(&["shrink", "it.case.json", "--jobs", "3"]);
     assert_eq!(side_by_side, shrunk, "the number of jobs shows nowhere");
 
     let replayed = folder.shell(&format!("{} -v", labelled(&shrunk.out, "replay")));
     assert_eq!((replayed.code, replayed.err.as_str()), (Some(1), ""));
-    assert!(replayed.out.ends_with("reproduced: same digest, same verdict\n"), "{}", replayed.out);
+    assert!(
+        replayed.out.ends_with(
+            "reproduced: same digest (hash of all events), same \
+                                    verdict\n"
+        ),
+        "{}",
+        replayed.out
+    );
     assert_contains(&replayed.out, &["\n  shrunk        5 faults to 1"]);
 
     let pin = ["pin", "it.min.case.json", "--into", "kept", "--name", "one-too-far"];
@@ -56,7 +63,7 @@ fn medium_a_failure_is_shrunk_replayed_and_pinned() {
     );
     assert_contains(
         &pinned.out,
-        &["breaks legal-order with restore-one-too-far planted, holds without"],
+        &["violates legal-order with the planted bug restore-one-too-far"],
     );
     assert_refused(&folder.run(&pin), &["this case exists already", "another --name"]);
 
@@ -67,7 +74,7 @@ fn medium_a_failure_is_shrunk_replayed_and_pinned() {
     folder
         .write("kept/other.case.json", &case.replace("\"restore-one-too-far\"", "\"ttl-ignored\""));
     let all = folder.run(&["replay", "kept"]).out;
-    assert_contains(&all, &["not judged: 1 of 2", "not reached", "the code of `ttl-ignored`"]);
+    assert_contains(&all, &["inconclusive: 1 of 2", "not reached", "the code of `ttl-ignored`"]);
     assert!(std::panic::catch_unwind(|| pinned::assert_kept(&pinned_dir, &registry)).is_err());
 }
 
@@ -91,7 +98,7 @@ fn what_is_no_failure_cannot_be_shrunk_or_pinned() {
     for command in ["shrink", "pin"] {
         assert_refused(
             &folder.run(&[command, "held.json"]),
-            &["held.json: there is nothing to ", "holds"],
+            &["held.json: there is nothing to ", "passed"],
         );
         assert_refused(&folder.run(&[command, "no-such.json"]), &["no such file"]);
         folder.write("no.json", "{}");
@@ -100,17 +107,21 @@ fn what_is_no_failure_cannot_be_shrunk_or_pinned() {
     // Remove the planted bug from the case.
     folder.run(&flights_with_bug(&CASE));
     let case = folder.read("it.case.json").replace("\"restore-one-too-far\"", "");
-    folder.write("mended.json", &case);
+    folder.write("fixed.json", &case);
     assert_refused(
-        &folder.run(&["shrink", "mended.json"]),
-        &["mended.json: the case broke `legal-order`", "is judged `holds`", "stormglass replay"],
+        &folder.run(&["shrink", "fixed.json"]),
+        &[
+            "fixed.json: the case violated `legal-order`",
+            "verdict is `passed`",
+            "stormglass replay",
+        ],
     );
-    // A case that now holds can be pinned as a fixed bug.
-    let pinned = folder.run(&["pin", "mended.json", "--story", "off by one"]);
+    // A case that now passes can be pinned as a fixed bug.
+    let pinned = folder.run(&["pin", "fixed.json", "--description", "off by one"]);
     assert_eq!(pinned.code, Some(0), "{}", pinned.err);
     assert_contains(
         &pinned.out,
-        &["pinned: regressions/mended.case.json", "off by one", "is fixed"],
+        &["pinned: regressions/fixed.case.json", "off by one", "is fixed"],
     );
     assert_refused(
         &folder.run(&["pin", "it.case.json", "--name", "a/b"]),
@@ -119,7 +130,7 @@ fn what_is_no_failure_cannot_be_shrunk_or_pinned() {
 }
 
 #[test]
-fn a_replay_reports_whether_the_same_invariant_still_breaks() {
+fn a_replay_reports_whether_the_same_invariant_is_still_violated() {
     let folder = Folder::new("replay_after_a_change");
     folder.run(&flights_with_bug(&CASE));
     let case = folder.read("it.case.json");
@@ -129,12 +140,12 @@ fn a_replay_reports_whether_the_same_invariant_still_breaks() {
     folder.write("other.json", &other);
     let output = folder.run(&["replay", "other.json"]);
     assert_eq!(output.code, Some(1));
-    assert_contains(&output.out, &["still broken", "has changed since"]);
+    assert_contains(&output.out, &["still fails", "has changed since"]);
     assert_contains(&output.out, &[", by stormglass 0.1.0"]);
-    folder.write("mended.json", &other.replace("\"restore-one-too-far\"", ""));
-    let output = folder.run(&["replay", "mended.json"]);
+    folder.write("fixed.json", &other.replace("\"restore-one-too-far\"", ""));
+    let output = folder.run(&["replay", "fixed.json"]);
     assert_eq!(output.code, Some(2));
-    assert_contains(&output.out, &["no invariant breaks: holds"]);
+    assert_contains(&output.out, &["no invariant is violated: passed"]);
 }
 
 const LATE_PARTNER: &str = "name = 'late-partner'

@@ -2,14 +2,14 @@
 
 use serde_json::{Value, json};
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
-mod fates;
+mod job_bugs;
 #[cfg(feature = "kafka")]
-mod kafka_programs;
-mod mistakes;
+mod kafka_applications;
 mod panics;
 mod progress;
+mod record_accounting;
 mod results;
 #[cfg(feature = "kafka")]
 mod storm_topologies;
@@ -50,7 +50,7 @@ fn open_cells_are_counted() {
     let folder = query("open_cells", sql, "1\n");
     let page = flat(&folder.run(&["run", "q.toml", "--html", "q.html"]).out);
     for text in [page, folder.read("q.html")] {
-        assert!(text.contains("the query leaves 1 of 2 cells open"), "{text}");
+        assert!(text.contains("the query leaves 1 of 2 cells undetermined"), "{text}");
     }
     let all: Value = serde_json::from_str(&folder.run(&["run", "q.toml", "--json"]).out).unwrap();
     let checks = all["checks"].as_array().unwrap();
@@ -86,7 +86,7 @@ fn late_rows_of_a_query_are_in_reports_and_sweeps() {
 #[test]
 fn the_first_line_of_a_rescaled_run_is_about_both_halves() {
     let sql = "CREATE TABLE t (k INT); SELECT k, COUNT(*) FROM t GROUP BY k";
-    for (last, first_line, code) in [("2", "holds", 0), ("x", "not judged", 2)] {
+    for (last, first_line, code) in [("2", "passed", 0), ("x", "inconclusive", 2)] {
         let folder = query("rescaled_halves", sql, &format!("{}{last}\n", "1\n".repeat(30)));
         let output = folder.run(&["run", "q.toml", "--rescale", "group=3"]);
         assert!(output.out.starts_with(first_line) && output.code == Some(code), "{output:?}");
@@ -102,7 +102,7 @@ fn without_checkpoints_only_active_replication_gets_more_threads_than_its_tasks(
     };
     let (replicated, streams) =
         (rescale("recovery=active-replication"), rescale("recovery=changelog"));
-    assert!(replicated.out.starts_with("holds"), "{replicated:?}");
+    assert!(replicated.out.starts_with("passed"), "{replicated:?}");
     assert!(replicated.out.contains("rebalance to 7 executors of count"), "{replicated:?}");
     assert!(streams.err.contains("a running job keeps its tasks"), "{streams:?}");
 }
@@ -153,7 +153,8 @@ fn a_recovery_time_says_whether_it_includes_an_upgrade() {
         let fault = format!("fault=[{{ at = '{at}', crash.who = 'worker-of:f' }}]");
         let output = folder.run(&["run", "job.toml", "--set", &fault, "-v"]);
         let text = Vec::from_iter(output.out.split_whitespace()).join(" ");
-        assert!(text.contains(note) && !text.contains("no restart"), "{output:?}");
+        let recovery = text.split_once("Recovery time").unwrap().1;
+        assert!(recovery.contains(note) && !recovery.contains("no restart"), "{output:?}");
     }
 }
 
@@ -170,7 +171,7 @@ print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss * 1024)";
         let output = folder.shell(&format!(
             "python3 peak.py '{}' run page-views -q --set 'fault=[]' --set input.rate=5k/s \
              --set topology.settings.window=1s --set input.words.count={records}",
-            crate::program::PROGRAM
+            crate::executable::EXECUTABLE
         ));
         output.out.trim().parse::<u64>().unwrap_or_else(|_| panic!("{}", output.err))
     };

@@ -1,50 +1,53 @@
-//! The rules by which data is lost, altered or repeated, and the entries of `--allow` for them.
+//! Rules under which a job loses, alters or duplicates data, and the `--allow` entries that accept
+//! those outcomes.
 
 use stormglass_sim::units::{Names, Share, Text as _};
 
 use crate::scenario::Guarantee;
 
-/// A rule by which data is lost, altered or repeated. The guide shows the comments.
+/// A cause of lost, altered or duplicated data. The guide shows the comments of the variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
 #[names(what = "a rule", plural = "rules")]
-pub enum FateRule {
-    /// `ignore-parse-errors` drops a record, or puts nulls into it.
+pub enum OutcomeRule {
+    /// `ignore-parse-errors` drops a record, or replaces some of its fields with nulls.
     ParseErrors,
-    /// A row arrives behind the watermark, and no side output takes it.
+    /// A row arrives after the watermark has passed it, and is not sent to a side output.
     LateRows,
-    /// A row waits for a watermark that no further input can move.
+    /// A row waits for a watermark that no further input can advance.
     StuckWatermark,
-    /// A sum of integers does not fit its type.
+    /// An integer sum overflows its type.
     WrappedSums,
     /// The `NOT NULL` enforcer of a sink drops a row.
     NotNull,
-    /// A bolt fails a tuple, and no spout emits it again.
+    /// A bolt fails a tuple, and no spout replays it.
     FailedTuples,
     /// A queue removes a record that the job has not acknowledged.
     DeadLetters,
-    /// The effect of a record is lost with its worker, because the recovery does not restore it.
+    /// A record's state update is lost with its worker, because recovery does not restore it.
     LostState,
-    /// A sink lacks a row that it has without faults.
+    /// A sink lacks a row that the fault-free run produces.
     MissingRows,
-    /// A sink has a row that it does not have without faults.
+    /// A sink has a row that the fault-free run does not produce.
     ChangedRows,
-    /// A sink has a row too often.
+    /// A sink has duplicates of a row.
     RepeatedRows,
-    /// Faults destroy a checkpoint in every store, so its records repeat, or a queue lacks them.
+    /// Faults destroy every copy of a checkpoint, so its records are processed again, or are
+    /// already gone from their queue.
     DestroyedCheckpoint,
-    /// A fault destroys the only log with outputs of a completed checkpoint.
+    /// A fault destroys the only log that holds the output of a completed checkpoint.
     DestroyedOutputs,
-    /// A transaction expires in an outage that the scenario assumes not to happen.
+    /// A transaction expires during an outage that the scenario assumes never happens.
     ExpiredOutputs,
     /// The broker drops a record before a completed checkpoint covers it.
     Retention,
 }
 
-impl FateRule {
+impl OutcomeRule {
     /// The rules for a sink that is compared with a fault-free run.
-    pub const OF_ROWS: [FateRule; 3] = [Self::MissingRows, Self::ChangedRows, Self::RepeatedRows];
+    pub const OF_ROWS: [OutcomeRule; 3] =
+        [Self::MissingRows, Self::ChangedRows, Self::RepeatedRows];
 
-    /// Whether a delivery guarantee permits the rows of this rule. None permits a changed row.
+    /// Whether a delivery guarantee permits this outcome. No guarantee permits a changed row.
     pub fn is_permitted_by(self, guarantee: Guarantee) -> bool {
         match guarantee {
             Guarantee::ExactlyOnce => false,
@@ -72,10 +75,12 @@ impl FateRule {
     }
 }
 
-/// An entry `RULE[:PLACE][=COUNT|SHARE]` of `allow-hazards`.
+/// An entry of `allow-hazards`, written `RULE[:PLACE][=COUNT|SHARE]`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Allowance<'a> {
-    pub rule: FateRule,
+    /// The rule whose outcomes are accepted.
+    pub rule: OutcomeRule,
+    /// The name after the colon, such as a table. `None` if the entry applies everywhere.
     pub place: Option<&'a str>,
     limit: Option<&'a str>,
 }
@@ -89,12 +94,12 @@ impl<'a> Allowance<'a> {
         };
         let (id, limit) = split(entry, '=');
         let (name, place) = split(id, ':');
-        let rule = *FateRule::ALL.iter().find(|rule| rule.name() == name)?;
+        let rule = *OutcomeRule::ALL.iter().find(|rule| rule.name() == name)?;
         Some(Allowance { rule, place, limit })
     }
 
-    /// Returns the number of items that may have this fate among `total`. `None` if the limit is
-    /// neither a count nor a share.
+    /// Returns how many of `total` items may have this outcome, or `None` if the limit is neither a
+    /// count nor a share.
     pub fn maximum(&self, total: u64) -> Option<u64> {
         match self.limit {
             None => Some(u64::MAX),
@@ -105,10 +110,10 @@ impl<'a> Allowance<'a> {
         }
     }
 
-    /// Returns the last of the `entries` for a rule with this place, or without one.
-    pub fn find(entries: &'a [String], rule: FateRule, place: Option<&str>) -> Option<Self> {
-        let mut all = entries.iter().filter_map(|entry| Allowance::parse(entry));
-        all.rfind(|allowance| allowance.rule == rule && allowance.place == place)
+    /// Returns the last of the `entries` with exactly this rule and place.
+    pub fn find(entries: &'a [String], rule: OutcomeRule, place: Option<&str>) -> Option<Self> {
+        let mut allowances = entries.iter().filter_map(|entry| Allowance::parse(entry));
+        allowances.rfind(|allowance| allowance.rule == rule && allowance.place == place)
     }
 }
 
@@ -118,7 +123,9 @@ mod tests {
 
     #[test]
     fn an_entry_has_a_rule_and_may_have_a_place_and_a_limit() {
-        let read = |entry| Allowance::parse(entry).map(|it| (it.place, it.maximum(200)));
+        let read = |entry| {
+            Allowance::parse(entry).map(|allowance| (allowance.place, allowance.maximum(200)))
+        };
         assert_eq!(read("late-rows"), Some((None, Some(u64::MAX))));
         assert_eq!(read("parse-errors:orders=3"), Some((Some("orders"), Some(3))));
         assert_eq!(read("not-null=2.5%"), Some((None, Some(5))));

@@ -5,7 +5,7 @@
 //! ([`Harm`](crate::scenario::Harm)), and [`cell`] returns the guarantee of each service under that
 //! effect. Both are exhaustive, so a new kind of fault or a new service needs an entry.
 //!
-//! The budget can excuse missing progress, but never a broken safety invariant. Data loss is
+//! The budget can excuse missing progress, but never a violated safety invariant. Data loss is
 //! excused only with a proof that every copy was destroyed. Generators of fault plans stay within
 //! the budget ([`check_budget`]).
 
@@ -16,5 +16,6 @@ mod table;
 mod tests;
 
 pub use admits::{BudgetExceeded, check_budget};
-pub use proof::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, quorum, service_log};
+pub use proof::{COORDINATOR_LOG, DestroyedCopy, LossProof, Name, quorum};
+pub use stormglass_cluster::services::journal::service_log;
 pub use table::{BudgetCell, BudgetGuarantee, Service, cell};

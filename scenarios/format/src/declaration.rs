@@ -1,18 +1,23 @@
-//! The keys of scenarios, and how generated jobs draw them, as read from the schema.
-//! [`settings`](macro@stormglass_sim::settings::settings) describes the options of a declaration.
+//! Describes every scenario key, and which values the job generator draws for it. The descriptions
+//! are read from the JSON schema, where the [`settings`](macro@stormglass_sim::settings::settings)
+//! macro records them.
+//!
+//! To draw a value is to choose it at random for a generated job.
 
 use serde_json::Value as Json;
 use stormglass_sim::settings::TreeNode;
 use stormglass_topologies::Registry;
 
+use crate::renamed::former_spelling;
 use crate::schema::{DRAWING, STRUCT, annotated_schema, unquoted};
 
-/// A key of a table.
+/// The declaration of one key of a scenario table.
 #[derive(Clone, Debug)]
 pub struct KeyDeclaration {
+    /// Name of the key within its table.
     pub key: String,
-    /// The declaring struct with the key, such as `QueueSettings.kind`. It is the same wherever
-    /// that struct is used.
+    /// The declaring struct and the key, such as `QueueSettings.kind`. It is the same wherever that
+    /// struct is used.
     pub id: String,
     /// Whether the value is a list or a map. `names` and `keys` are then those of each member.
     pub is_collection: bool,
@@ -20,39 +25,45 @@ pub struct KeyDeclaration {
     pub default: Option<String>,
     /// The possible values, if they are names.
     pub names: Vec<String>,
+    /// The nested keys, if the value is a table.
     pub keys: Vec<KeyDeclaration>,
-    /// The kind of service or the topology that has the key, unless all have it.
+    /// The service kind or topology to which the key belongs; `None` if all variants have the key.
     pub variant: Option<KeyCondition>,
-    /// Values in TOML that any job may get if it meets the `conditions`.
+    /// Values, in TOML, that the generator may give to any job that meets the `conditions`.
     pub draws: Vec<String>,
+    /// Conditions that a job must meet for the key to be drawn (`when`).
     pub conditions: Vec<KeyCondition>,
+    /// Set if the key, or some of its values, are never drawn (`not_drawn`).
     pub exemption: Option<KeyExemption>,
 }
 
 /// A condition on another key.
 #[derive(Clone, Debug)]
 pub struct KeyCondition {
+    /// Dotted path of the other key.
     pub path: String,
-    /// The values of which the key must have one. If there are none, it must be set.
+    /// The key must have one of these values. If empty, the key only has to be set.
     pub values: Vec<String>,
+    /// Whether the condition is inverted, written with a leading `!`.
     pub is_negated: bool,
 }
 
-/// The reason why no generated job has a key.
+/// The reason why the generator never draws a key.
 #[derive(Clone, Debug)]
 pub struct KeyExemption {
+    /// The text of `not_drawn`.
     pub reason: String,
-    /// The exempt values. If there are none, the key is exempt with all that it contains.
+    /// The values that are never drawn. If empty, that applies to the key and everything in it.
     pub names: Vec<String>,
 }
 
 impl KeyDeclaration {
-    /// Returns the keys at the top of a scenario.
+    /// Returns the top-level keys of a scenario.
     pub fn of_scenario(registry: &Registry) -> Vec<KeyDeclaration> {
         keys_of(&annotated_schema(registry), "")
     }
 
-    /// Whether a table is of a variant that has this key.
+    /// Whether `table` selects a variant that has this key.
     pub fn belongs_to(&self, table: &TreeNode) -> bool {
         self.variant.as_ref().is_none_or(|variant| variant.is_met_by(table.find(&variant.path)))
     }
@@ -92,22 +103,26 @@ impl KeyCondition {
         }
     }
 
+    /// Whether the other key's value meets the condition. `None` means that the key is not set.
     pub fn is_met_by(&self, value: Option<&TreeNode>) -> bool {
         let fits = |value: &TreeNode| self.values.is_empty() || self.values.contains(&plain(value));
         value.is_some_and(fits) != self.is_negated
     }
 }
 
-/// Formats a value as a declaration has it: without quotes.
+/// Formats a value as declarations write it: without quotes.
 pub fn plain(value: &TreeNode) -> String {
     value.as_text().map_or_else(|| value.to_string(), String::from)
 }
 
-/// Returns the keys of a table and of its variants. `id` is that of the table.
+/// Returns the keys of a table and of its variants. `id` identifies the table.
 fn keys_of(table: &Json, id: &str) -> Vec<KeyDeclaration> {
     let owner = table[STRUCT].as_str().unwrap_or(id);
     let mut keys =
         Vec::from_iter(properties(table).map(|(key, _)| KeyDeclaration::read(owner, table, key)));
+    // Generated jobs draw the keys in this order.
+    keys.sort_by_cached_key(|declared| former_spelling(&declared.id).into_owned());
+    // Each variant is an `if`/`then` schema: a selector key with one value, and its further keys.
     for case in items(&table["allOf"]) {
         let Some((selector, value)) = properties(&case["if"]).next() else { continue };
         let variant = KeyCondition::parse(&format!("{selector}={}", unquoted(&value["const"])));
@@ -121,8 +136,8 @@ fn keys_of(table: &Json, id: &str) -> Vec<KeyDeclaration> {
     keys
 }
 
-/// Returns the listed values of a key, or else all values of a flag or name but its default. The
-/// latter needs a struct with `#[settings]`, where a key can opt out.
+/// Returns the values to draw for a key: those listed in `draw`, or else all non-default values of
+/// a flag or enum. The fallback applies only to `#[settings]` structs, where a key can opt out.
 fn draws_of(schema: &Json, table: &Json) -> Vec<String> {
     let drawing = &schema[DRAWING];
     if drawing["draw"].is_string() {
@@ -133,16 +148,18 @@ fn draws_of(schema: &Json, table: &Json) -> Vec<String> {
     }
     let exempt = split(&drawing["values"], '|');
     let flags = [Json::Bool(false), Json::Bool(true)];
-    let all = flags.iter().filter(|_| schema["type"] == "boolean").chain(items(&schema["enum"]));
-    all.filter(|value| **value != schema["default"] && !exempt.contains(&unquoted(value)))
+    let values = flags.iter().filter(|_| schema["type"] == "boolean").chain(items(&schema["enum"]));
+    values
+        .filter(|value| **value != schema["default"] && !exempt.contains(&unquoted(value)))
         .map(Json::to_string)
         .collect()
 }
 
-/// Leaves out the empty schemas by which a variant admits the keys that all variants have.
+/// Iterates over the keys of a table. Skips the empty schemas with which a variant merely permits
+/// the common keys.
 fn properties(table: &Json) -> impl Iterator<Item = (&String, &Json)> {
-    let all = table["properties"].as_object().into_iter().flatten();
-    all.filter(|(_, schema)| schema.as_object().is_some_and(|keywords| !keywords.is_empty()))
+    let entries = table["properties"].as_object().into_iter().flatten();
+    entries.filter(|(_, schema)| schema.as_object().is_some_and(|keywords| !keywords.is_empty()))
 }
 
 fn items(list: &Json) -> impl Iterator<Item = &Json> {

@@ -1,5 +1,5 @@
-//! The shipped scenarios of `stormglass-scenarios`, as examples for this crate's tests. Only texts
-//! are taken from there: its `Scenario` is not the type under test.
+//! The shipped scenarios of `stormglass-scenarios`, as examples for this crate's tests. Only their
+//! texts are used, because that crate links another build of `Scenario`.
 
 pub(crate) use stormglass_scenarios::catalog::find;
 

@@ -1,5 +1,5 @@
 //! JSON support for settings trees, so that plans and cases are read and written like scenarios.
-//! `serde_json` does not give the positions of values.
+//! It has its own parser, because `serde_json` does not give the positions of values.
 
 use serde::Serialize;
 use stormglass_sim::settings::{SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode};
@@ -11,15 +11,16 @@ use crate::problem::{Diagnostic, SourceLocation};
 /// # Errors
 /// The first error, with its location.
 pub fn read<T: SettingsValue>(tree: &TreeNode, json: &str, source: &str) -> Result<T, Diagnostic> {
-    T::read(tree).map_err(|mistake| diagnostic(json, source, mistake))
+    T::read(tree).map_err(|error| diagnostic(json, source, error))
 }
 
 /// Converts an error in a JSON text to a diagnostic with line and column.
-pub fn diagnostic(json: &str, source: &str, mistake: SettingsError) -> Diagnostic {
-    let problem = Diagnostic::new(source, mistake.message).help(mistake.help);
-    problem.at(SourceLocation::from_range(json, mistake.span))
+pub fn diagnostic(json: &str, source: &str, error: SettingsError) -> Diagnostic {
+    let problem = Diagnostic::new(source, error.message).help(error.help);
+    problem.at(SourceLocation::from_range(json, error.span))
 }
 
+/// Writes a tree as JSON on a single line.
 pub fn to_line(tree: &TreeNode) -> String {
     serde_json::to_string(tree).expect("a tree is plain data")
 }
@@ -42,6 +43,9 @@ pub fn parse(json: &str) -> Result<TreeNode, SettingsError> {
 
 /// Parses a JSON text and keeps `null` values. Each becomes a `false` flag whose source range
 /// covers the word `null`.
+///
+/// # Errors
+/// The first error, with its location.
 pub fn parse_with_nulls(json: &str) -> Result<TreeNode, SettingsError> {
     parse_with(Parser { json, position: 0, depth: 0, keeps_null: true })
 }
@@ -80,7 +84,7 @@ impl Parser<'_> {
     fn value(&mut self) -> Result<TreeNode, SettingsError> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err(self.error("too many tables within tables"));
+            return Err(self.error("the JSON is nested too deeply"));
         }
         let (first, start) = (self.peek(), self.position);
         let tree = match first {
@@ -88,7 +92,7 @@ impl Parser<'_> {
             Some(b'[') => self.list()?,
             Some(b'"') => SettingsTree::Text(self.string()?),
             Some(_) => self.literal()?,
-            None => return Err(self.error("the file ends too early")),
+            None => return Err(self.error("unexpected end of file")),
         };
         self.depth -= 1;
         Ok(TreeNode { tree, span: start..self.position })
@@ -106,9 +110,9 @@ impl Parser<'_> {
             }
             let start = self.position;
             let key = self.string()?;
-            let at = start..self.position;
+            let key_span = start..self.position;
             if entries.iter().any(|entry| entry.key == key) {
-                return Err(SettingsError::new(at, format!("duplicate key `{key}`"), ""));
+                return Err(SettingsError::new(key_span, format!("duplicate key `{key}`"), ""));
             }
             if !self.eat(b':') {
                 return Err(self.error("expected `:`"));
@@ -119,7 +123,7 @@ impl Parser<'_> {
                 self.position += 4;
             } else {
                 let value = self.value()?;
-                entries.push(TreeEntry { key, key_span: at, value });
+                entries.push(TreeEntry { key, key_span, value });
             }
             if self.eat(b'}') {
                 return Ok(SettingsTree::Table(entries));
@@ -155,9 +159,8 @@ impl Parser<'_> {
         }
         self.position = (self.position + 1).min(bytes.len());
         let text = self.json.get(start..self.position).unwrap_or_default();
-        serde_json::from_str(text).map_err(|_| {
-            SettingsError::new(start..self.position, "this text in quotes is damaged", "")
-        })
+        serde_json::from_str(text)
+            .map_err(|_| SettingsError::new(start..self.position, "malformed string", ""))
     }
 
     fn literal(&mut self) -> Result<SettingsTree, SettingsError> {

@@ -1,27 +1,30 @@
 //! Scenario files and fault plans: their keys, their validation and their schema.
 //!
 //! Every number has a unit. Every error names its location, the rule and the remedy. This crate
-//! runs no cluster and is not optimised. `stormglass-generators` draws plans and jobs from a
-//! scenario, and `stormglass-inputs` makes its records.
+//! runs no cluster and is compiled without optimisation. `stormglass-generators` draws plans and
+//! jobs from a scenario, and `stormglass-inputs` produces its records.
 //!
 //! The modules, each of which imports only earlier ones:
 //!
 //! * [`units`]: numbers with units.
 //! * [`problem`]: error messages.
+//! * [`renamed`]: the former names of keys and of random streams.
 //! * [`json`]: settings as JSON.
-//! * [`secrets`]: takes passwords and tokens out of settings.
+//! * [`secrets`]: redacts passwords and tokens in settings.
 //! * [`scenario`]: the contents of a scenario.
-//! * [`allowance`]: the rules that lose data, and their limits.
+//! * [`allowance`]: the causes of data loss that `--allow` can accept.
 //! * [`yaml`]: YAML as a tree.
 //! * [`storm_topology`]: components and their wiring, as Storm describes them.
-//! * [`vertices`]: the topology of a job without code.
+//! * [`vertices`]: topologies that are described only by rates, costs and sizes.
 //! * [`host`]: the interface to code that runs outside the simulator.
 //! * [`plan`]: the faults of one run.
 //! * `validation`: parses and validates a scenario.
 //! * [`schema`]: the JSON schema, for editors.
-//! * [`declaration`]: all keys, and how generated jobs draw them.
+//! * [`declaration`]: all keys, and the values that generated jobs draw for them.
 //! * [`budget`]: the faults that a job must survive.
 //! * `examples`: the shipped scenarios, for tests.
+
+#![warn(missing_docs)]
 
 pub mod allowance;
 pub mod budget;
@@ -32,6 +35,7 @@ pub mod host;
 pub mod json;
 pub mod plan;
 pub mod problem;
+pub mod renamed;
 pub mod scenario;
 pub mod schema;
 pub mod secrets;

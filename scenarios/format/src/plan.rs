@@ -1,7 +1,7 @@
 //! Fault plans: the concrete faults of one seed, as data that can be printed, edited, shrunk and
 //! replayed. `stormglass-generators` creates them.
 
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_sim::settings::{SettingsValue, settings};
 use stormglass_sim::time::{Instant, Span};
 pub use stormglass_sim::units::Seed;
@@ -12,7 +12,7 @@ use crate::problem::Diagnostic;
 use crate::scenario::{Action, Operation, PlannedEventTrigger, Scenario, Target};
 use crate::units::Drawn;
 
-/// Version of the plan format that this program reads and writes.
+/// Version of the plan format that this build reads and writes.
 pub const VERSION: u32 = 1;
 
 /// The faults of one run.
@@ -29,9 +29,9 @@ pub struct Plan {
     /// Operator requests to the cluster, sorted by time.
     #[setting(default)]
     pub operations: Vec<PlannedOperation>,
-    /// Rare events of the engine that are enabled.
-    #[setting(default, key = "rare_events")]
-    pub rare_events: Vec<RareEvent>,
+    /// Buggify points of the engine that are enabled.
+    #[setting(default, key = "buggify_points")]
+    pub buggify_points: Vec<BuggifyPoint>,
     /// The faults, in the scenario's order.
     pub faults: Vec<PlannedFault>,
     /// Points at which the run's randomness diverges from that of its seed, sorted by time.
@@ -60,8 +60,8 @@ pub struct PlannedOperation {
     pub operation: Operation,
     /// Time without a reply after which the operator abandons the request. If absent, never.
     #[setting(default)]
-    pub patience: Option<Span>,
-    /// The step whose time has given `at`. In a saved plan it only informs.
+    pub timeout: Option<Span>,
+    /// The protocol step from which `at` was derived. In a saved plan it is only informational.
     #[setting(default)]
     pub step: Option<PlannedEventTrigger>,
 }
@@ -134,7 +134,8 @@ pub struct Resolved {
 }
 
 impl Plan {
-    /// Adds a rescale in the `middle` of the input, or halfway to an earlier end of the job.
+    /// Adds a rescale operation at `middle`, the midpoint of the input. If the job is stopped or
+    /// killed by then, the rescale comes halfway to that stop.
     pub fn add_rescale(&mut self, operation: Operation, middle: Span) {
         let middle = Instant::ZERO + middle;
         let end = self.operations.last().filter(|last| {
@@ -147,13 +148,14 @@ impl Plan {
         let at = end.map_or(middle, |end| Instant(end.at.nanos() / 2));
         let index = self.operations.partition_point(|other| other.at < at);
         self.operations
-            .insert(index, PlannedOperation { at, operation, patience: None, step: None });
+            .insert(index, PlannedOperation { at, operation, timeout: None, step: None });
     }
 
+    /// Creates a plan without faults or operations.
     pub fn new(scenario: &str, seed: u64) -> Plan {
-        let (operations, rare_events, faults, forks) = Default::default();
+        let (operations, buggify_points, faults, forks) = Default::default();
         let (version, scenario) = (VERSION, scenario.to_string());
-        Plan { version, scenario, seed, operations, rare_events, faults, forks }
+        Plan { version, scenario, seed, operations, buggify_points, faults, forks }
     }
 
     /// Returns the number of faults that never heal.
@@ -161,8 +163,8 @@ impl Plan {
         self.faults.iter().filter(|fault| fault.action.is_permanent()).count() as u64
     }
 
-    /// Returns the time that the job has to finish. It may meet each lasting fault only in the
-    /// recovery from another.
+    /// Returns the time that the job has to finish. Each permanent fault extends it, because the
+    /// job may notice that fault only while recovering from another one.
     pub fn drain_timeout(&self, scenario: &Scenario, input_duration: Span) -> Span {
         scenario.drain_timeout(input_duration) * (1 + self.permanent_faults())
     }
@@ -201,14 +203,13 @@ impl Plan {
     pub fn from_json(json: &str, source_name: &str) -> Result<Plan, Diagnostic> {
         if !json.trim_start().starts_with('{') {
             let problem = Diagnostic::new(source_name, "this is not a plan: it is not JSON");
-            return Err(problem.help("`fault-plan --json` writes the plan of a scenario"));
+            return Err(problem.help("`run --dry-run --json` writes the plan of a scenario"));
         }
-        let tree =
-            json::parse(json).map_err(|mistake| json::diagnostic(json, source_name, mistake))?;
+        let tree = json::parse(json).map_err(|error| json::diagnostic(json, source_name, error))?;
         if let Some(version) = tree.find("version")
             && u32::read(version) != Ok(VERSION)
         {
-            let message = format!("the plan has version {version}, this program reads {VERSION}");
+            let message = format!("the plan has version {version}, this build reads {VERSION}");
             let help = "run its scenario and seed again to write a plan of this version";
             return Err(Diagnostic::new(source_name, message).help(help));
         }

@@ -30,13 +30,16 @@ const SNIPPET_WIDTH: usize = 100;
 pub struct Diagnostic {
     /// Name of the source: a file name, `--set`, or empty for values built in Rust.
     pub source: String,
+    /// Position in the source; `None` if the error concerns the source as a whole.
     pub location: Option<Box<SourceLocation>>,
+    /// What is wrong, in one sentence.
     pub message: String,
+    /// How to fix it, printed after `help:`.
     pub help: Option<String>,
     /// Further errors in the same source.
     pub others: Vec<Diagnostic>,
-    /// Whether the input may be right, but its job was stopped before it could be judged.
-    pub is_unjudged: bool,
+    /// Whether the input may be valid, but its job was stopped before it could be checked.
+    pub is_inconclusive: bool,
 }
 
 /// A range of a source text, with the lines that contain it.
@@ -78,9 +81,11 @@ impl SourceLocation {
 }
 
 impl Diagnostic {
+    /// Creates a diagnostic without a location or a remedy.
     pub fn new(source: &str, message: impl Into<String>) -> Diagnostic {
         Diagnostic { source: source.to_string(), message: message.into(), ..Default::default() }
     }
+    /// Sets the location.
     pub fn at(mut self, location: SourceLocation) -> Diagnostic {
         self.location = Some(Box::new(location));
         self
@@ -94,8 +99,8 @@ impl Diagnostic {
 
 impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_unjudged {
-            f.write_str("not judged: ")?;
+        if self.is_inconclusive {
+            f.write_str("inconclusive: ")?;
         }
         match (&self.location, self.source.as_str()) {
             (Some(place), source) => {
@@ -105,7 +110,9 @@ impl fmt::Display for Diagnostic {
             (None, "") => f.write_str(&self.message)?,
             (None, source) => write!(f, "{source}: {}", self.message)?,
         }
-        self.help.iter().try_for_each(|help| write!(f, "\nhelp: {help}"))?;
+        if let Some(help) = &self.help {
+            write!(f, "\nhelp: {help}")?;
+        }
         self.others.iter().try_for_each(|other| write!(f, "\n\n{other}"))
     }
 }

@@ -47,7 +47,7 @@ use stormglass_cluster::cluster::control::{CheckpointTimer, RestartStrategy};
 use stormglass_cluster::cluster::wire::WireSettings;
 use stormglass_cluster::cluster::{
     AckingSettings, ChangelogSettings, CheckpointSettings, FlowSettings, MicroBatchSettings,
-    ReceiverSettings, ReplaySettings, ReplicationSettings, StoreSettings,
+    ReplaySettings, ReplicationSettings, SinkSystemSettings, StoreSettings,
 };
 use stormglass_cluster::micro_batches::spouts::SpoutKind;
 use stormglass_flink_rules::options::table::RESTART_STRATEGY;
@@ -90,7 +90,7 @@ pub use cluster::{
 };
 pub use control::{ClockSettings, DetectorKind};
 pub use document::{
-    FileReader, STAND_IN_KEY, ScenarioBase, SourceText, first_topic, parse_shipped, to_toml,
+    FileReader, STUB_KEY, ScenarioBase, SourceText, first_topic, parse_shipped, to_toml,
 };
 pub use fault::action::{
     Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, FOREVER, Harm, PowerDomain,
@@ -109,7 +109,7 @@ pub use fault::{FaultSpec, TriggerSpec};
 pub use input::pace::{BusyTime, Pace, PaceSource, RecordedPace};
 pub use input::topic::TopicPlace;
 pub use input::{Burst, InputSettings, InputSource, MAX_RECORDS, Medium};
-pub use operation::{HandOver, JobIdentity, Operation, OperationSpec, StartFrom, StopMode};
+pub use operation::{JobIdentity, Operation, OperationSpec, Redeployment, StartFrom, StopMode};
 pub use overrides::{Alternative, Override, fault_overrides};
 pub use recovery::RecoveryMechanism;
 pub use script::{
@@ -128,7 +128,7 @@ pub use topology::component::{
 pub use topology::vertex::{Exchange, Vertex};
 pub use topology::{Hosting, ScriptEngine, TopologyChoice, TopologySettings};
 
-/// A Stormglass scenario: what is run, on what, and what is done to it.
+/// A Stormglass scenario: a job, its input, the cluster that runs it, and the faults to inject.
 #[settings]
 #[derive(Clone, Debug, PartialEq)]
 #[serde(remote = "Self")]
@@ -141,22 +141,29 @@ pub struct Scenario {
     /// Guarantee that the run is checked for: "exactly-once", "at-least-once" or "at-most-once".
     #[setting(default = Guarantee::ExactlyOnce, structural)]
     pub guarantee: Guarantee,
+    /// The topology to run, and its parallelism.
     pub topology: TopologyChoice,
-    /// Number of tasks per component with which the job begins. Halfway through the input, an
-    /// `upgrade` rescales it to those of `topology`. Without checkpoints, these are executors, and
-    /// a `rebalance` does that.
+    /// Number of tasks per component with which the job starts. Halfway through the input, an
+    /// `upgrade` rescales it to the parallelism in `topology`. Without checkpoints, the numbers are
+    /// executors, and a `rebalance` changes them.
     #[setting(default)]
     pub rescaled_from: BTreeMap<String, u16>,
+    /// The input: records that arrive evenly, round-robin over the partitions. Set `csv`, `jsonl`,
+    /// `words`, `generator` or `topic`.
     pub input: InputSettings,
     /// Number of real records that one simulated record stands for. Rates, counts and buffers are
     /// divided by it, and CPU times multiplied, so that load and durations stay the same. If
-    /// absent, it is chosen for `topology.vertices` and for over 50 million words, and else is 1.
+    /// absent, it is chosen automatically for `topology.vertices` and for inputs of over 50 million
+    /// words, and is otherwise 1.
     #[setting(default)]
     pub scale: Option<u64>,
     /// Additional topics by name, each with the keys of `input`. A spout reads the topic that its
     /// topology names, and `input` otherwise.
     #[setting(default)]
     pub topics: BTreeMap<String, InputSettings>,
+    /// Machines, processes and failure detection. Besides the worker machines, there is one machine
+    /// for each coordinator, store, table node and client, one for the broker and one for the sink
+    /// system.
     #[setting(default)]
     pub cluster: ClusterSettings,
     /// Recovery mechanism of the job: "checkpoints"; "micro-batches"; "acking" alone or with
@@ -172,39 +179,62 @@ pub struct Scenario {
     /// Checkpoints and their barriers.
     #[setting(default)]
     pub checkpoint: CheckpointSettings,
+    /// Keyed state. With `log` and `embedded`, a task that restarts on the same machine restores
+    /// from the local disk if the checkpoint's state is there. With `remote`, a task starts without
+    /// its state and fetches rows from the stores on demand; a checkpoint contains only the
+    /// changes.
     #[setting(default)]
     pub state: KeyedStateSettings,
+    /// Batches, for recovery = "micro-batches".
     #[setting(default, when = "recovery=micro-batches")]
     pub micro_batches: MicroBatchSettings,
+    /// Acking, for recovery = "acking", recovery = "stateful-bolts" and recovery = "replay".
     #[setting(default, when = "recovery=acking|stateful-bolts|replay")]
     pub acking: AckingSettings,
+    /// Changelogs, for recovery = "changelog".
     #[setting(default, when = "recovery=changelog")]
     pub changelog: ChangelogSettings,
+    /// Task replicas, for recovery = "active-replication".
     #[setting(default, when = "recovery=active-replication")]
     pub active_replication: ReplicationSettings,
+    /// Rebuilding state from the input, for recovery = "replay".
     #[setting(default, when = "recovery=replay")]
     pub replay: ReplaySettings,
+    /// The durable store, which keeps checkpoints.
     #[setting(default)]
     pub store: StoreSettings,
+    /// Batching and flow control between tasks.
     #[setting(default)]
     pub flow: FlowSettings,
+    /// Messages between workers.
     #[setting(default, when = "wire.thrift")]
     pub wire: WireSettings,
+    /// The sink system, to which sinks publish: a Kafka broker, unless `services.sink-system` names
+    /// another kind.
     #[setting(default)]
-    pub sink: ReceiverSettings,
+    pub sink: SinkSystemSettings,
+    /// The links between machines.
     #[setting(default)]
     pub network: NetworkSettings,
+    /// The disk of each machine.
     #[setting(default)]
     pub disk: DiskSettings,
+    /// Raft, with which the coordinators replicate the metadata. The defaults suit link latencies
+    /// and disk syncs of a few milliseconds.
     #[setting(default)]
     pub raft: ConsensusSettings,
+    /// The clocks of the machines.
     #[setting(default)]
     pub clock: ClockSettings,
+    /// The phases of a run: warm-up, faults and recovery.
     #[setting(default)]
     pub phases: Phases,
+    /// Limits on the work that simulating one run may take. A run that reaches a limit ends and is
+    /// inconclusive.
     #[setting(default)]
     pub limits: LimitSettings,
-    /// Accuracy of the cluster's simulated costs, as measured by `calibrate`. Figures show it.
+    /// Accuracy of the cluster's simulated costs, as measured by `import failures`. It is shown in
+    /// plots.
     #[setting(default, not_drawn = "only figures show it")]
     pub calibration: Option<CalibrationFacts>,
     /// Assumptions. Losses caused by a violated assumption do not count as failures.
@@ -217,25 +247,28 @@ pub struct Scenario {
     /// every run, in any order, as `run --rows FILE --final` writes them. "none" expects no rows.
     #[setting(default)]
     pub expected_rows: BTreeMap<String, String>,
-    /// Hazards of the script that are accepted, such as "ttl" or "ttl:SINK". Others fail the run if
-    /// they change a result. Also accepts an input that is not simulated, "unaudited:SINK", and a
-    /// rule that loses, alters or repeats data, such as "late-rows" or "parse-errors:orders=1%".
+    /// Hazards of the script that are accepted, such as "ttl" or "ttl:SINK". Other hazards fail the
+    /// run if they change a result. The list can also name a setting that is not simulated,
+    /// "unaudited:SINK", or a rule that loses, alters or duplicates data, such as "late-rows" or
+    /// "parse-errors:orders=1%".
     #[setting(default)]
     pub allow_hazards: Vec<String>,
-    /// Whether the input files count as generated data, whose losses are counted and do not fail.
-    /// Overload then voids the thresholds, since a generator cannot know the load of its job.
+    /// Whether the input files count as generated data. Lost records are then reported but do not
+    /// fail the run, and thresholds are ignored under overload, since a generator cannot know the
+    /// capacity of the job.
     #[setting(default = false)]
     pub generated_files: bool,
     /// The keys for which built-in operators are audited.
     #[setting(default, structural, not_drawn = "short inputs have it anyway", values = "all")]
     pub audit: AuditScope,
-    /// Compares a stopped job, skipped time, sampled checks and branches with the plainer runs that
-    /// they must equal. This takes longer, and does not change the run.
+    /// Whether to verify stops, skipped time, sampled checks and branches against reference runs
+    /// that must give the same result. This takes longer, but does not change the run.
     #[setting(default = false)]
-    pub twins: bool,
-    /// Texts of scripts by file name, in place of the files. Saved cases hold their script here.
+    pub reference_runs: bool,
+    /// Script texts by file name, used instead of the files. Saved cases embed their script here.
     #[setting(default)]
     pub scripts: BTreeMap<String, String>,
+    /// Clients that query keyed state from outside the topology.
     #[setting(default, when = "queries")]
     pub queries: Option<QuerySettings>,
     /// Operations while the job runs: each has `at` and one request.
@@ -244,26 +277,28 @@ pub struct Scenario {
     /// Further topologies that are submitted to the running cluster, one per entry.
     #[setting(key = "submit", default)]
     pub submissions: Vec<SubmissionSpec>,
-    /// Share of seeds in which each rare event of the engine can happen.
+    /// Share of seeds in which each buggify point of the engine is enabled. A buggify point takes a
+    /// legal but rare code path, as in FoundationDB.
     #[setting(default = Share(0))]
-    pub rare_events: Share,
+    pub buggify: Share,
     /// Share of seeds in which a setting that the scenario leaves at its default has an unusual
-    /// value, such as batches of one tuple or an aggressive failure detector. `fault-plan` shows
+    /// value, such as batches of one tuple or an aggressive failure detector. `run --dry-run` shows
     /// the values.
     #[setting(default = Share(0))]
-    pub unusual_settings: Share,
+    pub random_knobs: Share,
     /// Faults: each has `at` or `on`, and one action.
     #[setting(key = "fault", default)]
     pub faults: Vec<FaultSpec>,
     /// Random fault generators, one per entry.
     #[setting(default)]
     pub chaos: Vec<ChaosSpec>,
-    /// Shipped keys that those of this scenario override: "swarm" is a replicated cluster with rare
-    /// events and unusual settings. They take the place of this key when the text is read.
+    /// A built-in set of keys that this scenario extends and overrides: "swarm" is a replicated
+    /// cluster with buggify points and randomised knobs.
     #[setting(default, not_drawn = "it only abbreviates other keys")]
     pub base: Option<ScenarioBase>,
     /// Lets each seed generate a whole job with its input, cluster and faults: "any", "topology",
-    /// "query", "script", "shipped", "life" or "tiny". The other keys override those of the job.
+    /// "query", "script", "shipped", "lifecycle" or "tiny". The other keys override those of the
+    /// job.
     #[setting(default, structural)]
     pub generate: Option<JobKind>,
     /// Random choices. For each, a seed picks one of several tables of keys, which overrides the
@@ -273,7 +308,8 @@ pub struct Scenario {
     /// Label of the alternative that the seed drew, by name of the choice.
     #[setting(skip)]
     pub drew: BTreeMap<String, String>,
-    /// The times that follow from the records of a run, once they are loaded.
+    /// Timing of the input that is derived from its recorded timestamps, once the records are
+    /// loaded.
     #[setting(skip)]
     pub pace: RecordedPace,
     /// Source text of the scenario; ignored in comparisons.
@@ -295,16 +331,18 @@ pub enum JobKind {
     Script,
     /// A shipped topology.
     Shipped,
-    /// Any of these, with two to four deployments.
-    Life,
+    /// Any of these, deployed two to four times.
+    Lifecycle,
     /// Small jobs that enumerate operations, steps and pairs of SQL operators.
     Tiny,
 }
 
-/// Default of `phases.lull`, the time that the job has to finish after the faults and the input.
-const DEFAULT_LULL: Span = Span::secs(60);
+/// Default of `phases.recovery`, the time that the job has to finish after the faults and the
+/// input.
+const DEFAULT_CONVERGENCE_TIMEOUT: Span = Span::secs(60);
 
 impl Scenario {
+    /// Returns the keys that are audited in a run with this many records.
     pub fn audited_keys(&self, records: u64, seed: u64) -> KeySample {
         if self.audits_all(records) { KeySample::All } else { KeySample::Drawn { seed } }
     }
@@ -327,11 +365,12 @@ impl Scenario {
             && self.has_own_data()
     }
 
+    /// Whether any topic [holds the user's own data](Self::is_own_data).
     pub fn has_own_data(&self) -> bool {
         self.topic_places().any(|place| self.is_own_data(place.settings))
     }
 
-    /// Whether an input is from the user's files, and is not damaged on purpose.
+    /// Whether an input comes from the user's files, and is not corrupted on purpose.
     pub fn is_own_data(&self, input: &InputSettings) -> bool {
         !self.generated_files && input.source.file().is_some() && input.poison.is_none()
     }
@@ -349,7 +388,7 @@ impl Scenario {
         Scenario { input: InputSettings::new(rate, source), ..scenario }
     }
 
-    /// Returns the keys that have defaults, with these.
+    /// Returns the default value of every key, as a tree.
     pub fn defaults() -> TreeNode {
         Scenario::new("", "", Rate::per_second(1), InputSource::words(1, 1, 0.0)).write()
     }
@@ -366,7 +405,8 @@ impl Scenario {
         Ok(scenario)
     }
 
-    /// Whether Flink chooses the restart strategy. Without checkpoints it then restarts no job.
+    /// Whether Flink's default restart strategy applies. Without checkpoints, that default never
+    /// restarts the job (`RestartBackoffTimeStrategyFactoryLoader` in Flink 1.20).
     pub fn has_default_restarts_of_flink(&self) -> bool {
         let is_left_to_flink = match self.origin.script() {
             Some(parsed) => parsed.options.get(RESTART_STRATEGY).is_none(),
@@ -376,7 +416,8 @@ impl Scenario {
         is_left_to_flink && !self.origin.as_written().has_key("restart-strategy")
     }
 
-    /// Whether a script takes checkpoints only because its cluster may enable them.
+    /// Whether checkpoints are simulated only on the assumption that the cluster enables them:
+    /// neither the script nor the user sets an interval.
     pub fn assumes_checkpoints(&self) -> bool {
         self.origin.script().is_some_and(|parsed| {
             parsed.options.checkpoint_interval().is_none()
@@ -386,7 +427,7 @@ impl Scenario {
         })
     }
 
-    /// Whether the user has set the checkpoint interval outside of the job, or turned them off.
+    /// Whether the user has set the checkpoint interval outside the job, or turned checkpoints off.
     pub fn decides_checkpoints(&self) -> bool {
         self.checkpoint.are_off() || self.origin.as_written().has_key("checkpoint.interval")
     }
@@ -412,19 +453,24 @@ impl Scenario {
             .map_or(Span::ZERO, |_| self.pace.epoch.unwrap_or(stormglass_sql_plan::SCRIPT_EPOCH))
     }
 
-    /// Returns the times of `phases.storm` since the start of the run, for an input of this length.
-    pub fn storm(&self, duration: Span) -> Between<Span> {
+    /// Returns the times of `phases.faults` since the start of the run, for an input of this
+    /// length.
+    pub fn fault_phase(&self, duration: Span) -> Between<Span> {
         self.pace.busy.place_range(self.phases.fault_window(duration), duration)
     }
 
     /// Returns the time that the job has to finish after the last fault and the end of the input
-    /// (`phases.lull`). This is at least the worst case of a failover and a checkpoint.
+    /// (`phases.recovery`). This is at least the worst case of a failover and a checkpoint.
     pub fn drain_timeout(&self, input_duration: Span) -> Span {
         // A job that just keeps up still has its initial backlog at the end.
         let backlog = self.input.backlog.unwrap_or_default();
         let recovery = self.max_recovery_time(self.replay.window.min(backlog + input_duration));
         // A source sees the last records only after `flow.poll`.
-        self.phases.lull.unwrap_or(DEFAULT_LULL + backlog).max(recovery).max(self.flow.poll * 2)
+        self.phases
+            .recovery
+            .unwrap_or(DEFAULT_CONVERGENCE_TIMEOUT + backlog)
+            .max(recovery)
+            .max(self.flow.poll * 2)
     }
 
     /// Returns `checkpoint.interval-during-backlog`, if it has an effect.
@@ -474,13 +520,18 @@ impl Scenario {
         let ack_timeouts = if acks { acking.message_timeout * 2 } else { Span::ZERO };
         let replays = self.recovery == RecoveryMechanism::Replay;
         let window = if replays { replay_window } else { Span::ZERO };
-        failover + delay + checkpointing + ack_timeouts + window + self.changelog.hand_over * 2
+        failover
+            + delay
+            + checkpointing
+            + ack_timeouts
+            + window
+            + self.changelog.rebalance_pause * 2
     }
 
     /// Returns the supervisors that start outside the cluster, because their first operation is a
     /// join.
     pub fn joining_supervisors(&self) -> Vec<u32> {
-        operation::joining_supervisors(&self.operations, self.phases.storm)
+        operation::joining_supervisors(&self.operations, self.phases.faults)
     }
 }
 
@@ -489,6 +540,8 @@ impl Scenario {
 struct DeclaredKeys(#[serde(with = "Scenario")] Scenario);
 
 impl TreeForm for Scenario {
+    // Reads the keys over the defaults of `cluster.profile`, then derives the defaults that depend
+    // on other keys.
     fn read_tree(from: &TreeNode) -> Result<Scenario, SettingsError> {
         let profile = from.find("cluster.profile").map(Profile::read).transpose()?;
         let layered = profile.map(|profile| {

@@ -1,5 +1,8 @@
 //! The JSON Schema (2020-12) of scenario files, for editors. `schemars` derives it from the
 //! declarations of the settings. This module adds the registry's settings and adapts it to TOML.
+//!
+//! The registry lists the available topologies, connectors and *hosts*. A host runs jobs that are
+//! written for another system, such as Flink jars, and declares its own table under `topology`.
 
 use std::sync::Arc;
 
@@ -20,9 +23,10 @@ pub fn scenario_schema(registry: &Registry) -> Json {
     schema.to_value()
 }
 
-/// The keyword under which `#[setting(..)]` says how a key is drawn.
+/// The schema keyword in which `#[setting(..)]` records how a key is *drawn*: which values the
+/// generator of random scenarios may choose for it, and when.
 pub(crate) const DRAWING: &str = "x-drawing";
-/// The keyword under which a table has the name of its struct.
+/// The schema keyword that holds the name of a table's Rust struct.
 pub(crate) const STRUCT: &str = "x-struct";
 
 fn remove_annotations(schema: &mut Schema) {
@@ -30,10 +34,10 @@ fn remove_annotations(schema: &mut Schema) {
     schema.remove(STRUCT);
 }
 
-/// Returns the schema with [`DRAWING`] and [`STRUCT`].
+/// Returns the schema, including the internal keywords [`DRAWING`] and [`STRUCT`].
 pub(crate) fn annotated_schema(registry: &Registry) -> Json {
     let generator = &mut SchemaSettings::draft2020_12()
-        .with(|all| all.inline_subschemas = true)
+        .with(|options| options.inline_subschemas = true)
         .into_generator();
     let mut schema = Scenario::json_schema(generator).to_value();
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
@@ -47,6 +51,7 @@ pub(crate) fn annotated_schema(registry: &Registry) -> Json {
         input.insert("oneOf".into(), sources["oneOf"].clone());
     }
     keys["services"] = services_schema(registry, generator);
+    // The keys of `topology.settings` depend on `topology.name`.
     let settings = registry.names().filter_map(|name| {
         Some(json!({
             "if": { "properties": { "name": { "const": name } } },
@@ -54,6 +59,7 @@ pub(crate) fn annotated_schema(registry: &Registry) -> Json {
         }))
     });
     keys["topology"]["allOf"] = settings.collect();
+    // Replace each host's placeholder with its schema, but keep the placeholder's annotations.
     for host in registry.hosts::<Arc<dyn JobLoader>>() {
         let Some((name, mut table)) = host.schema(generator) else { continue };
         let declared = &mut keys["topology"]["properties"][name];
@@ -66,7 +72,7 @@ pub(crate) fn annotated_schema(registry: &Registry) -> Json {
     let mut schema = Schema::try_from(schema).expect("it is an object");
     RecursiveTransform(adapt_to_toml).transform(&mut schema);
     let mut schema = schema.to_value();
-    // A fault can also be a line.
+    // A fault can also be written as a string, such as "pause leader at 2s for 1s".
     schema["properties"]["fault"]["items"]["type"] = json!(["object", "string"]);
     add_storm_defaults(&mut schema["properties"]["cluster"]["properties"]);
     schema
@@ -83,9 +89,9 @@ fn services_schema(registry: &Registry, generator: &mut SchemaGenerator) -> Json
     service["allOf"] = kinds.collect();
     service["additionalProperties"] = json!(true);
     let description = "External systems by name. Sinks, topics and look-ups name their service, \
-        and faults name its processes: `orders-db`, or `orders-db-2` for one of several. \
-        Those that name none use `broker` or `receiver`, which are Kafka unless they are listed, \
-        or `table`.";
+                       and faults name its processes: `orders-db`, or `orders-db-2` for one of \
+                       several. The default services are `broker` and `sink-system`, which are \
+                       Kafka unless listed here, and `table`.";
     json!({ "type": "object", "description": description, "additionalProperties": service })
 }
 
@@ -93,6 +99,7 @@ fn services_schema(registry: &Registry, generator: &mut SchemaGenerator) -> Json
 /// enum become keys of its table, so that editors offer them.
 fn adapt_to_toml(schema: &mut Schema) {
     let Some(schema) = schema.as_object_mut() else { return };
+    // Drop the `null` choices, and unwrap a `type` or `anyOf` that has only one choice left.
     for key in ["type", "enum", "anyOf"] {
         let Some(Json::Array(choices)) = schema.get_mut(key) else { continue };
         choices.retain(|choice| match key {

@@ -1,7 +1,8 @@
-//! Takes the secrets out of a scenario as it is read, so that nothing later can show them.
+//! Redacts the secrets in a scenario as it is read, so that no later output can reveal them.
 //!
-//! SQL gets stars, because no connector is real. A setting that a program receives gets a stand-in,
-//! and its value goes to [`Secrets`].
+//! Secrets in SQL are replaced with asterisks, because no real connector is used. A setting that is
+//! passed to an application or a subprocess gets a substitute, and its real value is kept in
+//! [`Secrets`].
 
 use std::ops::Range;
 
@@ -11,8 +12,8 @@ use stormglass_sql_plan::{is_secret_name, may_have_secret, redact_secrets, secre
 
 use crate::problem::Diagnostic;
 
-/// Returns the value of a placeholder or a setting with stand-ins: for all of it if its `name` is
-/// that of a secret, else for the passwords within it.
+/// Returns a variable's or setting's value with its secrets replaced: the whole value if `name`
+/// looks like the name of a secret, otherwise the passwords within it.
 pub fn hide_value(name: &str, value: &str, secrets: &mut Secrets) -> String {
     match is_secret_name(name) {
         true => secrets.hide(name, value),
@@ -20,16 +21,18 @@ pub fn hide_value(name: &str, value: &str, secrets: &mut Secrets) -> String {
     }
 }
 
+/// Replaces the passwords within a value, such as the one in a URL.
 fn hide_parts(name: &str, value: &str, secrets: &mut Secrets) -> String {
     let mut hidden = value.to_string();
     for range in secrets_in_value(value).into_iter().rev() {
-        let stand_in = secrets.hide(&format!("{name} password"), &value[range.clone()]);
-        hidden.replace_range(range, &stand_in);
+        let substitute = secrets.hide(&format!("{name} password"), &value[range.clone()]);
+        hidden.replace_range(range, &substitute);
     }
     hidden
 }
 
-/// Returns the arguments of a program with stand-ins, which are named after `name` and a position.
+/// Returns command-line arguments with their secrets replaced. Each substitute is named after
+/// `name` and the argument's position.
 pub fn hide_arguments(name: &str, arguments: &[&str], secrets: &mut Secrets) -> Vec<String> {
     let is_key = |word: &str| !word.contains(['=', ' ', ':']) && is_secret_name(word);
     let previous = [""].into_iter().chain(arguments.iter().copied());
@@ -46,8 +49,9 @@ pub fn hide_arguments(name: &str, arguments: &[&str], secrets: &mut Secrets) -> 
     previous.zip(arguments).enumerate().map(hide).collect()
 }
 
-/// Returns the part of a path that names its stand-in, and the keys in it that the user has chosen.
-/// Returns `None` unless the value is for a program or a placeholder.
+/// Returns the part of a path that names its substitute, and the user-defined keys at its end.
+/// Returns `None` unless the value is a project variable, or is passed to an application or a
+/// subprocess.
 fn free_keys<'a>(path: &'a [&'a str]) -> Option<(&'a [&'a str], &'a [&'a str])> {
     if let ["project", "vars", keys @ ..] = path {
         return Some((keys, keys));
@@ -86,7 +90,7 @@ pub(crate) fn hide_in_tree(path: &[&str], node: &mut TreeNode, secrets: &mut Sec
             items.iter_mut().for_each(|item| hide_in_tree(path, item, secrets));
         }
         (SettingsTree::Text(text), _) if is_sql => *text = redact_secrets(text),
-        // A null of YAML.
+        // Keep JSON values, such as a null from YAML.
         (SettingsTree::Text(text), Some(_)) if is_json(text) => {}
         (SettingsTree::Text(text), Some((name, key))) if is_secret_name(&key) => {
             *text = secrets.hide(&name, text);
@@ -111,8 +115,8 @@ fn leaves(node: &TreeNode) -> Vec<&TreeNode> {
     }
 }
 
-/// Returns a text of TOML without the secrets of its values and comments, or `None` if it has none.
-/// `tree` is parsed from it.
+/// Returns a TOML text with the secrets in its values and comments redacted, or `None` if it has
+/// none. `tree` is the parsed `text`.
 pub(crate) fn hide_in_toml(text: &str, tree: &TreeNode, secrets: &mut Secrets) -> Option<String> {
     let mut hidden = may_have_secret(text).then(|| tree.clone())?;
     hide_in_tree(&[], &mut hidden, secrets);
@@ -122,7 +126,7 @@ pub(crate) fn hide_in_toml(text: &str, tree: &TreeNode, secrets: &mut Secrets) -
         let written = &text[old.span.clone()];
         let replacement = match (old.as_text(), new.as_text()) {
             (before, after) if before == after => continue,
-            // A text of several lines keeps them.
+            // Keep the line breaks of a multi-line string.
             (Some(before), Some(after)) if before.contains('\n') && written.contains(before) => {
                 written.replacen(before, after, 1)
             }
@@ -130,16 +134,20 @@ pub(crate) fn hide_in_toml(text: &str, tree: &TreeNode, secrets: &mut Secrets) -
         };
         edits.push((old.span.clone(), replacement));
     }
+    // Redact the comments too. Each is passed on as a SQL comment, which `redact_secrets` handles.
     let mut end = 0;
     for line in text.split_inclusive('\n') {
         let start = end;
         end += line.len();
-        let is_comment =
-            |at: &usize| !values.iter().any(|value| value.span.end > *at && value.span.start < end);
-        if let Some(at) = line.match_indices('#').map(|(at, _)| start + at).find(is_comment) {
-            let comment = text[at..end].trim_end();
+        let is_comment = |offset: &usize| {
+            !values.iter().any(|value| value.span.end > *offset && value.span.start < end)
+        };
+        if let Some(offset) =
+            line.match_indices('#').map(|(offset, _)| start + offset).find(is_comment)
+        {
+            let comment = text[offset..end].trim_end();
             let redacted = redact_secrets(&format!("--{comment}")).split_off(2);
-            edits.push((at..at + comment.len(), redacted));
+            edits.push((offset..offset + comment.len(), redacted));
         }
     }
     edits.sort_by_key(|(range, _)| range.start);
@@ -148,8 +156,8 @@ pub(crate) fn hide_in_toml(text: &str, tree: &TreeNode, secrets: &mut Secrets) -
     (edited != text).then_some(edited)
 }
 
-/// Hides the secrets in the line that a syntax error quotes. The line has no structure, so all
-/// words after the name of a secret become stars.
+/// Redacts the line that a syntax error quotes. That line could not be parsed, so all words after
+/// the name of a secret are replaced with asterisks.
 pub fn hide_in_snippet(mut problem: Diagnostic) -> Diagnostic {
     let Some(place) = &mut problem.location else { return problem };
     for range in secrets_in_value(&place.text) {

@@ -20,7 +20,7 @@ use stormglass_sim::settings::{TreeNode, suggest};
 use stormglass_sim::units::Share;
 use stormglass_topologies::Registry;
 
-use crate::allowance::{Allowance, FateRule};
+use crate::allowance::{Allowance, OutcomeRule};
 use crate::host::{Hosting, JOB_TABLE, JobLoader};
 use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::Role;
@@ -93,7 +93,7 @@ impl Scenario {
         Scenario::checked(SourceText::read(text, source_name, settings, earlier)?)
     }
 
-    /// As [`Scenario::parse_with`], but reads the script that the text names and does not hold.
+    /// As [`Scenario::parse_with`], but loads the script with `read` if the text does not embed it.
     ///
     /// # Errors
     /// As [`Scenario::parse_with`], or that of `read`.
@@ -106,7 +106,7 @@ impl Scenario {
         let source = SourceText::read_with_script(text, source_name, settings, read)?;
         if source.has_key(JOB_TABLE) {
             let message =
-                "a jar runs alone: it is not submitted, and no other job reads its topics";
+                "a jar runs alone: it cannot be submitted, and no other job can read its topics";
             return Err(source.error_at_key(JOB_TABLE, message).help("run it by itself"));
         }
         Scenario::checked(source)
@@ -127,7 +127,7 @@ impl Scenario {
         Scenario::loaded(source, registry)
     }
 
-    /// As [`Scenario::parse_with`], for keys that a program has built.
+    /// As [`Scenario::parse_with`], for keys built in code.
     ///
     /// # Errors
     /// The first error, in `source_name` or with its location in a setting.
@@ -153,8 +153,8 @@ impl Scenario {
         Scenario::loaded(source, registry)
     }
 
-    /// Reads a text that a test has validated. This saves the validation of each combination of
-    /// its alternatives.
+    /// Reads a text without validating it, which saves checking every combination of its
+    /// alternatives. Use it only for texts that a test validates.
     ///
     /// # Errors
     /// If a key or the type of a value is wrong.
@@ -163,6 +163,8 @@ impl Scenario {
         Scenario::from_source(source)
     }
 
+    /// Like `checked`, but first lets the registered job loaders add the keys that a jar or a
+    /// script on Flink implies, and lets the job's loader validate it too.
     fn loaded(mut source: SourceText, registry: &Registry) -> Result<Scenario, Diagnostic> {
         for host in registry.hosts::<Arc<dyn JobLoader>>() {
             source = host.add_implied_keys(source)?;
@@ -175,6 +177,7 @@ impl Scenario {
         Ok(scenario)
     }
 
+    /// Reads the values of a text, and validates them for every combination of alternatives.
     fn checked(source: SourceText) -> Result<Scenario, Diagnostic> {
         let scenario = Scenario::from_source(source)?;
         scenario.check_values()?;
@@ -245,10 +248,10 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_remote_state(scenario)?;
     control::check(scenario)?;
     recovery::check(scenario)?;
-    let storm = scenario.phases.storm;
-    if storm.max > Share::percent(100) || storm.min >= storm.max {
+    let fault_phase = scenario.phases.faults;
+    if fault_phase.max > Share::percent(100) || fault_phase.min >= fault_phase.max {
         let message = "faults must stop after they start, and at 100% at the latest";
-        return invalid("phases.storm", message, "write a range such as \"20%..80%\"");
+        return invalid("phases.faults", message, "write a range such as \"20%..80%\"");
     }
     for (number, fault) in (1..).zip(&scenario.faults) {
         let locate = |wrong: InvalidValue| wrong.under(&format!("fault.{number}"));
@@ -262,10 +265,10 @@ fn check_all(scenario: &Scenario) -> Result<(), InvalidValue> {
 }
 
 fn check_backlog(Scenario { input, .. }: &Scenario) -> Result<(), InvalidValue> {
-    match input.backlog.zip(input.lasting) {
-        Some((backlog, lasting)) if backlog > lasting => invalid(
+    match input.backlog.zip(input.duration) {
+        Some((backlog, duration)) if backlog > duration => invalid(
             "input.backlog",
-            format!("a backlog of {backlog} is longer than the input of {lasting}"),
+            format!("a backlog of {backlog} is longer than the input of {duration}"),
             "raise `input.for`, which includes the backlog",
         ),
         _ => Ok(()),
@@ -281,8 +284,8 @@ fn check_scale(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_range("scale", scale, 1..=MAX_SCALE)
 }
 
-/// Checks the names in `allow-hazards`. The job need not have a key with dots, so that one list
-/// serves many jobs.
+/// Checks the names in `allow-hazards`. Dotted setting names need not occur in the job, so that one
+/// list can serve many jobs.
 fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
     let has_sql = scenario.origin.script().is_some() || scenario.topology.sql.is_some();
     let has_upgrade = scenario.operations.iter().any(|spec| spec.operation.is_upgrade());
@@ -314,11 +317,14 @@ fn check_allowed(scenario: &Scenario) -> Result<(), InvalidValue> {
             let message = format!("`{name}` is allowed, but the scenario has no upgrade");
             return invalid(format!("allow-hazards.{number}"), message, "add one, or remove it");
         }
+        // Any other name must be an outcome rule, or an unsimulated setting or function of the job.
         let inputs = scenario.unsimulated_with(RowOrigin::Given);
         let mut names = Vec::from_iter(hazards.clone());
-        let rules = FateRule::ALL.iter().map(|rule| rule.name());
+        let rules = OutcomeRule::ALL.iter().map(|rule| rule.name());
         names.extend(rules.filter(|rule| !known.contains(rule)));
-        names.extend(has_upgrade.then_some(Operation::UPGRADE_HAZARD));
+        if has_upgrade {
+            names.push(Operation::UPGRADE_HAZARD);
+        }
         names.extend(inputs.iter().map(|input| input.name.as_str()));
         if let Some(parsed) = scenario.origin.script() {
             names.extend(parsed.script().functions.keys().map(String::as_str));
@@ -345,7 +351,7 @@ fn check_job_kind(scenario: &Scenario) -> Result<(), InvalidValue> {
     ];
     keys.retain(|(_, is_set)| *is_set);
     let [(first, _), (second, _), ..] = keys[..] else { return Ok(()) };
-    invalid(second, format!("`{second}` does not go with `{first}`"), "remove it")
+    invalid(second, format!("`{second}` cannot be combined with `{first}`"), "remove it")
 }
 
 /// Checks the keys that need a script.
@@ -400,7 +406,7 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
             ("backlog", topic.backlog.is_some()),
         ];
         if let Some((key, _)) = shared_keys.iter().find(|(_, set)| *set) {
-            let help = format!("remove it: `input.{key}` holds for all topics");
+            let help = format!("remove it: `input.{key}` applies to all topics");
             return invalid(*key, format!("`{key}` cannot be set for one topic"), help)
                 .map_err(locate);
         }
@@ -423,7 +429,7 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
         scenario.topic_in(Medium::Topic).is_some() && scenario.cluster.is_kafka(Role::Broker);
     if !reads_kafka && scenario.input.retention.is_some() {
         let help = "remove `retention`, or `medium` and `services.broker`";
-        return invalid("input.retention", "only a topic of the broker has a retention", help);
+        return invalid("input.retention", "only a Kafka topic has a retention", help);
     }
     source::check_places(scenario)
 }
@@ -488,10 +494,9 @@ fn check_timing(scenario: &Scenario) -> Result<(), InvalidValue> {
     }
     let (interval, timeout) = (cluster.heartbeat_interval, cluster.heartbeat_timeout);
     if timeout <= interval {
-        let message = format!(
-            "a timeout of {timeout} suspects every worker: heartbeats are {interval} apart"
-        );
-        let help = "write the time of several heartbeats";
+        let message =
+            format!("a timeout of {timeout} is too short: heartbeats are {interval} apart");
+        let help = "write a timeout of several heartbeat intervals";
         return invalid("cluster.heartbeat-timeout", message, help);
     }
     Ok(())

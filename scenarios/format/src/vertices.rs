@@ -18,7 +18,7 @@ use crate::scenario::{Exchange, InputSettings, Operation, Scenario, StateBackend
 
 mod component;
 
-use component::{ID_FIELD, KEY_FIELD, Keys, Outlet, StandIn, StateShape};
+use component::{ID_FIELD, KEY_FIELD, Keys, Outlet, StateShape, Stub};
 
 /// Bytes of state that a record changes, unless the vertex has `changes`.
 pub const CHANGED_BYTES: f64 = 100.0;
@@ -27,7 +27,7 @@ const MAX_HOT_KEYS: usize = 32;
 /// Mean number of simulated records per changing key and checkpoint interval. With this number,
 /// each key gets at least one.
 const RECORDS_PER_HOT_KEY: u64 = 8;
-/// Minimum number of key groups, as in Flink.
+/// Minimum number of key groups, as in `KeyGroupRangeAssignment` of Flink 1.20.
 const MIN_KEY_GROUPS: u16 = 128;
 
 /// The input of a vertex, if the job keeps up.
@@ -35,7 +35,7 @@ const MIN_KEY_GROUPS: u16 = 128;
 pub struct VertexFlow {
     /// Number of tasks, after `topology.parallelism`.
     pub tasks: u16,
-    /// Number of equal parts of the state, which a rescale deals out to the new tasks.
+    /// Number of equal parts of the state, which a rescale redistributes over the new tasks.
     parts: u16,
     /// Real records per second of all tasks.
     pub rate: f64,
@@ -116,8 +116,8 @@ impl Scenario {
         VertexFlow { load: flow.peak_rate * busy.as_secs_f64(), parts, ..flow }
     }
 
-    /// Whether the `changes` of vertices count. `import flink` writes them beside
-    /// `incremental = false`, which `advise` can switch.
+    /// Whether the `changes` of vertices have an effect. `import flink` writes them even with
+    /// `incremental = false`, because `advise` can turn that on.
     pub(crate) fn writes_changes(&self) -> bool {
         let Scenario { state, origin, recovery, .. } = self;
         state.incremental
@@ -149,8 +149,9 @@ impl Scenario {
         }
     }
 
-    /// Returns the duration to which the times of faults and operations refer. That is the time in
-    /// which the input `arrives`, unless vertices need longer for it because of `input.backlog`.
+    /// Returns the duration to which the times of faults and operations refer. That is `arrives`,
+    /// the time over which the input arrives, unless the vertices need longer because of
+    /// `input.backlog`.
     pub fn working_time(&self, arrives: Span) -> Span {
         let Some(backlog) = self.input.backlog else { return arrives };
         let flows = self.vertex_flows().into_values();
@@ -162,8 +163,8 @@ impl Scenario {
         self.topology.cpu.get(name).copied().unwrap_or(self.topology.vertices[name].cpu)
     }
 
-    /// Returns the share of its cores that the fullest machine needs for `topology.vertices`.
-    /// Above 1, the job falls behind. Unless tasks share slots, this is a lower bound.
+    /// Returns the share of its cores that the busiest machine needs for `topology.vertices`. Above
+    /// 1, the job falls behind. Unless tasks share slots, this is a lower bound.
     pub fn core_load(&self) -> f64 {
         let cluster = &self.cluster;
         let machines = cluster.workers.saturating_sub(cluster.spares / cluster.slots).max(1);
@@ -187,7 +188,7 @@ impl Scenario {
     }
 
     fn source_flow(&self, topic: &InputSettings, tasks: u16) -> VertexFlow {
-        // Tasks take the partitions in turn. Without `shares`, all partitions are equal.
+        // Partitions are assigned to tasks round-robin. Without `shares`, all partitions are equal.
         let mut task_shares = vec![0.0; tasks.into()];
         let mut shares = topic.shares.iter().copied().cycle();
         for partition in 0..topic.partitions {
@@ -206,7 +207,8 @@ fn copies(exchange: Exchange, tasks: u16) -> f64 {
     if exchange == Exchange::Broadcast { tasks.into() } else { 1.0 }
 }
 
-/// Splits each part of the state into the rows that change between two checkpoints, and the rest.
+/// Splits each part of the state into hot rows, which change between two checkpoints, and a cold
+/// row with the rest.
 fn state_shape(scenario: &Scenario, vertex: &Vertex, flow: &VertexFlow) -> StateShape {
     let Scenario { checkpoint, recovery, .. } = scenario;
     let interval = if recovery.takes_checkpoints() {
@@ -254,6 +256,7 @@ pub(crate) fn topology(scenario: &Scenario) -> TopologyBuilder {
             let simulated = scenario.simulated_rate(rate * copies) / copies;
             simulated / flow.simulated_rate.max(f64::MIN_POSITIVE)
         };
+        // An outlet is the output stream to one reader, or to the vertex's sink.
         let mut outlets = Vec::new();
         for (to, reader) in vertices {
             let Some(&exchange) = reader.inputs.get(name) else { continue };
@@ -270,13 +273,13 @@ pub(crate) fn topology(scenario: &Scenario) -> TopologyBuilder {
             let sink = builder.sink(&stream, flow.tasks).forward(name, &stream).key(&[ID_FIELD]);
             sink.delivery(vertex.sink.unwrap_or(Delivery::Transactional)).cpu(Span::ZERO);
         }
-        add_stand_in(&mut builder, scenario, name, &flow, outlets);
+        add_stub(&mut builder, scenario, name, &flow, outlets);
     }
     builder
 }
 
 /// Adds the spout or bolt of a vertex. The streams that it reads have its name.
-fn add_stand_in(
+fn add_stub(
     builder: &mut TopologyBuilder,
     scenario: &Scenario,
     name: &str,
@@ -286,20 +289,20 @@ fn add_stand_in(
     let vertex = &scenario.topology.vertices[name];
     let InputSettings { partitions, shares, .. } = scenario.topic_of(name);
     let first_used = shares.iter().take_while(|share| **share == 0).count();
-    let stand_in = StandIn {
+    let stub = Stub {
         outlets: outlets.into(),
         state: state_shape(scenario, vertex, flow),
         partitions: (i64::from(*partitions), first_used as i64),
     };
     let topic = if scenario.topics.contains_key(name) { name } else { "input" };
     let component = match vertex.inputs.is_empty() {
-        true => builder.spout(name, stand_in, flow.tasks).reads(topic),
-        false => builder.bolt(name, stand_in, flow.tasks),
+        true => builder.spout(name, stub, flow.tasks).reads(topic),
+        false => builder.bolt(name, stub, flow.tasks),
     };
     for (from, exchange) in &vertex.inputs {
         match exchange {
             Exchange::Forward | Exchange::Rescale => component.forward(from, name),
-            // Both take turns: the queues of a random choice would grow with the scale.
+            // Both are round-robin: the queues of a random choice would grow with the scale.
             Exchange::Rebalance | Exchange::Shuffle => component.shuffle_stream(from, name),
             Exchange::Hash => component.fields_stream(from, name, &[KEY_FIELD]),
             Exchange::Broadcast => component.all(from, name),

@@ -1,5 +1,5 @@
-//! A YAML document as a tree. Scalars stay text, because Flink reads them by YAML 1.2 and Flux by
-//! 1.1. Errors name a line, but do not quote it: it may hold a secret.
+//! Parses a YAML document into a tree. Scalars stay text, because Flink reads them as YAML 1.2 and
+//! Storm's Flux as YAML 1.1. Errors name a line but do not quote it, since it may contain a secret.
 
 use std::collections::BTreeMap;
 
@@ -14,21 +14,26 @@ const MAX_COPIED: usize = 1_000_000;
 /// A value with its line, counted from 1.
 #[derive(Clone, Debug, PartialEq)]
 pub struct YamlNode {
+    /// Line number, counted from 1.
     pub line: usize,
+    /// The scalar or collection.
     pub value: YamlValue,
 }
 
+/// The content of a [`YamlNode`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum YamlValue {
     /// A scalar without quotes, whose type depends on its text.
     Plain(String),
     /// A scalar that is a string.
     Quoted(String),
+    /// A sequence.
     List(Vec<YamlNode>),
     /// Entries as they are written, so keys may repeat. Each value has the line of its key.
     Map(Vec<(String, YamlNode)>),
 }
 
+/// Creates a diagnostic that names a line of `source` without quoting it.
 pub fn error_at(source: &str, line: usize, message: impl Into<String>) -> Diagnostic {
     Diagnostic::new(&format!("{source}:{line}"), message)
 }
@@ -42,7 +47,7 @@ impl YamlNode {
         })
     }
 
-    /// Returns the `kind` of a document that is a manifest of Kubernetes.
+    /// Returns the `kind` if the document is a Kubernetes manifest.
     pub fn kubernetes_kind(&self) -> Option<&YamlNode> {
         self.find("apiVersion").and(self.find("kind"))
     }
@@ -50,7 +55,7 @@ impl YamlNode {
     /// Parses a text with one document, and expands its aliases. An empty text is an empty map.
     ///
     /// # Errors
-    /// If the text is not YAML, has several documents or a key that is no scalar, or is too large.
+    /// If the text is not YAML, has several documents or a non-scalar key, or is too large.
     pub fn parse(text: &str, source: &str) -> Result<YamlNode, Diagnostic> {
         let documents = YamlNode::parse_all(text, source)?;
         match &documents[..] {
@@ -65,7 +70,7 @@ impl YamlNode {
     /// Parses a text with any number of documents.
     ///
     /// # Errors
-    /// If the text is not YAML, has a key that is no scalar, or is too large.
+    /// If the text is not YAML, has a non-scalar key, or is too large.
     pub fn parse_all(text: &str, source: &str) -> Result<Vec<YamlNode>, Diagnostic> {
         // The collections that have not ended, each with its line, anchor and children.
         // The first is the stream of documents. Anchor 0 stands for none.
@@ -111,7 +116,9 @@ impl YamlNode {
                 return Err(too_large());
             }
             let node = YamlNode { line, value };
-            anchors.extend((anchor > 0).then(|| (anchor, node.clone())));
+            if anchor > 0 {
+                anchors.insert(anchor, node.clone());
+            }
             let (.., siblings) = open.last_mut().expect("the stream is open");
             siblings.push(node);
         }
@@ -131,6 +138,7 @@ impl YamlNode {
         }
     }
 
+    /// Returns the text of a scalar, or `None` for a collection.
     pub fn text(&self) -> Option<&str> {
         match &self.value {
             YamlValue::Plain(text) | YamlValue::Quoted(text) => Some(text),
@@ -138,12 +146,14 @@ impl YamlNode {
         }
     }
 
+    /// Whether the node is an unquoted null: empty, `~` or `null`.
     pub fn is_null(&self) -> bool {
         let nulls = ["", "~", "null", "Null", "NULL"];
         matches!(&self.value, YamlValue::Plain(text) if nulls.contains(&text.as_str()))
     }
 }
 
+/// Builds a map from alternating keys and values.
 fn map(children: &[YamlNode], source: &str) -> Result<YamlValue, Diagnostic> {
     let entries = children.as_chunks().0.iter().map(|[key, node]| {
         let text = key.text().ok_or_else(|| {

@@ -9,10 +9,11 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_api::topology::Topology;
 use stormglass_format::plan::{Plan, PlannedFault, PlannedOperation, Trigger};
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::renamed::stable_fingerprint;
 use stormglass_format::scenario::{
     FaultSpec, Generator, OperationSpec, Scenario, SubmissionSpec, Time, TriggerSpec,
 };
@@ -35,7 +36,7 @@ use keyed_rng::KeyedRng;
 /// ([`DrawScenario`](crate::DrawScenario)). `duration` is the length of the input.
 ///
 /// # Errors
-/// If a fault with an absolute time is outside `phases.storm`, or an operation comes after the end
+/// If a fault with an absolute time is outside `phases.faults`, or an operation comes after the end
 /// of the input.
 pub fn plan(
     scenario: &Scenario,
@@ -52,23 +53,23 @@ pub fn plan(
         plan.faults.extend(repetitions(scenario, spec, &rng, duration));
     }
     for (number, spec) in (1..).zip(&scenario.operations) {
-        let OperationSpec { at, on, operation, patience } = spec;
+        let OperationSpec { at, on, operation, timeout } = spec;
         let rng = KeyedRng { seed, key: keys.key(spec.rng_key()) };
-        if at.resolve(scenario.phases.storm, duration).max > duration {
+        if at.resolve(scenario.phases.faults, duration).max > duration {
             let message = format!("the operation may come after the end of an input of {duration}");
             return Err(scenario.origin.error_at_value(&format!("operation.{number}.at"), message));
         }
         let at = fault::draw_instant(at, "at", scenario, &rng, duration);
-        let (operation, patience) = (operation.clone(), *patience);
+        let (operation, timeout) = (operation.clone(), *timeout);
         let step = on.as_ref().map(|on| fault::draw_trigger(on, "", scenario, &rng, duration));
-        plan.operations.push(PlannedOperation { at, operation, patience, step });
+        plan.operations.push(PlannedOperation { at, operation, timeout, step });
     }
     // The single operator issues its requests sequentially.
     plan.operations.sort_by_key(|operation| operation.at);
-    plan.rare_events = rare_events(seed, scenario.rare_events);
-    // The healthy core depends on all other faults.
+    plan.buggify_points = buggify_points(seed, scenario.buggify);
+    // Permanent faults come last, because their healthy core depends on all other faults.
     let mut generators = Vec::from_iter(&scenario.chaos);
-    generators.sort_by_key(|spec| matches!(spec.generator, Generator::Lasting { .. }));
+    generators.sort_by_key(|spec| matches!(spec.generator, Generator::Permanent { .. }));
     for spec in generators {
         // The key omits the parameters, so removing one kind of fault leaves the others unchanged.
         let rng = KeyedRng { seed, key: keys.key(format!("chaos {}", spec.generator.name())) };
@@ -86,14 +87,14 @@ pub fn submission_times(scenario: &Scenario, seed: u64, duration: Span) -> Vec<I
     (1..).zip(&scenario.submissions).map(at).collect()
 }
 
-/// Returns the rare events that a seed enables, each with probability `share`. The choice depends
-/// only on the seed and the event's name.
-fn rare_events(seed: u64, share: Share) -> Vec<RareEvent> {
-    let is_enabled = |event: &RareEvent| {
-        let purpose = ["rare event", event.name()].map(|word| fingerprint(word.as_bytes()));
+/// Returns the buggify points that a seed enables, each with probability `share`. The choice
+/// depends only on the seed and the point's name.
+fn buggify_points(seed: u64, share: Share) -> Vec<BuggifyPoint> {
+    let is_enabled = |event: &BuggifyPoint| {
+        let purpose = [stable_fingerprint("buggify point"), fingerprint(event.name().as_bytes())];
         RandomStream::new(seed, &purpose).below(1_000_000) < u64::from(share.0)
     };
-    RareEvent::ALL.iter().copied().filter(is_enabled).collect()
+    BuggifyPoint::ALL.iter().copied().filter(is_enabled).collect()
 }
 
 /// Source of random-stream keys that tells identical faults and operations apart by counting them.
@@ -102,13 +103,14 @@ struct KeyAllocator(BTreeMap<String, u64>);
 
 impl KeyAllocator {
     fn key(&mut self, name: String) -> Vec<u64> {
-        let hash = fingerprint(name.as_bytes());
+        let hash = stable_fingerprint(&name);
         let count = self.0.entry(name).or_default();
         *count += 1;
         vec![hash, *count]
     }
 }
 
+/// Checks that a fault with an absolute time falls within the fault phase.
 fn check_time(
     scenario: &Scenario,
     number: usize,
@@ -116,17 +118,19 @@ fn check_time(
     duration: Span,
 ) -> Result<(), Diagnostic> {
     let TriggerSpec::At(Time::At(time)) = spec.when else { return Ok(()) };
-    let storm = scenario.storm(duration);
-    // The time that a job needs for a backlog is not known in advance.
-    if storm.min <= time.min && time.max <= storm.max + scenario.input.backlog.unwrap_or_default() {
+    let fault_phase = scenario.fault_phase(duration);
+    // The time that a job needs to work off a backlog is not known in advance.
+    if fault_phase.min <= time.min
+        && time.max <= fault_phase.max + scenario.input.backlog.unwrap_or_default()
+    {
         return Ok(());
     }
     let message = format!(
-        "the fault is outside the storm, which lasts from {} to {} of an input of {duration}",
-        storm.min, storm.max
+        "faults must fall between {} and {}; the input lasts {duration}",
+        fault_phase.min, fault_phase.max
     );
     let problem = scenario.origin.error_at_value(&format!("fault.{number}.at"), message);
-    Err(problem.help("move it, or set `phases.storm`"))
+    Err(problem.help("move it, or set `phases.faults`"))
 }
 
 /// Returns all repetitions of a fault, or none if this seed omits the fault.
@@ -139,7 +143,7 @@ fn repetitions(
     if !rng.random_bool("chance", spec.chance.0) {
         return Vec::new();
     }
-    let window = scenario.storm(duration);
+    let window = scenario.fault_phase(duration);
     let mut faults: Vec<PlannedFault> = Vec::new();
     for number in 0..u64::from(rng.sample("times", &spec.times)) {
         // The first repetition uses the fault's own random stream.

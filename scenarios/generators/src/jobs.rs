@@ -1,24 +1,26 @@
-//! Generates jobs from seeds: a topology or a query, crossed with the features of the cluster.
+//! Generates whole jobs from seeds: a topology or a query, combined with random cluster features.
 //!
-//! A generated job is correct, and claims no more than its features guarantee. A broken run is
-//! therefore a defect of the engine or a false alarm of a checker. So is a topology or a query that
-//! is refused.
+//! A generated job is correct, and claims no stronger guarantee than its features provide. A failed
+//! run is therefore an engine bug or a false alarm of a checker. A topology or query that is
+//! rejected is a bug too.
 //!
-//! [`GeneratedJob::draw`] chooses one alternative of each *dimension* in turn. If the cluster is
-//! refused with an alternative, it tries another. The generator has no list of incompatible pairs,
-//! so it combines two features as soon as Stormglass accepts them together.
+//! A *dimension* is one aspect of a job, such as its recovery mechanism, and has named
+//! *alternatives*. [`GeneratedJob::draw`] chooses one alternative per dimension. If validation
+//! rejects the result, it tries another. The generator has no list of incompatible pairs, so it
+//! combines two features as soon as Stormglass accepts them together.
 //!
-//! Large and tiny jobs take the seeds in turn. The first large jobs follow a covering array,
-//! `array.txt`. Later ones choose by weight alone.
+//! Seeds alternate between large and tiny jobs (see `series`). The first large jobs follow a
+//! covering array, `array.txt`, which ensures that alternatives occur in pairs. Later ones choose
+//! by weight alone.
 //!
 //! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
-//! a clause to `grammar/general.txt`. `CONTRIBUTING.md` has the further steps.
+//! a clause to `grammar/general.txt`. `CONTRIBUTING.md` describes the remaining steps.
 //!
-//! In reading order: this file; `series`; `draft`; `records` (the input); `fragment` (of SQL);
-//! `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster` and `connectors`
-//! (the other dimensions); `keys` (all further keys, from their declarations).
+//! Suggested reading order: this file; `series`; `draft`; `records` (the input); `fragment` (pieces
+//! of SQL); `topology`, `query`, `script` and `shipped` (the kinds of jobs); `cluster` and
+//! `connectors` (the other dimensions); `keys` (all remaining keys, drawn from their declarations).
 //!
-//! `choice` makes one choice. `cargo xtask refresh pairs` searches for the array.
+//! `choice` makes a single choice. `cargo xtask refresh pairs` computes the covering array.
 
 use stormglass_sim::draw::RandomStream;
 use stormglass_topologies::Registry;
@@ -28,7 +30,7 @@ use self::cluster::operations::Combination;
 use self::draft::Draft;
 pub use self::draft::{Feature, GeneratedJob};
 pub use self::script::{GENERATED_SCRIPT, RecordedScript};
-use self::series::{Round, Series, Turn};
+use self::series::{Round, Series, SeriesPosition};
 use stormglass_format::PlanCache;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{JobKind, Override, Scenario};
@@ -47,7 +49,10 @@ mod shipped;
 mod topology;
 
 impl GeneratedJob {
-    /// Generates the job that `general` has for a seed.
+    /// Generates the job that the scenario `general` runs for a seed.
+    ///
+    /// # Panics
+    /// If no attempt gives a valid job, which is a bug.
     pub fn draw(seed: u64) -> GeneratedJob {
         GeneratedJob::try_draw(seed, series::ALL, &|_| true, &[])
             .unwrap_or_else(|last| panic!("seed {seed}: {last}"))
@@ -62,55 +67,63 @@ impl GeneratedJob {
             .unwrap_or_else(|last| panic!("seed {seed}: {last}"))
     }
 
-    /// Generates a job that is accepted with these overrides. Otherwise returns the last refusal.
+    /// Generates a job that is valid with these overrides. `round` lists the series, or families of
+    /// jobs, among which seeds alternate. If no attempt gives a valid job, returns the last
+    /// validation error.
     fn try_draw(
         seed: u64,
         round: &Round,
         allowed: &dyn Fn(Feature) -> bool,
         overrides: &[Override],
     ) -> Result<GeneratedJob, Diagnostic> {
-        let turn = Turn::of_seed(seed, round);
-        let row = ArrayRow::of_seed(turn.key());
-        GeneratedJob::draw_turn(seed, turn, allowed, overrides, &|offer| row.choose(offer))
+        let position = SeriesPosition::of_seed(seed, round);
+        let row = ArrayRow::of_seed(position.key());
+        GeneratedJob::draw_at(seed, position, allowed, overrides, &|offer| row.choose(offer))
     }
 
-    /// Generates a large job with the choices of `chooser`, or returns the last refusal.
+    /// Generates a large job, letting `chooser` make each choice.
+    ///
+    /// # Errors
+    /// The last validation error, if no attempt gives a valid job.
     pub fn draw_with(
         seed: u64,
         allowed: &dyn Fn(Feature) -> bool,
         overrides: &[Override],
         chooser: &dyn Fn(&Offer<'_>) -> usize,
     ) -> Result<GeneratedJob, Diagnostic> {
-        let turn = Turn::of_seed(seed, series::LARGE);
-        GeneratedJob::draw_turn(seed, turn, allowed, overrides, chooser)
+        let position = SeriesPosition::of_seed(seed, series::LARGE);
+        GeneratedJob::draw_at(seed, position, allowed, overrides, chooser)
     }
 
-    fn draw_turn(
+    /// Generates the job at a position in a series. Each attempt draws a topology or a query and
+    /// then the cluster dimensions, and is discarded if validation rejects the latter.
+    fn draw_at(
         seed: u64,
-        turn: Turn,
+        position: SeriesPosition,
         allowed: &dyn Fn(Feature) -> bool,
         overrides: &[Override],
         chooser: &dyn Fn(&Offer<'_>) -> usize,
     ) -> Result<GeneratedJob, Diagnostic> {
         let combination =
-            (turn.series == Series::Operations).then(|| Combination::numbered(turn.number));
-        let fits_turn = |feature: Feature| {
-            turn.series.allows(feature)
-                && (turn.series != Series::Lives || cluster::operations::allows_upgrades(feature))
-                && combination.iter().all(|own| own.allows(feature))
+            (position.series == Series::Operations).then(|| Combination::numbered(position.number));
+        let fits_position = |feature: Feature| {
+            position.series.allows(feature)
+                && (position.series != Series::Deployments
+                    || cluster::operations::allows_upgrades(feature))
+                && combination.iter().all(|required| required.allows(feature))
         };
-        // An override may need another mechanism than the turn has.
+        // An override may need another recovery mechanism than the series prescribes.
         let is_free =
             |(dimension, _): Feature| dimension == "recovery" && draft::changes_job(overrides);
-        let allowed = &|feature| allowed(feature) && (is_free(feature) || fits_turn(feature));
+        let allowed = &|feature| allowed(feature) && (is_free(feature) || fits_position(feature));
         let plans = PlanCache::default();
         let (registry, mut refused, mut last_refusal) = (Registry::default(), 0, None);
         for attempt in 0..100 {
             let mut draft = Draft {
                 job: GeneratedJob { seed, refused, ..GeneratedJob::default() },
-                random: RandomStream::new(turn.key(), &[attempt]),
-                attempt_hash: hash(turn.key(), attempt),
-                turn,
+                random: RandomStream::new(position.key(), &[attempt]),
+                attempt_hash: hash(position.key(), attempt),
+                position,
                 chooser,
                 allowed,
                 overrides,
@@ -121,12 +134,13 @@ impl GeneratedJob {
                 repeats_keys: false,
             };
             draft.set("name", "'general'");
-            draft.set("twins", true);
+            draft.set("reference-runs", true);
             if draft.weighted("audit", &[("all keys", 49, false), ("sample", 1, true)]) {
                 draft.set("audit", "'sample'");
             }
             draft.set("generated-files", true);
-            let runs = [("any faults", 5), ("faults of services only", 2), ("long and calm", 1)];
+            let runs =
+                [("any faults", 5), ("faults of services only", 2), ("long and fault-free", 1)];
             draft.weighted("run", &runs.map(|(name, weight)| (name, weight, ())));
             let (shipped, scripts) = if draft.is_tiny() { (0, 3) } else { (4, 6) };
             type Kind = fn(&mut Draft<'_>);
@@ -148,6 +162,7 @@ impl GeneratedJob {
             }
             match cluster::draw(&mut draft) {
                 Ok(()) => {
+                    // An empty partition that never ends can hold back the watermark forever.
                     if draft.sets("input.endless") && draft.has(("partitions", "empty")) {
                         draft.add("allow-hazards", "'stuck-watermark'");
                     }
@@ -167,7 +182,8 @@ fn planner_defect(seed: u64, cause: &str) -> Diagnostic {
         .help(DEFECT_HELP)
 }
 
-/// Called before the keys of the cluster override what a script asks for.
+/// Compares the plan of a generated script with the script's settings. Must be called before
+/// cluster keys override those settings.
 fn check_drawn_plan(draft: &Draft<'_>) -> Result<(), String> {
     let parsed = draft.scenario.as_ref().and_then(|scenario| scenario.origin.script());
     match (parsed, &draft.topology) {
@@ -195,22 +211,24 @@ pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, D
     let overrides = template.origin.settings_except("generate");
     let allowed = |feature @ (dimension, name): Feature| match template.generate {
         None | Some(JobKind::Any | JobKind::Tiny) => true,
-        Some(JobKind::Life) => cluster::life::allows(feature),
+        Some(JobKind::Lifecycle) => cluster::lifecycle::allows(feature),
         Some(kind) => dimension != "job" || kind.name() == name,
     };
     let round = match template.generate {
         Some(JobKind::Tiny) => series::TINY,
-        // Overrides can contradict the fixed features of a tiny job.
+        // Overrides can contradict the fixed features of a tiny job, so they get only large jobs.
         Some(JobKind::Any) if !draft::changes_job(&overrides) => series::ALL,
         _ => series::LARGE,
     };
     let job = GeneratedJob::try_draw(seed, round, &allowed, &overrides).map_err(|problem| {
-        // The job takes all keys as overrides. The error belongs where the user wrote one.
+        // All keys were passed to the job as overrides. Locate the error where the user wrote the
+        // key.
         let place = problem.location.as_ref().filter(|_| problem.source == "--set");
         let Some((place, (key, _))) = place.and_then(|at| Some((at, at.text.split_once('=')?)))
         else {
             return problem;
         };
+        // The override reads `key=value`, so the position tells which of the two is wrong.
         let Diagnostic { source, location, .. } = match place.range.start < key.len() {
             true => template.origin.as_written().error_at_key(key, ""),
             false => template.origin.as_written().error_at_value(key, ""),
@@ -220,7 +238,7 @@ pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, D
     let source = template.origin.source();
     let mut scenario = job.scenario(&overrides)?;
     if draft::changes_job(&overrides) {
-        // The text alone must give the same job.
+        // Fold the overrides into the text, so that the text alone reproduces the job.
         let lines = scenario.origin.settings_except("").into_iter().map(|line| format!("{line}\n"));
         scenario = Scenario::parse(&String::from_iter(lines), source)?;
     }

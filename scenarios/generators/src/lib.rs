@@ -1,4 +1,5 @@
-//! What a seed draws from a scenario. Each result is a pure function of the scenario and the seed.
+//! Generates what a seed draws from a scenario: its fault plan, or a whole job. Each result is a
+//! pure function of the scenario and the seed.
 //!
 //! * [`faults`]: the fault plan.
 //! * [`grammar`]: random SQL.
@@ -6,6 +7,8 @@
 //!
 //! [`DrawScenario`] gives the concrete scenario of a seed. Input records are drawn in
 //! `stormglass-inputs`.
+
+#![warn(missing_docs)]
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;

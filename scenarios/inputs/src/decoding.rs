@@ -1,40 +1,51 @@
-//! The interface of the decoders of binary samples, which `stormglass-samples` implements.
+//! The interface to the decoders for binary sample files (Avro, Parquet, Protobuf), which
+//! `stormglass-samples` implements.
 
-/// Maximum size of a binary sample: of its file, of a part after decompression, and of its records.
+/// Maximum size of a binary sample. It applies to the file, to each decompressed part, and to the
+/// decoded records.
 pub const MAX_SAMPLE_BYTES: usize = 256 << 20;
 
 /// Returns the error for a part of a sample that exceeds [`MAX_SAMPLE_BYTES`].
 pub fn too_large(part: &str) -> String {
-    format!("{part} takes more than {} MiB, the limit of a sample", MAX_SAMPLE_BYTES >> 20)
+    format!("{part} exceeds {} MiB, the size limit for samples", MAX_SAMPLE_BYTES >> 20)
 }
 
 /// A value with the type that its file declares.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SampleValue {
+    /// A missing value.
     Null,
+    /// A boolean.
     Bool(bool),
+    /// An integer of any width.
     Integer(i128),
     /// A floating-point number, as text.
     Float(String),
     /// The unscaled number in big-endian two's complement, and the scale.
     Decimal(Vec<u8>, i64),
+    /// A string.
     Text(String),
+    /// A byte string.
     Bytes(Vec<u8>),
-    /// Number and name of a constant.
+    /// An enum constant: its number and its name.
     Enum(i32, String),
     /// Days since 1970.
     Date(i64),
-    /// Fractions of a second since midnight, and their number of digits: 3, 6 or 9.
+    /// Time since midnight in fractions of a second, and the number of fractional digits: 3, 6 or
+    /// 9.
     Time(i64, u32),
     /// As `Time`, but since 1970.
     Timestamp(i64, u32),
+    /// An array or a repeated field.
     List(Vec<SampleValue>),
+    /// The keys and values of a map.
     Map(Vec<(SampleValue, SampleValue)>),
+    /// A record: the names and values of its fields.
     Row(Vec<(String, SampleValue)>),
 }
 
 impl SampleValue {
-    /// Takes an `f32` or an `f64`, with the fewest digits that identify it.
+    /// Converts an `f32` or an `f64`, using the shortest text that identifies it.
     pub fn float(number: impl std::fmt::Debug) -> SampleValue {
         SampleValue::Float(format!("{number:?}").replace("inf", "Infinity"))
     }
@@ -51,32 +62,35 @@ pub type RowConsumer<'a> = dyn FnMut(SampleValue) -> bool + 'a;
 /// Decodes one message of Protobuf.
 pub type MessageDecoder = Box<dyn Fn(&[u8]) -> Result<SampleValue, String>>;
 
-/// The type of Protobuf messages.
+/// The schema of the Protobuf messages in a sample.
 #[derive(Clone, Copy, Debug)]
 pub struct MessageType<'a> {
     /// An encoded `FileDescriptorSet`.
     pub descriptors: &'a [u8],
-    /// Name of the message, or of its class in Java.
+    /// Name of the message, or of its Java class.
     pub name: Option<&'a str>,
     /// Whether an absent field has its default value. Otherwise it is null.
     pub reads_defaults: bool,
 }
 
-/// Decodes the bytes of a file. An error begins with its place.
+/// Decodes the bytes of a file. An error message begins with the position in the file.
 pub type FileDecoder = fn(Vec<u8>, &mut RowConsumer<'_>) -> Result<(), String>;
 
 /// Creates the decoder for a type.
 pub type MessageDecoderFactory = fn(MessageType<'_>) -> Result<MessageDecoder, String>;
 
-/// The decoders that a program has.
+/// The decoders that this build includes. `None` means that the format is not compiled in.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Decoders {
+    /// Decoder for Avro container files.
     pub avro: Option<FileDecoder>,
+    /// Decoder for Parquet files.
     pub parquet: Option<FileDecoder>,
+    /// Creates decoders for Protobuf messages.
     pub protobuf: Option<MessageDecoderFactory>,
 }
 
-/// Removes an unsigned LEB128 number from the front. Returns `None` if it does not end.
+/// Removes an unsigned LEB128 number from the front of `bytes`. Returns `None` if it is incomplete.
 pub fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
     let last = bytes.iter().take(10).position(|byte| *byte < 0x80)?;
     let digits = bytes.split_off(..=last)?.iter().rev();

@@ -21,24 +21,28 @@ pub(crate) mod whole_record;
 const CHUNK_BYTES: usize = 1 << 16;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// Appends the given number of bytes from a file, or fewer at its end. Returns their number, or the
-/// cause of a failure.
+/// Appends the given number of bytes from a file, or fewer at its end. Returns the number of bytes
+/// read, or an error message.
 pub type ReadBytes = Box<dyn FnMut(usize, &mut Vec<u8>) -> Result<usize, String>>;
 
 /// Function that opens a file named in a scenario, or returns an error message.
 /// `catalog::file` of `stormglass-scenarios` loads the shipped files.
 pub type Loader<'a> = dyn Fn(&str) -> Result<InputFile, String> + 'a;
 
+/// An opened input file or folder.
 pub struct InputFile {
+    /// Reads the file's content.
     pub reader: ReadBytes,
-    /// Takes the records of the file. With `None` they stay in memory.
+    /// Storage to which the file's records are spilled. With `None` they stay in memory.
     pub store: Option<Arc<dyn SegmentStore>>,
-    /// For a folder, whose reader fails: the sorted names in it.
+    /// If this is a folder: its entries, sorted by name. The reader of a folder fails.
     pub entries: Option<Vec<String>>,
+    /// The decoders to use if the file is binary.
     pub decoders: Decoders,
 }
 
 impl InputFile {
+    /// Creates an in-memory file from a text.
     pub fn from_text(text: impl Into<Cow<'static, str>>) -> InputFile {
         match text.into() {
             Cow::Borrowed(text) => InputFile::from_bytes(text.as_bytes()),
@@ -46,14 +50,16 @@ impl InputFile {
         }
     }
 
+    /// Creates an in-memory file from bytes.
     pub fn from_bytes(bytes: impl Into<Cow<'static, [u8]>>) -> InputFile {
         let reader = chain(bytes.into(), Box::new(|_, _| Ok(0)));
         InputFile { reader, store: None, entries: None, decoders: Decoders::default() }
     }
 
-    /// Returns the first lines, without a byte order mark. They can still be read.
+    /// Returns the first lines, without a byte order mark. This does not consume them.
     pub(crate) fn peek(&mut self) -> Result<Vec<u8>, String> {
         let mut head = Vec::new();
+        // Read until there is a line end, the file ends, or the line is unreasonably long.
         while (self.reader)(CHUNK_BYTES, &mut head)? == CHUNK_BYTES
             && !head[head.len() - CHUNK_BYTES..].contains(&b'\n')
             && head.len() < MAX_SAMPLE_BYTES / 16
@@ -83,6 +89,7 @@ impl InputFile {
     }
 }
 
+/// Returns a reader that yields `head`, and then continues with `rest`.
 fn chain(head: Cow<'static, [u8]>, mut rest: ReadBytes) -> ReadBytes {
     let mut start = 0;
     Box::new(move |wanted, bytes| {
@@ -106,6 +113,7 @@ impl ByteLines {
         ByteLines { reader, buffer: Vec::new(), start: 0 }
     }
 
+    /// Returns the next line without its line end, or `None` at the end of the file.
     pub(crate) fn next_line(&mut self) -> Result<Option<&[u8]>, String> {
         let end = loop {
             if let Some(at) = memchr::memchr(b'\n', &self.buffer[self.start..]) {
@@ -147,8 +155,8 @@ impl Chunk<'_> {
 
 /// Turns the lines of a file into records.
 pub(crate) trait RecordParser {
-    /// Appends the records of a chunk until there are `limit`. Returns the number of bytes used.
-    /// The next chunk begins with the others.
+    /// Appends the records of a chunk until there are `limit`. Returns the number of bytes
+    /// consumed; the next chunk begins with the rest.
     fn parse(
         &mut self,
         chunk: Chunk<'_>,
@@ -196,6 +204,7 @@ impl<'a> FileRecords<'a> {
         *batch = std::mem::replace(&mut self.parsed, std::mem::take(batch).into()).into();
     }
 
+    /// Parses chunks until there is a record, or the file has ended or failed.
     #[inline]
     fn parse_more(&mut self) {
         while self.parsed.is_empty()
@@ -205,6 +214,8 @@ impl<'a> FileRecords<'a> {
         }
     }
 
+    /// Reads more bytes and parses the complete rows among them. Puts `reader` back only if more
+    /// records can follow.
     fn parse_chunk(&mut self, mut reader: ReadBytes) -> Result<(), Diagnostic> {
         let unreadable =
             |why: String| Diagnostic::new("", format!("cannot read `{}`: {why}", self.name));
@@ -213,7 +224,8 @@ impl<'a> FileRecords<'a> {
         if self.line == 1 && bytes.starts_with(BYTE_ORDER_MARK) {
             bytes.drain(..BYTE_ORDER_MARK.len());
         }
-        let line_at = |at: usize| self.line + memchr::memchr_iter(b'\n', &bytes[..at]).count();
+        let line_at =
+            |offset: usize| self.line + memchr::memchr_iter(b'\n', &bytes[..offset]).count();
         let end = if is_last { bytes.len() } else { end_of_last_row(bytes) };
         let text = str::from_utf8(&bytes[..end]).map_err(|error| {
             let line = line_at(error.valid_up_to());

@@ -1,4 +1,7 @@
 //! Inputs: the generated or loaded records of a run, each with its arrival time.
+//!
+//! The result is an `InputLog`, a partitioned log like a Kafka topic. A `Root` is the partition and
+//! offset of a record in it.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,6 +72,7 @@ pub fn for_topic(
     seed: u64,
     loader: &Loader<'_>,
 ) -> Result<InputLog, Diagnostic> {
+    // For a job that runs as a JVM application, its host supplies the generated rows.
     if let (Hosting::Job, InputSource::Rows { count, limit }) = (scenario.hosting(), &input.source)
         && let Some(host) = scenario.loader(registry)?
     {
@@ -89,11 +93,12 @@ pub fn for_topic(
     let mut simulated = scenario.simulated_input(input);
     if input.pace == Pace::Recorded {
         // `keep_pace` applies these to the final times.
-        (simulated.lasting, simulated.backlog, simulated.repeats) = (None, None, None);
+        (simulated.duration, simulated.backlog, simulated.repeats) = (None, None, None);
     }
-    // A table or the topic of a jar may be empty. Any other empty file is more likely a mistake.
+    // A table or the topic of a jar may be empty. Any other empty file is more likely an error.
     let needs_records = table.is_none() && scenario.hosting() != Hosting::Job;
     let log = build(&simulated, readers, table, needs_records, registry, seed, loader);
+    // Point an error that has no location at the setting that names the source.
     log.map_err(|problem| {
         if problem.location.is_some() || !problem.source.is_empty() {
             return problem;
@@ -109,6 +114,8 @@ pub fn for_topic(
     })
 }
 
+/// Reads or generates the records of one topic. `table` is the SQL table that reads it, if any.
+/// With `needs_records`, an empty file is an error.
 fn build(
     input: &InputSettings,
     readers: &[&dyn Spout],
@@ -121,6 +128,7 @@ fn build(
     let max_rows = |limit: &Option<u64>| {
         limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
     };
+    // The records of a table that arrive at a fixed rate get their arrival time as timestamp.
     let stamped = |nanos: u64, record: Option<Record>| match table {
         Some(_) if input.pace == Pace::Rate => Some(tables::stamped(record?, Instant(nanos))),
         _ => record,
@@ -159,6 +167,7 @@ fn build(
         }
         opened = Some(file);
     }
+    // Builds the log from the opened text file, or from the files of a folder.
     let read_file =
         |name: &str, limit: &Option<u64>, parser: &mut dyn RecordParser| {
             let InputFile { reader, store, entries, .. } = opened.expect("the source is a file");
@@ -176,7 +185,7 @@ fn build(
                     None => records.next_batch(batch),
                 }
             });
-            // A mistake counts also in the rows that `input.for` leaves out.
+            // Read the rest, so that errors are also reported for rows that `input.for` leaves out.
             records.by_ref().for_each(drop);
             records.error.map_or(Ok(log), Err)
         };
@@ -245,16 +254,17 @@ fn build(
             };
             let log = distribute(input, readers, seed, None, None, next_record);
             if log.is_empty() || log.len() > MAX_RECORDS {
-                let what = if log.is_empty() { "makes no record" } else { "does not end" };
+                let what = if log.is_empty() { "produces no records" } else { "does not end" };
                 let problem = Diagnostic::new("", format!("generator `{name}` {what}"));
                 let help = format!("set `limit`: a run has 1 to {MAX_RECORDS} records");
                 return Err(problem.help(help));
             }
             Ok(log)
         }
-        InputSource::Topic { from, .. } => {
-            Err(Diagnostic::new("", format!("only a run of `{from}` has the records of its topic")))
-        }
+        InputSource::Topic { from, .. } => Err(Diagnostic::new(
+            "",
+            format!("the records of this topic exist only in a run of `{from}`"),
+        )),
     }
 }
 
@@ -327,7 +337,7 @@ fn distribute_batches(
     let mut arrivals = Arrivals::new(input.rate, input.burst, seed);
     let mut poison = input.poison.map(|share| Poison::new(share, seed));
     let mut partitioner = WeightedRoundRobin::new(partitions, &input.shares);
-    let until = input.lasting.map_or(u64::MAX, Span::as_nanos);
+    let until = input.duration.map_or(u64::MAX, Span::as_nanos);
     // Number of records generated so far, per partition.
     let mut generated = vec![0_u64; partitions];
     let mut partition_by_key = BTreeMap::new();
@@ -355,12 +365,14 @@ fn distribute_batches(
         };
         generated[partition] += 1;
         let partition = named.unwrap_or(partition);
+        // Keep records with the same key in one partition, unless the file names the partition.
         let destination = match record.key() {
             Some(key) => *partition_by_own_key.entry(key.to_vec()).or_insert(partition),
             None => {
                 let mut spouts = (0_u32..).zip(readers);
-                let key =
-                    spouts.find_map(|(at, spout)| Some((at, spout.record_key(&record.text)?)));
+                let key = spouts.find_map(|(spout_index, spout)| {
+                    Some((spout_index, spout.record_key(&record.text)?))
+                });
                 key.map_or(partition, |key| *partition_by_key.entry(key).or_insert(partition))
             }
         };

@@ -1,8 +1,9 @@
 //! Rows that sinks publish, as values and as JSON lines, and files of expected rows.
 //!
-//! A line of a table is `{"sink":"publish","row":{"word":"storm","count":3}}`. A line of a change
-//! also has `time_ns` and `change`. A file of expected rows has lines of a table, or only their
-//! `row` objects. For a jar it has lines of a table, or only each row's `value`, as JSON or text.
+//! A row of a sink's table is written as `{"sink":"publish","row":{"word":"storm","count":3}}`. A
+//! change also has `time_ns` and `change`. A file of expected rows contains table lines, or only
+//! their `row` objects. For a jar it contains table lines, or only each row's `value`, as JSON or
+//! text.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,15 +29,17 @@ mod canonical;
 #[cfg(test)]
 mod tests;
 
+/// A column of the rows that a sink publishes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RowField {
+    /// Name of the column, unique within its row.
     pub name: String,
     /// Column type, such as `DECIMAL(10, 2)`; `None` outside SQL.
     pub sql_type: Option<String>,
 }
 
 impl RowField {
-    /// Whether the tuples of a sink's input are changes of a table: their first field is `change`.
+    /// Whether a sink's input is a changelog stream, whose first field is `change`.
     pub fn has_changes(topology: &Topology, input: &Input) -> bool {
         topology.stream_of(input).fields.has_changes()
     }
@@ -47,7 +50,8 @@ impl RowField {
         let sink = topology.sinks().find(|sink| sink.input(input.from, input.stream).is_some());
         let reference = sink.and_then(|sink| topology.whole_input_of(sink));
         let types = reference.map_or(Vec::new(), |whole| whole.column_types());
-        // The first field is the kind of the change. It has no type, nor has a field outside SQL.
+        // The first field is the change kind. It has no SQL type, and neither do the fields of
+        // non-SQL streams.
         let types = [None].into_iter().chain(types.into_iter().map(Some));
         let names = stream.fields.0.iter().map(ToString::to_string);
         RowField::from_columns(names.zip(types.chain(std::iter::repeat(None))))
@@ -80,6 +84,7 @@ impl RowField {
 pub struct PublishedRow {
     /// One value per field.
     pub values: Arc<[Value]>,
+    /// Names and types of the values, in the same order.
     pub fields: Arc<[RowField]>,
 }
 
@@ -173,11 +178,12 @@ impl PublishedRow {
         object([("sink", quoted(sink)), ("row", self.json())].into_iter()) + "\n"
     }
 
+    /// Returns the JSON line for a change of this row that became visible at `at`.
     pub fn change_line(&self, sink: &str, at: Instant, kind: RowKind) -> String {
         let (time, change) = (at.nanos().to_string(), quoted(kind.name()));
-        let all =
+        let fields =
             [("sink", quoted(sink)), ("time_ns", time), ("change", change), ("row", self.json())];
-        object(all.into_iter()) + "\n"
+        object(fields.into_iter()) + "\n"
     }
 
     /// Returns the normalized form used for comparison with expected rows.
@@ -240,29 +246,32 @@ fn json_value(value: &Value) -> String {
         Value::Bytes(bytes) => {
             quoted(&bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
         }
-        Value::List(all) => {
-            format!("[{}]", all.iter().map(json_value).collect::<Vec<_>>().join(","))
+        Value::List(items) => {
+            format!("[{}]", items.iter().map(json_value).collect::<Vec<_>>().join(","))
         }
         Value::Null | Value::Bool(_) | Value::Int(_) | Value::Float(_) => value.to_string(),
     }
 }
 
-/// Returns the SQL type of a field; that of null if it has none.
+/// Returns the SQL type of a field, or the null type if it has none.
 fn type_of(fields: &[RowField], name: &str) -> SqlType {
-    let text = fields.iter().find(|field| field.name == name).and_then(|it| it.sql_type.as_ref());
+    let text =
+        fields.iter().find(|field| field.name == name).and_then(|field| field.sql_type.as_ref());
     text.and_then(|text| parse_type(text).ok()).unwrap_or(SqlType::Null)
 }
 
 /// The value of `expected-rows` for a table that must be empty.
 pub const NO_ROWS: &str = "none";
 
-/// Ending of a file that has the encoded records of a sink in place of its rows.
+/// File name suffix for expected results that are a sink's encoded records instead of its rows.
 const RECORDS: &str = stormglass_format::scenario::InputSource::RECORDS_ENDING;
 
 /// The rows that the table of a sink must have at the end of each run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectedRows {
+    /// Name of the sink.
     pub sink: String,
+    /// The value of `expected-rows`: a file name, or [`NO_ROWS`].
     pub file: String,
     /// Source text and expected count of each row.
     rows: BTreeMap<NormalizedRow, (String, i64)>,
@@ -311,7 +320,7 @@ impl ExpectedRows {
                 false => inputs.flat_map(|input| RowField::for_input(topology, input)).collect(),
             };
             let rows = read_lines(&text, topology, sink, &fields);
-            rows.map(expected).map_err(|mistake| json::diagnostic(&text, file, mistake))
+            rows.map(expected).map_err(|error| json::diagnostic(&text, file, error))
         };
         scenario.expected_rows.iter().map(read).collect()
     }
@@ -324,7 +333,7 @@ impl ExpectedRows {
     /// Compares the expected rows with a table, given as a count per row. A row that was retracted
     /// more often than added is unexpected. The rows of the result are JSON objects, in order.
     pub fn compare(&self, table: &BTreeMap<PublishedRow, i64>) -> RowDifference<String> {
-        let mut found: BTreeMap<NormalizedRow, (&PublishedRow, i64)> = BTreeMap::new();
+        let mut actual: BTreeMap<NormalizedRow, (&PublishedRow, i64)> = BTreeMap::new();
         for (row, times) in table {
             let normalized = match row.get("value").filter(|_| self.has_bare_values) {
                 Some(value) => {
@@ -333,28 +342,31 @@ impl ExpectedRows {
                 }
                 None => row.normalized(),
             };
-            found.entry(normalized).or_insert((row, 0)).1 += times;
+            actual.entry(normalized).or_insert((row, 0)).1 += times;
         }
         let mut difference = RowDifference::default();
         for (row, (written, expected)) in &self.rows {
-            let times = found.remove(row).map_or(0, |(_, times)| times);
+            let times = actual.remove(row).map_or(0, |(_, times)| times);
             difference.add(written.clone(), *expected, times);
         }
-        for (row, times) in found.into_values() {
+        for (row, times) in actual.into_values() {
             difference.add(row.json(), 0, times.abs());
         }
         difference
     }
 }
 
+/// Whether a line has the form `{"sink":…,"row":…}`.
 fn is_table_line(line: &str) -> bool {
     let has_keys = |root: TreeNode| root.get("sink").is_some() && root.get("row").is_some();
     json::parse_with_nulls(line).is_ok_and(has_keys)
 }
 
-/// Returns a row whose only field, `value`, has the JSON in a text, or else that text.
+/// Returns a row with the single field `value`: the text parsed as JSON if possible, otherwise the
+/// text itself.
 fn value_row(text: &str) -> PublishedRow {
-    // The row nests it one level deeper, and the depth has a limit.
+    // The parser limits nesting, and the row adds one level. So the text must also parse inside
+    // brackets.
     let is_json = json::parse_with_nulls(&format!("[{text}]")).is_ok()
         && json::parse_with_nulls(text).is_ok();
     let value = if is_json { Value::json(text) } else { Value::from(text) };
@@ -362,6 +374,7 @@ fn value_row(text: &str) -> PublishedRow {
     PublishedRow { values: [value].into(), fields: [field].into() }
 }
 
+/// Reads a file with one bare value per line. Returns the text and the count of each row.
 fn read_values(text: &str) -> BTreeMap<NormalizedRow, (String, i64)> {
     let mut rows = BTreeMap::new();
     for row in text.lines().filter(|line| !line.is_empty()).map(value_row) {
@@ -370,6 +383,7 @@ fn read_values(text: &str) -> BTreeMap<NormalizedRow, (String, i64)> {
     rows
 }
 
+/// Reads the rows of `sink` from a file of JSON lines. Returns the text and the count of each row.
 fn read_lines(
     text: &str,
     topology: &Topology,
@@ -384,9 +398,9 @@ fn read_lines(
         if line.trim().is_empty() {
             continue;
         }
-        let row = read_line(line.trim_end(), topology, sink, &names).map_err(|mistake| {
-            let span = mistake.span.start + offset..mistake.span.end + offset;
-            SettingsError { span, ..mistake }
+        let row = read_line(line.trim_end(), topology, sink, &names).map_err(|error| {
+            let span = error.span.start + offset..error.span.end + offset;
+            SettingsError { span, ..error }
         })?;
         if let Some(row) = row {
             let written = line[row.span.clone()].to_string();
@@ -415,7 +429,7 @@ fn read_line(
         Some(row) => {
             let mut keys = root.entries().iter();
             if let Some(other) = keys.find(|entry| entry.key != "sink" && entry.key != "row") {
-                let message = format!("a row of a table has no `{}`", other.key);
+                let message = format!("unexpected key `{}` in a table row", other.key);
                 let help = "write the table instead of its changes: `--rows FILE --final`";
                 return Err(SettingsError::new(other.key_span.clone(), message, help));
             }

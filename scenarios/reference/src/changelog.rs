@@ -1,5 +1,11 @@
-//! Re-executes the user's spouts and bolts in the order in which tasks consumed their inputs.
-//! Tuples are identified by their id at the receiving component, so routing to tasks is ignored.
+//! The oracle for changelog recovery: re-executes the user's spouts and bolts in the order in which
+//! tasks consumed their inputs. Tuples are identified by their id at the receiving component, so
+//! routing to tasks is ignored.
+//!
+//! An id is a *root*, the input record from which the tuple descends, and a *child*, which
+//! distinguishes the descendants of one root. An *outlet* connects a stream to one subscriber, and
+//! a *feed* is one input of a task. `answers` are the recorded nondeterministic values of an
+//! execution.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -54,11 +60,11 @@ impl PendingTuples {
             self.records.push_front(SmallVec::new());
             self.first -= 1;
         }
-        let at = (offset - self.first) as usize;
-        if at >= self.records.len() {
-            self.records.resize(at + 1, SmallVec::new());
+        let index = (offset - self.first) as usize;
+        if index >= self.records.len() {
+            self.records.resize(index + 1, SmallVec::new());
         }
-        self.records[at].push(tuple);
+        self.records[index].push(tuple);
     }
 }
 
@@ -70,6 +76,7 @@ enum ExecutionInput<'a> {
 }
 
 impl ChangelogOracle {
+    /// Creates an oracle with empty state, for an input with this many partitions.
     pub fn new(dataflow: &Arc<Dataflow>, partitions: usize) -> Self {
         let topology = &dataflow.topology;
         let components = topology.components();
@@ -101,8 +108,8 @@ impl ChangelogOracle {
         );
     }
 
-    /// Runs a bolt on the tuples that a task has committed, each with its recorded answers. Returns
-    /// the first tuple that was never sent.
+    /// Runs a bolt on the tuples that a task has committed. Each comes with the nondeterministic
+    /// values that were recorded for it. Returns the first tuple that was never sent.
     pub fn run_bolt(
         &mut self,
         task: TaskId,
@@ -171,6 +178,7 @@ impl ChangelogOracle {
         Some(self.take(sink, tuple)?.values)
     }
 
+    /// Removes and returns a tuple that was sent to `receiver`; `None` if there is none.
     fn take(
         &mut self,
         receiver: &Component,

@@ -28,6 +28,7 @@ impl<T> Default for ChunkedQueue<T> {
 }
 
 impl<T> ChunkedQueue<T> {
+    /// Appends a value at position [`ChunkedQueue::end`].
     #[inline]
     pub fn push(&mut self, value: T) {
         self.make_room();
@@ -58,7 +59,7 @@ impl<T> ChunkedQueue<T> {
     pub(crate) fn last_mut(&mut self) -> Option<&mut T> {
         self.tail.last_mut()
     }
-    /// The value after which `later` others were pushed, unless it was dropped.
+    /// Returns the value `later` positions before the last one, unless it was dropped.
     #[inline]
     pub(crate) fn nth_back_mut(&mut self, later: usize) -> Option<&mut T>
     where
@@ -108,7 +109,7 @@ impl<T> ChunkedQueue<T> {
     }
 }
 
-/// Reads a position from the start up to the end.
+/// Indexes by absolute position, which must be in `start()..end()`.
 impl<T> Index<u64> for ChunkedQueue<T> {
     type Output = T;
     fn index(&self, position: u64) -> &T {

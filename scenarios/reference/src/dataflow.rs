@@ -2,6 +2,10 @@
 //!
 //! A channel connects one task to another. Groupings follow Storm's documentation, key groups
 //! Flink's, and hashes that of the Java class library. No code is shared with the engine.
+//!
+//! An *outlet* is one subscription to a component's stream. A tuple is identified by its *root*,
+//! the input record from which it descends, and a *child* number that distinguishes the descendants
+//! of that root.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -25,6 +29,7 @@ pub(crate) const NO_CHANNEL: u32 = u32::MAX;
 /// A topology with precomputed routing tables.
 #[derive(Debug)]
 pub struct Dataflow {
+    /// The topology from which the tables were computed.
     pub topology: Arc<Topology>,
     /// Indexed by component id.
     pub routing: Vec<ComponentRouting>,
@@ -33,10 +38,12 @@ pub struct Dataflow {
     pub(crate) channel_count: usize,
 }
 
+/// The routing tables of one component.
 #[derive(Debug)]
 pub struct ComponentRouting {
     /// Subscriptions to the component's streams, ordered by subscriber name, then by declaration.
     pub outlets: Vec<Outlet>,
+    /// Index of the default stream among the component's streams, if it declares one.
     pub default_stream: Option<u16>,
     /// By sending task: the channel to this component's first task. Channels to its other tasks
     /// follow consecutively.
@@ -53,7 +60,7 @@ pub struct ComponentRouting {
     /// Stream on which a bolt with timers emits late tuples; `u16::MAX` if there is none.
     pub(crate) late_stream: u16,
     /// The outlet of the default stream, if it is the only one and sends each tuple to one task by
-    /// key, in turns or globally.
+    /// key, round-robin or globally.
     pub(crate) plain_outlet: Option<usize>,
 }
 
@@ -66,9 +73,11 @@ pub struct Outlet {
     pub to: u16,
     /// Index among the subscriber's inputs.
     pub input: u16,
+    /// The subscriber's first task. Its other tasks follow consecutively.
     pub first_task: u16,
     /// The subscriber's number of tasks.
     pub tasks: u16,
+    /// Chooses the subscriber's tasks that receive a tuple.
     pub grouping: Grouping,
     /// Channel from the emitter's first task to the subscriber's first task.
     pub(crate) first_channel: u32,
@@ -103,6 +112,7 @@ impl Outlet {
 }
 
 impl Dataflow {
+    /// Computes the routing tables of a topology.
     pub fn new(topology: Arc<Topology>) -> Self {
         let has_reference = topology.whole_input().is_some();
         Dataflow::with_tables(topology, &|_| has_reference)
@@ -154,10 +164,10 @@ impl Dataflow {
         let id = usize::from(component.id.0);
         let inputs = topology.components().iter().flat_map(|to| {
             let numbered = to.inputs.iter().enumerate();
-            numbered.filter(|(_, i)| i.from == component.id).map(move |(at, i)| (to, at, i))
+            numbered.filter(|(_, i)| i.from == component.id).map(move |(index, i)| (to, index, i))
         });
         for (to, position, input) in inputs {
-            let at = usize::from(to.id.0);
+            let index = usize::from(to.id.0);
             let first_channel = self.open_channels(component, to);
             let first_input = to.inputs.iter().take_while(|other| other.from != input.from).count();
             let fingerprint_only =
@@ -175,44 +185,57 @@ impl Dataflow {
                 first_input: first_input as u16,
             });
             let (upstream, depth) = (self.routing[id].upstream.clone(), self.routing[id].depth);
-            let routing = &mut self.routing[at];
-            routing.upstream.iter_mut().zip(upstream).for_each(|(mine, theirs)| *mine |= theirs);
+            let routing = &mut self.routing[index];
+            routing.upstream.iter_mut().zip(upstream).for_each(
+                |(is_upstream, is_upstream_of_sender)| *is_upstream |= is_upstream_of_sender,
+            );
             routing.upstream[id] = true;
             routing.depth = routing.depth.max(depth + 1);
         }
         let routing = &mut self.routing[id];
         let outlets = routing.outlets.iter().enumerate();
-        let mut default = outlets.filter(|(_, it)| Some(it.stream) == routing.default_stream);
-        if let (Some((nth, outlet)), None) = (default.next(), default.next())
+        let mut default_outlets =
+            outlets.filter(|(_, outlet)| Some(outlet.stream) == routing.default_stream);
+        if let (Some((nth, outlet)), None) = (default_outlets.next(), default_outlets.next())
             && matches!(outlet.grouping, Grouping::Fields(_) | Grouping::Shuffle | Grouping::Global)
         {
             routing.plain_outlet = Some(nth);
         }
     }
 
+    /// Whether any component has timers.
     pub fn has_timers(&self) -> bool {
         self.topology.components().iter().any(|component| component.timing.timer_slot.is_some())
     }
+    /// Returns the components from which tuples can reach `component`, directly or indirectly.
     pub fn upstream(&self, component: &Component) -> impl Iterator<Item = &Component> {
         let upstream = &self.routing[usize::from(component.id.0)].upstream;
         let flagged = self.topology.components().iter().zip(upstream);
         flagged.filter(|(_, is_upstream)| **is_upstream).map(|(component, _)| component)
     }
+    /// Returns the component of a task; `None` if the topology has no such task.
     pub fn component(&self, task: TaskId) -> Option<&Component> {
         let known = (1..self.component_of.len()).contains(&usize::from(task.0));
         known.then(|| self.topology.component_of(task))
     }
+    /// Returns what a finding about a task blames: its component, or the cluster if the task is
+    /// unknown.
     pub fn subject(&self, task: TaskId) -> Subject {
         self.component(task).map_or(Subject::Cluster, |component| self.subject_of(component.id))
     }
+    /// Returns the subject of a finding that blames a component.
     pub fn subject_of(&self, component: ComponentId) -> Subject {
         Subject::Component(Name(self.topology.component(component).name.to_string()))
     }
+    /// Returns the subject of a finding that blames a component's service, or the cluster if the
+    /// component has no service.
     pub fn service_subject(&self, component: ComponentId) -> Subject {
         let service = self.topology.component(component).service;
         let name = service.map(|id| Name(self.topology.service(id).name.to_string()));
         name.map_or(Subject::Cluster, Subject::Service)
     }
+    /// Returns the number of the channel from a task to task `index` of `to`; `None` if the two are
+    /// not connected.
     #[inline]
     pub fn channel(&self, from: TaskId, to: &Component, index: u16) -> Option<usize> {
         let channels = &self.routing[usize::from(to.id.0)].channels_from;
@@ -246,8 +269,12 @@ impl Dataflow {
         to: ComponentId,
         partition: Partition,
     ) -> impl Iterator<Item = ComponentId> {
-        let all = self.topology.components().iter().zip(&self.routing[usize::from(to.0)].upstream);
-        all.filter(move |(spout, above)| **above && spout.partitions.contains(&partition.0))
+        let components =
+            self.topology.components().iter().zip(&self.routing[usize::from(to.0)].upstream);
+        components
+            .filter(move |(spout, is_upstream)| {
+                **is_upstream && spout.partitions.contains(&partition.0)
+            })
             .map(|(spout, _)| spout.id)
     }
 }
@@ -309,7 +336,8 @@ impl Shuffle {
         }
         Shuffle { order, last: 0 }
     }
-    /// Returns the next target. As in Storm, the first tuple goes to the second position.
+    /// Returns the next target. As in Storm's `ShuffleGrouping.chooseTasks`, the first tuple goes
+    /// to the second position.
     #[inline]
     pub(crate) fn next_target(&mut self) -> u16 {
         self.last += 1;
@@ -320,6 +348,7 @@ impl Shuffle {
     }
 }
 
+/// The SplitMix64 random number generator.
 struct SplitMix(u64);
 
 impl SplitMix {
@@ -354,25 +383,29 @@ pub(crate) fn floor_mod(hash: i32, n: u16) -> u16 {
     }
 }
 
+/// Maps the hash of a key to its key group.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyGroupAssigner {
+    /// Number of key groups, which Flink calls the maximum parallelism.
     pub groups: u16,
     /// Whether the group is the hash modulo the number of groups, without MurmurHash3.
     plain: bool,
 }
 
 impl KeyGroupAssigner {
+    /// Creates an assigner that takes the hash modulo `groups`, without MurmurHash3.
     #[cfg(test)]
     pub fn plain(groups: u16) -> Self {
         KeyGroupAssigner { groups, plain: true }
     }
 
+    /// Creates the assigner for the key groups of a topology.
     pub fn new(topology: &Topology) -> Self {
         KeyGroupAssigner { groups: topology.max_parallelism(), plain: topology.groups().plain }
     }
 
-    /// Returns the key group of a hash. Like Flink, applies MurmurHash3 to the four bytes of the
-    /// hash code and drops the sign.
+    /// Returns the key group of a hash. Applies MurmurHash3 to the four bytes of the hash code and
+    /// drops the sign, as in `KeyGroupRangeAssignment.computeKeyGroupForKeyHash` of Flink 1.20.
     #[inline]
     pub fn group(self, hash: i32) -> u16 {
         if self.plain {
@@ -391,7 +424,8 @@ impl KeyGroupAssigner {
     }
 }
 
-/// The index of the task that owns a key group.
+/// Returns the index of the task that owns a key group, as in
+/// `KeyGroupRangeAssignment.computeOperatorIndexForKeyGroup` of Flink 1.20.
 #[inline]
 pub fn owner(group: u16, tasks: u16, groups: u16) -> u16 {
     let product = u32::from(group) * u32::from(tasks);
@@ -401,7 +435,8 @@ pub fn owner(group: u16, tasks: u16, groups: u16) -> u16 {
     }
 }
 
-/// Returns the key groups of which task `index` is the [`owner`].
+/// Returns the key groups of which task `index` is the [`owner`], as in
+/// `KeyGroupRangeAssignment.computeKeyGroupRangeForOperatorIndex` of Flink 1.20.
 pub(crate) fn owned_groups(index: u16, tasks: u16, groups: u16) -> Range<u16> {
     let first = |index: u32| (index * u32::from(groups)).div_ceil(u32::from(tasks.max(1))) as u16;
     first(index.into())..first(u32::from(index) + 1)
@@ -451,12 +486,13 @@ fn java_hash_slow(value: &Value) -> i32 {
     }
 }
 
-/// Whether a sink writes to a distributed table. That has no fencing: it acknowledges the write of
-/// a zombie, but keeps the row of the later generation.
+/// Whether a sink writes to a distributed table. Such a table has no fencing: it acknowledges a
+/// zombie's write, but keeps the row of the later generation.
 pub fn last_write_wins(topology: &Topology, sink: &Component) -> bool {
     sink.service.is_some_and(|id| topology.service(id).is::<TableSettings>())
 }
 
+/// Returns the settings of a component's service, if that service is a RabbitMQ broker.
 pub fn queue_broker_of(topology: &Topology, component: &Component) -> Option<RabbitMqSettings> {
     topology.service(component.service?).settings().copied()
 }
@@ -470,14 +506,15 @@ pub struct CoveredInput<'a> {
 }
 
 impl CoveredInput<'_> {
-    /// Returns the minimum offset of a partition over all spouts that feed it to component `at`.
-    pub fn end(&self, dataflow: &Dataflow, at: ComponentId, partition: Partition) -> u64 {
+    /// Returns the minimum offset of a partition over all spouts that feed it to `component`.
+    pub fn end(&self, dataflow: &Dataflow, component: ComponentId, partition: Partition) -> u64 {
         let offset_of =
             |spout: ComponentId| self.positions[usize::from(spout.0)].get(usize::from(partition.0));
-        dataflow.readers(at, partition).filter_map(offset_of).min().copied().unwrap_or(0)
+        dataflow.readers(component, partition).filter_map(offset_of).min().copied().unwrap_or(0)
     }
-    /// Whether all tuples of a record have arrived at component `at`.
-    pub fn is_complete(&self, dataflow: &Dataflow, at: ComponentId, root: Root) -> bool {
-        root.offset() < self.end(dataflow, at, root.partition()) && !self.in_flight.contains(&root)
+    /// Whether all tuples of a record have arrived at `component`.
+    pub fn is_complete(&self, dataflow: &Dataflow, component: ComponentId, root: Root) -> bool {
+        root.offset() < self.end(dataflow, component, root.partition())
+            && !self.in_flight.contains(&root)
     }
 }

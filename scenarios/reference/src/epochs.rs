@@ -1,5 +1,9 @@
+//! The oracle for jobs with barrier checkpoints. An epoch is the interval between two completed
+//! checkpoints.
+//!
 //! The oracle re-executes the user's spouts and bolts in the order in which tasks consumed their
-//! inputs. It verifies:
+//! inputs. A task's *cut* is the point in that order at which it took its snapshot, and a `Root` is
+//! the position of an input record. The oracle verifies:
 //!
 //! * Records are read in log order from the last checkpoint on, and every channel is FIFO, without
 //!   gaps or additions (`legal-order`). A spout may skip the dead letters of a queue.
@@ -17,9 +21,9 @@
 //! * A generation that completes no checkpoint must commit nothing (`visible-only-when-complete`).
 //!   The steps of its built-in operators are audited (`operator-equals-specification`).
 //!
-//! Code that reads the clock or random numbers has no result to compare in another order.
-//! After the first illegal order or cut, the oracle disables itself, because it cannot know which
-//! state to expect.
+//! Code that reads the clock or random numbers has no result to compare in another order. After the
+//! first illegal order or cut, the oracle disables itself, because it cannot know which state to
+//! expect.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -45,7 +49,7 @@ use crate::expected_outputs::{EpochWrites, ExpectedOutputs};
 use crate::grouping::GroupingRouter;
 use crate::history::History;
 use crate::keyed_state::encode_values_at;
-use crate::order_free::{OrderedRun, ReorderedEvaluator, TupleWatermarks, TwinStart};
+use crate::order_free::{OrderedRun, ReferenceStart, ReorderedEvaluator, TupleWatermarks};
 use crate::results::SinkResults;
 use crate::user_code::UserCode;
 
@@ -102,8 +106,9 @@ pub struct Oracle {
     /// Whether the job has started from the state of a different job.
     pub is_upgraded: bool,
     /// Set after a start from the state of a different or drained job.
-    pub twin_start: Option<Arc<TwinStart>>,
-    /// Whether the job has stopped early, and is compared with a twin that has no later records.
+    pub reference_start: Option<Arc<ReferenceStart>>,
+    /// Whether the job stopped early. It is then compared with a reference run whose input ends at
+    /// the stop.
     pub is_cut_at_stop: bool,
     /// Whether a task may save single rows instead of its key groups.
     pub saves_rows: bool,
@@ -147,7 +152,7 @@ impl Oracle {
             by_partition: None,
             is_disabled: false,
             is_upgraded: false,
-            twin_start: None,
+            reference_start: None,
             is_cut_at_stop: false,
             saves_rows: false,
             scratch: epoch::Scratch::default(),
@@ -156,8 +161,8 @@ impl Oracle {
         }
     }
 
-    /// Keeps checksums in place of results. The table of a query needs none: its meaning is
-    /// compared with the rows, in a second run.
+    /// Keeps checksums instead of sink results, to save memory. That also suffices for the table of
+    /// a query: if necessary, a second run compares its rows with the batch result.
     pub fn keep_only_checksums(&mut self, is_query: bool) {
         let topology = Arc::clone(&self.dataflow.topology);
         for sink in topology.sinks() {
@@ -185,7 +190,7 @@ impl Oracle {
         (0..partitions).map(|partition| offsets(partition).copied().max().unwrap_or(0)).collect()
     }
 
-    /// Takes over what a checkpoint covers, apart from the event time of spouts.
+    /// Copies the checkpointed state of another oracle, except the event time of spouts.
     fn restore(&mut self, from: &Oracle) {
         self.states.clone_from(&from.states);
         self.positions.clone_from(&from.positions);
@@ -205,7 +210,7 @@ impl Oracle {
         if from.is_disabled {
             self.in_flight.clear();
         }
-        // The queues of the new run have all records again.
+        // The queues of the new run hold all records again.
         for ((removed, before), next) in
             self.removed.iter_mut().zip(&from.removed).zip(&from.positions)
         {
@@ -222,7 +227,7 @@ impl Oracle {
         }
         self.is_disabled |= from.is_disabled;
         self.is_upgraded = from.is_upgraded;
-        self.twin_start.clone_from(&from.twin_start);
+        self.reference_start.clone_from(&from.reference_start);
         for (component, state) in self.dataflow.topology.components().iter().zip(&mut self.states) {
             let tasks = usize::from(component.parallelism);
             if state.tasks.len() != tasks {
@@ -261,13 +266,14 @@ impl Oracle {
 
     /// Returns the removed records that have no effect on the last completed checkpoint.
     pub fn unread_records(&self, spout: &Component) -> BTreeSet<Root> {
-        let at = usize::from(spout.id.0);
+        let id = usize::from(spout.id.0);
         let is_ahead =
-            |root: &&Root| root.offset() >= self.positions[at][usize::from(root.partition().0)];
-        self.removed[at].iter().filter(is_ahead).chain(&self.skipped[at]).copied().collect()
+            |root: &&Root| root.offset() >= self.positions[id][usize::from(root.partition().0)];
+        self.removed[id].iter().filter(is_ahead).chain(&self.skipped[id]).copied().collect()
     }
 
-    /// Returns the lowest watermark of the bolts before a sink, when the whole log is covered.
+    /// Returns the lowest watermark among the bolts upstream of a sink, once checkpoints cover the
+    /// whole log.
     pub fn watermark_before(&self, sink: &Component) -> i64 {
         if !self.log.is_unbounded && !self.has_removed_input() && !self.is_cut_at_stop {
             return END;
@@ -283,12 +289,16 @@ impl Oracle {
         lowest
     }
 
+    /// Returns the final state and results of the run, for comparison with another order of the
+    /// input.
     pub fn ordered_run(&self) -> OrderedRun<'_> {
         let topology = &self.dataflow.topology;
         let waiting = topology.sinks().filter(|sink| self.watermark_before(sink) < END);
-        let unread = |it: &Component| &self.unread_records(it) | &self.records_outside_life(it);
+        let unread = |component: &Component| {
+            &self.unread_records(component) | &self.records_outside_deployments(component)
+        };
         OrderedRun {
-            start: self.twin_start.clone(),
+            start: self.reference_start.clone(),
             reversed: self.reversed.as_deref(),
             by_partition: self.by_partition.as_deref(),
             state: &self.states,
@@ -299,6 +309,7 @@ impl Oracle {
         }
     }
 
+    /// Whether a queue has removed any input record, for example as a dead letter.
     pub fn has_removed_input(&self) -> bool {
         self.removed.iter().any(|records| !records.is_empty())
     }
@@ -324,14 +335,16 @@ impl Oracle {
         for component in
             components.filter(|component| !history.is_spared(component.first_task.0.into()))
         {
-            self.spout_watermarks[usize::from(component.id.0)]
-                .iter_mut()
-                .for_each(SpoutWatermarks::reset);
+            if let Some(watermarks) = &mut self.spout_watermarks[usize::from(component.id.0)] {
+                watermarks.reset();
+            }
             let Some(slot) = component.timing.watermark_slot else { continue };
             let state = &mut self.states[usize::from(component.id.0)];
             for (task, cells) in component.tasks().zip(&mut state.tasks) {
                 let now = watermark(component, cells);
                 let cell = &mut cells[usize::from(slot)];
+                // A bolt that saves its watermark keeps that, and loses only the state of its
+                // channels.
                 if component.timing.saves_watermark && *cell != Value::Null {
                     *cell = Value::List(Arc::new(vec![Value::Int(now)]));
                     continue;
@@ -352,10 +365,10 @@ impl Oracle {
         let tables = self.dataflow.topology.components().iter().zip(&self.states);
         let windows = tables.flat_map(|(component, state)| {
             let refired = state.table.iter().flat_map(|table| &table.refired_timers);
-            refired.map(|(at, key)| ReopenedWindow {
+            refired.map(|(time, key)| ReopenedWindow {
                 component: component.name.to_string(),
                 key: key.iter().map(Value::to_string).collect::<Vec<_>>().join(", "),
-                time: *at,
+                time: *time,
             })
         });
         windows.collect()
@@ -365,12 +378,13 @@ impl Oracle {
     pub fn roll_back(&mut self, to: &Oracle, lost: CheckpointId) {
         // The lost checkpoint has allowed queues to remove the records that it covered.
         for spout in self.dataflow.topology.spouts() {
-            let at = usize::from(spout.id.0);
-            let ranges = (0..).map(Partition).zip(to.positions[at].iter().zip(&self.positions[at]));
-            for (partition, (from, until)) in
-                ranges.filter(|_| spout.source.kind != SourceKind::Log)
-            {
-                self.removed[at].extend((*from..*until).map(|offset| Root::new(partition, offset)));
+            let id = usize::from(spout.id.0);
+            let ranges = (0..).map(Partition).zip(to.positions[id].iter().zip(&self.positions[id]));
+            if spout.source.kind != SourceKind::Log {
+                for (partition, (from, until)) in ranges {
+                    self.removed[id]
+                        .extend((*from..*until).map(|offset| Root::new(partition, offset)));
+                }
             }
         }
         self.restore(to);
@@ -384,8 +398,8 @@ impl Oracle {
         self.is_disabled = true;
     }
 
-    /// Stops evaluating, and frees the rows that only a verdict needs. The end of a run still
-    /// depends on timers in processing time.
+    /// Stops evaluating, and frees the rows that only a verdict needs. Processing-time timers are
+    /// kept, because they decide when the run ends.
     pub fn disable_and_release(&mut self) {
         self.disable();
         self.results.fill_with(SinkResults::default);
@@ -446,7 +460,8 @@ impl Oracle {
         }
     }
 
-    /// Compares the key groups of a checkpoint with the tables.
+    /// Compares the key count and fingerprint of each key group in a checkpoint with the oracle's
+    /// tables, and reports a non-empty group that no task has saved.
     fn compare_keyed_state(
         &mut self,
         checkpoint: CheckpointId,
@@ -457,11 +472,15 @@ impl Oracle {
         for (component, state) in dataflow.topology.components().iter().zip(&mut self.states) {
             let Some(table) = state.table.as_mut().map(Arc::make_mut) else { continue };
             let subject = || dataflow.subject_of(component.id);
+            // The groups that no task has reported yet, and the number of keys in them.
             let mut missing = vec![true; usize::from(table.group_count())];
             let mut unmatched_keys = table.key_count();
             let groups = dataflow.topology.max_parallelism();
             let reports = (0..).zip(component.tasks()).flat_map(|(index, task)| {
-                let cuts = history.task(task).into_iter().flat_map(|it| it.group_cuts(checkpoint));
+                let cuts = history
+                    .task(task)
+                    .into_iter()
+                    .flat_map(|task_history| task_history.group_cuts(checkpoint));
                 cuts.map(move |cuts| (index, task, cuts))
             });
             for (index, task, cuts) in reports {
@@ -596,6 +615,7 @@ fn initial_offsets(component: &Component, log: &InputLog) -> Vec<u64> {
 /// passed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ReopenedWindow {
+    /// Name of the bolt that has the window.
     pub component: String,
     /// The key, its values separated by commas.
     pub key: String,

@@ -14,12 +14,15 @@ use stormglass_api::topology::{Component, ComponentKind, Topology};
 use stormglass_api::value::{ListPool, Value};
 
 /// Watermark generator of a spout: event time per partition, and the last emission of each task.
+/// The watermark lags the highest event time by the out-of-orderness bound plus 1 ms, as in
+/// `BoundedOutOfOrdernessWatermarks` of Flink 1.20.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SpoutWatermarks {
     /// By partition: the highest event time so far, and whether the partition is idle.
     partitions: Vec<(Option<i64>, bool)>,
     first_partition: usize,
-    /// By partition: `None` if it ends with its last record, else whether a tick has ended it.
+    /// By partition: `None` if it ends with its last record. Otherwise it ends when its writer
+    /// seals it, and the flag says whether a tick has reported that end.
     seals: Vec<Option<bool>>,
     /// By partition: whether a stop has drained it. Empty if no stop drains.
     drained: Vec<bool>,
@@ -145,6 +148,8 @@ impl SpoutWatermarks {
         let mut signals = Vec::new();
         let is_due =
             next == END || all_idle || next >= last.saturating_add(strategy.every.as_millis());
+        // With mini-batches, a watermark is emitted only once it reaches the last millisecond of
+        // the current batch.
         let ends_batch =
             strategy.batch.map(|length| length.as_millis().max(1)).is_none_or(|length| {
                 let first = last.saturating_add(1);
@@ -174,7 +179,7 @@ fn are_all_idle(mut open: impl Iterator<Item = (i64, bool)>) -> bool {
     open.next().is_some_and(|(_, idle)| idle) && open.all(|(_, idle)| idle)
 }
 
-/// Merges the watermarks that a task receives, like Flink's `StatusWatermarkValve`.
+/// Merges the watermarks that a task receives, like `StatusWatermarkValve` of Flink 1.20.
 ///
 /// Has one entry per upstream component that sends watermarks: its first task, its number of tasks,
 /// the number of tasks that emit watermarks, and the delay of these.
@@ -243,11 +248,11 @@ impl WatermarkMerger {
             rest = others;
         }
         let offsets = self.input_offsets(&state).filter(|new| new.len() == old_inputs.len());
-        for (at, input) in offsets.unwrap_or_default().into_iter().zip(old_inputs) {
-            let has_same_channels = input[0] == state[at];
+        for (offset, input) in offsets.unwrap_or_default().into_iter().zip(old_inputs) {
+            let has_same_channels = input[0] == state[offset];
             match has_same_channels {
-                true => state[at..][..input.len()].copy_from_slice(input),
-                false => state[at + 1] = input[1],
+                true => state[offset..][..input.len()].copy_from_slice(input),
+                false => state[offset + 1] = input[1],
             }
         }
         state
@@ -264,9 +269,11 @@ impl WatermarkMerger {
         saves_watermark: bool,
     ) -> (Option<i64>, Option<bool>) {
         let mut words: SmallVec<[i64; 32]> = match &*state {
-            Value::List(all) => all.iter().filter_map(Value::as_int).collect(),
+            Value::List(items) => items.iter().filter_map(Value::as_int).collect(),
             _ => self.initial_state(BEGINNING).into(),
         };
+        // A single word is a saved watermark without channels. Any other unknown layout stems from
+        // a different parallelism.
         if let [saved] = words[..] {
             words = self.initial_state(BEGINNING).into();
             words[0] = saved;
@@ -292,8 +299,8 @@ impl WatermarkMerger {
         let is_sent = after > before || is_waiting && has_time(&words);
         let values = words.iter().copied().map(Value::Int);
         match state {
-            Value::List(all) if all.len() == words.len() => {
-                Arc::make_mut(all).iter_mut().zip(values).for_each(|(old, new)| old.set(new));
+            Value::List(items) if items.len() == words.len() => {
+                Arc::make_mut(items).iter_mut().zip(values).for_each(|(old, new)| old.set(new));
             }
             _ => *state = Value::List(Arc::new(values.collect())),
         }
@@ -303,17 +310,18 @@ impl WatermarkMerger {
     /// Returns the offset of each input in `state`; `None` if the state has the layout of other
     /// inputs.
     fn input_offsets(&self, state: &[i64]) -> Option<SmallVec<[usize; 2]>> {
-        let (mut at, mut offsets) = (1, SmallVec::new());
+        let (mut offset, mut offsets) = (1, SmallVec::new());
         for (_, tasks, ..) in &self.0 {
-            if state.get(at) != Some(&(*tasks as i64)) {
+            if state.get(offset) != Some(&(*tasks as i64)) {
                 return None;
             }
-            offsets.push(at);
-            at += HEADER_WORDS + CHANNEL_WORDS * tasks;
+            offsets.push(offset);
+            offset += HEADER_WORDS + CHANNEL_WORDS * tasks;
         }
-        (at == state.len()).then_some(offsets)
+        (offset == state.len()).then_some(offsets)
     }
 
+    /// Returns the watermark and idleness of each input that has not ended.
     fn open_inputs(
         &self,
         state: &[i64],
@@ -380,6 +388,8 @@ fn update_channel(words: &mut [i64], input: usize, tasks: usize, channel: usize,
         _ => words[channel + 1] = IDLE,
     }
     let channels = words[input + HEADER_WORDS..][..CHANNEL_WORDS * tasks].chunks(CHANNEL_WORDS);
+    // A channel that is catching up does not hold back the watermark, but keeps the input from
+    // counting as idle.
     let next = if channels.clone().any(|channel| channel[1] == CATCHING_UP) {
         channels
             .filter(|channel| channel[1] == ALIGNED && channel[0] != END)
@@ -395,7 +405,8 @@ fn update_channel(words: &mut [i64], input: usize, tasks: usize, channel: usize,
     words[input + 1] = watermark.max(next);
 }
 
-/// Returns the timers in a state cell, in ascending order.
+/// Returns the timers in a state cell, in ascending order. The cell is null, a single timer, or a
+/// list of at least two.
 pub(crate) fn timers_in(cell: &Value) -> &[Value] {
     match cell {
         Value::Null => &[],
@@ -418,9 +429,9 @@ pub(crate) fn decode_timer(value: &Value) -> (TimeDomain, i64) {
 pub(crate) fn find_timer(cell: &Value, timer: (TimeDomain, i64)) -> Result<usize, usize> {
     match timers_in(cell) {
         [next, ..] if decode_timer(next) == timer => Ok(0),
-        all @ [.., last] if decode_timer(last) < timer => Err(all.len()),
+        timers @ [.., last] if decode_timer(last) < timer => Err(timers.len()),
         [] => Err(0),
-        all => search_timer(all, timer),
+        timers => search_timer(timers, timer),
     }
 }
 
@@ -443,7 +454,7 @@ fn encode_timer(domain: TimeDomain, time: i64) -> Value {
     if domain == TimeDomain::Event { Value::Int(time) } else { Value::Float(time as f64) }
 }
 
-/// Returns whether the timer is new in the cell.
+/// Adds a timer to a cell. Returns whether it is new.
 pub(crate) fn add_timer(
     cell: &mut Value,
     domain: TimeDomain,
@@ -460,6 +471,7 @@ pub(crate) fn add_timer(
             timers[index].set(new());
         }
         (Err(index), only) => {
+            // Make a list of two copies of the old timer, and overwrite one with the new timer.
             let mut list = pool.take();
             let timers = Arc::make_mut(&mut list);
             only.push_to(timers);

@@ -1,5 +1,5 @@
-//! Executes records, tuples and timers on the state of a component. Each oracle chooses their
-//! order, and routes what they emit.
+//! Executes records, tuples and timers on the state of a component. The calling oracle chooses
+//! their order, and routes the emitted tuples.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -48,11 +48,12 @@ impl ComponentState {
         record: Root,
         out: &'a mut O,
     ) -> Execution<'a, O> {
-        let at = usize::from(record.partition().0);
-        if self.partitions.len() <= at {
-            self.partitions.resize(at + 1, Value::Null);
+        let partition_index = usize::from(record.partition().0);
+        if self.partitions.len() <= partition_index {
+            self.partitions.resize(partition_index + 1, Value::Null);
         }
-        let mut execution = Execution::new(out, None, &mut self.partitions[at..=at]);
+        let mut execution =
+            Execution::new(out, None, &mut self.partitions[partition_index..=partition_index]);
         execution.record = record;
         execution
     }
@@ -68,6 +69,8 @@ impl ComponentState {
     }
 }
 
+/// One task of a bolt, with borrowed access to its state. `table` is the keyed state of the whole
+/// component.
 pub(crate) struct BoltTask<'a> {
     pub(crate) bolt: &'a mut dyn Bolt,
     pub(crate) table: Option<&'a mut OracleTable>,
@@ -91,10 +94,10 @@ impl BoltTask<'_> {
         let Some(table) = self.table.as_mut().filter(|_| input.is_keyed) else {
             return execute(self.bolt, &mut Execution::new(out, None, self.operator_state), None);
         };
-        let found = table.find(hash, key_of(values, input.key_fields, &mut self.key));
-        table.change(found, |row| {
+        let key_entry = table.find(hash, key_of(values, input.key_fields, &mut self.key));
+        table.change(key_entry, |row| {
             let mut execution = Execution::new(out, Some(row), self.operator_state);
-            let result = execute(self.bolt, &mut execution, Some(found.group));
+            let result = execute(self.bolt, &mut execution, Some(key_entry.group));
             (execution.changed, result)
         })
     }
@@ -111,14 +114,14 @@ impl BoltTask<'_> {
         fire: impl FnOnce(&mut dyn Bolt, &mut Execution<'_, O>, &Timer<'_>) -> R,
     ) -> Option<R> {
         let (table, slot) = (self.table.as_mut()?, out.component().timing.timer_slot?);
-        let (at, found) = table.pop_timer(domain, until, groups, &mut self.key)?;
+        let (at, key_entry) = table.pop_timer(domain, until, groups, &mut self.key)?;
         if domain == TimeDomain::Event && at <= table.lost_watermark {
-            table.refired_timers.push((at, found.key.to_vec()));
+            table.refired_timers.push((at, key_entry.key.to_vec()));
         }
-        Some(table.change(found, |mut row| {
+        Some(table.change(key_entry, |mut row| {
             row.change_timer(slot.into(), domain, at, false);
             let mut execution = Execution::new(out, Some(row), self.operator_state);
-            (true, fire(self.bolt, &mut execution, &Timer { domain, at, key: found.key }))
+            (true, fire(self.bolt, &mut execution, &Timer { domain, at, key: key_entry.key }))
         }))
     }
 }

@@ -2,9 +2,13 @@
 //! for it, with the same records, children and values (`output-equals-oracle`), and that all of
 //! them finally become visible (`no-loss`).
 //!
+//! An output is identified by its *root*, the input record from which it descends, and its *child*
+//! number among the descendants of that record. The *oracle* computes the expected outputs without
+//! a cluster. A *generation* is one numbered assignment of tasks to workers.
+//!
 //! The order within a transaction is free, because a sink can commit it in parts. Where the order
 //! decides the final table, the check `whole-input` compares that. An output that becomes visible
-//! too early breaks `visible-only-when-complete`.
+//! too early violates `visible-only-when-complete`.
 
 use std::sync::Arc;
 
@@ -20,6 +24,7 @@ pub type TransactionKey = (TaskId, Generation, CheckpointId);
 /// One output: its root record, its child number, and the fingerprint of its values.
 pub type SinkOutput = (Root, Child, u64);
 
+/// Returns the id of the tuple that an output came from.
 pub fn tuple_id((root, child, _): SinkOutput) -> TupleId {
     TupleId { root, child }
 }
@@ -36,6 +41,7 @@ struct Transaction {
 }
 
 impl Transaction {
+    /// Returns the number of outputs that are yet to be published.
     fn missing(&self) -> u64 {
         (self.expected.len() - self.matched - self.unmatched.len()) as u64
     }
@@ -49,6 +55,7 @@ struct EarlyCommit {
 }
 
 impl EarlyCommit {
+    /// Whether the given transaction is of the same task and generation, and ends no earlier.
     fn is_covered_by(&self, (task, generation, checkpoint): TransactionKey) -> bool {
         let (own_task, own_generation, own_checkpoint) = self.key;
         own_task == task && own_generation == generation && own_checkpoint <= checkpoint
@@ -89,24 +96,26 @@ impl ExpectedOutputs {
     /// Closes a transaction if it published exactly the expected outputs, in order. Otherwise
     /// returns false, and each output must be passed to [`ExpectedOutputs::check_output`].
     pub fn close_if_equal(&mut self, key: TransactionKey, outputs: &[SinkOutput]) -> bool {
-        let at = self.position(key);
-        let is_equal = |at: &usize| {
-            let open = &self.open[*at];
-            open.matched == 0 && open.unmatched.is_empty() && open.expected[..] == *outputs
-        };
-        at.filter(is_equal).map(|at| self.open.swap_remove(at)).is_some()
+        let Some(index) = self.position(key) else { return false };
+        let open = &self.open[index];
+        let is_equal =
+            open.matched == 0 && open.unmatched.is_empty() && open.expected[..] == *outputs;
+        if is_equal {
+            self.open.swap_remove(index);
+        }
+        is_equal
     }
 
     /// Records a published output. Returns a finding if it is unexpected, or if it completes a
     /// transaction whose outputs differ from the expected ones.
     #[inline]
     pub fn check_output(&mut self, key: TransactionKey, output: SinkOutput) -> Option<Finding> {
-        let Some(at) = self.position(key) else {
+        let Some(index) = self.position(key) else {
             let (task, _, checkpoint) = key;
             let tuple = tuple_id(output);
             return Some(Finding::OutputUnexpected { task, tuple, checkpoint });
         };
-        let open = &mut self.open[at];
+        let open = &mut self.open[index];
         if open.unmatched.is_empty() && open.expected[open.matched] == output {
             open.matched += 1;
         } else {
@@ -115,7 +124,7 @@ impl ExpectedOutputs {
         if open.missing() > 0 {
             return None;
         }
-        let open = self.open.swap_remove(at);
+        let open = self.open.swap_remove(index);
         (!open.unmatched.is_empty()).then(|| open.difference()).flatten()
     }
 
@@ -126,14 +135,16 @@ impl ExpectedOutputs {
     pub fn pending(&self) -> Option<(TaskId, u64, CheckpointId)> {
         self.all_pending().next()
     }
+    /// Like [`ExpectedOutputs::pending`], for all open transactions.
     pub fn all_pending(&self) -> impl Iterator<Item = (TaskId, u64, CheckpointId)> {
         self.open.iter().map(|open| (open.key.0, open.missing(), open.key.2))
     }
-    /// Forgets the transactions that nobody has to commit.
+    /// Keeps only the transactions that must still be committed, according to `is_due`.
     pub fn retain(&mut self, is_due: &dyn Fn(TaskId, CheckpointId) -> bool) {
         self.open.retain(|&Transaction { key: (task, _, id), .. }| is_due(task, id));
     }
-    /// Reports the outputs that are still not visible at the end of the run.
+    /// Reports the outputs that are still not visible at the end of the run. The subject of each
+    /// finding, which it blames, is the sink's component.
     pub fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {
         for open in &self.open {
             let (task, generation, checkpoint) = open.key;
@@ -145,6 +156,7 @@ impl ExpectedOutputs {
 }
 
 impl Transaction {
+    /// Returns the expected and the published outputs after the matched prefix, both sorted.
     fn sorted_remainder(&self) -> (Vec<SinkOutput>, Vec<SinkOutput>) {
         let mut expected = self.expected[self.matched..].to_vec();
         let mut actual = self.unmatched.clone();
@@ -157,28 +169,33 @@ impl Transaction {
         let missing = expected.iter().find(|output| actual.binary_search(output).is_err());
         missing.or(expected.first()).copied().unwrap_or((Root(0), Child::ROOT, 0))
     }
+    /// Describes the first difference between the expected and the published outputs. Returns
+    /// `None` if they differ only in order.
     #[cold]
     fn difference(&self) -> Option<Finding> {
-        let (expected, actual) = self.sorted_remainder();
+        let (oracle_outputs, engine_outputs) = self.sorted_remainder();
         let (oracle_output, engine_output) =
-            expected.iter().zip(&actual).find(|(mine, theirs)| mine != theirs)?;
+            oracle_outputs.iter().zip(&engine_outputs).find(|(oracle, engine)| oracle != engine)?;
         let (task, _, checkpoint) = self.key;
-        let (expected, tuple) = (tuple_id(*oracle_output), tuple_id(*engine_output));
-        Some(match tuple == expected {
-            true => {
-                let ((.., found), (.., expected)) = (*engine_output, *oracle_output);
-                Finding::OutputDiffers { task, tuple, checkpoint, found, expected }
-            }
-            false => Finding::OutputReplaced { task, tuple, checkpoint, expected },
+        let (expected_tuple, tuple) = (tuple_id(*oracle_output), tuple_id(*engine_output));
+        Some(if tuple == expected_tuple {
+            // The tuple is the right one, so the fingerprints of its values differ.
+            let ((.., found), (.., expected)) = (*engine_output, *oracle_output);
+            Finding::OutputDiffers { task, tuple, checkpoint, found, expected }
+        } else {
+            Finding::OutputReplaced { task, tuple, checkpoint, expected: expected_tuple }
         })
     }
 }
 
+/// The writes that one task of a non-transactional sink must make in an epoch, the interval
+/// between two checkpoints.
 #[derive(Clone, Debug)]
 pub struct EpochWrites {
+    /// The sink task.
     pub task: TaskId,
-    /// Each output with the fingerprint of its key.
+    /// Pairs of the fingerprint of a key (0 unless the sink is idempotent) and an output.
     pub outputs: Vec<(u64, SinkOutput)>,
-    /// Amounts added to the sums of an aggregating sink.
+    /// For an aggregating sink: pairs of the fingerprint of a key and an amount added to its sum.
     pub sums: Vec<(u64, i64)>,
 }

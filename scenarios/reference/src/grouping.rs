@@ -26,7 +26,7 @@ pub enum GroupingRouter {
     Shuffle(Shuffle),
     /// Round robin over these local targets.
     Local(Shuffle, Vec<u16>),
-    /// Targets in the order of their next turns.
+    /// Targets in the order in which they are chosen next.
     Forward(Vec<u16>),
     /// Number of tuples sent to each target so far.
     PartialKey(Vec<u64>),
@@ -39,7 +39,9 @@ pub enum GroupingRouter {
 /// Expected targets of a tuple, as task indexes within the subscriber.
 #[derive(Debug)]
 pub enum ExpectedTargets {
+    /// Exactly this task.
     One(u16),
+    /// All of these tasks.
     Each(Vec<u16>),
     /// The single target that the engine reported.
     Reported,
@@ -72,7 +74,7 @@ impl GroupingRouter {
                 let [index, emitters, tasks] =
                     [from.0 - emitter.first_task.0, emitter.parallelism, outlet.tasks]
                         .map(u32::from);
-                // Flink defines the emitters of each target, which has at least one.
+                // As in Flink, each target reads from a range of emitters, and from at least one.
                 let is_target = |target: &u16| {
                     let first = u32::from(*target) * emitters / tasks;
                     let end = (u32::from(*target) + 1) * emitters / tasks;
@@ -169,6 +171,8 @@ pub(crate) fn needs_router(grouping: &Grouping) -> bool {
 
 /// Returns the two candidate targets of a partial key: two random numbers below `tasks`, seeded by
 /// the hash of the bytes of the fields' hash codes. If they are equal, the second is incremented.
+///
+/// This is the rule of Storm's `PartialKeyGrouping.RandomTwoTaskAssignmentCreator`.
 pub(crate) fn partial_key_targets(values: &[Value], fields: &[u16], tasks: u16) -> [u16; 2] {
     let mut seed = 1i32;
     for field in fields {

@@ -3,6 +3,10 @@
 //! This is all that the checkers store of the data flow: one flat entry per execution, dropped when
 //! a checkpoint covers it or a newer generation takes over. Executions of older generations are not
 //! recorded, because they must never take effect.
+//!
+//! A task's *cut* is the point in its executions at which it took a snapshot. A `Witness` is an
+//! observation with its time and process, kept as evidence for a finding. A task is *spared* if it
+//! keeps running when a new generation starts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,10 +28,12 @@ const NO_GROUP: u16 = u16::MAX;
 /// One execution of an input. 32 bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct ExecutionEntry {
+    /// The input record from which the executed tuple descends.
     pub root: Root,
     at: Instant,
     /// Position of the input among the root's descendants.
     pub child: Child,
+    /// The task that sent the input, or the broker.
     pub from: Sender,
     group: u16,
     /// Number of nondeterministic values (clock, random, routing) that the execution consumed.
@@ -37,9 +43,11 @@ pub struct ExecutionEntry {
 }
 
 impl ExecutionEntry {
+    /// Returns the id of the executed tuple.
     pub fn tuple(&self) -> TupleId {
         TupleId { root: self.root, child: self.child }
     }
+    /// Returns the key group of the input; `None` if it has no key.
     pub fn group(&self) -> Option<KeyGroup> {
         (self.group != NO_GROUP).then_some(KeyGroup(self.group))
     }
@@ -61,22 +69,28 @@ pub struct CutPosition {
 pub struct StateRead {
     /// Position in the task's entries. The row reflects all entries before it.
     pub entries: u64,
+    /// Hash of the key.
     pub hash: i32,
     /// Fingerprint of the key.
     pub key: u64,
     /// Fingerprint of the row that the task returned.
     pub row: u64,
+    /// The observation that reported the read.
     pub witness: Witness,
 }
 
 /// The in-flight tuples of one channel in a task's snapshot.
 #[derive(Clone, Copy, Debug)]
 pub struct ChannelState {
+    /// The sending task.
     pub from: TaskId,
+    /// The receiving task.
     pub to: TaskId,
+    /// Number of tuples.
     pub tuples: u32,
     /// Fingerprint of the tuple ids, in order.
     pub fingerprint: u64,
+    /// The observation that reported the channel state.
     pub witness: Witness,
 }
 
@@ -103,11 +117,13 @@ impl GroupCuts {
 /// The history of one task in the newest generation.
 #[derive(Clone, Debug)]
 pub struct TaskHistory {
+    /// The worker that runs the task.
     pub node: NodeId,
     /// The attempt that was restored; `None` before the restore.
     pub attempt: Option<Attempt>,
     /// Executions not yet covered by a completed checkpoint.
     pub entries: ChunkedQueue<ExecutionEntry>,
+    /// Whether any execution has reported a stream on which it emitted nothing.
     pub has_unused_streams: bool,
     /// Nondeterministic values that the executions consumed, in order.
     pub(crate) nondet_values: ChunkedQueue<u64>,
@@ -195,20 +211,23 @@ impl TaskHistory {
 #[derive(Clone, Debug, Default)]
 pub struct History {
     generation: Generation,
+    /// The tasks that kept running through a restart.
     pub spared: SparedHistory,
     /// By task number. Numbers start at 1, so the first entry is unused.
     tasks: Vec<TaskHistory>,
     /// Whether any task has ever reported in-flight tuples.
     pub(crate) has_channel_state: bool,
-    /// The answers to hosted bolts, by their fingerprints.
+    /// The effects that hosts have returned for the calls of hosted bolts, by fingerprint.
     pub hosted: BTreeMap<u64, Arc<HostedEffects>>,
 }
 
 impl History {
+    /// Creates an empty history for a topology with this many tasks.
     pub fn new(tasks: u16) -> Self {
         let tasks = vec![TaskHistory::default(); usize::from(tasks) + 1];
         History { tasks, ..History::default() }
     }
+    /// Returns the newest generation.
     pub fn generation(&self) -> Generation {
         self.generation
     }
@@ -216,7 +235,7 @@ impl History {
     pub fn generation_of(&self, task: TaskId) -> Generation {
         self.spared.generation_of(task, self.generation)
     }
-    /// Whether the newest generation has spared the task with this number.
+    /// Whether the task with this number kept running when the newest generation started.
     pub fn is_spared(&self, task: usize) -> bool {
         self.generation_of(TaskId(task as u16)) != self.generation
     }
@@ -224,10 +243,12 @@ impl History {
     pub(crate) fn was_idle(&self, checkpoint: CheckpointId) -> bool {
         self.tasks.iter().all(|task| task.was_idle(checkpoint))
     }
+    /// Returns the history of a task; `None` if the topology has no such task.
     pub fn task(&self, task: TaskId) -> Option<&TaskHistory> {
         self.tasks.get(usize::from(task.0)).filter(|_| task.0 >= 1)
     }
 
+    /// Returns the history of a task, unless `generation` is out of date for it.
     #[inline]
     fn current_mut(&mut self, task: TaskId, generation: Generation) -> Option<&mut TaskHistory> {
         if generation != self.generation && generation != self.generation_of(task) {
@@ -266,8 +287,9 @@ impl History {
         history.attempt.is_some()
     }
 
-    /// Records each [`Observation::Ended`] of a batch, whose other observations are the task's last
-    /// `executions`.
+    /// Copies the unused streams of each [`Observation::Ended`] in a batch to the execution before
+    /// it. The batch's other observations are the task's last `executions`, which are already
+    /// recorded.
     pub fn on_ends(&mut self, batch: &[Observation], mut executions: usize) {
         for observation in batch {
             let Observation::Ended { task, generation, root, unused } = *observation else {
@@ -356,6 +378,7 @@ impl History {
         }
     }
 
+    /// Drops the executions, reads and snapshots that a completed checkpoint covers.
     pub fn drop_covered(&mut self, checkpoint: CheckpointId) {
         for task in &mut self.tasks {
             if let Some(cut) = task.cut(checkpoint) {
@@ -367,6 +390,7 @@ impl History {
         }
     }
 
+    /// Rebuilds the observation that reported an execution.
     pub fn witness(&self, task: TaskId, entry: &ExecutionEntry) -> Witness {
         let observation = Observation::Executed {
             task,

@@ -1,6 +1,10 @@
 //! The oracle's keyed state: the rows of a component, and the fingerprint of each key group.
 //!
 //! `rows` stores them, and a `timer_queue` orders their timers.
+//!
+//! A row holds the state of one key as *cells*, one for each state that the bolt declares. A cell's
+//! *slot* is its index in the row. Timers are stored in a cell too, and a *schedule* is an index
+//! that finds the earliest one.
 
 use std::ops::Range;
 
@@ -22,7 +26,7 @@ mod timer_queue;
 use rows::Rows;
 use timer_queue::TimerQueue;
 
-/// Number of rows up to which a changed one stays in the CPU cache for the rest of its epoch.
+/// Number of rows up to which a changed row stays in the CPU cache for the rest of its epoch.
 const CACHED_ROWS: usize = 2_048;
 /// Number of rows that are encoded before their checksums are computed.
 const ENCODED_ROWS: usize = 32;
@@ -43,7 +47,7 @@ pub struct OracleTable {
     /// Slot of the cell that holds a key's timers, if the component has timers.
     timer_slot: Option<usize>,
     timers: TimerChanges,
-    /// Runs ahead of the tuples of a batch, or of the checksums.
+    /// Loads rows into the CPU cache ahead of the tuples of a batch, or ahead of the checksum pass.
     prefetcher: RowPrefetcher,
     /// One for each task that has asked for its timers.
     schedules: Vec<TimerSchedule>,
@@ -95,6 +99,7 @@ struct DueTimer {
 pub struct KeyLookup<'a> {
     pub(crate) key: &'a [Value],
     hash: i32,
+    /// The key group of the key.
     pub group: u16,
     row: Option<usize>,
 }
@@ -154,6 +159,7 @@ struct GroupState {
 }
 
 impl OracleTable {
+    /// Creates an empty table whose rows have `cells` state cells.
     pub fn new(assigner: KeyGroupAssigner, cells: usize) -> Self {
         let groups = vec![GroupState::default(); usize::from(assigner.groups)];
         OracleTable {
@@ -186,9 +192,9 @@ impl OracleTable {
         convert: impl Fn(&[Value]) -> Vec<Value>,
     ) {
         self.schedules.clear();
-        for at in 0..other.rows.len() {
-            let (key, cells) = other.row(at);
-            self.change(self.find(other.rows.header(at).hash, key), |row| {
+        for index in 0..other.rows.len() {
+            let (key, cells) = other.row(index);
+            self.change(self.find(other.rows.header(index).hash, key), |row| {
                 row.cells.clone_from_slice(&convert(cells));
                 *row.exists = row.has_value();
                 (true, ())
@@ -199,7 +205,7 @@ impl OracleTable {
     pub(crate) fn keys_with_timer_in(&self, domain: TimeDomain) -> Vec<Vec<Value>> {
         let Some(slot) = self.timer_slot else { return Vec::new() };
         let is_in_domain = |timer: &Value| decode_timer(timer).0 == domain;
-        let rows = (0..self.rows.len()).map(|at| self.row(at));
+        let rows = (0..self.rows.len()).map(|index| self.row(index));
         let waiting = rows.filter(|(_, cells)| timers_in(&cells[slot]).iter().any(is_in_domain));
         waiting.map(|(key, _)| key.to_vec()).collect()
     }
@@ -229,6 +235,8 @@ impl OracleTable {
         Some((time, KeyLookup { key, hash: header.hash, group: header.group, row: Some(row) }))
     }
 
+    /// Finds the earliest timer up to `until` without removing it. Discards the entries of deleted
+    /// timers on the way.
     #[inline]
     fn next_timer(
         &mut self,
@@ -275,9 +283,11 @@ impl OracleTable {
             max_len: 0,
             prefetcher: RowPrefetcher::default(),
         };
-        for at in (0..self.rows.len()).filter(|at| groups.contains(&self.rows.header(*at).group)) {
-            for timer in timers_in(&self.row(at).1[slot]) {
-                schedule.add(decode_timer(timer), self.rows.header(at).hash);
+        for index in
+            (0..self.rows.len()).filter(|index| groups.contains(&self.rows.header(*index).group))
+        {
+            for timer in timers_in(&self.row(index).1[slot]) {
+                schedule.add(decode_timer(timer), self.rows.header(index).hash);
             }
         }
         schedule.max_len = 2 * schedule.len() + self.rows.len() + 1_000;
@@ -289,12 +299,12 @@ impl OracleTable {
     #[inline]
     fn timer_row(&self, timer: (TimeDomain, i64), hash: i32) -> Option<usize> {
         let (slot, mut smallest) = (self.timer_slot?, None);
-        for at in self.rows.with_hash(hash) {
-            let (key, cells) = self.row(at);
+        for index in self.rows.with_hash(hash) {
+            let (key, cells) = self.row(index);
             if find_timer(&cells[slot], timer).is_ok()
                 && smallest.is_none_or(|other| key < self.row(other).0)
             {
-                smallest = Some(at);
+                smallest = Some(index);
             }
         }
         smallest
@@ -302,8 +312,8 @@ impl OracleTable {
 
     /// The key and the cells of a row.
     #[inline(always)]
-    fn row(&self, at: usize) -> (&[Value], &[Value]) {
-        let (key, rest) = self.rows.row(at);
+    fn row(&self, index: usize) -> (&[Value], &[Value]) {
+        let (key, rest) = self.rows.row(index);
         (key, &rest[..self.empty_cells.len()])
     }
 
@@ -338,7 +348,8 @@ impl OracleTable {
     #[inline(always)]
     pub fn find<'k>(&self, hash: i32, key: &'k [Value]) -> KeyLookup<'k> {
         let row = self.rows.find(hash, key);
-        let group = row.map_or_else(|| self.assigner.group(hash), |at| self.rows.header(at).group);
+        let group =
+            row.map_or_else(|| self.assigner.group(hash), |index| self.rows.header(index).group);
         KeyLookup { key, hash, group, row }
     }
 
@@ -351,14 +362,16 @@ impl OracleTable {
     ) -> R {
         self.prefetcher.advance(self.rows.flat());
         let cells = match lookup.row {
-            Some(at) => &mut self.rows.cells_mut(at, lookup.key.len())[..self.empty_cells.len()],
+            Some(index) => {
+                &mut self.rows.cells_mut(index, lookup.key.len())[..self.empty_cells.len()]
+            }
             None => &mut self.empty_cells,
         };
         let mut exists = lookup.row.is_some();
         let (changed, result) =
             change(KeyRow { cells, exists: &mut exists, timers: &mut self.timers });
-        if changed && let Some(at) = lookup.row {
-            (self.changed[at], self.has_changes) = (true, true);
+        if changed && let Some(index) = lookup.row {
+            (self.changed[index], self.has_changes) = (true, true);
         }
         if exists != lookup.row.is_some() || !self.timers.added.is_empty() {
             self.finish_change(lookup.key, lookup.hash, lookup.group, lookup.row, exists);
@@ -384,11 +397,11 @@ impl OracleTable {
         self.timers.added.clear();
         let GroupState { keys, fingerprint } = &mut self.groups[usize::from(group)];
         match row {
-            Some(at) if !exists => {
+            Some(index) if !exists => {
                 *keys -= 1;
-                *fingerprint = fingerprint.wrapping_sub(self.checksums.swap_remove(at));
-                self.rows.remove(at);
-                self.changed.swap_remove(at);
+                *fingerprint = fingerprint.wrapping_sub(self.checksums.swap_remove(index));
+                self.rows.remove(index);
+                self.changed.swap_remove(index);
             }
             None if exists => {
                 *keys += 1;
@@ -417,7 +430,8 @@ impl OracleTable {
         for (first, flags) in (0usize..).step_by(64).zip(self.changed.chunks(64)) {
             // Unlike a search, this tests many flags at once.
             if flags.iter().fold(false, |any, flag| any | *flag) {
-                changed.extend((first..).zip(flags).filter_map(|(at, flag)| flag.then_some(at)));
+                changed
+                    .extend((first..).zip(flags).filter_map(|(index, flag)| flag.then_some(index)));
             }
         }
         self.changed.fill(false);
@@ -426,20 +440,21 @@ impl OracleTable {
         }
         let mut encoding = Vec::new();
         for rows in changed.chunks(ENCODED_ROWS) {
-            // Bytes that were written last are slow to read in other pieces.
+            // Encode several rows first: reading bytes just after writing them in pieces of another
+            // size is slow.
             let mut starts = [0; ENCODED_ROWS + 1];
             let mut end = 0;
-            for (at, next) in rows.iter().zip(&mut starts[1..]) {
+            for (index, next) in rows.iter().zip(&mut starts[1..]) {
                 self.prefetcher.advance(self.rows.flat());
-                let (key, cells) = self.row(*at);
+                let (key, cells) = self.row(*index);
                 end = encode_values_at(key, &mut encoding, end);
                 end = encode_values_at(cells, &mut encoding, end);
                 *next = end;
             }
-            for (at, bounds) in rows.iter().zip(starts.windows(2)) {
+            for (index, bounds) in rows.iter().zip(starts.windows(2)) {
                 let new = hash::checksum(&encoding[bounds[0]..bounds[1]]);
-                let old = std::mem::replace(&mut self.checksums[*at], new);
-                let sum = &mut self.groups[usize::from(self.rows.header(*at).group)].fingerprint;
+                let old = std::mem::replace(&mut self.checksums[*index], new);
+                let sum = &mut self.groups[usize::from(self.rows.header(*index).group)].fingerprint;
                 *sum = sum.wrapping_add(new).wrapping_sub(old);
             }
         }
@@ -459,16 +474,17 @@ impl OracleTable {
     pub(crate) fn group_count(&self) -> u16 {
         self.groups.len() as u16
     }
+    /// Whether a key group has no rows.
     pub fn is_empty(&self, group: u16) -> bool {
         self.groups.get(usize::from(group)).is_none_or(|group| group.keys == 0)
     }
     /// Whether two tables have the same rows.
     pub(crate) fn equals(&self, other: &OracleTable) -> bool {
-        let same = |at: usize| {
-            let (key, cells) = self.row(at);
+        let same = |index: usize| {
+            let (key, cells) = self.row(index);
             other
                 .rows
-                .find(self.rows.header(at).hash, key)
+                .find(self.rows.header(index).hash, key)
                 .is_some_and(|other_row| other.row(other_row).1 == cells)
         };
         self.rows.len() == other.rows.len() && (0..self.rows.len()).all(same)

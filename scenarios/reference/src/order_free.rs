@@ -10,6 +10,10 @@
 //! as if nothing had been out of order. Each tuple sees the watermark that it saw in the run, so
 //! tuples that were late in the run are late here too. A long input is evaluated in `time_slices`,
 //! so that few tuples are in memory at once.
+//!
+//! A *pass* is one such evaluation, by a `ReorderedEvaluator`. Each component has an *inbox* of
+//! queued tuples, and an *arena* with the values that it has emitted. A *feed* is one input of a
+//! component, and a tuple's *root* is the input record from which it descends.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -40,7 +44,7 @@ use time_slices::{Block, TimeSlices};
 
 /// The state and the offsets from which an evaluation begins, by component.
 #[derive(Debug)]
-pub struct TwinStart {
+pub struct ReferenceStart {
     pub(crate) states: Vec<ComponentState>,
     pub(crate) positions: Vec<Vec<u64>>,
 }
@@ -48,17 +52,21 @@ pub struct TwinStart {
 /// A run whose checkpoints cover the whole log. Lists are by component.
 #[derive(Debug)]
 pub struct OrderedRun<'a> {
-    pub start: Option<Arc<TwinStart>>,
-    /// Has evaluated each epoch in reverse order.
+    /// The state and offsets from which the run started; `None` if it started empty.
+    pub start: Option<Arc<ReferenceStart>>,
+    /// The evaluator that has processed each epoch in reverse order, if any.
     pub reversed: Option<&'a ReorderedEvaluator>,
-    /// Has evaluated each epoch partition by partition.
+    /// The evaluator that has processed each epoch partition by partition, if any.
     pub by_partition: Option<&'a ReorderedEvaluator>,
+    /// The final state.
     pub state: &'a [ComponentState],
+    /// The outputs of each sink.
     pub results: &'a [SinkResults],
+    /// The watermarks that the tuples saw.
     pub watermarks: &'a TupleWatermarks,
     /// The records that a queue has removed before they took effect, or that a start has skipped.
     pub unread: Vec<BTreeSet<Root>>,
-    /// The sinks behind a bolt that has not got the final watermark.
+    /// The sinks downstream of a bolt that has not received the final watermark.
     pub waiting_sinks: Vec<ComponentId>,
 }
 
@@ -91,7 +99,8 @@ pub fn compare(
             }
             pass
         };
-        // Slices can differ from the whole, if a timer is set in the past or a spout has fields.
+        // A sliced evaluation can differ from a whole one, if a timer is set in the past or a spout
+        // keeps state in fields.
         let sliced = start.time_slices(log).map(|slices| evaluate(&slices));
         let pass = sliced
             .filter(|pass| pass.confirms(results))
@@ -99,6 +108,8 @@ pub fn compare(
         pass.compare_results(results, |again| again.run_by_event_time(log), findings);
         return pass.check_comparable();
     }
+    // Without timers, the reversed evaluation may settle the question. Otherwise evaluate the whole
+    // log, continuing the pass by partition if there is one.
     let reversed_finding = reversed.and_then(|pass| pass.compare_state(state));
     if !compares_outputs && reversed_finding.is_none() {
         return reversed.map_or(Ok(()), ReorderedEvaluator::check_comparable);
@@ -179,13 +190,17 @@ pub struct TupleWatermark {
     /// Fingerprint of the tuple's input and values. The root does not identify a tuple across
     /// orders, because a join or a timer may emit it for a different record.
     fingerprint: u64,
+    /// The bolt's watermark, in milliseconds since 1970.
     pub watermark: i64,
     /// The watermark that the bolt had reached before a restart reset its event time.
     lost_watermark: i64,
+    /// The input record from which the tuple descends.
     pub root: Root,
 }
 
 impl TupleWatermark {
+    /// Records the watermarks that a tuple with these values saw on the bolt's input number
+    /// `input`.
     pub fn new(
         root: Root,
         input: u16,
@@ -216,13 +231,14 @@ impl TupleWatermark {
 #[derive(Clone, Debug)]
 struct SeenWatermarks {
     sorted: Arc<Vec<TupleWatermark>>,
-    /// At the first entry of each fingerprint: the number of its tuples that have got an entry.
+    /// At the first entry of each fingerprint: the number of its entries already assigned to
+    /// tuples.
     taken: Vec<u32>,
 }
 
 impl SeenWatermarks {
-    /// Returns the index of each tuple's entry. Equal tuples get rising watermarks. Those of a
-    /// spout are served from the back, because the ones that were on time have no entries.
+    /// Returns the index of each tuple's entry. Equal tuples get rising watermarks. A spout's
+    /// tuples are assigned from the back, because those that were on time have no entries.
     fn assign(
         &mut self,
         inbox: &[QueuedTuple],
@@ -230,11 +246,13 @@ impl SeenWatermarks {
         emitted: &[&[Value]],
     ) -> Vec<Option<u32>> {
         let mut assigned = vec![None; inbox.len()];
-        let is_timed = |at: &usize| feeds[usize::from(inbox[*at].input)].time_field.is_some();
-        let all = 0..if self.sorted.is_empty() { 0 } else { inbox.len() };
-        for at in all.clone().filter(|at| !is_timed(at)).chain(all.rev().filter(is_timed)) {
-            let input = inbox[at].input;
-            let values = inbox[at].values(emitted[feeds[usize::from(input)].from]);
+        let is_timed = |index: &usize| feeds[usize::from(inbox[*index].input)].time_field.is_some();
+        let indexes = 0..if self.sorted.is_empty() { 0 } else { inbox.len() };
+        for index in
+            indexes.clone().filter(|index| !is_timed(index)).chain(indexes.rev().filter(is_timed))
+        {
+            let input = inbox[index].input;
+            let values = inbox[index].values(emitted[feeds[usize::from(input)].from]);
             let tuple = TupleWatermark::fingerprint_of(input, values);
             let first = self.sorted.partition_point(|entry| entry.fingerprint < tuple);
             if self.sorted.get(first).is_none_or(|entry| entry.fingerprint != tuple) {
@@ -242,8 +260,8 @@ impl SeenWatermarks {
             }
             let equal = self.sorted[first..].partition_point(|entry| entry.fingerprint == tuple);
             let (mut entries, taken) = (first..first + equal, self.taken[first] as usize);
-            let entry = if is_timed(&at) { entries.nth_back(taken) } else { entries.nth(taken) };
-            assigned[at] = entry.map(|entry| entry as u32);
+            let entry = if is_timed(&index) { entries.nth_back(taken) } else { entries.nth(taken) };
+            assigned[index] = entry.map(|entry| entry as u32);
             self.taken[first] += 1;
         }
         assigned
@@ -253,8 +271,9 @@ impl SeenWatermarks {
 /// Evaluates a topology with one task per component, and holds the resulting state.
 #[derive(Clone, Debug)]
 pub struct ReorderedEvaluator {
+    /// The topology with its routing tables.
     pub dataflow: Arc<Dataflow>,
-    start: Option<Arc<TwinStart>>,
+    start: Option<Arc<ReferenceStart>>,
     code: Vec<UserCode>,
     /// By component. Only keyed state is compared.
     states: Vec<ComponentState>,
@@ -271,15 +290,15 @@ pub struct ReorderedEvaluator {
     results: Vec<SinkResults>,
     /// Output to capture as an example: its sink, its fingerprint, and its values once found.
     example: Option<(usize, u64, Vec<Value>)>,
-    /// By component: the reason why its result, and those behind it, cannot be compared.
+    /// By component: the reason why its result, and all results downstream, cannot be compared.
     incomparable: Vec<Option<Skipped>>,
     /// By component: the records that a spout leaves out.
     unread: Vec<BTreeSet<Root>>,
     /// Whether `results` also have the tables of sinks.
     keeps_tables: bool,
-    /// Set by [`error_of_bolt`].
+    /// The bolt that [`error_of_bolt`] tests. Only that bolt and its upstream components then run.
     tried_bolt: Option<ComponentId>,
-    /// First error of user code. The components that are not behind it go on.
+    /// First error of user code. Components that are not downstream of it continue.
     failure: Option<Failure>,
     /// By component, when evaluating in event-time order; otherwise empty.
     watermarks: Vec<SeenWatermarks>,
@@ -311,8 +330,8 @@ pub fn fails_on_input(dataflow: &Arc<Dataflow>, log: &InputLog) -> Option<(usize
     ReorderedEvaluator::new(dataflow).by_event_time(log).into_failure()
 }
 
-/// Evaluates a bolt and the components before it, with a clock that stands still and all timers
-/// at the end. Returns the error of that bolt. The record `repeated` comes twice.
+/// Evaluates a bolt and its upstream components with a frozen clock, and fires all timers at the
+/// end. The record `repeated` is delivered twice. Returns the bolt's error, if any.
 pub fn error_of_bolt(
     dataflow: &Arc<Dataflow>,
     log: &InputLog,
@@ -350,11 +369,15 @@ pub fn event_times(dataflow: &Arc<Dataflow>, log: &InputLog, spout: &Component) 
 }
 
 impl ReorderedEvaluator {
+    /// Creates an evaluator at the start of the log, with empty state.
     pub fn new(dataflow: &Arc<Dataflow>) -> Self {
         Self::starting_at(dataflow, None)
     }
 
-    pub(crate) fn starting_at(dataflow: &Arc<Dataflow>, start: Option<Arc<TwinStart>>) -> Self {
+    pub(crate) fn starting_at(
+        dataflow: &Arc<Dataflow>,
+        start: Option<Arc<ReferenceStart>>,
+    ) -> Self {
         let routers = |component: &Component| {
             let outlets = dataflow.routing[usize::from(component.id.0)].outlets.iter();
             let (from, generation) = (component.first_task, Generation(0));
@@ -399,8 +422,8 @@ impl ReorderedEvaluator {
 
     /// Keeps only a checksum of a sink's outputs if the run has done so.
     pub(crate) fn like(mut self, of_run: &[SinkResults]) -> Self {
-        for (own, of_run) in self.results.iter_mut().zip(of_run) {
-            own.outputs_checksum = of_run.outputs_checksum.map(|_| Default::default());
+        for (reordered, of_run) in self.results.iter_mut().zip(of_run) {
+            reordered.outputs_checksum = of_run.outputs_checksum.map(|_| Default::default());
         }
         self
     }
@@ -419,6 +442,7 @@ impl ReorderedEvaluator {
         ReorderedEvaluator { watermarks: seen.collect(), ..self.with_sinks() }
     }
 
+    /// Evaluates the whole log in event-time order, as if no tuple had been late.
     fn by_event_time(self, log: &InputLog) -> Self {
         let none = vec![Vec::new(); self.code.len()];
         let mut pass = self.with_watermarks(&none);
@@ -430,7 +454,9 @@ impl ReorderedEvaluator {
     fn confirms(&self, actual: &[SinkResults]) -> bool {
         let mut both = self.results.iter().zip(actual).enumerate();
         self.failure.is_none()
-            && both.all(|(at, (own, of_run))| !self.is_comparable(at) || own.has_outputs_of(of_run))
+            && both.all(|(at, (reordered, of_run))| {
+                !self.is_comparable(at) || reordered.has_outputs_of(of_run)
+            })
     }
 
     /// Whether the records before the offsets `ends` lead to this keyed state and these tables.
@@ -445,7 +471,11 @@ impl ReorderedEvaluator {
         self.run_until(log, &|partition| ends[partition]);
         self.check_comparable().is_ok()
             && self.compare_state(states).is_none()
-            && self.results.iter().zip(tables).all(|(own, it)| own.has_rows_of(it))
+            && self
+                .results
+                .iter()
+                .zip(tables)
+                .all(|(reordered, table)| reordered.has_rows_of(table))
     }
 
     /// Whether the result of a component depends on nothing but the records.
@@ -470,13 +500,13 @@ impl ReorderedEvaluator {
             let (component, error) = (ComponentId(*component as u16), UserText::from(error));
             return Some((component, Finding::FailsInOtherOrder { component, root: *root, error }));
         }
-        for (at, (reordered, actual)) in self.states.iter().zip(actual).enumerate() {
+        for (id, (reordered, actual)) in self.states.iter().zip(actual).enumerate() {
             if let (Some(reordered), Some(actual)) = (&reordered.table, &actual.table)
-                && self.is_comparable(at)
+                && self.is_comparable(id)
                 && !reordered.equals(actual)
                 && let Some((expected, found)) = first_difference(reordered, actual)
             {
-                let component = ComponentId(at as u16);
+                let component = ComponentId(id as u16);
                 return Some((component, Finding::OrderMatters { component, found, expected }));
             }
         }
@@ -492,7 +522,7 @@ impl ReorderedEvaluator {
         findings: &mut Findings,
     ) {
         let both = self.results.iter().zip(actual).enumerate();
-        for (at, (reordered, of_run)) in both.filter(|(at, _)| self.is_comparable(*at)) {
+        for (id, (reordered, of_run)) in both.filter(|(id, _)| self.is_comparable(*id)) {
             findings.needs_tables |= reordered.outputs_checksum != of_run.outputs_checksum;
             let outputs = reordered.missing_in(of_run).max(of_run.missing_in(reordered));
             if outputs == 0 {
@@ -503,10 +533,10 @@ impl ReorderedEvaluator {
             second_pass.watermarks.clone_from(&self.watermarks);
             second_pass.unread.clone_from(&self.unread);
             second_pass.example =
-                reordered.first_missing_in(of_run).map(|output| (at, output, Vec::new()));
+                reordered.first_missing_in(of_run).map(|output| (id, output, Vec::new()));
             run(&mut second_pass);
             let example = second_pass.example.map(|(.., values)| OutputRow(values));
-            let component = ComponentId(at as u16);
+            let component = ComponentId(id as u16);
             let finding = Finding::OutputsDependOnOrder { component, outputs, example };
             findings.report(self.dataflow.subject_of(component), finding, []);
         }
@@ -520,10 +550,11 @@ impl ReorderedEvaluator {
     /// Evaluates the remaining records before the offset `end` of each partition.
     pub(crate) fn run_until(&mut self, log: &InputLog, end: &dyn Fn(usize) -> u64) {
         self.positions.resize(log.partitions.len(), 0);
-        for (at, log) in log.partitions.iter().enumerate() {
-            let offsets = self.positions[at]..end(at).max(self.positions[at]);
-            self.positions[at] = offsets.end;
-            log.read(offsets).for_each(|records| self.run_block(Partition(at as u16), &records));
+        for (partition, log) in log.partitions.iter().enumerate() {
+            let offsets = self.positions[partition]..end(partition).max(self.positions[partition]);
+            self.positions[partition] = offsets.end;
+            log.read(offsets)
+                .for_each(|records| self.run_block(Partition(partition as u16), &records));
         }
     }
 
@@ -533,7 +564,7 @@ impl ReorderedEvaluator {
         self.run_slices(log, &TimeSlices::default());
     }
 
-    /// Runs copies of the spouts to learn the event times. Returns `None` if one slice will do.
+    /// Runs copies of the spouts to learn the event times. Returns `None` if one slice is enough.
     fn time_slices(&self, log: &InputLog) -> Option<TimeSlices> {
         let count = time_slices::count_for(log.len())?;
         let (mut pass, mut blocks) = (self.clone(), Vec::new());
@@ -581,6 +612,7 @@ impl ReorderedEvaluator {
         }
     }
 
+    /// Passes a block of records through all components, in topological order.
     fn run_block(&mut self, partition: Partition, records: &RecordRange) {
         let dataflow = Arc::clone(&self.dataflow);
         self.arenas.iter_mut().for_each(clear_row);
@@ -601,9 +633,9 @@ impl ReorderedEvaluator {
         for component in
             dataflow.topology.in_order().filter(|component| !component.inputs.is_empty())
         {
-            let at = usize::from(component.id.0);
-            if self.is_relevant[at] {
-                fill_inbox(component, &mut self.inboxes[at]);
+            let id = usize::from(component.id.0);
+            if self.is_relevant[id] {
+                fill_inbox(component, &mut self.inboxes[id]);
                 self.run_component(component, emitted, None);
             }
         }
@@ -689,6 +721,8 @@ impl ReorderedEvaluator {
         let root = replay.root;
         inbox.clear();
         (self.inboxes[id], self.arenas[id]) = (inbox, arena);
+        // An error is ignored if the component is already incomparable, for example after it was
+        // given a made-up clock reading.
         let counts = self.tried_bolt.is_some() || self.incomparable[id].is_none();
         if counts && let Err(error) = outcome {
             self.incomparable[id] = Some(Skipped::FailsInOtherOrder { error: (&error).into() });
@@ -787,6 +821,8 @@ impl BlockReplay<'_> {
         let has_time = watermark(self.component, task.operator_state) < END;
         for (nth, &QueuedTuple { root, hash, input, time, .. }) in inbox.iter().enumerate() {
             let feed = &feeds[usize::from(input)];
+            // In event-time order: fire the timers before this tuple, then give it the watermark
+            // that it saw in the run.
             if let Some((assigned, entries)) = &watermarks {
                 while has_time
                     && self.fire_next_timer(&mut task, TimeDomain::Event, time.saturating_sub(1))?
@@ -804,7 +840,7 @@ impl BlockReplay<'_> {
             task.on_tuple(feed, hash, tuple.values, self, |bolt, cx, _| cx.execute(bolt, &tuple))?;
         }
         if self.fires_processing_timers {
-            // One per input at most, because a timer can set the next for ever.
+            // At most one timer per input, because each timer can set the next one forever.
             for _ in inbox {
                 self.fire_next_timer(&mut task, TimeDomain::Processing, END)?;
             }
@@ -815,7 +851,7 @@ impl BlockReplay<'_> {
         Ok(())
     }
 
-    /// Returns whether a timer was due.
+    /// Fires the earliest timer up to `until`. Returns whether there was one.
     fn fire_next_timer(
         &mut self,
         task: &mut BoltTask<'_>,
@@ -849,13 +885,17 @@ impl ExecutionHost for BlockReplay<'_> {
     }
     #[inline(always)]
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        if let Some(stream) = stream.filter(|_| self.has_relevant_subscriber) {
+        if let Some(stream) = stream
+            && self.has_relevant_subscriber
+        {
             self.route(stream, direct, values);
         }
     }
 }
 
 impl BlockReplay<'_> {
+    /// Queues an emitted tuple in the inbox of each relevant subscriber. Drops the tuples of a
+    /// spout that lie outside the current slice.
     #[inline(never)]
     fn route(&mut self, stream: u16, direct: Option<TaskId>, values: &[Value]) {
         let BlockReplay {

@@ -19,9 +19,9 @@ pub struct SinkResults {
     upserted: BTreeMap<Vec<Value>, Option<Vec<Value>>>,
     /// Whether an output has retracted or replaced a row.
     pub has_updates: bool,
-    /// If set, it takes the place of `outputs`.
+    /// If set, it replaces `outputs`.
     pub(super) outputs_checksum: Option<TableChecksum>,
-    /// If set, it takes the place of `rows`.
+    /// If set, it replaces `rows`.
     pub rows_checksum: Option<TableChecksum>,
 }
 
@@ -29,7 +29,7 @@ pub struct SinkResults {
 struct CountedRow {
     values: Vec<Value>,
     hash: u64,
-    /// Not zero.
+    /// Multiplicity of the row; never zero.
     times: i64,
 }
 
@@ -49,19 +49,20 @@ impl RowCounts {
 
     fn add(&mut self, delta: i64, row: &[Value]) {
         let (RowCounts { rows, positions }, hash) = (self, fingerprint(row));
-        let entry = positions.entry(hash, |at| rows[*at].values == row, |at| rows[*at].hash);
+        let entry =
+            positions.entry(hash, |index| rows[*index].values == row, |index| rows[*index].hash);
         let entry = entry.or_insert(rows.len());
-        let at = *entry.get();
-        if at == rows.len() {
+        let index = *entry.get();
+        if index == rows.len() {
             rows.push(CountedRow { values: row.to_vec(), hash, times: 0 });
         }
-        rows[at].times += delta;
-        if rows[at].times == 0 {
+        rows[index].times += delta;
+        if rows[index].times == 0 {
             entry.remove();
-            rows.swap_remove(at);
-            if let Some(moved) = rows.get(at) {
+            rows.swap_remove(index);
+            if let Some(moved) = rows.get(index) {
                 let position = positions.find_mut(moved.hash, |old| *old == rows.len());
-                *position.expect("each row has a position") = at;
+                *position.expect("each row has a position") = index;
             }
         }
     }
@@ -75,7 +76,8 @@ impl PartialEq for RowCounts {
 }
 
 impl SinkResults {
-    /// Creates results that do not grow, as far as checksums suffice for the sink.
+    /// Creates results that keep only checksums, where those suffice for the sink, and so do not
+    /// grow.
     pub fn checksums(topology: &Topology, sink: &Component) -> SinkResults {
         let has_checksum = topology.whole_input_of(sink).is_some_and(WholeInput::has_checksum);
         SinkResults {
@@ -89,8 +91,9 @@ impl SinkResults {
     ///
     /// A topology's commutativity claim applies to its sinks as it declares them: an idempotent
     /// sink ends with the same rows, and any other sink receives the same outputs. If a scenario
-    /// makes a sink idempotent, the last write of a key may therefore depend on the order. In the
-    /// opposite case, every output may.
+    /// makes a sink idempotent, the last write of a key may therefore depend on the order. If a
+    /// scenario makes an idempotent sink plain or transactional, every output may, so none is
+    /// recorded.
     pub fn add(&mut self, sink: &Component, key: u64, output: u64) -> Option<u64> {
         if let Some(checksum) = &mut self.outputs_checksum {
             checksum.add(1, output);
@@ -106,7 +109,7 @@ impl SinkResults {
         }
     }
 
-    /// Applies an output to the table, as the change that it is to `reference`.
+    /// Applies an output to the table. `reference` interprets it as a table change.
     pub fn apply_output(&mut self, reference: &dyn WholeInput, output: &[Value]) {
         let (delta, row) = reference.change(output);
         self.has_updates |= delta < 0;
@@ -149,12 +152,13 @@ impl SinkResults {
         self.upserted.iter().filter(|(_, row)| row.is_none()).map(|(key, _)| key.clone()).collect()
     }
 
-    /// Drops the outputs that a run without a final watermark still owes. Those that it has emitted
-    /// must be among the rest. In an idempotent sink, a pending write can replace any value.
+    /// Drops the expected outputs that a run has not emitted because it had no final watermark. The
+    /// outputs that it did emit must be among the rest. In an idempotent sink, a pending write can
+    /// replace any value.
     pub(crate) fn drop_pending(&mut self, of_run: &SinkResults, sink: &Component) {
-        self.outputs.retain(|key, own| {
+        self.outputs.retain(|key, expected| {
             let Some(&so_far) = of_run.outputs.get(key) else { return false };
-            *own = if sink.declared_idempotent { so_far } else { so_far.min(*own) };
+            *expected = if sink.declared_idempotent { so_far } else { so_far.min(*expected) };
             true
         });
     }

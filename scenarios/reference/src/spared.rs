@@ -1,4 +1,6 @@
-//! The generations of the tasks that restarts of other regions have spared.
+//! Tracks spared tasks: those that keep running when a failover restarts only other regions.
+//!
+//! A spared task still reports under the generation that deployed it.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +12,7 @@ use stormglass_cluster::observation::Observation;
 pub struct SparedHistory(BTreeMap<(Generation, TaskId), Generation>);
 
 impl SparedHistory {
+    /// Records an [`Observation::Spared`], and ignores all other observations.
     #[inline]
     pub fn on_observation(&mut self, observation: &Observation) {
         if let Observation::Spared { generation, task, since } = *observation {
@@ -23,6 +26,7 @@ impl SparedHistory {
         self.0.get(&(generation, task)).copied().unwrap_or(generation)
     }
 
+    /// Returns the tasks that kept running when `generation` started.
     pub fn tasks(&self, generation: Generation) -> impl Iterator<Item = TaskId> {
         self.0
             .range((generation, TaskId(0))..=(generation, TaskId(u16::MAX)))

@@ -1,4 +1,9 @@
 //! Runs user code on the checkers' own keyed state.
+//!
+//! An `Execution` is the context that a spout or bolt sees during one call. Its `ExecutionHost`
+//! receives the emitted tuples, and supplies clock readings and random numbers, usually those that
+//! the engine recorded. A *cell* is one declared piece of state, and its *slot* is its index in a
+//! key's row.
 
 use std::sync::Arc;
 
@@ -95,7 +100,7 @@ pub(crate) trait ExecutionHost {
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]);
     /// Returns the next nondeterministic value: a clock reading or a random number.
     fn next_nondet(&mut self) -> u64;
-    /// Returns the answer that the host of a hosted bolt has given to the current input.
+    /// Returns the effects that a hosted bolt's host returned for the current input.
     fn hosted_effects(&mut self) -> Option<Arc<HostedEffects>> {
         None
     }
@@ -123,6 +128,7 @@ impl<F: FnMut(Option<u16>, Option<TaskId>, &[Value])> ExecutionHost for Recorded
     }
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
         (self.send)(stream, direct, values);
+        // The engine also records the targets of random groupings, which user code never reads.
         if let Some(unread) = &mut self.nondet_values {
             *unread = unread.get(self.routing.random_routes(stream, direct)..).unwrap_or_default();
         }
@@ -137,6 +143,7 @@ impl<F: FnMut(Option<u16>, Option<TaskId>, &[Value])> ExecutionHost for Recorded
     }
 }
 
+/// The context of one call of user code: its state, and the host that receives its output.
 pub(crate) struct Execution<'a, O> {
     pub(crate) out: &'a mut O,
     /// Row of the current key; `None` unless the bolt is keyed.
@@ -201,7 +208,8 @@ impl<'a, O: ExecutionHost> Execution<'a, O> {
 }
 
 impl<O: ExecutionHost> Collector for Execution<'_, O> {
-    /// Only the cluster counts: a reference also tries orders and states that no run has.
+    /// Does nothing. Assertions count only in the cluster, because an oracle also tries orders and
+    /// states that no run has.
     fn always(&mut self, _: &'static str, _: bool) {}
     #[inline]
     fn emit(&mut self, values: &[Value]) {
@@ -322,14 +330,16 @@ impl<O: ExecutionHost> BoltContext for Execution<'_, O> {
     fn emit_anchored(&mut self, _: Option<MessageId>, stream: &str, values: &[Value]) {
         self.send(stream, None, values);
     }
-    /// The value itself is checked at the task that owns it.
+    /// Returns the recorded result of reading another component's state. The value itself is
+    /// checked at the task that owns it.
     fn read(&mut self, _: &str, _: ValueState) -> Option<Value> {
         self.recorded_value().filter(|value| *value != Value::Null)
     }
     fn call_host(&mut self, _: Option<&Tuple<'_>>) -> Outcome<Arc<HostedEffects>> {
         self.out.hosted_effects().ok_or_else(|| ComponentError("its host was not called".into()))
     }
-    /// The row itself is checked against the writes of its service.
+    /// Returns the recorded result of a look-up. The row itself is checked against the writes of
+    /// its service.
     fn looked_up(&mut self) -> Option<Vec<Value>> {
         match self.recorded_value()? {
             Value::List(row) => Some(row.to_vec()),

@@ -44,9 +44,9 @@ fn every_shipped_scenario_can_be_planned() {
 
 /// Settings are drawn before the topology is known.
 #[test]
-fn unusual_settings_fit_every_shipped_topology() {
-    for entry in list().iter().filter(|entry| entry.text.contains("unusual-settings")) {
-        let scenario = load(entry.name, &["unusual-settings=100%"]).unwrap();
+fn random_knobs_fit_every_shipped_topology() {
+    for entry in list().iter().filter(|entry| entry.text.contains("random-knobs")) {
+        let scenario = load(entry.name, &["random-knobs=100%"]).unwrap();
         for seed in 0..3 {
             let topology = scenario.drawn(seed).topology(&Registry::default());
             topology.unwrap_or_else(|problem| panic!("{problem}"));
@@ -55,7 +55,7 @@ fn unusual_settings_fit_every_shipped_topology() {
 }
 
 #[test]
-fn the_sizes_are_those_promised() {
+fn the_sizes_are_those_documented() {
     let size = |name: &str| {
         let log = records::for_input(&load(name, &[] as &[&str]).unwrap(), 1, &file).unwrap();
         (log.len(), log.partitions.len(), records::duration(&log).to_string())

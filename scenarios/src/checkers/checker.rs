@@ -1,6 +1,10 @@
-//! The checker interface: a checker reads observations and reports broken invariants.
+//! The checker interface: a checker reads observations and reports violated invariants.
 //!
 //! To add a checker, implement `Checker` in a new file and list it in [`checkers`](super).
+//!
+//! An *observation* is an event that a simulated process reports. This file also defines the other
+//! inputs of a checker: the `RunDescription`, the `FaultEffects` so far, and a periodic
+//! `ClusterSnapshot`.
 
 use std::sync::Arc;
 
@@ -36,6 +40,7 @@ use crate::outcome::Why;
 pub(crate) struct MembershipSize {
     /// Number of voters in the new configuration.
     pub(crate) voters: u16,
+    /// Whether a Raft joint configuration is in effect, so that a change is in progress.
     pub(crate) joint: bool,
 }
 
@@ -52,7 +57,7 @@ pub(crate) struct RunDescription {
     /// Coordinators, indexed by Raft replica id. All are voters until the membership changes.
     pub(crate) coordinators: Vec<NodeId>,
     pub(crate) stores: Vec<NodeId>,
-    pub(crate) receiver: NodeId,
+    pub(crate) sink_system: NodeId,
     pub(crate) services: ServiceAddresses,
     /// Whether the plan has faults that destroy durable data. This excuses no violation: it only
     /// makes checkers keep the state that they need after such a fault.
@@ -84,7 +89,7 @@ impl RunDescription {
             audited_keys: scenario.audited_keys(log.len(), plan.seed),
             coordinators: layout.nodes(Role::Coordinator),
             stores: layout.nodes(Role::Store),
-            receiver: layout.single(Role::Receiver),
+            sink_system: layout.single(Role::SinkSystem),
             services: ServiceAddresses(layout.services_of(topology).into()),
             may_destroy: plan.faults.iter().any(|fault| fault.action.destroys()),
             clock_ppm: scenario.clock.drift.0,
@@ -126,7 +131,7 @@ pub(crate) struct FaultEffects {
 }
 
 impl FaultEffects {
-    /// Adds the effects of an injected fault, by the harm that the table of actions states for it.
+    /// Adds the effects of an injected fault, according to the [`Harm`] of its action.
     pub(crate) fn add(&mut self, action: &PlannedAction) {
         match action.kind().harm() {
             Harm::Corruption | Harm::LostWrites | Harm::LostDisk => self.data_destroyed = true,
@@ -198,9 +203,9 @@ pub(crate) struct ClusterSnapshot<'a> {
     /// coordinator knows.
     pub(crate) quorum_since: Instant,
     pub(crate) all_healthy_since: Instant,
-    /// Start of the calm time, in which the deadlines of single parts count: all faults have
-    /// healed, all processes are up, and the network neither loses packets nor is congested.
-    pub(crate) calm_since: Instant,
+    /// Start of the stable period, in which liveness deadlines apply: all faults have healed, all
+    /// processes are up, and the network neither loses packets nor is congested.
+    pub(crate) stable_since: Instant,
     /// Last time at which the network lost packets, or it or a service was congested.
     pub(crate) hindered_at: Instant,
     /// Stores without writes in progress, with the bytes of memory that they hold.
@@ -219,7 +224,7 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) non_member: Option<(Generation, NodeId)>,
     /// The membership that each coordinator uses.
     pub(crate) memberships: Vec<(NodeId, MembershipSize)>,
-    /// Input replicas that their leader considers in sync, except those with a damaged disk.
+    /// Input replicas that their leader considers in sync, except those whose disk has lost data.
     pub(crate) in_sync: Vec<ReplicaStatus>,
     pub(crate) file_defects: Vec<FileDefect>,
     /// Number of files of retained checkpoints; 0 if no file has a defect.
@@ -250,7 +255,7 @@ pub(crate) struct LeakedMemory {
 pub(crate) struct Placement {
     pub(crate) coordinator: NodeId,
     pub(crate) assignment: Arc<Assignment>,
-    /// Whether the goal has changed since, and one of the assigned workers may still be used.
+    /// Whether the requested placement has changed since, and an assigned worker is still usable.
     pub(crate) must_change: bool,
 }
 
@@ -286,13 +291,13 @@ pub(crate) struct RunnableTask {
     pub(crate) task: TaskId,
     pub(crate) node: NodeId,
     pub(crate) executed: u64,
-    /// Whether the task needs another process: for its input, or for the order to start.
+    /// Whether the task depends on another process, for its input or for the command to start.
     pub(crate) needs_peer: bool,
 }
 
 impl ClusterSnapshot<'_> {
-    /// Returns the start of the calm time of one process, even if others are faulty.
-    pub(crate) fn calm_since_of(&self, node: NodeId) -> Instant {
+    /// Returns the start of the stable period of one process, even if others are faulty.
+    pub(crate) fn stable_since_of(&self, node: NodeId) -> Instant {
         self.healthy_since(node).max(self.hindered_at)
     }
 
@@ -303,7 +308,8 @@ impl ClusterSnapshot<'_> {
 }
 
 /// Kinds of [`Observation`] that are reported per tuple, per heartbeat, per log entry, or per task
-/// and checkpoint. They cost nothing in checkers that do not read them.
+/// and checkpoint. They cost nothing in checkers that do not read them. A *cut* is a task's
+/// snapshot for a checkpoint, and `Heard` is a received heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Frequent {
     Executed,
@@ -321,6 +327,7 @@ pub(crate) enum Frequent {
 }
 
 impl Frequent {
+    /// Returns a bit mask with one bit set for each of `kinds`.
     pub(crate) const fn bits(kinds: &[Frequent]) -> u16 {
         match kinds {
             [] => 0,
@@ -341,7 +348,8 @@ pub(crate) trait Checker {
 
     fn new(run: &RunDescription) -> Self;
 
-    /// Takes over what the checker of the deployment before knows about lasting services.
+    /// Inherits what the previous deployment's checker knows about services, which outlive
+    /// deployments.
     fn succeed(&mut self, _old: Self, _start: &Succession)
     where
         Self: Sized,
@@ -376,8 +384,8 @@ pub(crate) trait Checker {
     /// Handles an injected fault. The argument includes the effects of earlier faults.
     fn on_fault(&mut self, _effects: &FaultEffects) {}
 
-    /// Handles a skip of quiet time, given in true time. The heartbeats and checkpoints that it
-    /// leaves out are not missing.
+    /// Handles skipped quiet time, given in true time. The heartbeats and checkpoints that were
+    /// skipped must not be reported as missing.
     fn on_skip(&mut self, _skip: QuietSkip) {}
 
     /// Runs the checks that need the complete run.

@@ -1,4 +1,4 @@
-//! Checkers of the external systems, named like the connectors of the engine.
+//! Checkers of external systems. Each module is named after the engine connector that it checks.
 
 pub(crate) mod cassandra;
 pub(crate) mod cassandra_sink;

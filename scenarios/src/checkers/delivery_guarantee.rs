@@ -1,4 +1,4 @@
-//! Checkers for the recovery mechanisms.
+//! Checkers of the delivery guarantee, one for each recovery mechanism.
 //!
 //! To add a mechanism, implement the trait in `mechanism` in a new module and add it to the list
 //! below.

@@ -1,4 +1,4 @@
-//! The leading coordinator, for checkers of what it must do in time.
+//! Tracks which coordinator leads and whether it is busy, for checkers of the leader's deadlines.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::raft::{Index, RaftPoint, Term};
@@ -38,7 +38,7 @@ impl ServingLeader {
         self.node == Some(node)
     }
 
-    /// Returns the leader if all that it has decided has taken effect, however slow Raft is.
+    /// Returns the leader if all of its decisions have taken effect, however slow Raft is.
     pub(crate) fn if_idle(&self) -> Option<NodeId> {
         self.node.filter(|_| self.unapplied.is_none() && !self.is_transferring)
     }

@@ -1,4 +1,4 @@
-//! The relation between a deployment of a job and the ones before it.
+//! Describes how a deployment continues from the previous one, and maps task ids between the two.
 
 use std::collections::BTreeMap;
 
@@ -19,12 +19,13 @@ pub(crate) struct Succession {
     pub(crate) restored: Option<CheckpointId>,
     /// The checkpoint at whose offsets the spouts start.
     pub(crate) resumed: Option<CheckpointId>,
-    /// Whether the restored state is that of a changed job, or of one that made other copies.
+    /// Whether the restored state comes from a changed job, or from one whose groupings copied
+    /// tuples a different number of times.
     pub(crate) restores_other_results: bool,
     pub(crate) restores_drained_state: bool,
     /// Whether the results are no longer those of one job over the whole input.
     pub(crate) mixes_results: bool,
-    /// Whether rows keep earlier values: a rewound job has written them, or updates are lost.
+    /// Whether sink rows keep stale values, because a rewound job wrote them or updates were lost.
     pub(crate) outdates_rows: bool,
 }
 

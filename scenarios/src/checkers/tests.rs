@@ -38,7 +38,7 @@ use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::plan::PlannedAction;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_reference::dataflow::Dataflow;
-use stormglass_sim::fault::DamageKind;
+use stormglass_sim::fault::DataLossKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Rate;
@@ -81,7 +81,7 @@ pub(super) fn conditions_of(topology: &Arc<Topology>, log: &InputLog) -> RunDesc
         uncompacted: None,
         coordinators: vec![NodeId::new(0, 9)],
         stores: (20..23).map(|at| NodeId::new(at, 7)).collect(),
-        receiver: NodeId::new(30, 7),
+        sink_system: NodeId::new(30, 7),
         services: Default::default(),
         may_destroy: false,
         clock_ppm: 0,
@@ -114,7 +114,7 @@ pub(crate) fn with_settings(settings: &[&str], records: u64) -> RunDescription {
 
 /// Describes a file that a fault destroyed.
 fn destroyed(node: NodeId, file: &str, at: u64) -> DestroyedCopy {
-    let (who, file, how) = (Name(node.to_string()), Name(file.to_string()), DamageKind::Rotted);
+    let (who, file, how) = (Name(node.to_string()), Name(file.to_string()), DataLossKind::Rotted);
     DestroyedCopy { node, who, file, how, at: Instant(at), fault: Some(1) }
 }
 

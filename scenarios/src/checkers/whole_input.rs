@@ -1,11 +1,13 @@
-//! Compares the final table of each sink with the one that follows from the whole input.
+//! The `whole-input` check: compares each sink's final table with a reference result that is
+//! computed from the whole input.
 //!
-//! The check runs under every recovery mechanism, on a `finished_run`. The reference is the meaning
-//! of a `sql` query, or the rows that a Rust topology has `computed` without its bolts. Replays and
-//! losses excuse no row that only `exact_records` reach.
+//! The check runs under every recovery mechanism, on a `finished_run`. The reference is the batch
+//! result of a `sql` query, or the rows that a Rust topology has `computed` without its bolts. Even
+//! if the guarantee allows duplicates or losses, a row must be correct if it depends only on
+//! `exact_records`, which took effect exactly once.
 //!
 //! Does not verify: the rows that a sink shows before the end. The audit and `output-equals-oracle`
-//! judge each change.
+//! check each change.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -81,11 +83,11 @@ impl WholeInputCheck {
         }
         let sql = JobOracle::of(topology).map(|oracle| SqlCheck::new(&run, oracle));
         for sink in topology.sinks() {
-            let judge = || match &sql {
-                Some(sql) => sql.judge(sink, results, findings),
-                None => computed::judge(&run, sink, results, findings),
+            let run_check = || match &sql {
+                Some(sql) => sql.check_sink(sink, results, findings),
+                None => computed::check_sink(&run, sink, results, findings),
             };
-            let result = catch_unwind(AssertUnwindSafe(judge)).unwrap_or_else(|payload| {
+            let result = catch_unwind(AssertUnwindSafe(run_check)).unwrap_or_else(|payload| {
                 let check = Name(format!("the `whole_input` check of {}", sink.name));
                 let message = UserText::from_panic(&*payload);
                 let finding = Finding::CheckPanicked { check, message, seed: end.seed };

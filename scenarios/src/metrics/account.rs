@@ -1,8 +1,10 @@
-//! Books the time of each task. Tasks report their work and their snapshots exactly. The time in
-//! between goes to the state of the last sample: waiting, down or idle.
+//! The time account: attributes each task's time to work, snapshots, waiting, downtime or idleness.
 //!
-//! Lost work stays booked as new, and as much later work counts as repeated. Of several copies of
-//! a task, only the one on the assigned worker counts.
+//! Tasks report their work and their snapshots exactly. The time in between is attributed to the
+//! state at the last sample: waiting, down or idle.
+//!
+//! Work that a restart loses still counts as new work, and an equal amount of later work counts as
+//! repeated. If a task is replicated, only the replica on the assigned worker counts.
 
 use std::sync::Arc;
 
@@ -23,6 +25,7 @@ use crate::checkers::delivery_guarantee::record_sets::RecordSet;
 use crate::outcome::account::{TaskTime, TimeAccount, TimeUse};
 use crate::protocol_state::{CheckpointTracker, GenerationTracker};
 
+/// The time account of one task.
 #[derive(Clone, Copy, Debug, Default)]
 struct TaskAccount {
     booked: TaskTime,
@@ -40,6 +43,8 @@ struct TaskAccount {
 }
 
 impl TaskAccount {
+    /// Books the time up to `now`: first the reported work, repeated before new, then snapshots,
+    /// and the rest to the sampled state.
     fn advance(&mut self, now: Instant, period: Between<Instant>) {
         let work = self.work_ahead.min(now.since(self.booked_until));
         let repeated = work.min(self.lost_work);
@@ -54,6 +59,8 @@ impl TaskAccount {
         self.snapshot_ahead = self.snapshot_ahead - snapshot;
     }
 
+    /// Moves `booked_until` forward by `time`, and counts the part within the measured `period` as
+    /// `usage`.
     #[inline(always)]
     fn book(&mut self, usage: TimeUse, time: Span, period: Between<Instant>) {
         if !time.is_zero() {
@@ -69,12 +76,12 @@ pub(crate) struct Accountant {
     topology: Arc<Topology>,
     pub(super) mechanism: RecoveryMechanism,
     period: Between<Instant>,
-    /// The account of the deployments before.
+    /// The total of the previous deployments.
     earlier: Option<TimeAccount>,
     tasks: Vec<TaskAccount>,
     /// The work of each task that a checkpoint includes.
     saved_work: SortedMap<CheckpointId, Vec<Span>>,
-    /// Without checkpoints: the records that each spout has read, and those that one read again.
+    /// Without checkpoints: the records that each spout has read, and those that were read again.
     read: Vec<RecordSet>,
     replayed: RecordSet,
 }
@@ -97,7 +104,8 @@ impl Accountant {
         }
     }
 
-    /// Continues the account of the deployment before. The tasks are down since its end.
+    /// Continues the previous deployment's account. Tasks count as down since that deployment
+    /// ended.
     pub(super) fn succeed(&mut self, old: &Accountant, now: Instant) {
         let earlier = old.facts(now);
         self.period.min = self.period.min.max(earlier.until);
@@ -176,6 +184,7 @@ impl Accountant {
         }
     }
 
+    /// Ends a task's work, and marks the work since the restored checkpoint as lost.
     fn on_restart(&mut self, now: Instant, task: TaskId, restore: Option<CheckpointId>) {
         self.end_work(now, task);
         if self.mechanism.takes_checkpoints() {
@@ -187,7 +196,8 @@ impl Accountant {
         }
     }
 
-    /// Ends what a task is doing. Returns whether that cuts reported time short.
+    /// Ends a task's current activity. Returns whether it ended before its reported time had
+    /// passed.
     pub(crate) fn end_work(&mut self, now: Instant, task: TaskId) -> bool {
         let TaskAccount { work_ahead, snapshot_ahead, .. } = self.advanced(now, task);
         !(std::mem::take(work_ahead) + std::mem::take(snapshot_ahead)).is_zero()
@@ -203,7 +213,7 @@ impl Accountant {
         }
     }
 
-    /// Books skipped quiet time, with the snapshots of its `empty` checkpoints.
+    /// Accounts for skipped quiet time, including the snapshots of its `empty` checkpoints.
     pub(crate) fn on_skip(
         &mut self,
         now: Instant,
@@ -220,6 +230,7 @@ impl Accountant {
         }
     }
 
+    /// Returns the account up to `now`, added to that of earlier deployments.
     pub(crate) fn facts(&self, now: Instant) -> TimeAccount {
         let until = self.period.max.min(now);
         let empty = TimeAccount { from: self.period.min.min(until), until, components: Vec::new() };

@@ -1,7 +1,8 @@
-//! Finds a backlog that grows while input arrives: at the broker, in a channel, or behind a sink.
+//! Detects a backlog that grows while input arrives: at the broker, in a channel, or between a sink
+//! and its readers.
 //!
-//! The measure is the age of the records that leave a queue. If it grows by a third of a second
-//! per second, the queue passes two thirds of its input.
+//! The measure is the age of the records that leave a queue. If that age grows by a third of a
+//! second per second, the queue's throughput is two thirds of its input rate.
 
 use stormglass_api::ids::TaskId;
 use stormglass_api::log::InitialBacklog;
@@ -32,7 +33,7 @@ struct QueueAges([Option<AgeSample>; PERIODS]);
 /// A steady growth of the age of records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct BacklogGrowth {
-    /// Share of the input rate that the queue passes, in millionths.
+    /// The queue's throughput as a share of its input rate, in millionths.
     pub passed_ppm: u64,
     /// Age at the end of the input.
     pub age: Span,
@@ -45,6 +46,8 @@ impl QueueAges {
         }
     }
 
+    /// Returns the growth if the age has risen in at least `MIN_RISES` periods in a row up to the
+    /// end, and in total by at least `MIN_GROWTH` plus `jitter`.
     fn growth(&self, jitter: Span) -> Option<BacklogGrowth> {
         let last = self.0[PERIODS - 1].or(self.0[PERIODS - 2])?;
         let (mut first, mut rises) = (last, 0);
@@ -71,7 +74,7 @@ pub(crate) struct BacklogTracker {
     initial: Option<InitialBacklog>,
     /// Growth that a few long calls can cause in a job that keeps up.
     jitter: Span,
-    /// By task: the queue before it.
+    /// By task: its input queue.
     inputs: Vec<QueueAges>,
     /// By task: the queue between a sink and its readers.
     outputs: Vec<QueueAges>,
@@ -91,7 +94,8 @@ impl BacklogTracker {
         }
     }
 
-    /// Adds the time before the start to the age of the records of `input.backlog`.
+    /// Sets the initial backlog (`input.backlog`), whose records are already old when the run
+    /// starts.
     pub(super) fn with_initial(self, backlog: Option<Span>) -> Self {
         BacklogTracker { initial: backlog.map(InitialBacklog), ..self }
     }
@@ -112,7 +116,7 @@ impl BacklogTracker {
         now.since(arrival) + self.initial.map_or(Span::ZERO, |backlog| backlog.age_at(arrival))
     }
 
-    /// Returns `None` after the end of the input.
+    /// Returns the index of the period that contains `now`; `None` after the end of the input.
     fn period_at(&self, now: Instant) -> Option<usize> {
         let period = now.since(self.first_arrival).as_nanos().checked_div(self.period.as_nanos());
         period.filter(|period| *period < PERIODS as u64).map(|period| period as usize)
@@ -146,7 +150,8 @@ impl BacklogTracker {
     pub(crate) fn growth(&self) -> Option<BacklogGrowth> {
         let queues = self.inputs.iter().chain(&self.outputs);
         if !self.jitter.is_zero() {
-            // One of many queues always grows for a while, so only the oldest records of all count.
+            // Among many queues, some always grow for a while by chance. So only the oldest records
+            // over all queues count.
             let oldest = |period: usize| {
                 queues.clone().filter_map(|queue| queue.0[period]).max_by_key(|sample| sample.age)
             };

@@ -168,10 +168,10 @@ impl DetectionMetrics {
     fn unreachable_since(&self, at: Stamp, node: NodeId) -> Option<Instant> {
         let ended = self.workers.get(&node).and_then(|worker| worker.ended);
         let is_paused = |pause: &&Pause| pause.node == node && pause.until > at.time;
-        let (one, other) = (node.machine, at.node.machine);
+        let (suspect, observer) = (node.machine, at.node.machine);
         let separates = |cut: &&LinkCut| {
-            let there = cut.links.covers(one, other);
-            let back = cut.links.covers(other, one);
+            let there = cut.links.covers(suspect, observer);
+            let back = cut.links.covers(observer, suspect);
             cut.until > at.time && (there || back)
         };
         let paused = self.pauses.iter().filter(is_paused).map(|pause| pause.from).min();

@@ -75,11 +75,13 @@ impl EventTimes {
         let interval = now.since(std::mem::replace(&mut self.last_sample, now));
         for bolt in event_time_bolts(dataflow) {
             let Some((source, mut time)) = self.slowest(dataflow, bolt) else { continue };
+            // A stall needs the slowest partition to stand still while another one advances.
             if time.advanced_at == now
                 || self.sources_of(dataflow, bolt).all(|(_, other)| other.advanced_at < now)
             {
                 continue;
             }
+            // Count each sample once, even if the partition holds back several bolts.
             if time.stalled_at < now {
                 time.stalled += interval;
                 time.stalled_samples += 1;
@@ -105,8 +107,9 @@ impl EventTimes {
         bolt: &Component,
     ) -> impl Iterator<Item = (SpoutPartition, SourceTime)> {
         let upstream = &dataflow.routing[usize::from(bolt.id.0)].upstream;
-        let own = self.sources.iter().filter(|((spout, _), _)| upstream[usize::from(spout.0)]);
-        own.map(|(source, time)| (*source, *time))
+        let upstream_sources =
+            self.sources.iter().filter(|((spout, _), _)| upstream[usize::from(spout.0)]);
+        upstream_sources.map(|(source, time)| (*source, *time))
     }
 
     /// Returns the active partition with the lowest watermark among the sources of a bolt.

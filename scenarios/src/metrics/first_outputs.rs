@@ -1,4 +1,5 @@
-//! Tells an output for which readers still wait from one that a restart only repeats.
+//! Distinguishes the first output of a record, for which readers still wait, from an output that a
+//! restart repeats. Only first outputs count as delayed.
 
 use std::collections::BTreeSet;
 
@@ -49,15 +50,18 @@ impl FirstOutputs {
         self.read_before_restart.clone_from(&self.read);
     }
 
-    /// Continues a sink of the deployment before.
+    /// Inherits the outputs of a sink from the previous deployment.
     pub(super) fn inherit(&mut self, sink: ComponentId, old: &Self, old_sink: ComponentId) {
         self.sinks[usize::from(sink.0)].clone_from(&old.sinks[usize::from(old_sink.0)]);
         self.read.clone_from(&old.read);
     }
 
-    /// Records an output, and returns whether it is known to be no repetition.
+    /// Records an output, and returns whether it is certainly not a repeat.
     pub(super) fn insert(&mut self, sink: ComponentId, record: Root, arrival: Instant) -> bool {
         let (published, newest) = &mut self.sinks[usize::from(sink.0)];
+        // A record that was read before the restart can get a result that was already published
+        // under another record. So its output counts as first only if it arrived after all records
+        // that have outputs.
         let may_be_renamed = self.may_change_record
             && record.offset() < self.read_before_restart[usize::from(record.partition().0)];
         let is_first = arrival > *newest || !may_be_renamed && !published.contains(record);

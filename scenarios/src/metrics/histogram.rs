@@ -1,8 +1,8 @@
 //! A log-linear histogram of durations. With 32 buckets per power of two, quantiles are accurate to
 //! 3 %.
 //!
-//! `hdrhistogram` computes its buckets with the platform's floats, which may differ between
-//! machines.
+//! The crate `hdrhistogram` is not used, because it computes its buckets with the platform's
+//! floats, which may differ between machines.
 
 use stormglass_sim::time::Span;
 
@@ -75,6 +75,7 @@ impl Histogram {
         self.max = self.max.max(value);
     }
 
+    /// Extends `counts` so that it includes `bucket`.
     #[cold]
     fn cover(&mut self, bucket: usize) {
         if self.counts.is_empty() {

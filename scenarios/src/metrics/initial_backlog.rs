@@ -1,7 +1,8 @@
-//! Measures the time that a job needs to catch up with `input.backlog`, or after an upgrade.
+//! Measures how long a job takes to catch up with its initial backlog (`input.backlog`), or with
+//! the backlog after an upgrade.
 //!
-//! The job is behind until each task has executed the backlog. That period extends to each late
-//! execution of a record that has arrived within it. A later outage is no part of it.
+//! The job is behind until every task has executed the backlog. Records that arrive meanwhile and
+//! are executed late extend that period. A later outage does not.
 
 use stormglass_api::log::InitialBacklog;
 use stormglass_format::scenario::RecoveryMechanism;
@@ -35,7 +36,7 @@ impl InitialCatchUp {
         InitialCatchUp { usual_delay, backlog_end: end, behind_until: end, newest: Instant::ZERO }
     }
 
-    /// Takes all records up to this time for the backlog.
+    /// Treats all records that arrived up to this time as backlog.
     pub(super) fn start_at(&mut self, at: Instant) {
         (self.backlog_end, self.behind_until) = (at, at);
     }
@@ -45,6 +46,8 @@ impl InitialCatchUp {
         (is_complete || self.newest > self.behind_until).then_some(self.behind_until)
     }
 
+    /// Handles the execution of a record that arrived at `arrival`. A late record that arrived
+    /// while the job was behind extends that period until `now`.
     pub(super) fn on_executed(&mut self, now: Instant, arrival: Instant) {
         self.newest = self.newest.max(arrival);
         let is_late = arrival <= self.backlog_end || now.since(arrival) > self.usual_delay;

@@ -88,6 +88,7 @@ impl LeaderMetrics {
         }
     }
 
+    /// Ends a period without a leader at the first commit in a newer term.
     fn on_commit(&mut self, now: Instant, term: Term) {
         let before = self.commit_term.replace(term);
         let Some(lost) = self.leader_lost_at.take() else { return };

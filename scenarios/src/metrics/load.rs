@@ -14,13 +14,15 @@ use crate::outcome::{ComponentFacts, LoadFacts};
 #[cfg(test)]
 mod tests;
 
-/// Number of sample intervals between two sparse samples; prime, to meet all phases of the job.
+/// Number of sample intervals between two sparse samples. It is prime, to avoid aliasing with the
+/// job's periodic work.
 const SPARSE_STRIDE: u64 = 23;
 
 /// Samples the load of tasks, like Flink's former back-pressure sampling.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LoadSampler {
-    /// Whether few samples visit the channels. A scaled run is long, and has few records.
+    /// Whether channels are sampled only rarely, as in a scaled-down run, which is long and has few
+    /// records.
     is_sparse: bool,
     /// Number of samples before which tuples had been executed.
     samples: u64,
@@ -108,6 +110,7 @@ impl LoadSampler {
             executed,
             throughput: milli_per_second(executed, window),
             waiting: waiting / samples,
+            // The mean wait is the mean queue length divided by the throughput.
             wait: window.scale(waiting, (executed * samples).max(1)),
             ..LoadFacts::default()
         }

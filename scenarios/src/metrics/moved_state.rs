@@ -1,4 +1,5 @@
-//! Derives from the size of restored state how long its transfer must take.
+//! Computes the minimum time that transferring restored state must take, as a self-check of the
+//! simulator.
 
 use stormglass_api::ids::TaskId;
 use stormglass_format::scenario::Scenario;
@@ -28,6 +29,8 @@ impl MovedState {
         }
     }
 
+    /// Notes the earliest time at which `task` can have loaded `bytes` of state, counted from the
+    /// decision to start the newest generation.
     pub(crate) fn on_restored(
         &mut self,
         node: NodeId,

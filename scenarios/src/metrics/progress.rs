@@ -53,6 +53,7 @@ impl ProgressTracker {
         generations: &GenerationTracker,
     ) {
         match *observation {
+            // A task has taken its snapshot for a checkpoint.
             Observation::Cut { task, generation, checkpoint }
                 if generations.is_current(task, generation) =>
             {
@@ -64,6 +65,8 @@ impl ProgressTracker {
             Observation::CheckpointCompleted { checkpoint, .. } => {
                 self.at_checkpoint.retain(|id, _| id.0 + RETAINED_CHECKPOINTS >= checkpoint.0);
             }
+            // A new generation starts: the counts go back to those of the restored checkpoint,
+            // except for the spared tasks, which continue without a restart.
             Observation::Granted { generation, restore, .. } => {
                 self.max_progress = self.progress();
                 let before = self.executed.clone();

@@ -41,6 +41,8 @@ impl HistoryRecorder {
         self.arrived = arrived;
     }
 
+    /// Records that an incarnation of a process is up or down, which can end one lifetime and begin
+    /// another.
     pub(crate) fn on_liveness(
         &mut self,
         now: Instant,
@@ -49,10 +51,11 @@ impl HistoryRecorder {
         is_up: bool,
     ) {
         let newest = self.newest.get(&node).copied();
-        let current = newest.map(|at| &mut self.lifetimes[at]).filter(|life| life.until.is_none());
+        let current =
+            newest.map(|at| &mut self.lifetimes[at]).filter(|lifetime| lifetime.until.is_none());
         match current {
-            Some(life) if life.incarnation == incarnation && is_up => return,
-            Some(life) => life.until = Some(now),
+            Some(lifetime) if lifetime.incarnation == incarnation && is_up => return,
+            Some(lifetime) => lifetime.until = Some(now),
             None => {}
         }
         if is_up {

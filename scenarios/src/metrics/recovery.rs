@@ -1,4 +1,5 @@
-//! Recoveries: from a fault until outputs are as timely as those of the same job without faults.
+//! Computes recoveries. A recovery lasts from a fault until outputs are as timely as those of the
+//! same job without faults.
 //!
 //! This is the only place that computes a recovery time. It is a pure function of the faults, the
 //! restarts and the intervals in which the run was late. Overlapping intervals form one recovery.
@@ -13,7 +14,7 @@ use crate::outcome::{RecoveryFacts, RestartFacts, RestartReason};
 #[cfg(test)]
 mod tests;
 
-/// Time without a late record before a further restart that shows that the tasks had caught up.
+/// If no record is late for this long before a further restart, the tasks had caught up.
 const MIN_TIME_CAUGHT_UP: Span = Span::secs(1);
 
 /// A fault that took effect.
@@ -43,6 +44,7 @@ pub(crate) struct FaultHistory<'a> {
     pub(crate) unfinished: Option<UnknownRecovery>,
 }
 
+/// The interval of one recovery, and the plan number of the fault that began it.
 #[derive(Clone, Copy, Debug)]
 struct Period {
     fault: Option<usize>,
@@ -71,6 +73,8 @@ impl FaultHistory<'_> {
         self.recoveries_from(late.copied(), &timeliness.long_gaps, timeliness.late_work())
     }
 
+    /// Builds the recoveries: turns restarts and delays into periods in time order, merges those
+    /// that overlap, and extends them by gaps in the output.
     fn recoveries_from(
         &self,
         delays: impl Iterator<Item = Overdue>,
@@ -85,7 +89,8 @@ impl FaultHistory<'_> {
             let period = match evidence {
                 Evidence::Restart(restart) => self.restart_period(restart, periods.last()),
                 Evidence::Delay(delay) => {
-                    // A restart without a fault does not take over the records that waited before.
+                    // If the record was waiting during a fault's recovery, attribute the delay to
+                    // that recovery, not to a later restart without a fault.
                     let of_fault = periods.iter().rfind(|period| period.fault.is_some());
                     let waited_in = of_fault.filter(|period| delay.waiting_since <= period.end);
                     self.delay_period(delay, waited_in.or(periods.last()))
@@ -106,9 +111,9 @@ impl FaultHistory<'_> {
         periods.iter().map(|period| self.facts(*period, late_work)).collect()
     }
 
-    /// A gap in the output that is too short to count as late has still delayed outputs. The
-    /// recovery from the last fault before the gap lasts at least as long as its excess, unless
-    /// the job had long been undisturbed and on time.
+    /// Accounts for a gap in the output that is too short to count as late, but has still delayed
+    /// outputs. The recovery from the last fault before the gap lasts at least as long as the gap's
+    /// excess over the baseline, unless the job had long been undisturbed and on time.
     fn add_output_gap(&self, periods: &mut Vec<Period>, gap: LongGap) {
         let LongGap { ended: at, excess, earliest_cause } = gap;
         let previous = periods.iter().rfind(|period| period.began <= at);

@@ -1,4 +1,5 @@
-//! Every restart of a job: its reason, the fault that caused it, and its phases up to the replay.
+//! Tracks every restart of a job: its reason, the fault that caused it, and its phases up to the
+//! replay.
 //!
 //! A restart is any granted generation after the first. The coordinator does not report why it
 //! grants one, so the reason is inferred from the observations since the previous generation.
@@ -20,7 +21,7 @@ use crate::outcome::{RestartFacts, RestartReason};
 use crate::protocol_state::{Backlog, GenerationTracker};
 
 /// Minimum time for which the lag must be low to count as recovered. Also the minimum time after a
-/// suspicion from which a heartbeat casts doubt on it.
+/// suspicion from which a heartbeat disputes it.
 const SETTLE_TIME: Span = Span::secs(1);
 
 /// A fault that took effect on a process or its machine.
@@ -86,12 +87,12 @@ struct Failure {
     offsets: Vec<u64>,
     /// Whether the suspect has sent a heartbeat since, so that the suspicion was probably
     /// withdrawn.
-    is_doubted: bool,
+    is_disputed: bool,
 }
 
 impl Failure {
     fn new(kind: FailureKind, detected: Instant, node: Option<NodeId>, offsets: &[u64]) -> Self {
-        Failure { kind, detected, node, died: None, offsets: offsets.to_vec(), is_doubted: false }
+        Failure { kind, detected, node, died: None, offsets: offsets.to_vec(), is_disputed: false }
     }
 }
 
@@ -142,7 +143,7 @@ impl RestartTracker {
         let scenario = &run.scenario;
         let mut requests = run.rebalance_times.clone();
         requests.cold_sort_by(|a, b| b.cmp(a));
-        let silence = scenario.cluster.heartbeat_timeout.max(scenario.network.patience);
+        let silence = scenario.cluster.heartbeat_timeout.max(scenario.network.tcp_timeout);
         RestartTracker {
             requests,
             partitions: run.log.partitions.len(),
@@ -161,7 +162,7 @@ impl RestartTracker {
 
     /// Whether a restart is due or in progress, or the sources are still catching up after one.
     pub(crate) fn is_recovering(&self) -> bool {
-        let is_due = self.failures.iter().any(|failure| !failure.is_doubted);
+        let is_due = self.failures.iter().any(|failure| !failure.is_disputed);
         !self.has_ended && (is_due || self.all.last().is_some_and(|last| !last.is_settled))
     }
 
@@ -259,7 +260,7 @@ impl RestartTracker {
             missing.retain(|node| *node != worker);
         }
         for failure in self.failures.iter_mut().filter(|failure| failure.node == Some(worker)) {
-            failure.is_doubted |= now.since(failure.detected) >= SETTLE_TIME;
+            failure.is_disputed |= now.since(failure.detected) >= SETTLE_TIME;
         }
     }
 
@@ -276,6 +277,9 @@ impl RestartTracker {
         }
     }
 
+    /// Infers why a generation is granted `now`, given the time `granted` of the previous grant.
+    /// Tries in order: an undisputed failure, a leader change, an operator request, more workers,
+    /// and load balancing.
     fn infer_cause(
         &mut self,
         now: Instant,
@@ -284,7 +288,7 @@ impl RestartTracker {
         workers: u16,
         highest_offsets: &[u64],
     ) -> RestartCause {
-        if let Some(failure) = self.failures.iter().find(|failure| !failure.is_doubted) {
+        if let Some(failure) = self.failures.iter().find(|failure| !failure.is_disputed) {
             return RestartCause::Failure(failure.clone());
         }
         let takeover = self.takeover.take().map(|(noticed, missing)| {
@@ -348,6 +352,7 @@ impl RestartTracker {
         self.all.last().is_some_and(|last| !last.is_running)
     }
 
+    /// Records a restart, the fault to blame for it, and the offsets that it must replay.
     fn add_restart(
         &mut self,
         now: Instant,
@@ -374,6 +379,8 @@ impl RestartTracker {
             }
         }
         let reached = reached.to_vec();
+        // The replay spans from the restored offsets to those reached at the failure, merged over
+        // all spouts of a partition.
         self.replayed = vec![0..0; self.partitions];
         for (index, (from, to)) in offsets.current.iter().zip(&reached).enumerate() {
             let range = &mut self.replayed[index % self.partitions];
@@ -458,6 +465,8 @@ impl Restart {
         self.replay_until.is_none() && self.has_restored()
     }
 
+    /// Returns when the restart began: at the fault or the death of the process if known, or else
+    /// at the detection. A planned restart begins at its grant.
     fn began(&self) -> Instant {
         let Some(failure) = self.failure() else { return self.granted };
         self.injected_at.max(failure.died).unwrap_or(failure.detected).max(self.previous_grant)
@@ -487,7 +496,7 @@ impl Restart {
             checkpoint: self.checkpoint.map(|id| id.0),
             began,
             detection: noticed.since(began),
-            decision: self.granted.since(noticed),
+            rescheduling: self.granted.since(noticed),
             restore: restored.since(self.granted),
             replay: replayed.min(limit).since(restored),
             interrupted: replayed.max(self.restored_at) > limit,

@@ -8,6 +8,7 @@ use crate::outcome::recording::{Bucket, TimeSeries};
 pub(crate) const SAMPLE_INTERVAL: Span = Span::millis(100);
 
 impl TimeSeries {
+    /// Maximum number of buckets. Beyond it, neighbouring buckets are merged.
     pub const MAX_BUCKETS: usize = 1_200;
 }
 
@@ -56,6 +57,7 @@ impl SeriesBuilder {
         self.current.1.add_times(latency.as_nanos(), outputs);
     }
 
+    /// Closes the current bucket, and merges neighbouring buckets once there are `MAX_BUCKETS`.
     fn close_bucket(&mut self) {
         let full = std::mem::take(&mut self.current);
         self.closed.push(full);

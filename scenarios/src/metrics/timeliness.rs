@@ -1,7 +1,7 @@
 //! Measures whether a run is as timely as the same job without faults.
 //!
-//! The run without faults records a [`Baseline`]. The run with faults compares
-//! three quantities with it, and stores only the intervals in which it was late:
+//! The run without faults records a [`Baseline`]. The run with faults compares three quantities
+//! with it, and stores only the intervals in which it was late:
 //!
 //! * the latency of each sink's outputs;
 //! * the time between two outputs, because outputs of timers have no record and so no latency;
@@ -11,8 +11,11 @@
 //! A latency is compared with the highest baseline latency of records that arrived at about the
 //! same time. So a load peak or a growing state elsewhere in the run does not hide a delay.
 //!
-//! The comparison can be deferred to the end of the run. The beginning of a baseline then gives two
-//! [`Bound`]s of the result, because the rest can only raise its maxima.
+//! The comparison can be deferred to the end of the run. A partial baseline then gives a lower and
+//! an upper [`Bound`] on the result, because running it further can only raise its maxima.
+//!
+//! A *neighbourhood* is the span within which arrivals count as simultaneous, and a *bucket* is a
+//! quarter of it.
 
 use std::sync::Arc;
 
@@ -29,19 +32,19 @@ pub(super) const RESOLUTION: Span = Span::millis(100);
 const NEIGHBOURHOOD: Span = Span::secs(10);
 /// Number of buckets of an [`Envelope`] per neighbourhood.
 const BUCKETS: u64 = 4;
-/// Number of neighbourhoods on time that show that a job has caught up for good.
+/// A job has caught up permanently once it has been on time for this many neighbourhoods.
 const NEIGHBOURHOODS_TO_SETTLE: u64 = 4;
-/// Multiple of the highest latency without faults that no noise explains.
+/// A latency above this multiple of the highest fault-free latency cannot be noise.
 const CLEAR_DELAY: u64 = 3;
 /// Number of events from which a deferred comparison takes too much memory.
 const MAX_DEFERRED: usize = 1 << 20;
 
-/// An assumption about the part of a baseline that has not run.
+/// An assumption about the part of a baseline that has not been simulated yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bound {
-    /// The rest takes no time.
+    /// The remaining part has zero latency.
     Strict,
-    /// The rest is so slow that nothing is late.
+    /// The remaining part is so slow that nothing counts as late.
     Lenient,
 }
 
@@ -161,7 +164,7 @@ pub(crate) struct Timeliness {
     pub(super) long_gaps: Vec<LongGap>,
     /// By bucket and sink: latency and arrival of the slowest output that was no repetition.
     slowest: SortedMap<(usize, u16), (Span, Instant)>,
-    /// Whether the planted mistake `delay-cut-short` is on.
+    /// Whether the planted bug `delay-cut-short` is on.
     pub(crate) cuts_delays_short: bool,
 }
 
@@ -236,7 +239,8 @@ impl Timeliness {
         }
     }
 
-    /// Starts to compare a run that has been its own baseline so far, or until it deferred.
+    /// Starts comparing the run with a baseline. Until now it was its own baseline, or deferred the
+    /// comparison.
     pub(crate) fn compare_with(&mut self, baseline: Baseline) {
         let deferred = self.deferred.take().unwrap_or_default();
         self.compare_events(baseline, &deferred);
@@ -265,7 +269,8 @@ impl Timeliness {
         self.deferred.as_ref().is_some_and(|deferred| deferred.len() >= MAX_DEFERRED)
     }
 
-    /// Returns the time for which a baseline must outlast a short recovery to determine it.
+    /// Returns how far a baseline must run past the end of a short recovery to determine its
+    /// length.
     pub(crate) fn lookahead(&self) -> Span {
         self.bucket_width * (2 * BUCKETS + 2)
     }
@@ -303,7 +308,7 @@ impl Timeliness {
         arrivals: impl Iterator<Item = Instant>,
         last_failure: Option<Instant>,
     ) {
-        // A record stands for the later ones of its bucket, whose delays lie within its own.
+        // One record represents the later ones in its bucket, whose delays lie within its own.
         let mut covered = Instant::ZERO..Instant::ZERO;
         for arrival in arrivals {
             if !covered.contains(&arrival) {
@@ -350,8 +355,8 @@ impl Timeliness {
         *slowest = (now.since(arrival), arrival).max(*slowest);
     }
 
-    /// Returns the time of a clearly late output whose delay by a fault lies in no recovery. Uses
-    /// none of the intervals from which recoveries are made.
+    /// Returns the time of an output that a fault clearly delayed, but that lies in no recovery. As
+    /// an independent check, this does not use the intervals from which recoveries are computed.
     pub(crate) fn uncovered_output(
         &self,
         recoveries: &[RecoveryFacts],
@@ -409,8 +414,11 @@ impl Timeliness {
             };
             self.long_gaps.push(LongGap { ended: now, excess, earliest_cause });
         }
+        // Check the time since the previous output, and then the latency of this one.
         let overdue = Overdue::detect(previous_output, now, max_gap + wait, wait);
-        overdue.into_iter().for_each(|late| late.add_to(&mut self.late_outputs));
+        if let Some(late) = overdue {
+            late.add_to(&mut self.late_outputs);
+        }
         let usual = arrival.zip(baseline.usual(&baseline.outputs[sink], bucket, wait));
         if let Some(late) =
             usual.and_then(|(arrival, usual)| Overdue::detect(arrival, now, usual, wait))

@@ -1,4 +1,4 @@
-//! The share of the time for which each resource is busy.
+//! Measures the share of time for which each resource is busy, to find the bottleneck.
 
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
@@ -12,6 +12,7 @@ const BUSY_PERCENT: u64 = 50;
 /// The busy times in one sample. Each sample must push all resources, in the same order.
 #[derive(Debug, Default)]
 pub(crate) struct BusyTimes {
+    /// Number of resources that were pushed or skipped so far.
     listed: usize,
     /// The resources that were busy, each with its position in the list.
     busy: Vec<(usize, Bottleneck, Span)>,

@@ -1,4 +1,8 @@
-//! Tracks whether a job does more than its routine. A rehearsal sees the same as a judged run.
+//! Tracks when a job last did real work, as opposed to heartbeats and empty checkpoints. This
+//! decides when quiet time can be skipped.
+//!
+//! The result does not depend on the checkers, so an unchecked preliminary run (a rehearsal) skips
+//! the same time.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_cluster::observation::Observation;
@@ -9,7 +13,7 @@ use stormglass_sim::time::Instant;
 pub(crate) struct Activity {
     /// Time of the last execution or output.
     pub(crate) stepped_at: Instant,
-    /// Time of that, or of later work that keeps a run from skipping.
+    /// Like `stepped_at`, but including other work that prevents skipping.
     pub(crate) worked_at: Instant,
     /// Time of the last commit of outputs.
     pub(crate) published_at: Option<Instant>,
@@ -17,7 +21,7 @@ pub(crate) struct Activity {
     pub(crate) disturbed_at: Instant,
     /// Number of checkpoints that have begun and completed since the last work.
     pub(crate) idle_checkpoints: u64,
-    /// First checkpoint that has begun since then.
+    /// First checkpoint that has begun since the last work.
     first_idle: Option<CheckpointId>,
     /// If snapshots are tracked: the tasks that have taken one since that checkpoint began.
     snapshots: Option<SortedSet<TaskId>>,
@@ -37,12 +41,16 @@ impl Activity {
     }
 
     pub(super) fn on_snapshot(&mut self, task: TaskId) {
-        self.snapshots.iter_mut().for_each(|tasks| _ = tasks.insert(task));
+        if let Some(tasks) = &mut self.snapshots {
+            _ = tasks.insert(task);
+        }
     }
 
     #[inline]
     pub(super) fn on_executed(&mut self, now: Instant, task: TaskId) {
         self.stepped_at = now;
+        // If the task has not taken its snapshot yet, the first idle checkpoint will cover this
+        // execution, so that checkpoint still counts as idle.
         match &self.snapshots {
             Some(tasks) if self.idle_checkpoints == 0 && !tasks.contains(&task) => {
                 self.worked_at = now
@@ -55,7 +63,9 @@ impl Activity {
         match *observation {
             Observation::CheckpointTriggered { checkpoint, .. } if self.first_idle.is_none() => {
                 self.first_idle = Some(checkpoint);
-                self.snapshots.iter_mut().for_each(SortedSet::clear);
+                if let Some(tasks) = &mut self.snapshots {
+                    tasks.clear();
+                }
             }
             Observation::CheckpointCompleted { checkpoint, kind, .. } if !kind.is_savepoint() => {
                 self.idle_checkpoints +=

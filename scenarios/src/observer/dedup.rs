@@ -63,6 +63,7 @@ impl DecisionDeduplicator {
     }
 }
 
+/// A sequence of batches whose positions only increase.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum BatchSeries {
     Partition(Partition, Generation),
@@ -82,6 +83,8 @@ pub(crate) struct BatchDeduplicator {
 }
 
 impl BatchDeduplicator {
+    /// Records an observation, and returns whether it reports an output that was reported before. A
+    /// broker reports the commit of a batch, and then each of its outputs.
     #[inline]
     pub(crate) fn is_repeat(&mut self, node: NodeId, observation: &Observation) -> bool {
         match *observation {

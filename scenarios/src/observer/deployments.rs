@@ -1,6 +1,7 @@
-//! The change from the observer of one deployment to that of the next.
+//! Transfers the observer's state from one deployment of a job to the next.
 //!
-//! Services outlive a deployment, and report its rows and transactions under its task numbers.
+//! Services outlive a deployment, and keep reporting its rows and transactions under its old task
+//! ids.
 
 use std::sync::Arc;
 
@@ -56,7 +57,7 @@ fn is_of_transaction(observation: &Observation) -> bool {
 }
 
 impl RunObserver {
-    /// Takes over the triggers, measurements, rows and knowledge of the deployment before.
+    /// Inherits the previous deployment's triggers, measurements, rows and checker state.
     pub(crate) fn succeed(&mut self, old: RunObserver, start: &Succession) {
         self.checkers.succeed(old.checkers, start);
         self.metrics.succeed(old.metrics, start.at);
@@ -79,7 +80,8 @@ impl RunObserver {
         storage_owner(self.earlier.iter().chain([&self.topology]).map(Arc::as_ref), storage)
     }
 
-    /// Replaces the id of a queue by that of its spout. Returns `None` if it has none.
+    /// Replaces the id of a queue with that of the spout that now reads it. Returns `None` if an
+    /// upgrade has removed that spout.
     pub(super) fn with_current_spout(&self, mut observation: Observation) -> Option<Observation> {
         if let Observation::Queue(
             QueueBrokerEvent::Returned { component, .. }
@@ -100,7 +102,8 @@ impl RunObserver {
         if self.earlier.is_empty() {
             return None;
         }
-        // Each deployment has its own sums.
+        // Each deployment has its own sums. Before this one has executed anything, a sum must be
+        // from the previous one.
         if matches!(observation, Observation::Aggregated { .. }) && self.last_executed.is_none() {
             return Some(self.earlier.len() - 1);
         }
@@ -108,8 +111,8 @@ impl RunObserver {
         (deployment < self.earlier.len()).then_some(deployment)
     }
 
-    /// Replaces a task of an earlier deployment by the one that has taken over from it. Returns
-    /// `None` if an upgrade has removed its component.
+    /// Replaces a task of an earlier deployment with its successor. Returns `None` if an upgrade
+    /// has removed its component.
     pub(crate) fn renumbered(&self, mut observation: Observation) -> Option<Observation> {
         if let Some(deployment) = self.earlier_deployment(&observation) {
             let (task, _) = client_of(&mut observation)?;
@@ -121,11 +124,15 @@ impl RunObserver {
         Some(observation)
     }
 
+    /// Handles an observation that a service reports about the earlier `deployment`. Its effects
+    /// are attributed to the task that has succeeded the original one.
     #[cold]
     pub(super) fn on_earlier(&mut self, deployment: usize, at: Stamp, old: &Observation) -> Watch {
         let Some(mut renumbered) = self.renumbered(*old) else { return Watch::Continue };
         self.count += 1;
-        self.buffered.iter_mut().for_each(|buffered| buffered.push((at, renumbered)));
+        if let Some(buffered) = &mut self.buffered {
+            buffered.push((at, renumbered));
+        }
         if !is_of_transaction(old) {
             return self.on_infrequent(at, &renumbered);
         }

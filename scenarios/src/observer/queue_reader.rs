@@ -36,6 +36,8 @@ impl QueueReader {
         }))
     }
 
+    /// Collects the tuples of a sink's batch that the queue has accepted, except duplicates and
+    /// those beyond the limit.
     pub(super) fn on_accepted(&mut self, now: Instant, message: &Message) {
         let Message::Service(request) = message else { return };
         let Some(SinkBatch { data, .. }) = request.body() else { return };

@@ -1,4 +1,8 @@
-//! Finds values that an aggregating sink cannot add. The sink and the oracle both count them as 0.
+//! Finds values that an aggregating sink cannot add.
+//!
+//! Such a sink sums the last field of its tuples by key. It counts a value that is not an integer
+//! as 0, and so does the oracle, which computes the expected output. Comparing the two would
+//! therefore not reveal the error.
 
 use stormglass_api::topology::{ComponentKind, Delivery, Topology};
 use stormglass_api::value::Value;
@@ -10,7 +14,7 @@ use crate::outcome::{CodeFailure, Why};
 /// Validates the values sent to aggregating sinks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SumValidator {
-    /// The first value that is neither an integer nor null.
+    /// The error for the first value that is neither an integer nor null.
     pub(crate) error: Option<Why>,
 }
 
@@ -29,11 +33,12 @@ impl SumValidator {
         if self.error.is_some() || !is_aggregating(&sink.kind) {
             return;
         }
-        self.error = data.batch.iter().find_map(|(head, values)| {
+        self.error = data.batch.iter().find_map(|(header, values)| {
             let value =
                 values.last().filter(|value| !matches!(value, Value::Int(_) | Value::Null))?;
-            let stream = &topology.component_of(data.from).streams[usize::from(head.stream.0)];
-            let (field, record) = (stream.fields.0.last()?, topology.record_name(head.root));
+            // The tuple's header identifies its stream and its root, the input record behind it.
+            let stream = &topology.component_of(data.from).streams[usize::from(header.stream.0)];
+            let (field, record) = (stream.fields.0.last()?, topology.record_name(header.root));
             let error = format!(
                 "it adds up the last field of each tuple, which must be an integer, but `{field}` \
                  is {value} for {record}; emit an integer there, such as cents"

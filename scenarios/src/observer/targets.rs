@@ -62,15 +62,18 @@ impl TargetResolver<'_> {
             Target::Reporter => context.reporter,
             Target::Other(role) => {
                 let reporter = context.reporter;
-                let own_role = reporter
+                let reporter_role = reporter
                     .and_then(|reporter| self.layout.role_of(reporter))
-                    .filter(|(found, _)| found == role);
-                let next = own_role.and_then(|(_, number)| self.layout.node(*role, number + 1));
+                    .filter(|(actual_role, _)| actual_role == role);
+                let next =
+                    reporter_role.and_then(|(_, number)| self.layout.node(*role, number + 1));
                 next.or_else(|| self.layout.node(*role, 1)).filter(|other| Some(*other) != reporter)
             }
         }
     }
 
+    /// Returns the process that currently plays a part in a protocol, such as the candidate or the
+    /// slowest task of a checkpoint.
     fn resolve_actor(&self, actor: Actor, context: TriggerContext) -> Option<NodeId> {
         let ProtocolTracker { checkpoints, transactions, generations, leadership } = self.protocols;
         let checkpoint = context

@@ -1,4 +1,8 @@
 //! Runtime state of triggers with conditions.
+//!
+//! A trigger says when a fault is injected. It is a chain of *stages*, each of which waits for the
+//! n-th occurrence of an event, or for a protocol to enter a phase. The fault fires when the last
+//! stage completes.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_format::scenario::{
@@ -68,7 +72,7 @@ impl ConditionalTrigger {
 
     /// Handles an observation. Returns the context for the fault if it completes the last stage.
     pub(crate) fn on_observation(&mut self, input: &TriggerInput<'_>) -> Option<TriggerContext> {
-        // Executions, input and output never change a phase.
+        // Tuple executions and I/O steps never change a phase.
         let keeps_phases =
             input.kind.is_some_and(|kind| kind == EventKind::Executed || kind.role().is_none());
         let stage = self.stages.last_mut()?;
@@ -143,6 +147,8 @@ impl TriggerStage {
         self.occurrences == self.awaited.nth
     }
 
+    /// Whether the event meets the stage's filters on time, checkpoint, generation, component,
+    /// reporter and phases.
     fn conditions_hold(&self, input: &TriggerInput<'_>) -> bool {
         let subject = &input.subject;
         let on = &self.awaited;
@@ -155,7 +161,10 @@ impl TriggerStage {
             && on.component.as_ref().is_none_or(|name| {
                 subject.task.is_some_and(|task| input.targets.is_task_of(task, name))
             })
-            && on.reporter.as_ref().is_none_or(|by| input.targets.matches(by, input.at.node))
+            && on
+                .reporter
+                .as_ref()
+                .is_none_or(|reporter| input.targets.matches(reporter, input.at.node))
             && ProtocolKind::ALL.iter().all(|protocol| self.matches_during(*protocol, input))
     }
 

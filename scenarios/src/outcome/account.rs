@@ -1,4 +1,5 @@
-//! The use of each task's time, and the identities that the measurements of a run satisfy.
+//! The time account, which shows how tasks spent their time, and the identities: consistency checks
+//! between a run's measurements.
 
 use std::ops::Index;
 
@@ -8,6 +9,7 @@ use stormglass_sim::units::Names;
 
 use super::instant;
 
+/// What a task spends its time on. Each moment belongs to exactly one category.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Names)]
 pub enum TimeUse {
     /// CPU time and blocking calls of tuples and timers.
@@ -21,6 +23,7 @@ pub enum TimeUse {
     Waiting,
     /// From a failure of the task, or of one that restarts with it, until they run again.
     Down,
+    /// Running, but without input to process.
     Idle,
 }
 
@@ -37,6 +40,7 @@ impl TaskTime {
     pub(crate) fn include(&mut self, other: &TaskTime) {
         self.0.iter_mut().zip(other.0).for_each(|(sum, time)| *sum += time);
     }
+    /// Returns the sum over all categories.
     pub fn total(&self) -> Span {
         self.0.iter().fold(Span::ZERO, |sum, time| sum + *time)
     }
@@ -44,6 +48,7 @@ impl TaskTime {
     pub fn ppm(&self, usage: TimeUse) -> u64 {
         share_ppm(self[usage], self.total())
     }
+    /// Returns the share of [`TimeUse::OVERHEAD`] in the total, in millionths.
     pub fn overhead_ppm(&self) -> u64 {
         TimeUse::OVERHEAD.iter().map(|usage| self.ppm(*usage)).sum()
     }
@@ -63,30 +68,39 @@ impl Serialize for TaskTime {
     }
 }
 
+/// How the tasks of one component spent their time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ComponentTime {
+    /// Name of the component.
     pub component: String,
+    /// The sum over its tasks.
     #[serde(flatten)]
     pub all: TaskTime,
+    /// Each task, in order.
     pub by_task: Vec<TaskTime>,
 }
 
-/// The time of all deployments. If faults come at a rate, only that in the fault phase.
+/// How all tasks spent their time, over all deployments. If faults occur at a rate, it covers only
+/// the fault phase.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TimeAccount {
+    /// Start of the covered period.
     #[serde(rename = "from_ns", serialize_with = "instant")]
     pub from: Instant,
+    /// End of the covered period.
     #[serde(rename = "until_ns", serialize_with = "instant")]
     pub until: Instant,
+    /// One entry per component.
     pub components: Vec<ComponentTime>,
 }
 
 impl TimeAccount {
+    /// Returns the length of the covered period.
     pub fn length(&self) -> Span {
         self.until.since(self.from)
     }
-    /// Returns the component with the highest overhead, which is that of the job. A mean over all
-    /// components would fall with each idle one that is added.
+    /// Returns the component with the highest overhead, which counts as the job's overhead. A mean
+    /// over all components would fall with every idle component that is added.
     pub fn costliest(&self) -> Option<&ComponentTime> {
         let components = self.components.iter();
         components.max_by_key(|time| (time.all.overhead_ppm(), time.all.ppm(TimeUse::NewWork)))
@@ -97,8 +111,8 @@ impl TimeAccount {
     }
 }
 
-/// A relation between two independent measurements. If one is broken, a number of the simulator is
-/// wrong. That says nothing about the job, and is no part of the verdict.
+/// A relation between two independent measurements. If one is violated, a number of the simulator
+/// is wrong. That says nothing about the job, and is no part of the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Names)]
 #[names(what = "an identity", plural = "identities")]
 pub enum Identity {
@@ -116,6 +130,7 @@ pub enum Identity {
     RecordsAddUp,
 }
 
+/// Returns `part` divided by `whole`, in millionths.
 pub(crate) fn share_ppm(part: Span, whole: Span) -> u64 {
     part.scale(1_000_000, whole.as_nanos().max(1)).as_nanos()
 }

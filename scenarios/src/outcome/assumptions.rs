@@ -1,4 +1,5 @@
-//! The parts of a job that a run takes on trust. Its claim is that of the weakest part.
+//! Assumptions: the parts of a job that a run did not test. The verdict holds only if these parts
+//! behave correctly.
 
 use serde::Serialize;
 
@@ -6,19 +7,52 @@ use serde::Serialize;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Assumed {
-    /// A stand-in has replayed the records of a source, so its own recovery has not run.
-    Source { source: String },
-    /// Only the input of a sink was judged. The reason is absent if a stand-in has taken its place.
-    Sink { sink: String, reason: Option<String> },
-    /// The run has a safer setting than the real job may have.
-    Setting { condition: String },
-    /// Without faults, `rows` of `all` wait for the final watermark, which the real job never gets.
-    EndOfInput { sink: String, rows: u64, all: u64 },
-    /// These parts of the rows of a sink follow the clock or chance, and were not compared.
-    Volatile { sink: String, parts: Vec<String> },
-    /// The rows of a sink differ from those without faults, for this legal cause. The claim is only
-    /// that each operator continues rightly from its checkpoint.
-    OpenRows { sink: String, cause: String },
-    /// No sink has got a row.
-    NoRows { remedy: String },
+    /// A stub supplied the source's records, so the real source's recovery was not tested.
+    Source {
+        /// Name of the source.
+        source: String,
+    },
+    /// Only the input of a sink was checked, not what the sink does with it.
+    Sink {
+        /// Name of the sink.
+        sink: String,
+        /// Why nothing more was checked; `None` if a stub replaced the sink.
+        reason: Option<String>,
+    },
+    /// The run used a safer setting than the real job may have.
+    Setting {
+        /// What must be true of the real job for the verdict to apply.
+        condition: String,
+    },
+    /// Even without faults, some rows are emitted only by the final watermark. The real job's input
+    /// never ends, so it never gets that watermark.
+    EndOfInput {
+        /// Name of the sink.
+        sink: String,
+        /// Number of rows that wait for the final watermark.
+        rows: u64,
+        /// Number of all rows of the sink.
+        all: u64,
+    },
+    /// Some fields of a sink's rows are nondeterministic, such as timestamps and random ids, and
+    /// were not compared.
+    Volatile {
+        /// Name of the sink.
+        sink: String,
+        /// Names of the fields that were left out.
+        parts: Vec<String>,
+    },
+    /// A sink's rows differ from those of the fault-free run, for a legitimate reason. The run
+    /// shows only that each operator resumes correctly from its checkpoint.
+    OpenRows {
+        /// Name of the sink.
+        sink: String,
+        /// Why the rows may differ.
+        cause: String,
+    },
+    /// No sink received a row.
+    NoRows {
+        /// Advice on how to get rows.
+        remedy: String,
+    },
 }

@@ -1,35 +1,49 @@
 //! The findings of a run. Checks only add to them, and the verdict is decided from them at the end.
+//!
+//! A *record outcome* says what became of some input records, for example that they were lost. It
+//! is *refused* if the scenario does not allow it. A run is *vacuous* if none of its planned faults
+//! took effect.
 
 use stormglass_sim::sorted::ColdSort;
 use stormglass_verdict::finding::{Finding, FindingTopology, Invariant, Violation};
 
-use super::{Cause, RunOutcome, Unjudged, Verdict, Why};
+use super::{Cause, InconclusiveReason, RunOutcome, Verdict, Why};
 
+/// The results of all checks that did not pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
+    /// The violated invariants. After [`Findings::decide`], causes come before their symptoms.
     pub violations: Vec<Violation>,
-    /// Reasons why the run cannot be judged, even if it has no violation.
-    pub doubts: Vec<Unjudged>,
-    /// Empty after the decision.
-    pub refused: Vec<RefusedFate>,
+    /// Reasons why the run is inconclusive, even if it has no violation.
+    pub inconclusive_reasons: Vec<InconclusiveReason>,
+    /// Record outcomes that nothing allows. [`Findings::decide`] turns each into a hazard or drops
+    /// it.
+    pub refused: Vec<RefusedOutcome>,
 }
 
-/// A fate that nothing accepts. It is a hazard, unless another finding can explain it.
+/// A record outcome that nothing accepts. It is a hazard, unless another finding can explain it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RefusedFate {
+pub struct RefusedOutcome {
+    /// The violation to report if nothing else explains the outcome.
     pub hazard: Violation,
+    /// Whether the input and the job alone determine the outcome, so that no inconclusive reason
+    /// can explain it.
     pub follows_from_input: bool,
+    /// Whether any input comes from the user's own files.
     pub has_own_data: bool,
 }
 
 impl Findings {
+    /// Whether nothing has been found.
     pub fn is_empty(&self) -> bool {
-        self.violations.is_empty() && self.doubts.is_empty() && self.refused.is_empty()
+        self.violations.is_empty()
+            && self.inconclusive_reasons.is_empty()
+            && self.refused.is_empty()
     }
 
-    /// Adds a doubt without proofs of lost data.
-    pub fn doubt(&mut self, cause: Cause, why: Why) {
-        self.doubts.push(Unjudged::new(cause, why));
+    /// Adds a reason for an inconclusive verdict, without proofs of lost data.
+    pub fn mark_inconclusive(&mut self, cause: Cause, why: Why) {
+        self.inconclusive_reasons.push(InconclusiveReason::new(cause, why));
     }
 
     /// Adds the decided findings of an upstream, earlier or submitted job.
@@ -39,48 +53,55 @@ impl Findings {
                 Finding::Submitted { .. } | Finding::NoCheckpoints { .. } => violation,
                 _ => job.attach(violation),
             };
-            // The rehearsal of an upstream job has found the same.
+            // The preliminary run of an upstream job may have reported the same violation.
             if !self.violations.contains(&violation) {
                 self.violations.push(violation);
             }
         }
-        for mut doubt in other.doubts {
-            doubt.job.get_or_insert_with(|| Box::new(job.clone()));
-            self.doubts.push(doubt);
+        for mut reason in other.inconclusive_reasons {
+            reason.job.get_or_insert_with(|| Box::new(job.clone()));
+            self.inconclusive_reasons.push(reason);
         }
     }
 
     /// Adds the findings of the same job without faults, which come before their symptoms.
-    pub fn adopt_fault_free(&mut self, Findings { mut violations, mut doubts, .. }: Findings) {
-        doubts.iter_mut().for_each(|doubt| doubt.is_fault_free = violations.is_empty());
+    pub fn adopt_fault_free(
+        &mut self,
+        Findings { mut violations, inconclusive_reasons: mut reasons, .. }: Findings,
+    ) {
+        reasons.iter_mut().for_each(|reason| reason.is_fault_free = violations.is_empty());
         violations
-            .retain(|new| self.violations.iter().all(|own| own.invariant() != new.invariant()));
+            .retain(|new| self.violations.iter().all(|known| known.invariant() != new.invariant()));
         self.violations.splice(0..0, violations);
-        self.doubts.splice(0..0, doubts);
+        self.inconclusive_reasons.splice(0..0, reasons);
     }
 
-    /// Removes the violations that a doubt voids, puts causes before their symptoms, and returns
-    /// the verdict.
+    /// Removes the violations that an inconclusive reason invalidates, sorts causes before their
+    /// symptoms, and returns the verdict.
     pub fn decide(&mut self) -> Verdict {
-        let Findings { violations, doubts, refused } = self;
-        let is_broken = violations.iter().any(|violation| Rank::of(violation) < Rank::Hazard);
-        for fate in refused.drain(..) {
-            let is_explained = is_broken || doubts.iter().any(|doubt| doubt.explains(&fate));
-            if !is_explained && violations.iter().all(|it| it.finding != fate.hazard.finding) {
-                violations.push(fate.hazard);
+        let Findings { violations, inconclusive_reasons: reasons, refused } = self;
+        let has_failed = violations.iter().any(|violation| Rank::of(violation) < Rank::Hazard);
+        for refusal in refused.drain(..) {
+            let is_explained = has_failed || reasons.iter().any(|reason| reason.explains(&refusal));
+            if !is_explained
+                && violations.iter().all(|violation| violation.finding != refusal.hazard.finding)
+            {
+                violations.push(refusal.hazard);
             }
         }
-        doubts.cold_sort_by_key(|doubt| {
-            let is_decisive = violations.iter().any(|violation| doubt.voids(violation));
-            (!is_decisive, doubt.cause != Cause::Overloaded, doubt.cause == Cause::Vacuous)
+        // The first reason is the main one: prefer one that invalidates a violation, then overload,
+        // and put a vacuous run last.
+        reasons.cold_sort_by_key(|reason| {
+            let is_decisive = violations.iter().any(|violation| reason.voids(violation));
+            (!is_decisive, reason.cause != Cause::Overloaded, reason.cause == Cause::Vacuous)
         });
-        violations.retain(|violation| !doubts.iter().any(|doubt| doubt.voids(violation)));
+        violations.retain(|violation| !reasons.iter().any(|reason| reason.voids(violation)));
         violations.cold_sort_by_key(Rank::of);
         let failures = violations.iter().map(|violation| match violation.invariant() {
             Invariant::Hazard => Verdict::Hazard,
-            _ => Verdict::Broken,
+            _ => Verdict::Failed,
         });
-        Verdict::of(failures.chain(doubts.iter().map(|_| Verdict::CouldNotJudge)))
+        Verdict::of(failures.chain(reasons.iter().map(|_| Verdict::Inconclusive)))
     }
 }
 
@@ -90,7 +111,7 @@ enum Rank {
     /// Code that does not repeat its results explains any other violation.
     Determinism,
     Safety,
-    /// A job also stands still if it waits for something that it has lost.
+    /// Ranks after safety, because a job also stalls if it waits for something that it has lost.
     Liveness,
     Hazard,
     Threshold,
@@ -108,18 +129,20 @@ impl Rank {
     }
 }
 
-impl Unjudged {
-    fn explains(&self, fate: &RefusedFate) -> bool {
+impl InconclusiveReason {
+    /// Whether this reason accounts for a refused record outcome, which is then not reported as a
+    /// hazard.
+    fn explains(&self, refusal: &RefusedOutcome) -> bool {
         match self.cause {
-            _ if fate.follows_from_input => false,
+            _ if refusal.follows_from_input => false,
             Cause::Vacuous | Cause::Undecided => matches!(self.why, Why::TimingDecides { .. }),
-            // The job stands still because of the loss.
-            Cause::OutOfBudget => !fate.has_own_data,
+            // The job stalls because of the loss.
+            Cause::OutOfBudget => !refusal.has_own_data,
             _ => true,
         }
     }
 
-    /// Whether this doubt removes the ground on which a violation was found.
+    /// Whether this reason invalidates a violation.
     fn voids(&self, violation: &Violation) -> bool {
         use Invariant::{ExpectedRows, Hazard, Threshold};
         let invariant = violation.invariant();
@@ -143,20 +166,24 @@ impl RunOutcome {
 
     /// Returns the verdict and its reason in a few words.
     pub fn summary(&self) -> String {
-        let label = self.verdict.label();
-        match (self.violations().first(), self.unjudged()) {
-            (Some(first), _) if self.verdict == Verdict::Broken => {
+        let label = self.verdict.name();
+        match (self.violations().first(), self.inconclusive_reason()) {
+            (Some(first), _) if self.verdict == Verdict::Failed => {
                 format!("{label} ({})", first.invariant())
             }
-            (_, Some(doubt)) => format!("{label} ({})", doubt.why.name()),
+            (_, Some(reason)) => format!("{label} ({})", reason.why.name()),
             _ => label.to_string(),
         }
     }
 
     /// Whether the run has no finding, except that no fault may have taken effect.
-    pub fn holds_or_is_vacuous(&self) -> bool {
+    pub fn passes_or_is_vacuous(&self) -> bool {
         self.violations().is_empty()
-            && self.findings.doubts.iter().all(|doubt| doubt.cause == Cause::Vacuous)
+            && self
+                .findings
+                .inconclusive_reasons
+                .iter()
+                .all(|reason| reason.cause == Cause::Vacuous)
     }
 
     /// Returns the violations, with causes before their symptoms.
@@ -164,8 +191,8 @@ impl RunOutcome {
         &self.findings.violations
     }
 
-    /// Returns the main reason if the run is not judged.
-    pub fn unjudged(&self) -> Option<&Unjudged> {
-        self.findings.doubts.first().filter(|_| self.violations().is_empty())
+    /// Returns the main reason if the run is inconclusive.
+    pub fn inconclusive_reason(&self) -> Option<&InconclusiveReason> {
+        self.findings.inconclusive_reasons.first().filter(|_| self.violations().is_empty())
     }
 }

@@ -1,4 +1,4 @@
-//! The facts about an overloaded job.
+//! Describes an overloaded job: its throughput, its bottleneck, and settings that fix it.
 
 use stormglass_verdict::bottleneck::Bottleneck;
 
@@ -13,18 +13,22 @@ pub struct Overload {
     pub exceeded: Vec<String>,
     /// Number of failovers after the last fault.
     pub restarts: u64,
+    /// The resource that limits the job, if one was found.
     pub bottleneck: Option<Bottleneck>,
     /// Settings, as `KEY=VALUE`, with which the same run has finished. Empty if none was found.
     pub remedy: Vec<String>,
 }
 
-/// The rates of a job that falls behind, in thousandths of real records per second.
+/// The throughput and input rate of a job that falls behind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Shortfall {
+    /// Highest throughput that the job sustains, in thousandths of real records per second.
     pub most: u64,
+    /// Input rate, in thousandths of real records per second.
     pub arrive: u64,
+    /// The resource that limits the job, if one was found.
     pub bottleneck: Option<Bottleneck>,
-    /// Whether the job has finished soon enough to hold with a warning.
+    /// Whether the job has finished soon enough to pass with a warning.
     pub is_tolerable: bool,
 }
 
@@ -33,6 +37,7 @@ impl Shortfall {
         Overload { shortfall: Some(self), bottleneck: self.bottleneck, ..Overload::default() }
     }
 
+    /// Returns this shortfall as the reason for an inconclusive verdict.
     pub fn why(self) -> Why {
         Why::Overloaded { what: Box::new(self.overload()) }
     }

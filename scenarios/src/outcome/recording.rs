@@ -11,6 +11,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::outcome::Quantiles;
 
+/// The recorded history of a run, from which plots and timelines are drawn.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RunHistory {
     /// Throughput, latency and lag from the start of the run to its end.
@@ -31,9 +32,11 @@ pub struct TimeSeries {
     /// Width of a bucket: 100 ms, 500 ms, 1 s, 5 s and so on, so that there are at most
     /// [`TimeSeries::MAX_BUCKETS`] of them.
     pub width: Span,
+    /// The buckets in chronological order. Bucket `i` starts at `i * width`.
     pub buckets: Vec<Bucket>,
 }
 
+/// The measurements of one time bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bucket {
     /// Records that arrived in the input log.
@@ -52,11 +55,16 @@ pub struct Bucket {
     pub lag: u64,
 }
 
+/// The timeline of one checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointHistory {
+    /// Id of the checkpoint.
     pub checkpoint: CheckpointId,
+    /// Whether it is a periodic checkpoint or a kind of savepoint.
     pub kind: CheckpointKind,
+    /// The generation in which it was triggered.
     pub generation: Generation,
+    /// Time at which the coordinator triggered it.
     pub triggered: Instant,
     /// Time and result of its end; `None` if it was still pending when the run ended.
     pub end: Option<(Instant, CheckpointEnd)>,
@@ -64,12 +72,15 @@ pub struct CheckpointHistory {
     pub parts: Vec<TaskCheckpointHistory>,
 }
 
+/// How a checkpoint ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckpointEnd {
+    /// All tasks acknowledged it, and the coordinator completed it.
     Completed {
         /// Logical size of its state in bytes.
         bytes: u64,
     },
+    /// It was aborted for this reason.
     Aborted(AbortReason),
 }
 
@@ -77,33 +88,43 @@ pub enum CheckpointEnd {
 /// is `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TaskCheckpointHistory {
+    /// The task that took these steps.
     pub task: TaskId,
     /// Start of alignment: the first of several barriers arrived.
     pub aligning: Option<Instant>,
+    /// Time at which the task took its snapshot.
     pub snapshot: Option<Instant>,
+    /// Time at which it had sent its barriers downstream.
     pub barriers_sent: Option<Instant>,
     /// Start of the upload to the durable store.
     pub uploading: Option<Instant>,
     /// Time at which the coordinator accepted the acknowledgement.
     pub acked: Option<Instant>,
+    /// Time at which it was notified of the checkpoint's completion.
     pub notified: Option<Instant>,
     /// Logical size of the snapshot in bytes.
     pub bytes: u64,
 }
 
+/// The start of one generation of the job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GenerationHistory {
+    /// Number of the generation.
     pub generation: Generation,
+    /// Time at which the coordinators decided to start it.
     pub granted: Instant,
     /// Time at which all tasks were running; `None` if that never happened.
     pub running: Option<Instant>,
+    /// The checkpoint that it restored; `None` if it restored none.
     pub restore: Option<CheckpointId>,
     /// Assignment of tasks to workers.
     pub tasks: Vec<(TaskId, NodeId)>,
 }
 
+/// The time for which one incarnation of a process was up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessLifetime {
+    /// The process.
     pub node: NodeId,
     /// Number of the incarnation, from 1.
     pub incarnation: u32,
@@ -114,11 +135,14 @@ pub struct ProcessLifetime {
     pub until: Option<Instant>,
 }
 
+/// The time for which a fault was active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultInterval {
     /// Number of the fault in the plan, from 1.
     pub fault: usize,
+    /// The target process.
     pub node: NodeId,
+    /// Time of injection.
     pub from: Instant,
     /// Planned end; equal to `from` for an instantaneous fault.
     pub until: Instant,

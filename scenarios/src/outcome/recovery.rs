@@ -15,11 +15,14 @@ use super::{instant, span};
 /// One restart: a generation after the first. Its phases follow one another from `began`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RestartFacts {
+    /// The generation that the restart started.
     pub generation: u32,
+    /// Why the job restarted.
     #[serde(flatten)]
     pub reason: RestartReason,
     /// The number of the fault that caused it, if one did.
     pub fault: Option<usize>,
+    /// Id of the restored checkpoint; `None` if none was restored.
     pub checkpoint: Option<u32>,
     /// Number of tasks that continued, if only some regions restarted.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -31,8 +34,8 @@ pub struct RestartFacts {
     #[serde(rename = "detection_ns", serialize_with = "span")]
     pub detection: Span,
     /// Time from detection until the new generation was granted.
-    #[serde(rename = "decision_ns", serialize_with = "span")]
-    pub decision: Span,
+    #[serde(rename = "rescheduling_ns", serialize_with = "span")]
+    pub rescheduling: Span,
     /// Time from the grant until the last task had restored its state.
     #[serde(rename = "restore_ns", serialize_with = "span")]
     pub restore: Span,
@@ -47,11 +50,11 @@ pub struct RestartFacts {
 impl RestartFacts {
     /// Returns the time at which the new generation was granted.
     pub fn decided(&self) -> Instant {
-        self.began + self.detection + self.decision
+        self.began + self.detection + self.rescheduling
     }
     /// Returns the time from the failure until all tasks had restored their state.
     pub fn downtime(&self) -> Span {
-        self.detection + self.decision + self.restore
+        self.detection + self.rescheduling + self.restore
     }
     /// Returns the time at which the replay ended.
     pub fn end(&self) -> Instant {
@@ -59,11 +62,14 @@ impl RestartFacts {
     }
 }
 
+/// Why a job restarted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestartReason {
+    /// The named worker was suspected to have failed, for this reason.
     Suspected(Name, Suspicion),
     /// More checkpoints failed than are tolerated, the last one for this reason.
     CheckpointFailed(AbortReason),
+    /// The checkpoint to restore had no intact copy of one of its files.
     CheckpointUnreadable,
     /// A new leading coordinator did not find the job running on all its workers.
     NewLeader,
@@ -78,6 +84,7 @@ pub enum RestartReason {
 }
 
 impl RestartReason {
+    /// Returns the name under which reports list the reason, such as `new-leader`.
     pub const fn name(&self) -> &'static str {
         match self {
             RestartReason::Suspected(_, why) => why.name(),
@@ -120,10 +127,11 @@ pub struct RecoveryFacts {
     /// Number of the fault that started the recovery; `None` if it started with a restart that no
     /// fault caused.
     pub fault: Option<usize>,
+    /// Time at which the recovery began. The stages follow from it without gaps.
     pub began: Instant,
     /// The generations that were started during it.
     pub generations: Vec<u32>,
-    /// Durations of detection, decision, restore, replay, catch-up and commit wait for each
+    /// Durations of detection, rescheduling, restore, replay, catch-up and commit wait for each
     /// restart, in chronological order and without gaps. A delay without a restart is an entry that
     /// has only the last two.
     pub stages: Vec<[Span; 6]>,
@@ -165,7 +173,7 @@ impl Serialize for RecoveryFacts {
         map.serialize_entry("generations", &self.generations)?;
         let names = [
             "detection_ns",
-            "decision_ns",
+            "rescheduling_ns",
             "restore_ns",
             "replay_ns",
             "catch_up_ns",
@@ -183,6 +191,7 @@ impl Serialize for RecoveryFacts {
 /// The recovery time of a run, which is that of its longest recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoveryTime {
+    /// The measurement was not requested.
     NotMeasured,
     /// No fault took effect, and the job did not fail.
     NoFaults,
@@ -193,6 +202,7 @@ pub enum RecoveryTime {
 }
 
 impl RecoveryTime {
+    /// Returns the time if it is [`RecoveryTime::Known`].
     pub const fn known(self) -> Option<Span> {
         match self {
             RecoveryTime::Known(time) => Some(time),
@@ -200,6 +210,7 @@ impl RecoveryTime {
         }
     }
 
+    /// Returns the reason if the time is [`RecoveryTime::Unknown`].
     pub const fn unknown(self) -> Option<UnknownRecovery> {
         match self {
             RecoveryTime::Unknown(why) => Some(why),

@@ -1,25 +1,31 @@
-//! The result of comparing each SQL sink with the meaning of its query.
+//! The result of comparing each SQL sink with the batch result of its query.
+//!
+//! A *cell* is one value of a result row. It is *open* if the query allows more than one value for
+//! it.
 
 use serde::{Serialize, Serializer};
-use stormglass_reference_sql::meaning::{QueryLosses, RowCounts};
+use stormglass_reference_sql::batch_result::{QueryLosses, RowCounts};
 pub use stormglass_reference_sql::run_oracle::deviations::{Deviation, DeviationCause};
 use stormglass_runner::difference::AnomalyCounts;
 use stormglass_verdict::checks::Skipped;
 
+/// The comparison of one SQL sink's table with the batch result of its query.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ResultFacts {
+    /// Name of the sink.
     pub sink: String,
     /// Number of cells that were compared, including the open ones.
     pub cells: u64,
     /// Number of cells for which the query allows more than one value.
     pub open_cells: u64,
-    /// The reason why the rows of some records were left out or open.
+    /// The reason why the rows of some records were left out, or allowed to have any value.
     #[serde(skip)]
     pub gap: Option<Skipped>,
-    /// Empty if a reader of the sink sees what the query means.
+    /// The differing rows, by cause. Empty if readers of the sink see the batch result.
     #[serde(rename = "differing_rows", serialize_with = "count_by_cause")]
     pub deviations: Vec<Deviation>,
-    /// `None` if the query was not evaluated.
+    /// What the query itself loses, for example by overflowing sums; `None` if it was not
+    /// evaluated.
     #[serde(skip)]
     pub(crate) losses: Option<QueryLosses>,
     /// The losses that the user's own data has without the generated tables.
@@ -28,9 +34,9 @@ pub struct ResultFacts {
     /// The table, if its query has open cells and a time to live.
     #[serde(skip)]
     pub(crate) open_table: Option<RowCounts>,
-    /// Set if a restart has skipped records.
+    /// Counts of missing, changed and repeated rows, if a restart has skipped records.
     #[serde(skip)]
-    pub(crate) damage: Option<AnomalyCounts>,
+    pub(crate) anomalies: Option<AnomalyCounts>,
 }
 
 fn count_by_cause<S: Serializer>(deviations: &[Deviation], to: S) -> Result<S::Ok, S::Error> {

@@ -2,7 +2,7 @@
 //!
 //! These are the rows that readers of the sink's target see, not those that the oracle computes: a
 //! row that was published twice appears twice. `recorder` collects them, with values from the
-//! `executed` tuples. A `filesystem` table shows them in `files`.
+//! `executed` tuples. `files` assigns the rows of a `filesystem` table to its files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,9 +32,11 @@ pub enum RowRecording {
     None,
     /// The first [`FIRST_ROWS`] of each sink.
     First,
+    /// All rows of each sink.
     All,
 }
 
+/// One change to a sink's table, as readers see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VisibleChange {
     /// Time at which it became visible. Changes from before a savepoint have the times of their own
@@ -45,6 +47,7 @@ pub struct VisibleChange {
     pub kind: RowKind,
     /// Fingerprint of the key, if the sink writes rows under keys.
     pub key: Option<u64>,
+    /// The row that is added, replaced or retracted.
     pub row: PublishedRow,
 }
 
@@ -59,8 +62,8 @@ pub struct SinkRows {
     pub changes: Vec<VisibleChange>,
     /// The visible files of a `filesystem` table, each with the time of its commit.
     pub files: Option<Vec<(Instant, VisibleFile)>>,
-    /// The rows that a reader gets from the table of a real connector. They count in place of the
-    /// sum of the changes.
+    /// The rows read back from the table that a real connector wrote. If set, they are used instead
+    /// of the table that `changes` add up to.
     pub read_back: Option<BTreeMap<PublishedRow, i64>>,
 }
 
@@ -68,14 +71,14 @@ impl SinkRows {
     /// Returns the changes as the keys and values of their records.
     ///
     /// # Errors
-    /// If the sink is no table of a script, or its format cannot encode a row.
+    /// If the sink is not a table of a SQL script, or its format cannot encode a row.
     pub fn encoded(&self, script: Option<&Script>) -> Result<SinkRows, String> {
         let mut rows = self.clone();
         let codec = script.and_then(|script| {
             let output = script.outputs().into_iter().find(|output| output.sink == rows.sink)?;
             script.codec(&output.target?.name)
         });
-        let codec = codec.ok_or("it is no table of a script")?;
+        let codec = codec.ok_or("it is not a table of a SQL script")?;
         rows.fields = RowField::of_records();
         let fields: Arc<[RowField]> = rows.fields.clone().into();
         let shown =

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use stormglass_api::topology::Topology;
-use stormglass_format::scenario::{HandOver, JobIdentity, StartFrom, StopMode};
+use stormglass_format::scenario::{JobIdentity, Redeployment, StartFrom, StopMode};
 use stormglass_sim::time::Instant;
 use stormglass_sim::units::Names;
 
@@ -11,12 +11,16 @@ use super::RunOutcome;
 /// One operation `upgrade`: the end of a deployment, and the start of the next.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct UpgradeFacts {
+    /// How the old job was stopped.
     pub stop: StopMode,
+    /// What the new job starts from.
     pub from: StartFrom,
+    /// Whether the new job keeps the old job's id.
     pub job_id: JobIdentity,
     /// Time from which the old job could not recover.
     #[serde(rename = "failed_ns", serialize_with = "super::optional_instant")]
     pub failed_at: Option<Instant>,
+    /// Time at which the old job had stopped.
     #[serde(rename = "stopped_ns", serialize_with = "super::instant")]
     pub stopped_at: Instant,
     /// Time at which the new job was submitted.
@@ -39,17 +43,22 @@ pub struct UpgradeFacts {
     pub records: u64,
     /// Number of records that were known as late when it ended.
     pub late: u64,
+    /// Number of restarts of the old job, not counting earlier deployments.
     pub restarts: u64,
+    /// Whether the new job could start.
     pub has_started: bool,
+    /// The effect of the upgrade on each state.
     pub states: Vec<UpgradedState>,
 }
 
 /// One state of the old or of the new job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct UpgradedState {
+    /// Name of the component that has the state.
     pub component: String,
     /// Name of the state; `offsets` for a spout, and `outputs` for a sink.
     pub state: String,
+    /// What the upgrade did to the state.
     pub effect: UpgradeEffect,
     /// Details; empty for a state that is kept.
     pub reason: String,
@@ -78,9 +87,9 @@ pub enum UpgradeEffect {
     /// Restored, and updated again by replayed records.
     #[name = "counted twice"]
     CountedTwice,
-    /// Restored, and read with another meaning.
+    /// Restored, but interpreted with a different meaning.
     Mixed,
-    /// Restored, and not used by a jar that may ask for it with other input.
+    /// Restored, but never accessed by the jar, which might access it with other input.
     Unknown,
     /// Set back to an earlier position, from which it catches up.
     Rewound,
@@ -93,7 +102,12 @@ pub enum UpgradeEffect {
 
 impl UpgradeFacts {
     /// Returns the facts about an old job with this outcome, before a new one starts.
-    pub(crate) fn new(how: HandOver, stopped_at: Instant, at: Instant, old: &RunOutcome) -> Self {
+    pub(crate) fn new(
+        how: Redeployment,
+        stopped_at: Instant,
+        at: Instant,
+        old: &RunOutcome,
+    ) -> Self {
         let before = |count: fn(&UpgradeFacts) -> u64| old.upgrades.iter().map(count).sum::<u64>();
         UpgradeFacts {
             stop: how.stop,
@@ -132,11 +146,12 @@ impl UpgradedState {
 
 impl UpgradeEffect {
     /// Whether results are wrong without any error.
-    pub const fn is_damage(self) -> bool {
+    pub const fn is_anomaly(self) -> bool {
         use UpgradeEffect::{CountedTwice, EndedEarly, Lost, Mixed, Repeated, Replayed};
         matches!(self, Lost | Replayed | CountedTwice | Mixed | Repeated | EndedEarly)
     }
 
+    /// Whether the new job cannot start, at submission or when its tasks restore.
     pub const fn is_refusal(self) -> bool {
         matches!(self, UpgradeEffect::RefusedAtSubmission | UpgradeEffect::RefusedAtTaskStart)
     }

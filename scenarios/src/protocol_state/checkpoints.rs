@@ -1,4 +1,8 @@
 //! Progress of pending checkpoints, per task.
+//!
+//! Fault triggers use it to tell which phase a checkpoint is in, and fault targets to find tasks
+//! such as the slowest one. It can also record the timeline of every checkpoint. A `Cut`
+//! observation is a task's snapshot.
 
 use std::collections::VecDeque;
 
@@ -186,6 +190,7 @@ impl CheckpointTracker {
         self.recent.iter_mut().rev().find(|tracked| tracked.checkpoint == checkpoint)
     }
 
+    /// Moves a task forward to the step `to` of a checkpoint, unless it is already there or beyond.
     fn advance(&mut self, checkpoint: CheckpointId, task: TaskId, to: SnapshotProgress) {
         let index = task.index();
         let Some(tracked) = self.find(checkpoint) else { return };
@@ -339,10 +344,10 @@ impl Recording {
         task: TaskId,
     ) -> Option<&mut TaskCheckpointHistory> {
         let parts = &mut self.find(checkpoint)?.parts;
-        let slot = parts.binary_search_by_key(&task, |part| part.task).unwrap_or_else(|slot| {
-            parts.insert(slot, TaskCheckpointHistory { task, ..Default::default() });
-            slot
+        let index = parts.binary_search_by_key(&task, |part| part.task).unwrap_or_else(|index| {
+            parts.insert(index, TaskCheckpointHistory { task, ..Default::default() });
+            index
         });
-        Some(&mut parts[slot])
+        Some(&mut parts[index])
     }
 }

@@ -1,4 +1,7 @@
 //! Tracks the generations of the job, from a failure until the next generation runs.
+//!
+//! A *generation* is one assignment of tasks to workers, which the coordinator *grants*. A *spared*
+//! task keeps running through a partial failover, and so keeps its older generation.
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_api::topology::Topology;
@@ -90,7 +93,9 @@ impl GenerationTracker {
             Observation::Spared { .. } => self.spared.on_observation(observation),
             Observation::Assigned { generation, task, node } => {
                 let last = self.history.last_mut().filter(|last| last.generation == generation);
-                last.into_iter().for_each(|last| last.tasks.push((task, node)));
+                if let Some(last) = last {
+                    last.tasks.push((task, node));
+                }
                 self.workers[task.index()] = Some(node);
             }
             Observation::Restored { task, generation, .. } if generation == self.generation => {
@@ -131,6 +136,8 @@ impl GenerationTracker {
         }
     }
 
+    /// Records for how long a fault silences a worker that has tasks. Until then, or until the
+    /// failure is detected, the job is in the phase `Detection`.
     pub(crate) fn on_fault(&mut self, now: Instant, fault: &Fault) {
         let (node, machine, until) = match fault {
             Fault::Crash { node } => (Some(*node), node.machine, Instant::FAR),
@@ -153,7 +160,7 @@ impl GenerationTracker {
     pub(crate) fn phase(&self, now: Instant) -> Phase {
         match (self.state, self.cause) {
             (JobState::Ended, _) => Phase::JobEnded,
-            (JobState::Failed { .. } | JobState::Delayed, _) => Phase::Decision,
+            (JobState::Failed { .. } | JobState::Delayed, _) => Phase::Rescheduling,
             (JobState::Starting, GenerationCause::First) => Phase::Deployment,
             (JobState::Starting, GenerationCause::Failure) => Phase::Restore,
             (JobState::Starting, GenerationCause::Planned) => Phase::Rescale,

@@ -1,4 +1,7 @@
 //! Tracks the leader of the coordinators, and elections.
+//!
+//! An elected leader is *serving* once it has applied all entries of earlier terms, which it
+//! reports as `Observation::Leads`.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::raft::{Index, RaftPoint, ReplicaId, Term};

@@ -1,7 +1,8 @@
 //! Models which completed checkpoints a job can restore. Checkers and metrics store a value for
 //! each.
 //!
-//! The rule is that of Flink's `CheckpointSubsumeHelper`. The engine has a separate implementation.
+//! The rule is that of `CheckpointSubsumeHelper` in Flink 1.20. The engine has a separate
+//! implementation.
 
 use stormglass_api::ids::CheckpointId;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
@@ -23,10 +24,15 @@ impl<T> Retention<T> {
     /// Adds a completed checkpoint and drops the oldest ones beyond the limit. Never drops the
     /// newest, or the latest that is not a savepoint.
     pub(crate) fn push(&mut self, checkpoint: CheckpointId, kind: CheckpointKind, value: T) {
-        self.retained.extend(kind.is_recovery_point().then_some((checkpoint, kind, value)));
+        if kind.is_recovery_point() {
+            self.retained.push((checkpoint, kind, value));
+        }
         while self.retained.len() > self.limit {
-            let base = self.retained.iter().rposition(|(_, kind, _)| !kind.is_savepoint());
-            let Some(oldest) = (0..self.retained.len() - 1).find(|at| Some(*at) != base) else {
+            let last_checkpoint =
+                self.retained.iter().rposition(|(_, kind, _)| !kind.is_savepoint());
+            let Some(oldest) =
+                (0..self.retained.len() - 1).find(|index| Some(*index) != last_checkpoint)
+            else {
                 break;
             };
             self.retained.remove(oldest);
@@ -41,7 +47,8 @@ impl<T> Retention<T> {
         self.retained.iter().find(|(id, ..)| *id == checkpoint).map(|(.., value)| value)
     }
 
-    /// Returns the oldest checkpoint, once no savepoint of an earlier run can be retained.
+    /// Returns the oldest checkpoint, but only if the list is full. Until then, the job may also
+    /// retain an older savepoint of an earlier run.
     pub(crate) fn oldest_if_full(&self) -> Option<CheckpointId> {
         self.retained.first().filter(|_| self.retained.len() >= self.limit).map(|(id, ..)| *id)
     }

@@ -1,4 +1,8 @@
-//! The outputs of sink transactions that are not visible yet.
+//! Buffers the outputs of sink transactions until they are committed.
+//!
+//! An output is *staged* when the sink system has stored it in a transaction that is not committed
+//! yet. A transaction is committed as a whole (`CommitNumber::WHOLE`), or in parts by numbered
+//! commits.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +10,7 @@ use stormglass_api::ids::CommitNumber;
 use stormglass_cluster::observation::Observation;
 use stormglass_reference::expected_outputs::{SinkOutput, TransactionKey};
 
-/// `T` is what its owner keeps of an output.
+/// Staged outputs by transaction. `T` is the part of an output that the user of the buffer keeps.
 #[derive(Clone, Debug)]
 pub(crate) struct StagedOutputs<T>(Vec<(TransactionKey, Vec<T>)>);
 
@@ -41,7 +45,7 @@ impl<T: Copy + Ord> StagedOutputs<T> {
     }
 
     /// Keeps only the last `records` outputs of a transaction. Earlier ones were staged at a
-    /// receiver that crashed, and have been staged again.
+    /// sink system that crashed, and have been staged again.
     pub(crate) fn seal(&mut self, key: TransactionKey, records: u32) {
         if let Some(outputs) = self.outputs_of(key) {
             outputs.drain(..outputs.len().saturating_sub(records as usize));
@@ -53,12 +57,12 @@ impl<T: Copy + Ord> StagedOutputs<T> {
     }
 
     pub(crate) fn take(&mut self, key: TransactionKey) -> Option<Vec<T>> {
-        let at = self.0.iter().position(|(other, _)| *other == key)?;
-        Some(self.0.swap_remove(at).1)
+        let index = self.0.iter().position(|(other, _)| *other == key)?;
+        Some(self.0.swap_remove(index).1)
     }
 
-    /// Removes the outputs that a commit publishes. A numbered commit has staged its `records`
-    /// outputs last, and may have staged them earlier, too.
+    /// Removes the outputs that a commit publishes. For a numbered commit, these are the last
+    /// `records` staged outputs. Earlier copies of them may have been staged too.
     pub(crate) fn take_part(
         &mut self,
         key: TransactionKey,
@@ -70,6 +74,7 @@ impl<T: Copy + Ord> StagedOutputs<T> {
             return Some(staged);
         }
         let part = staged.split_off(staged.len().saturating_sub(records as usize));
+        // For each published output, also remove one earlier copy of it, if there is one.
         let mut copies: BTreeMap<T, u32> = BTreeMap::new();
         part.iter().for_each(|output| *copies.entry(*output).or_default() += 1);
         staged.retain(|output| {

@@ -187,7 +187,7 @@ fn sinks_are_between_pre_commit_and_commit() {
     assert_eq!(
         at(tracker.observe(pre(6, 1))),
         Phase::Committing,
-        "a restarted receiver says it again"
+        "a restarted sink system says it again"
     );
     assert_eq!(at(tracker.observe(published(5, 1))), Phase::Committing);
     assert_eq!(at(tracker.observe(published(6, 1))), Phase::PreCommitted);
@@ -206,7 +206,7 @@ fn an_outage_goes_through_its_phases() {
     assert_eq!(tracker.generations.restoring_task(), None, "it runs");
     tracker.on_fault(Instant::ZERO, &Fault::Crash { node: worker(3) });
     assert_eq!(at(&tracker), Phase::Detection);
-    assert_eq!(at(tracker.suspect(3)), Phase::Decision);
+    assert_eq!(at(tracker.suspect(3)), Phase::Rescheduling);
     assert_eq!(at(tracker.grant(2)), Phase::Restore);
     assert_eq!(at(tracker.run(1)), Phase::Restore, "an older generation runs");
     tracker.restored(1, 2).restored(2, 1).restored(3, 2);
@@ -215,7 +215,7 @@ fn an_outage_goes_through_its_phases() {
         Some(TaskId(2)),
         "that was an older generation's"
     );
-    assert_eq!(at(tracker.suspect(2)), Phase::Decision);
+    assert_eq!(at(tracker.suspect(2)), Phase::Rescheduling);
     assert_eq!(at(tracker.grant(3)), Phase::Restore);
     (1..=TASKS).for_each(|task| _ = tracker.restored(task, 3));
     assert_eq!(tracker.generations.restoring_task(), Some(TaskId(TASKS)), "it was the last");
@@ -236,8 +236,7 @@ fn an_outage_goes_through_its_phases() {
 
 #[test]
 fn detection_lasts_while_a_fault_silences_a_worker() {
-    let lasting = Span::secs(2);
-    let duration = lasting;
+    let duration = Span::secs(2);
     let pause = |node| Fault::Pause { node, duration };
     let machine = worker(2).machine;
     let slow = Fault::SlowDisk { machine, factor: 10, duration };
@@ -256,7 +255,7 @@ fn detection_lasts_while_a_fault_silences_a_worker() {
         let mut tracker = tracker();
         tracker.grant(1).run(1).on_fault(Instant::ZERO, &fault);
         assert_eq!(tracker.phase_of(ProtocolKind::Recovery), now, "{fault:?}");
-        let healed = tracker.phases(Instant::ZERO + lasting, None);
+        let healed = tracker.phases(Instant::ZERO + duration, None);
         assert_eq!(healed.phase_of(ProtocolKind::Recovery), later, "{fault:?}");
     }
 }

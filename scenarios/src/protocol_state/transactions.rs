@@ -1,4 +1,8 @@
 //! Tracks sink transactions that are not visible yet, and their records.
+//!
+//! A transaction is identified by its task, its generation and the checkpoint that ends it. Its
+//! outputs are *staged* (stored but invisible), then pre-committed, and finally *published*
+//! (committed), either as a whole or in parts by numbered commits.
 
 use std::collections::BTreeSet;
 
@@ -74,10 +78,12 @@ impl TransactionTracker {
 
     /// Removes a pre-committed transaction. Returns whether its checkpoint was complete.
     fn remove_pre_committed(&mut self, key: TransactionKey) -> bool {
-        let at = self.pre_committed.iter().position(|(other, _)| *other == key);
-        at.is_some_and(|at| self.pre_committed.remove(at).1)
+        let index = self.pre_committed.iter().position(|(other, _)| *other == key);
+        index.is_some_and(|index| self.pre_committed.remove(index).1)
     }
 
+    /// Sets `visible` to the records of a numbered commit, or clears it if the report is a
+    /// repetition.
     fn on_part_published(&mut self, key: TransactionKey, records: u32, commit: CommitNumber) {
         self.visible.clear();
         let Some(part) = self.staged.take_part(key, records, commit) else { return };
@@ -89,6 +95,8 @@ impl TransactionTracker {
         }
     }
 
+    /// Sets `visible` to the records of a whole transaction, or clears it if the report is a
+    /// repetition.
     fn on_published(&mut self, key: TransactionKey) {
         self.visible = self.staged.take(key).unwrap_or_default();
         match self.last_published.iter_mut().find(|(task, ..)| *task == key.0) {

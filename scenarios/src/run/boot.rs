@@ -40,7 +40,7 @@ const REGISTERS: u16 = 4;
 /// Maximum pause of a client between two operations.
 const CLIENT_PAUSE: Span = Span::millis(200);
 
-/// The place of a deployment in the life of its job.
+/// What distinguishes one deployment of a job from the others.
 pub(crate) struct DeploymentSetup {
     pub origin: Option<Arc<InitialSavepoint>>,
     pub deployments: Deployments,
@@ -126,19 +126,23 @@ pub(crate) fn boot<W: Watcher<Node>>(
         let coordinator = Coordinator::new(Arc::clone(&cluster));
         world.boot(node, Node::Coordinator(Box::new(coordinator)));
     }
-    for &node in cluster.stores.iter().filter(|_| is_first) {
-        world.boot(node, Node::Store(Box::new(Store::new(Arc::clone(&cluster)))));
+    if is_first {
+        for &node in cluster.stores.iter() {
+            world.boot(node, Node::Store(Box::new(Store::new(Arc::clone(&cluster)))));
+        }
     }
-    for (service, nodes) in (0..).map(ServiceId).zip(&cluster.services).filter(|_| is_first) {
-        for (member, &node) in (0..).zip(nodes) {
-            let (cluster, seed) = (&cluster, plan.seed);
-            let setup = ServiceSetup { cluster, service, member, input: log, seed };
-            let mut process = setup.binding().connector().process(&setup);
-            let directory = layout.directory_of(node);
-            if !directory.is_empty() {
-                process = Box::new(InDirectory { directory: directory.into(), process });
+    if is_first {
+        for (service, nodes) in (0..).map(ServiceId).zip(&cluster.services) {
+            for (member, &node) in (0..).zip(nodes) {
+                let (cluster, seed) = (&cluster, plan.seed);
+                let setup = ServiceSetup { cluster, service, member, input: log, seed };
+                let mut process = setup.binding().connector().process(&setup);
+                let directory = layout.directory_of(node);
+                if !directory.is_empty() {
+                    process = Box::new(InDirectory { directory: directory.into(), process });
+                }
+                world.boot(node, Node::Service(process));
             }
-            world.boot(node, Node::Service(process));
         }
     }
     for (number, node) in (1..).zip(layout.nodes(Role::Supervisor)) {
@@ -148,13 +152,21 @@ pub(crate) fn boot<W: Watcher<Node>>(
         let supervisor = Supervisor::new(Arc::clone(&cluster), begins);
         world.boot(node, Node::Supervisor(supervisor));
     }
-    for (index, node) in (0..).zip(layout.nodes(Role::Writer)).filter(|_| is_first) {
-        let (cluster, place) = (Arc::clone(&cluster), (index, scenario.cluster.writers));
-        let topics = scenario.topic_places().filter(|place| place.medium == Some(Medium::Topic));
-        let partitions = topics.flat_map(|topic| topic.partitions).map(Partition).collect();
-        let writer =
-            FileWriter::new(cluster, partitions, scenario.cluster.settings_of(Role::Broker), place);
-        world.boot(node, Node::Service(Box::new(writer)));
+    if is_first {
+        // Writers append the input records to the files that the job reads.
+        for (index, node) in (0..).zip(layout.nodes(Role::Writer)) {
+            let (cluster, place) = (Arc::clone(&cluster), (index, scenario.cluster.writers));
+            let topics =
+                scenario.topic_places().filter(|place| place.medium == Some(Medium::Topic));
+            let partitions = topics.flat_map(|topic| topic.partitions).map(Partition).collect();
+            let writer = FileWriter::new(
+                cluster,
+                partitions,
+                scenario.cluster.settings_of(Role::Broker),
+                place,
+            );
+            world.boot(node, Node::Service(Box::new(writer)));
+        }
     }
     let until = Instant::ZERO + records::duration(log).max(layout.topic_duration);
     for (number, node) in (1..).zip(layout.iter_nodes(Role::Client)) {
@@ -196,6 +208,7 @@ fn input_files(
     placed
 }
 
+/// Returns the simulator's network parameters for a scenario.
 pub fn network_spec(scenario: &Scenario) -> NetworkSpec {
     let network = &scenario.network;
     let (_, send_buffer) = scenario.simulated_packets();
@@ -204,7 +217,7 @@ pub fn network_spec(scenario: &Scenario) -> NetworkSpec {
         between_zones: network.between_zones,
         loss_ppm: network.loss.0,
         duplicate_ppm: network.duplicate.0,
-        ack_timeout: network.patience,
+        ack_timeout: network.tcp_timeout,
         keepalive: Some(network.keepalive),
         send_buffer: send_buffer.0,
         ..NetworkSpec::default()

@@ -1,4 +1,8 @@
-//! The simulated cluster of one topology, on which all other parts of a run work.
+//! The simulated cluster of one topology: the world, its layout and its setup. All other parts of
+//! the driver operate on it.
+//!
+//! The *world* is the simulator with all machines and processes, the *layout* gives each process
+//! its role and name, and the *setup* holds the job, its input and its fault plan.
 
 use std::sync::Arc;
 
@@ -28,10 +32,10 @@ use crate::outcome::rows::SinkRows;
 use crate::run::boot::{self, DeploymentSetup, network_spec};
 use crate::trace::recorder::TraceRecorder;
 
-/// The reason why a job is in a world.
+/// The role of a job among the jobs that share a world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JobRole {
-    /// The job of the scenario, whose cluster has the world.
+    /// The scenario's own job, whose cluster owns the world.
     First,
     /// Publishes the input of the job before it.
     Upstream,
@@ -59,6 +63,7 @@ impl ProcessFile {
 pub(super) struct SimulatedCluster {
     /// The plan has the job's own faults, and then those of the other jobs.
     pub setup: Arc<Setup>,
+    /// Number of faults at the start of the plan that belong to this job.
     pub own_faults: usize,
     /// Name of the scenario of each fault of another job.
     pub fault_owners: Vec<String>,
@@ -119,7 +124,8 @@ impl SimulatedCluster {
         boot::boot(layout, scenario, topology, &own_input(setup, layout), plan, deployment, world);
     }
 
-    /// Watches the next deployment from now on.
+    /// Switches to the next deployment's setup and a new observer, which inherits the old one's
+    /// knowledge.
     pub(super) fn replace_job(&mut self, setup: Setup) {
         let new = new_observer(&setup, &self.layout, self.role, self.own_faults);
         let old = std::mem::replace(self.world.watcher_mut(), new);
@@ -166,8 +172,8 @@ impl SimulatedCluster {
         self.recorded_turnover = turnover;
         let now = self.world.now();
         let liveness = |node| (node, self.world.incarnation(node), self.world.is_up(node));
-        let own = self.world.nodes().filter(|node| self.layout.contains(*node));
-        let seen: Vec<_> = own.map(liveness).collect();
+        let job_nodes = self.world.nodes().filter(|node| self.layout.contains(*node));
+        let seen: Vec<_> = job_nodes.map(liveness).collect();
         let recorder = self.world.watcher_mut().metrics.recorder.as_mut();
         let recorder = recorder.expect("it has just been there");
         for (node, incarnation, up) in seen {
@@ -197,8 +203,9 @@ impl SimulatedCluster {
         self.world.watcher_mut().trace = Some(trace);
     }
 
-    /// Returns one machine for each reading of the clocks by which records arrive: those of
-    /// services, and those of workers if these read or generate records themselves.
+    /// Returns one machine per distinct reading among the clocks that decide when records arrive.
+    /// These are the clocks of services, and of workers if they read or generate records
+    /// themselves.
     pub(super) fn input_clocks(&self) -> SortedMap<(Instant, i32), MachineId> {
         let SimulatedCluster { world, layout, setup, .. } = self;
         let mut media = setup.scenario.topic_places().map(|place| place.medium);
@@ -283,6 +290,8 @@ impl SimulatedCluster {
     }
 }
 
+/// Creates the observer of a job, with the recorders that the setup requests and the state of its
+/// savepoint.
 fn new_observer(
     setup: &Setup,
     layout: &ClusterLayout,
@@ -290,7 +299,7 @@ fn new_observer(
     own_faults: usize,
 ) -> RunObserver {
     let duration = setup.input_duration();
-    let Between { min, max } = setup.scenario.storm(duration);
+    let Between { min, max } = setup.scenario.fault_phase(duration);
     let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
     let Setup { scenario, topology, log, plan, bugs, record, savepoint, .. } = setup;
     let planted = (!bugs.is_empty()).then(|| Arc::new(topology.with_planted_bugs(bugs)));
@@ -299,7 +308,7 @@ fn new_observer(
     description.uncompacted.clone_from(&setup.published);
     let faults = &plan.faults[..own_faults];
     let mut observer = RunObserver::new(&description, layout, faults, fault_phase);
-    observer.is_judging = !setup.lacks_input();
+    observer.is_checking = !setup.lacks_input();
     observer.control_events = record.control_events.then(Vec::new);
     observer.rows = setup.row_recorder(
         layout.shared_topics.published.map(|join| topology.component(join.sink).name.as_str()),
@@ -307,7 +316,7 @@ fn new_observer(
     if record.history {
         observer.start_recording(record.brief_history);
     }
-    if record.trace && matches!(role, JobRole::First) && observer.is_judging {
+    if record.trace && matches!(role, JobRole::First) && observer.is_checking {
         let recorder = TraceRecorder::new(
             topology,
             log,
@@ -325,8 +334,8 @@ fn new_observer(
         observer.checkers.audit.auditor.inherit(&savepoint.auditor);
         observer.metrics.inherit(savepoint.checkpoint(), snapshot.spout_positions());
     }
-    if record.hard_inputs {
-        observer.checkers.audit.auditor.count_hard_inputs();
+    if record.edge_cases {
+        observer.checkers.audit.auditor.count_edge_cases();
     }
     observer
 }

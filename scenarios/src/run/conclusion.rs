@@ -15,18 +15,21 @@ use stormglass_verdict::pending::{Pending, UnfinishedRun};
 use super::cluster::{JobRole, SimulatedCluster};
 use super::host::EndedRun;
 use super::inspect::{self, load, loss_proofs};
-use super::savepoint::hand_over;
+use super::reference_runs::baseline;
+use super::savepoint::redeploy;
 use super::setup::Setup;
 use super::topology_run::{Backlog, TopologyRun};
-use super::twins::baseline;
-use super::{fates, sink_rows, warnings};
+use super::{record_accounting, sink_rows, warnings};
 use crate::outcome::account::Identity;
 use crate::outcome::journal::Journals;
 use crate::outcome::results::ResultFacts;
 use crate::outcome::rows::RowRecording;
-use crate::outcome::{Cause, Findings, InputFacts, RunOutcome, Shortfall, Unjudged, Verdict, Why};
+use crate::outcome::{
+    Cause, Findings, InconclusiveReason, InputFacts, RunOutcome, Shortfall, Verdict, Why,
+};
 
-/// Judges a run that has ended. `without_expiry` repeats it with no time to live, if it can.
+/// Checks a run that has ended. `without_expiry` repeats the run with state TTL disabled, if that
+/// is possible.
 pub(super) fn final_checks(
     run: &mut TopologyRun,
     without_expiry: &dyn Fn() -> Vec<ResultFacts>,
@@ -34,7 +37,7 @@ pub(super) fn final_checks(
     if run.cluster.setup.cannot_start() {
         return outcome(run, Vec::new(), None);
     }
-    if run.is_input_broken() {
+    if run.has_lost_input() {
         let violations = run.cluster.world.watcher().checkers.violations().to_vec();
         return outcome(run, violations, None);
     }
@@ -43,13 +46,13 @@ pub(super) fn final_checks(
     let are_rows_stranded = run.are_rows_stranded();
     let TopologyRun { cluster, faults, progress, event_times, .. } = run;
     let checkers = &mut cluster.world.watcher_mut().checkers;
-    if cluster.setup.next_hand_over().is_some() && checkers.killed_at().is_some() {
+    if cluster.setup.next_redeployment().is_some() && checkers.killed_at().is_some() {
         checkers.defer_commits();
     }
     inspect::inspect_database(cluster, faults, progress.complete_at.is_some());
     warnings::sample_watermarks(event_times, cluster);
     cluster.world.watcher_mut().checkers.finish();
-    if cluster.role == JobRole::First && cluster.setup.next_hand_over().is_none() {
+    if cluster.role == JobRole::First && cluster.setup.next_redeployment().is_none() {
         // No task restores any more, and the reference can use the memory.
         cluster.world.watcher_mut().checkers.audit.auditor.forget_saved_states();
     }
@@ -61,7 +64,7 @@ pub(super) fn final_checks(
     outcome(run, violations, None)
 }
 
-/// Judges a job that shares the world of the first one.
+/// Checks a job that shares the world of the first one.
 pub(super) fn of_other_job(run: &mut TopologyRun) -> RunOutcome {
     let mut outcome = final_checks(run, &Vec::new);
     outcome.decide();
@@ -78,16 +81,17 @@ pub(super) fn outcome(
     let (setup, scenario) = (&*cluster.setup, &*cluster.setup.scenario);
     let mut outcome = facts(run);
     discount_internal_records(setup, &mut outcome);
-    hand_over::merge(cluster, &mut outcome);
+    redeploy::merge(cluster, &mut outcome);
     if setup.old_run().is_some_and(|old| !old.facts.has_started) {
         return outcome;
     }
     outcome.findings.violations = violations;
-    add_doubts_of_checkers(cluster, exceeded, &mut outcome.findings);
+    add_inconclusive_reasons(cluster, exceeded, &mut outcome.findings);
     check_load(run, &mut outcome);
     check_rows(run, &mut outcome);
+    // A run in which no planned fault took effect has not tested what it was meant to.
     if outcome.is_vacuous() {
-        outcome.findings.doubt(Cause::Vacuous, Why::NeverDisturbed);
+        outcome.findings.mark_inconclusive(Cause::Vacuous, Why::NeverDisturbed);
     }
     check_thresholds(setup, &mut outcome);
     let warnings = warnings::of_run(cluster, progress, event_times, &outcome);
@@ -99,10 +103,12 @@ pub(super) fn outcome(
     ));
     sink_rows::add_files(cluster, progress, &mut outcome);
     if let Some(reason) = scenario.unsimulated_reason() {
-        outcome.findings.doubt(Cause::NotSimulated, Why::NotSimulated { reason: Name(reason) });
+        outcome
+            .findings
+            .mark_inconclusive(Cause::NotSimulated, Why::NotSimulated { reason: Name(reason) });
     }
     if let Some(topic) = &setup.topic {
-        outcome.children.add_run(&topic.children);
+        outcome.subprocesses.add_run(&topic.subprocesses);
     }
     let mut ended = EndedRun {
         setup: &cluster.setup,
@@ -113,21 +119,23 @@ pub(super) fn outcome(
     if let Some(host) = &cluster.world.watcher().host {
         host.check(&mut ended, &mut outcome);
     }
-    for rows in outcome.rows.iter_mut().filter(|_| setup.record.rows == RowRecording::All) {
-        rows.read_back = sink_rows::read_back(cluster, rows);
+    if setup.record.rows == RowRecording::All {
+        for rows in outcome.rows.iter_mut() {
+            rows.read_back = sink_rows::read_back(cluster, rows);
+        }
     }
     inspect::assumptions::add(cluster, progress.complete_at.is_some(), &mut outcome);
     outcome.checks.cold_sort_by_key(|result| result.check);
-    hand_over::carry_caveats(setup, &mut outcome);
-    hand_over::report_damage(cluster, &mut outcome);
-    if setup.next_hand_over().is_none() || outcome.has_failed_for_good() {
-        outcome.judge_without_checkpoints(
+    redeploy::carry_caveats(setup, &mut outcome);
+    redeploy::report_anomalies(cluster, &mut outcome);
+    if setup.next_redeployment().is_none() || outcome.has_failed_for_good() {
+        outcome.check_without_checkpoints(
             scenario,
             &setup.topology,
             setup.hosted_operators().as_ref(),
         );
     }
-    fates::judge(cluster, ended.late_rows, &mut outcome);
+    record_accounting::check(cluster, ended.late_rows, &mut outcome);
     require_audit(scenario, &mut outcome);
     outcome
 }
@@ -146,9 +154,9 @@ fn facts(run: &TopologyRun) -> RunOutcome {
     let earlier = cluster.setup.old_run().map_or(&[][..], |old| &old.outcome.restarts);
     let restarts = [earlier, &cluster.restarts()].concat();
     let (recoveries, recovery_time) = baseline::recoveries(run, &restarts);
-    let mut broken_identities = observer.metrics.broken_identities.clone();
+    let mut violated_identities = observer.metrics.violated_identities.clone();
     if let Some(at) = baseline::uncovered_output(run, &recoveries) {
-        broken_identities.insert(Identity::DelaysLieInRecoveries, at.nanos());
+        violated_identities.insert(Identity::DelaysLieInRecoveries, at.nanos());
     }
     let (late, late_records) = observer.checkers.late_records();
     let own_hits =
@@ -159,7 +167,7 @@ fn facts(run: &TopologyRun) -> RunOutcome {
         coordinators: scenario.cluster.coordinators.min,
         drew: scenario.drew.clone(),
         bugs: bugs.iter().map(|bug| bug.name().to_string()).collect(),
-        verdict: Verdict::Holds,
+        verdict: Verdict::Passed,
         findings: Findings::default(),
         checks: observer.checkers.checks(),
         warnings: Vec::new(),
@@ -179,7 +187,7 @@ fn facts(run: &TopologyRun) -> RunOutcome {
             pace: scenario.pace.sources.iter().cloned().collect(),
             recorded: scenario.pace.recorded,
         },
-        fates: Default::default(),
+        record_outcomes: Default::default(),
         topic: cluster.setup.topic.clone(),
         assumptions: Vec::new(),
         submitted: Vec::new(),
@@ -195,7 +203,7 @@ fn facts(run: &TopologyRun) -> RunOutcome {
         resources: load::resources(&run.load, cluster),
         quiet: run.quiet.facts,
         time: observer.metrics.account.facts(now),
-        broken_identities,
+        violated_identities,
         components: observer.metrics.component_facts(&run.load),
         errors: observer.checkers.errors(),
         duplicates: observer.checkers.recovery.duplicates(),
@@ -210,7 +218,7 @@ fn facts(run: &TopologyRun) -> RunOutcome {
         } else {
             cluster.rows()
         },
-        children: Journals {
+        subprocesses: Journals {
             own: observer.host.as_ref().and_then(|host| host.journal()),
             others: Vec::new(),
         },
@@ -220,12 +228,12 @@ fn facts(run: &TopologyRun) -> RunOutcome {
         sometimes: observer.checkers.sometimes(),
         failure_symptoms: Probe::FAILURE_SYMPTOMS.iter().map(own_hits).sum(),
         probes: Probe::ALL.iter().map(|p| (p.name(), world.probe_hits(*p))).collect(),
-        rare_events: (plan.rare_events.iter())
-            .map(|event| (event.name(), world.rare_event_fired(*event)))
+        buggify_points: (plan.buggify_points.iter())
+            .map(|event| (event.name(), world.buggify_point_fired(*event)))
             .collect(),
         reached: bugs.iter().map(|bug| (bug.name(), world.bug_occasions(*bug))).collect(),
         bug_occasions: disabled_bug_counts(cluster),
-        hard_inputs: observer.checkers.audit.hard_inputs(),
+        edge_cases: observer.checkers.audit.edge_cases(),
         control_events: observer.control_events.clone().unwrap_or_default(),
         causes: world.causal_log().cloned().map(Arc::new),
         recording: observer.history(faults.intervals(cluster)),
@@ -234,26 +242,28 @@ fn facts(run: &TopologyRun) -> RunOutcome {
     }
 }
 
-fn add_doubts_of_checkers(
+fn add_inconclusive_reasons(
     cluster: &SimulatedCluster,
     exceeded: Option<Why>,
     findings: &mut Findings,
 ) {
     let observer = cluster.world.watcher();
     if let Some(why) = exceeded {
-        findings.doubt(Cause::LimitReached, why);
+        findings.mark_inconclusive(Cause::LimitReached, why);
     }
-    // A panic or a limit has also ended the rehearsal of the upstream job.
-    if let Some(topic) = cluster.setup.topic.as_ref().filter(|_| findings.is_empty()) {
+    // A panic or a limit has also ended the preliminary run of the upstream job.
+    if let Some(topic) = cluster.setup.topic.as_ref()
+        && findings.is_empty()
+    {
         findings.clone_from(&topic.findings);
     }
-    findings.doubts.extend(observer.checkers.unjudged());
+    findings.inconclusive_reasons.extend(observer.checkers.inconclusive_reason());
     if let Some(why) = observer.sums.as_ref().and_then(|sums| sums.error.clone()) {
-        findings.doubt(Cause::JobFailed, why);
+        findings.mark_inconclusive(Cause::JobFailed, why);
     }
 }
 
-/// Returns the work that the job still owes. One that has failed for good owes none.
+/// Returns the job's unfinished work. A job that has failed permanently has none.
 fn pending_work(run: &TopologyRun) -> Option<Pending> {
     let checkers = &run.cluster.world.watcher().checkers;
     if checkers.failure().is_some() && checkers.killed_at().is_none() {
@@ -261,18 +271,19 @@ fn pending_work(run: &TopologyRun) -> Option<Pending> {
     } else if run.are_rows_stranded() {
         Some(Pending::HeldRows)
     } else if run.progress.has_finished(&run.cluster) {
-        let must_stop = run.cluster.setup.next_hand_over().is_some() && !run.is_hand_over_due();
+        let must_stop =
+            run.cluster.setup.next_redeployment().is_some() && !run.is_redeployment_due();
         must_stop.then_some(Pending::Stop)
     } else {
         checkers.pending()
     }
 }
 
-/// Judges a job with pending work: it is overloaded, its data is gone, or it breaks `progress`.
+/// Checks a job with pending work: it is overloaded, its data is gone, or it violates `progress`.
 fn check_progress(run: &mut TopologyRun) {
     let pending = pending_work(run);
     if pending.is_some_and(|work| work != Pending::HeldRows) && run.overload.is_none() {
-        // The rate of a job that stands still explains nothing.
+        // The throughput of a stalled job explains nothing.
         run.shortfall = None;
         run.overload = run.test_progress(Backlog::Pending);
         run.shortfall = run.overload.as_ref().and_then(|overload| overload.shortfall);
@@ -280,31 +291,37 @@ fn check_progress(run: &mut TopologyRun) {
     if pending.is_some() || run.progress.complete_at.is_none() {
         loss_proofs::prove_losses(&mut run.cluster, &run.faults);
     }
-    // Outputs that are provably destroyed have their fate, and are no longer pending.
+    // Outputs that are provably destroyed are accounted for, and are no longer pending.
     let Some(pending) = pending_work(run) else { return };
     let TopologyRun { cluster, faults, services, progress, .. } = run;
-    let (now, after) = (cluster.world.now(), progress.lull);
+    let (now, after) = (cluster.world.now(), progress.convergence_timeout);
     if run.overload.is_some() {
-        let lull = after.min(now.since(Instant::ZERO));
-        return cluster.world.watcher_mut().checkers.recovery.on_cut_short(now - lull);
+        let convergence_timeout = after.min(now.since(Instant::ZERO));
+        return cluster
+            .world
+            .watcher_mut()
+            .checkers
+            .recovery
+            .on_cut_short(now - convergence_timeout);
     }
     let crash_loop = services.failing_services(cluster, faults);
     let symptom = cluster.world.watcher().metrics.obstacle(&cluster.setup.scenario, &run.load, now);
     let obstacle = inspect::held_by_alignment(cluster, pending).or(symptom);
-    let standstill = UnfinishedRun { after, pending, crash_loop, obstacle };
+    let unfinished = UnfinishedRun { after, pending, crash_loop, obstacle };
     let lost_topic = loss_proofs::topic_loss_proofs(cluster, faults);
     let checkers = &mut cluster.world.watcher_mut().checkers;
     match lost_topic {
-        Some(proofs) => checkers.on_input_destroyed(standstill, proofs),
-        None => checkers.on_standstill(standstill),
+        Some(proofs) => checkers.on_input_destroyed(unfinished, proofs),
+        None => checkers.on_unfinished(unfinished),
     }
     if faults.has_permanent() && !checkers.violations().is_empty() {
-        // No commit is overdue while a fault lasts. The run is broken, but its outputs only wait.
+        // No commit is overdue while a fault lasts. The run has failed, but its outputs only wait.
         checkers.recovery.on_cut_short(Instant::ZERO);
     }
 }
 
-/// Reports an overload, or warns of a growing backlog. A job that has ended is tested here.
+/// Reports an overload, or warns of a growing backlog. If the job has ended but fell far behind or
+/// hit timeouts without faults, first tests whether it was overloaded.
 fn check_load(run: &TopologyRun, outcome: &mut RunOutcome) {
     let Setup { scenario, topology, .. } = &*run.cluster.setup;
     if let Some(shortfall) = run.severe_shortfall() {
@@ -321,8 +338,8 @@ fn check_load(run: &TopologyRun, outcome: &mut RunOutcome) {
     }
     if let Some(what) = overload.map(Box::new) {
         // An overload explains that a job gives up, or loses records.
-        let doubt = Unjudged::new(Cause::Overloaded, Why::Overloaded { what });
-        outcome.findings.doubts.insert(0, doubt);
+        let reason = InconclusiveReason::new(Cause::Overloaded, Why::Overloaded { what });
+        outcome.findings.inconclusive_reasons.insert(0, reason);
     } else if let Some(Shortfall { most, arrive, .. }) = run.shortfall {
         let job = Name(topology.name().to_string());
         outcome.warnings.push(Warning::FallsBehind { job, most, arrive });
@@ -338,27 +355,30 @@ fn check_rows(run: &TopologyRun, outcome: &mut RunOutcome) {
     outcome.findings.violations.extend(violations.unwrap_or_default());
 }
 
-/// Checks all thresholds of a run that holds or is overloaded, and the limits on failures of one
-/// with other doubts. A generator cannot know the load of its job, so overload voids its demands.
+/// Checks all thresholds if the run passes or is overloaded. If it is inconclusive for another
+/// reason, checks only the limits on failures. The thresholds of a generated job do not apply under
+/// overload, because the generator cannot know the job's load.
 fn check_thresholds(setup: &Setup, outcome: &mut RunOutcome) {
     let thresholds = &mut setup.scenario.thresholds.clone();
     if !outcome.errors.is_empty() && outcome.errors.iter().all(|error| error.needs_replay) {
         thresholds.retain(|threshold| !threshold.limits_failures());
     }
-    let is_overloaded = outcome.unjudged().is_some_and(|doubt| doubt.cause == Cause::Overloaded);
+    let is_overloaded =
+        outcome.inconclusive_reason().is_some_and(|reason| reason.cause == Cause::Overloaded);
     if is_overloaded && setup.scenario.generated_files {
         return outcome.add_threshold_checks(thresholds);
     }
-    if (outcome.findings.is_empty() || is_overloaded) && setup.next_hand_over().is_none() {
+    if (outcome.findings.is_empty() || is_overloaded) && setup.next_redeployment().is_none() {
         outcome.check_thresholds(thresholds);
-    } else if outcome.unjudged().is_some() {
+    } else if outcome.inconclusive_reason().is_some() {
         let limits = thresholds.iter().copied().filter(Threshold::limits_failures);
         outcome.check_thresholds(&Vec::from_iter(limits));
     }
     outcome.add_threshold_checks(thresholds);
 }
 
-/// Leaves the records that start literal rows out of the totals, unless the job has no other table.
+/// Subtracts the internal records that trigger `VALUES` rows from the totals, unless the job has no
+/// other table.
 fn discount_internal_records(setup: &Setup, outcome: &mut RunOutcome) {
     let topics = setup.scenario.script_topics();
     let internal = topics.iter().filter(|(table, _)| table.is_internal).count();
@@ -371,20 +391,23 @@ fn discount_internal_records(setup: &Setup, outcome: &mut RunOutcome) {
     discount(&mut outcome.flow.read);
 }
 
-/// Adds a doubt if a result of built-in operators was not judged, unless the user allows it.
+/// Makes the run inconclusive if a result of built-in operators was not checked, unless the user
+/// allows it.
 fn require_audit(scenario: &Scenario, outcome: &mut RunOutcome) {
     let mut unaudited = outcome.unaudited_sinks().into_iter();
     let refused = unaudited.find(|(sink, _)| !scenario.allows(&format!("unaudited:{sink}")));
-    if let Some((sink, reason)) = refused.filter(|_| outcome.findings.is_empty()) {
+    if let Some((sink, reason)) = refused
+        && outcome.findings.is_empty()
+    {
         let why = Why::Unaudited { sink: Name(sink.into()), reason: Name(reason.name().into()) };
-        outcome.findings.doubt(Cause::Undecided, why);
+        outcome.findings.mark_inconclusive(Cause::Undecided, why);
     }
 }
 
 /// Returns how often each disabled planted bug was reached, if that was counted.
 fn disabled_bug_counts(cluster: &SimulatedCluster) -> Vec<(&'static str, u64)> {
-    let off =
+    let is_counted =
         |bug: &PlantedBug| cluster.setup.record.disabled_bugs && !cluster.setup.bugs.contains(bug);
-    let counts = cluster.world.reached_bugs().filter(|(bug, _)| off(bug));
+    let counts = cluster.world.reached_bugs().filter(|(bug, _)| is_counted(bug));
     counts.map(|(bug, times)| (bug.name(), times)).collect()
 }

@@ -1,4 +1,7 @@
 //! Translates a planned action into the faults of `sim`.
+//!
+//! An *action* is a fault as the plan states it, such as a rolling restart. Its *steps* are the
+//! simulator's primitive faults and repairs, each with a delay.
 
 use stormglass_format::plan::PlannedAction as Action;
 use stormglass_format::scenario::{Among, PowerDomain, Role, Shape, Shutdown, Ways};
@@ -24,7 +27,7 @@ const PARETO_SHAPE: u32 = 100;
 /// Faults and their repairs, each with its delay after the injection of the action.
 pub(super) type FaultSteps = Vec<(Span, Fault)>;
 
-/// Whether a step repairs an earlier fault instead of causing damage.
+/// Whether a step repairs an earlier fault instead of causing one.
 pub(super) const fn is_repair(fault: &Fault) -> bool {
     matches!(
         fault,
@@ -44,7 +47,7 @@ pub(super) fn of_action(
     context: TriggerContext,
 ) -> Option<FaultSteps> {
     let machine = node.machine;
-    let duration = action.lasting().copied().unwrap_or_default();
+    let duration = action.duration().copied().unwrap_or_default();
     let to = match action.to() {
         Some(to) => Some(cluster.world.watcher().resolve(to, context)?),
         None => None,
@@ -106,7 +109,7 @@ pub(super) fn of_action(
             let tail = Latency::Pareto { min: *extra, shape: PARETO_SHAPE, max: *most };
             degrade(ways, Impairment { tail_ppm: share.0, tail, ..healthy() })
         }
-        Action::ThrottleCard { speed, .. } => Fault::SlowCard { machine, speed: speed.0, duration },
+        Action::ThrottleNic { speed, .. } => Fault::SlowNic { machine, speed: speed.0, duration },
         Action::BreakConnections { how, .. } => {
             return Some(break_steps(cluster, node, to, *how));
         }
@@ -181,8 +184,8 @@ pub(super) fn of_action(
     Some(vec![(Span::ZERO, fault)])
 }
 
-/// Returns a fault of a service's process for the instance of each job on that machine. Returns any
-/// other fault as it is.
+/// Copies a fault on a service process to the other jobs' instances of that service on the same
+/// machine. Returns any other fault alone.
 pub(super) fn for_all_instances(cluster: &SimulatedCluster, fault: &Fault) -> Vec<Fault> {
     let Some(target) = process_of(&mut fault.clone()).copied() else { return vec![fault.clone()] };
     let is_service = cluster.layout.is_service(target);
@@ -190,13 +193,15 @@ pub(super) fn for_all_instances(cluster: &SimulatedCluster, fault: &Fault) -> Ve
     let instances = [target].into_iter().chain(cluster.world.nodes().filter(is_other));
     let aimed_at = |instance: NodeId| {
         let mut fault = fault.clone();
-        process_of(&mut fault).into_iter().for_each(|node| *node = instance);
+        if let Some(node) = process_of(&mut fault) {
+            *node = instance;
+        }
         fault
     };
     instances.map(aimed_at).collect()
 }
 
-/// Returns the target of a fault that strikes a whole process.
+/// Returns the target of a fault that affects a whole process.
 const fn process_of(fault: &mut Fault) -> Option<&mut NodeId> {
     match fault {
         Fault::Crash { node }
@@ -245,7 +250,7 @@ fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> Fau
             vec![off(machine), (Span::ZERO, Fault::WipeDisk { machine }), on(*down)]
         }
         Action::PowerLoss { of: domain, down, stagger } => {
-            // A shared machine is in the domains of the job that has added it.
+            // A shared machine belongs to the failure domains of the job that added it.
             let in_cluster = cluster.layout.rack_and_zone(machine);
             let Some(spec) = in_cluster.and(cluster.world.machine(machine)) else {
                 return Vec::new();
@@ -258,7 +263,7 @@ fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> Fau
             vec![(Span::ZERO, Fault::CrashDomain { domain }), (*down, on)]
         }
         Action::RollingRestart { down, every, stop } => {
-            let turn = |(number, machine): (u64, MachineId)| {
+            let restart_steps = |(number, machine): (u64, MachineId)| {
                 let at = Span::nanos(every.as_nanos() * number);
                 let off = Fault::CrashMachine { machine };
                 let on = (at + *down, Fault::StartMachine { machine });
@@ -270,7 +275,7 @@ fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> Fau
                     }
                 }
             };
-            (0..).zip(role_machines(cluster, machine)).flat_map(turn).collect()
+            (0..).zip(role_machines(cluster, machine)).flat_map(restart_steps).collect()
         }
         other => unreachable!("{} kills nobody at once", other.name()),
     }
@@ -280,8 +285,8 @@ fn crash_steps(cluster: &SimulatedCluster, action: &Action, node: NodeId) -> Fau
 fn role_machines(cluster: &SimulatedCluster, machine: MachineId) -> Vec<MachineId> {
     let roles = Role::ALL.iter().map(|role| cluster.layout.machines_of(*role));
     let mut machines = roles.into_iter().find(|group| group.contains(&machine)).unwrap_or_default();
-    let at = machines.iter().position(|other| *other == machine).unwrap_or(0);
-    machines.rotate_left(at);
+    let index = machines.iter().position(|other| *other == machine).unwrap_or(0);
+    machines.rotate_left(index);
     machines
 }
 
@@ -328,7 +333,7 @@ fn file_prefix(cluster: &SimulatedCluster, node: NodeId) -> FileName {
         Some((Role::Coordinator, _)) => "coordinator/",
         Some((Role::Broker, _)) => "broker/",
         Some((Role::Store, _)) => "checkpoint/",
-        Some((Role::Receiver, _)) => "receiver/",
+        Some((Role::SinkSystem, _)) => "receiver/",
         Some((Role::Table, _)) => "table/",
         Some((Role::Worker | Role::Supervisor, _)) => "state/",
         _ => "",

@@ -1,4 +1,8 @@
 //! Injects the faults of a plan into the world, and tracks their effects.
+//!
+//! A planned fault consists of *steps*, such as a crash and the later restart. An *armed* fault
+//! waits in the world for an operation to hit, such as the next disk write, and may never take
+//! effect.
 
 use std::sync::Arc;
 
@@ -54,7 +58,7 @@ struct ScheduledStep {
 pub(super) struct FaultInjector {
     /// State of each fault, by plan index.
     pub states: Vec<FaultState>,
-    /// Time at which the last fault heals, or begins if it lasts.
+    /// Time at which the last fault heals, or at which it begins if it is permanent.
     pub healed_at: Instant,
     /// Timed faults that are not injected yet: time and plan index, in chronological order.
     timed_faults: Vec<(Instant, usize)>,
@@ -89,8 +93,8 @@ impl FaultInjector {
 
     /// Copies the effects of the faults of other jobs, and reports the new ones to the checkers.
     pub(super) fn follow(&mut self, others: Vec<FaultState>, plan: &Plan, checkers: &mut Checkers) {
-        let own = self.states.len() - others.len();
-        let known = self.states.iter_mut().zip(&plan.faults).skip(own);
+        let own_count = self.states.len() - others.len();
+        let known = self.states.iter_mut().zip(&plan.faults).skip(own_count);
         for ((known, planned), state) in known.zip(others) {
             if known.target_until.is_none() && state.target_until.is_some() {
                 checkers.on_fault(&planned.action);
@@ -134,10 +138,11 @@ impl FaultInjector {
 
     /// Postpones the healing time while armed faults still hit.
     pub(super) fn sample_armed(&mut self, cluster: &SimulatedCluster) {
-        // A lasting cut hits for ever, also in the name of a later cut of the same link.
+        // A permanent cut drops messages forever, and those drops can be counted for a later cut of
+        // the same link.
         let has_permanent = self.has_permanent();
         let plan = cluster.setup.plan.faults.iter().zip(&self.states);
-        let counted = plan.filter(|(fault, _)| !has_permanent || fault.action.lasting().is_none());
+        let counted = plan.filter(|(fault, _)| !has_permanent || fault.action.duration().is_none());
         let armed = counted.flat_map(|(_, state)| &state.armed);
         let hits = armed.map(|id| cluster.world.armed_hits(*id)).sum();
         if hits != self.armed_hits {
@@ -176,7 +181,8 @@ impl FaultInjector {
         if action.is_permanent() {
             steps.retain(|(_, step)| !is_repair(step));
             let expanded = steps.iter().flat_map(|(_, step)| cluster.expand_domain(step));
-            let of_all_jobs = expanded.flat_map(|it| fault_steps::for_all_instances(cluster, &it));
+            let of_all_jobs =
+                expanded.flat_map(|step| fault_steps::for_all_instances(cluster, &step));
             self.states[fault].permanent = of_all_jobs.collect();
         }
         if action.kind() == ActionKind::Partition
@@ -193,7 +199,7 @@ impl FaultInjector {
         };
         let step_ends = steps.iter().map(|(after, fault)| now + *after + restart_time(fault));
         let last = step_ends.max().unwrap_or(now);
-        let action_end = now + action.lasting().copied().unwrap_or_default();
+        let action_end = now + action.duration().copied().unwrap_or_default();
         let until = action_end.max(last);
         self.healed_at = self.healed_at.max(if action.is_permanent() { now } else { until });
         self.states[fault].target_until = Some((node, until));
@@ -223,6 +229,8 @@ impl FaultInjector {
             let ScheduledStep { plan_index, fault, .. } = self.scheduled_steps.remove(due);
             self.inject_step(cluster, plan_index, &fault);
             let action = &cluster.setup.plan.faults[plan_index].action;
+            // A later step that takes a machine down can cause its own restart, so report it as a
+            // further cause.
             let crashed = match fault {
                 _ if matches!(
                     action,
@@ -246,11 +254,13 @@ impl FaultInjector {
         }
     }
 
+    /// Injects one step of the fault at `plan_index`, and records its effect.
     fn inject_step(&mut self, cluster: &mut SimulatedCluster, plan_index: usize, step: &Fault) {
         let (now, repair) = (cluster.world.now(), is_repair(step));
         let undone = match *step {
             Fault::Start { node } => Some(Fault::Crash { node }),
             Fault::StartMachine { machine } => Some(Fault::CrashMachine { machine }),
+            // Restart the machines one by one, so that those with a permanent fault can stay down.
             Fault::StartDomain { domain, stagger } if self.has_permanent() => {
                 for (turn, machine) in (0..).zip(cluster.world.machines_in(domain)) {
                     let (at, fault) = (now + stagger * turn, Fault::StartMachine { machine });
@@ -260,7 +270,7 @@ impl FaultInjector {
             }
             _ => None,
         };
-        // The repair of one fault does not end another that lasts.
+        // Repairing one fault must not end another, permanent one.
         if undone.is_some_and(|crash| self.permanent().any(|fault| *fault == crash)) {
             return;
         }
@@ -317,9 +327,9 @@ impl FaultInjector {
                 if planned.action.is_permanent() && !planned.action.kind().kills() {
                     return false;
                 }
-                let lasting = planned.action.lasting().copied().unwrap_or(Span::ZERO);
+                let duration = planned.action.duration().copied().unwrap_or(Span::ZERO);
                 // The repairs of another job's fault are not among the scheduled steps.
-                let held_until = if target == node { resolved.at + lasting } else { until };
+                let held_until = if target == node { resolved.at + duration } else { until };
                 is_struck(target) && now <= held_until
             })
     }
@@ -327,11 +337,11 @@ impl FaultInjector {
     /// Whether the machine of a process was the target of a fault that can destroy durable data. A
     /// lying sync does so only at the next power loss.
     pub(super) fn may_have_lost_data(&self, cluster: &SimulatedCluster, node: NodeId) -> bool {
-        self.damaging_fault(cluster, node, Instant::FAR).is_some()
+        self.destructive_fault(cluster, node, Instant::FAR).is_some()
     }
 
     /// Returns the number of the last destructive fault on the machine of a process up to `at`.
-    pub(super) fn damaging_fault(
+    pub(super) fn destructive_fault(
         &self,
         cluster: &SimulatedCluster,
         node: NodeId,
@@ -346,13 +356,12 @@ impl FaultInjector {
         culprit.last().map(|(number, _)| number)
     }
 
-    /// Returns the number of durable files that a fault has damaged.
-    fn files_damaged(&self, cluster: &SimulatedCluster, number: usize) -> u64 {
+    /// Returns the number of durable files that a fault has corrupted or destroyed.
+    fn files_affected(&self, cluster: &SimulatedCluster, number: usize) -> u64 {
         let Some((node, _)) = self.states[number - 1].target_until else { return 0 };
-        let damage = cluster.world.damage(node.machine).into_iter();
-        damage
-            .filter(|damage| self.damaging_fault(cluster, node, damage.at) == Some(number))
-            .count() as u64
+        let losses = cluster.world.data_losses(node.machine).into_iter();
+        losses.filter(|loss| self.destructive_fault(cluster, node, loss.at) == Some(number)).count()
+            as u64
     }
 
     /// Whether the fault at this plan index has affected anything so far.
@@ -415,8 +424,8 @@ impl FaultInjector {
             in_flight: state.in_flight,
             messages_lost: state.messages_lost,
             partition: state.partition.clone(),
-            files_damaged: match planned.action.destroys() {
-                true => self.files_damaged(cluster, index + 1),
+            files_affected: match planned.action.destroys() {
+                true => self.files_affected(cluster, index + 1),
                 false => 0,
             },
         })
@@ -424,6 +433,7 @@ impl FaultInjector {
     }
 }
 
+/// Returns the time of a timed fault; `None` for one that waits for an event.
 pub(super) fn injection_time(fault: &PlannedFault) -> Option<Instant> {
     match (&fault.resolved, &fault.trigger) {
         (Some(Resolved { at, observation: None, .. }), _) => Some(*at),
@@ -436,7 +446,7 @@ pub(super) fn injection_time(fault: &PlannedFault) -> Option<Instant> {
 const fn console_request(action: &PlannedAction) -> Option<ConsoleRequest> {
     use ConsoleRequest::{LoseChanges, Rewind, Trim};
     Some(match *action {
-        PlannedAction::Rewind { records, lasting } => Rewind { records, duration: lasting },
+        PlannedAction::Rewind { records, duration } => Rewind { records, duration },
         PlannedAction::Trim { keep } => Trim { keep },
         PlannedAction::RepeatSnapshot { down } => {
             LoseChanges(CaptureFault::RepeatSnapshot { down })

@@ -1,4 +1,7 @@
-//! The interface through which code outside the simulator takes part in a run.
+//! The interface to hosts, which execute user code outside the simulator, such as Flink jars and
+//! multilang subprocesses.
+//!
+//! A *hosted* spout, bolt or operator is one whose code a host executes.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -14,14 +17,15 @@ use stormglass_topologies::Registry;
 use super::savepoint::{Savepoint, start_effects};
 use super::setup::Setup;
 use crate::checkers::Checkers;
-use crate::outcome::fates::Fate;
 use crate::outcome::journal::Journal;
+use crate::outcome::record_outcomes::RecordOutcome;
 use crate::outcome::rows::SinkRows;
 use crate::outcome::{RunOutcome, UpgradedState, Why};
 
 /// Executes a part of a job outside the simulator, in lock step with its tasks.
 pub trait Host: JobLoader + Debug {
-    /// Returns the host's state for one deployment. It continues that in `setup.savepoint`, if any.
+    /// Returns the host's state for one deployment, continuing from `setup.savepoint` if there is
+    /// one.
     fn start(&self, setup: &Setup) -> Box<dyn HostRun>;
 
     /// Describes the operators of a topology, if the host has defined them.
@@ -30,7 +34,7 @@ pub trait Host: JobLoader + Debug {
     }
 }
 
-/// Adds a host. It takes the place of an earlier one for the same jobs.
+/// Registers a host. It replaces an earlier host for the same jobs.
 pub fn register<H: Host + 'static>(registry: Registry, host: H) -> Registry {
     let host = Arc::new(host);
     registry
@@ -41,6 +45,7 @@ pub fn register<H: Host + 'static>(registry: Registry, host: H) -> Registry {
 
 /// The state of a host in one deployment. A copy continues independently.
 pub trait HostRun: Debug + Send + Sync {
+    /// Returns an independent copy, for a cloned or forked run.
     fn boxed_clone(&self) -> Box<dyn HostRun>;
 
     /// Receives a detail that a task reports. Returns whether it was meant for the host.
@@ -81,6 +86,7 @@ pub trait HostRun: Debug + Send + Sync {
         None
     }
 
+    /// Returns the record of the host's subprocesses; `None` if it keeps none.
     fn journal(&self) -> Option<Arc<dyn Journal>> {
         None
     }
@@ -116,10 +122,11 @@ pub struct EndedRun<'a> {
     pub(super) checkers: &'a Checkers,
     pub(super) read_rows: &'a dyn Fn() -> Vec<SinkRows>,
     /// The late rows that hosted operators have dropped. The host adds them.
-    pub late_rows: Vec<Fate>,
+    pub late_rows: Vec<RecordOutcome>,
 }
 
 impl<'a> EndedRun<'a> {
+    /// Returns the setup of the run.
     pub fn setup(&self) -> &'a Setup {
         self.setup
     }
@@ -129,15 +136,18 @@ impl<'a> EndedRun<'a> {
         self.checkers.is_complete()
     }
 
+    /// Returns the changes that each sink has made visible.
     pub fn rows(&self) -> Vec<SinkRows> {
         (self.read_rows)()
     }
 
+    /// Returns the components from which tuples can reach a sink.
     pub fn upstream(&self, sink: &'a Component) -> Vec<&'a Component> {
         self.checkers.dataflow.upstream(sink).collect()
     }
 
-    /// Adds the effects that follow from the ways in which an upgrade has stopped and started.
+    /// Adds the effects that follow from how an upgrade stopped the old job and started the new
+    /// one.
     pub fn add_start_effects(&self, states: &mut Vec<UpgradedState>) {
         if let Some(old) = self.setup().old_run() {
             start_effects::add_to(states, &old.effects);

@@ -1,5 +1,9 @@
 //! Inspects the world for the checkers, to find what no process reports: which processes are free
 //! of faults, which files and how much memory the stores hold, and which tasks are waiting.
+//!
+//! The `Inspector` periodically gathers these facts into a `ClusterSnapshot`, which is unrelated to
+//! checkpoints. A *lane* is a simulated thread of a process. An *armed* fault waits for an
+//! operation to hit, such as the next disk write.
 
 use stormglass_api::ids::{Generation, Partition, Root, TaskId};
 use stormglass_cluster::model::input_files::RECORDS_PER_FILE;
@@ -44,8 +48,8 @@ pub(super) mod quiet;
 pub(super) mod repetition;
 pub(super) mod state_tables;
 
-/// Inspection interval while a checkpoint file is damaged or missing.
-const DAMAGED_INTERVAL: Span = Span::millis(100);
+/// Inspection interval while a checkpoint file is corrupt or missing.
+const DEFECT_INTERVAL: Span = Span::millis(100);
 const DEFAULT_INTERVAL: Span = Span::secs(1);
 /// Inspection interval while nothing is executed and no fault has been active for `IDLE_AFTER`.
 const IDLE_INTERVAL: Span = Span::secs(5);
@@ -54,7 +58,7 @@ const IDLE_AFTER: Span = Span::secs(30);
 /// Time for which an armed fault counts as active. It hits within this time, or only once and much
 /// later.
 const ARMED_WINDOW: Span = Span::secs(6);
-/// Share of the time from which the work of a service is more than its periodic chores.
+/// Utilization, in percent, from which a service counts as loaded beyond its periodic work.
 const HEAVY_LOAD_PERCENT: u64 = 10;
 
 /// Takes the cluster snapshots for the checkers, and tracks when each process was last disturbed.
@@ -74,7 +78,7 @@ pub(super) struct Inspector {
     /// Last time at which the network was lossy or congested.
     hindered_at: Instant,
     files: FileInspector,
-    /// Set in a run whose verdict nobody reads.
+    /// Whether inspections are disabled, because the run's verdict is not used.
     pub(super) is_off: bool,
 }
 
@@ -100,7 +104,7 @@ impl Inspector {
             CheckpointStorageEvent::Completed(checkpoint) => {
                 self.files.on_completed(cluster, faults, checkpoint);
             }
-            CheckpointStorageEvent::ReplicaDamaged => self.next_inspection = cluster.world.now(),
+            CheckpointStorageEvent::ReplicaCorrupt => self.next_inspection = cluster.world.now(),
             CheckpointStorageEvent::Acked(checkpoint, task, attempt) => {
                 self.files.on_acked(cluster, faults, checkpoint, task, attempt);
             }
@@ -137,6 +141,7 @@ impl Inspector {
         }
     }
 
+    /// Takes a cluster snapshot, passes it to the checkers, and schedules the next inspection.
     #[inline(never)]
     fn inspect_now(
         &mut self,
@@ -146,21 +151,22 @@ impl Inspector {
         now: Instant,
     ) {
         warnings::sample_watermarks(event_times, cluster);
-        let files = self.files.damaged_files(cluster, faults);
-        let calm_since = |node: &NodeId| self.disturbed.get(node).copied().unwrap_or(Instant::ZERO);
+        let files = self.files.defective_files(cluster, faults);
+        let healthy_since =
+            |node: &NodeId| self.disturbed.get(node).copied().unwrap_or(Instant::ZERO);
         let mut machines = cluster.layout.machines().chain(cluster.layout.shared_machines());
         if cluster.setup.scenario.network.loss.0 > 0
             || machines.any(|machine| is_congested(cluster, machine))
         {
             self.hindered_at = now;
         }
-        let all_calm_since = self.disturbed.values().copied().max().unwrap_or(Instant::ZERO);
+        let all_healthy_since = self.disturbed.values().copied().max().unwrap_or(Instant::ZERO);
         let executed = cluster.world.watcher().metrics.work_done();
-        let is_idle = executed == self.executed && now.since(all_calm_since) > IDLE_AFTER;
+        let is_idle = executed == self.executed && now.since(all_healthy_since) > IDLE_AFTER;
         self.executed = executed;
         self.next_inspection = now
             + match files.is_empty() {
-                false => DAMAGED_INTERVAL,
+                false => DEFECT_INTERVAL,
                 true if is_idle => IDLE_INTERVAL,
                 true => DEFAULT_INTERVAL,
             };
@@ -175,9 +181,9 @@ impl Inspector {
         let snapshot = ClusterSnapshot {
             now,
             last_disturbed: &self.disturbed,
-            quorum_since: quorum_since(cluster, &calm_since),
-            all_healthy_since: all_calm_since,
-            calm_since: all_calm_since.max(faults.healed_at).max(self.hindered_at),
+            quorum_since: quorum_since(cluster, &healthy_since),
+            all_healthy_since,
+            stable_since: all_healthy_since.max(faults.healed_at).max(self.hindered_at),
             hindered_at: self.hindered_at,
             idle_stores: idle_stores(cluster),
             uploads: uploads(cluster),
@@ -239,8 +245,9 @@ impl Inspector {
             faults.states.iter().filter_map(|state| state.target_until).map(|(node, _)| node);
         nodes.extend(targets.filter(|node| cluster.world.is_disk_slowed(node.machine)));
         if !active.is_empty() {
-            let own = cluster.world.nodes().filter(|node| cluster.layout.depends_on(*node));
-            nodes.extend(own.filter(|node| {
+            let dependencies =
+                cluster.world.nodes().filter(|node| cluster.layout.depends_on(*node));
+            nodes.extend(dependencies.filter(|node| {
                 active.iter().any(|(planned, state)| affects(cluster, planned, state, *node))
             }));
         }
@@ -270,6 +277,7 @@ fn affects(
         || action.to().is_some_and(|to| to.role().is_none_or(has_role))
 }
 
+/// Returns the stores that are not writing, each with the bytes of memory that it holds.
 fn idle_stores(cluster: &SimulatedCluster) -> Vec<(NodeId, u64)> {
     let stores = cluster.layout.iter_nodes(Role::Store);
     let idle = stores.filter(|node| match cluster.world.process(*node) {
@@ -300,11 +308,11 @@ fn uploads(cluster: &SimulatedCluster) -> Vec<UploadStatus> {
 }
 
 fn ackers(cluster: &SimulatedCluster, workers: &[(NodeId, &Worker)]) -> Vec<AckerStatus> {
-    let mut all = Vec::new();
+    let mut statuses = Vec::new();
     // The reads of older generations are not counted, so their trees are not either.
     for &(node, worker) in workers {
         for pending in worker.pending_trees().filter(|pending| pending.trees > 0) {
-            all.push(AckerStatus {
+            statuses.push(AckerStatus {
                 task: pending.task,
                 node,
                 trees: pending.trees,
@@ -314,7 +322,7 @@ fn ackers(cluster: &SimulatedCluster, workers: &[(NodeId, &Worker)]) -> Vec<Acke
             });
         }
     }
-    all
+    statuses
 }
 
 /// Returns the tasks of the newest generation that could work now.
@@ -362,6 +370,8 @@ fn runnable_tasks(cluster: &SimulatedCluster, workers: &[(NodeId, &Worker)]) -> 
     runnable
 }
 
+/// Returns the processing-time timers that are overdue although their thread is free, each with its
+/// worker, task and time.
 fn due_timers(
     cluster: &SimulatedCluster,
     workers: &[(NodeId, &Worker)],
@@ -380,6 +390,7 @@ fn due_timers(
     due
 }
 
+/// Returns memory that a worker holds but no longer needs, if any.
 fn leaked_memory(cluster: &SimulatedCluster) -> Option<LeakedMemory> {
     cluster.workers().find_map(|(node, worker)| {
         let site = cluster.world.find_memory_site(node, |site| !worker.needs_memory(*site))?;
@@ -388,6 +399,7 @@ fn leaked_memory(cluster: &SimulatedCluster) -> Option<LeakedMemory> {
     })
 }
 
+/// Returns the newest assignment that any coordinator knows, and whether it is out of date.
 fn placement(cluster: &SimulatedCluster) -> Option<Placement> {
     let replicas = cluster.coordinators().map(|(node, coordinator)| (node, coordinator.metadata()));
     let (coordinator, metadata) =
@@ -416,11 +428,11 @@ fn non_member_worker(cluster: &SimulatedCluster) -> Option<(Generation, NodeId)>
 
 /// Returns the time since which a majority of the coordinators has been free of faults, in
 /// every membership that one of them uses.
-fn quorum_since(cluster: &SimulatedCluster, calm_since: &dyn Fn(&NodeId) -> Instant) -> Instant {
+fn quorum_since(cluster: &SimulatedCluster, healthy_since: &dyn Fn(&NodeId) -> Instant) -> Instant {
     let coordinators = cluster.layout.nodes(Role::Coordinator);
     let majority_since = |voters: &Vec<ReplicaId>| {
         let mut since: Vec<Instant> =
-            voters.iter().map(|id| calm_since(&coordinators[usize::from(id.0)])).collect();
+            voters.iter().map(|id| healthy_since(&coordinators[usize::from(id.0)])).collect();
         since.cold_sort();
         since.get(quorum(voters.len()) - 1).copied().unwrap_or(Instant::ZERO)
     };
@@ -435,6 +447,8 @@ fn memberships(cluster: &SimulatedCluster) -> impl Iterator<Item = (NodeId, &Mem
     cluster.coordinators().filter_map(|(node, coordinator)| Some((node, coordinator.membership()?)))
 }
 
+/// Returns the durable length of each replica that its leader lists as in sync, unless a fault may
+/// have destroyed its data.
 fn in_sync_replicas(cluster: &SimulatedCluster, faults: &FaultInjector) -> Vec<ReplicaStatus> {
     let process = |node| cluster.world.process(node)?.service::<Broker>();
     let nodes =
@@ -449,7 +463,7 @@ fn in_sync_replicas(cluster: &SimulatedCluster, faults: &FaultInjector) -> Vec<R
     leaders.flat_map(|leader| leader.in_sync()).filter_map(status).collect()
 }
 
-/// Whether messages wait for the network card of a machine, or for a heavily loaded service on it.
+/// Whether messages wait for the NIC of a machine, or for a heavily loaded service on it.
 fn is_congested(
     SimulatedCluster { world, layout, .. }: &SimulatedCluster,
     machine: MachineId,
@@ -468,7 +482,7 @@ pub(super) fn inspect_database(
     faults: &FaultInjector,
     is_complete: bool,
 ) {
-    // Only a checkpoint promises which rows are final.
+    // Only a checkpoint guarantees which rows are final.
     if !cluster.setup.scenario.recovery.takes_checkpoints() {
         return;
     }
@@ -479,7 +493,7 @@ pub(super) fn inspect_database(
         .filter_map(|sink| sink.service)
         .flat_map(|service| services[usize::from(service.0)].clone())
         .collect();
-    let nodes = [Role::Receiver, Role::Service].map(|role| cluster.layout.nodes(role)).concat();
+    let nodes = [Role::SinkSystem, Role::Service].map(|role| cluster.layout.nodes(role)).concat();
     for node in nodes.into_iter().filter(|node| written.contains(node)) {
         let process = cluster.world.process(node);
         let process = process.filter(|process| process.service::<TableNode>().is_none());
@@ -495,17 +509,17 @@ pub(super) fn inspect_database(
             let broker = |node: &NodeId| cluster.world.process(*node)?.service::<Broker>();
             let peers = services.iter().filter(|nodes| nodes.contains(&node)).flatten();
             let rows = match broker(&node) {
-                Some(own) => own.rows_among(&Vec::from_iter(peers.filter_map(broker))),
+                Some(kafka) => kafka.rows_among(&Vec::from_iter(peers.filter_map(broker))),
                 None => Some(process.rows()),
             };
             let rows =
                 Vec::from_iter(rows.into_iter().flatten().filter_map(renumbered).map(witness));
-            let damaged_until =
+            let data_lost_until =
                 cluster.world.died_at(node).filter(|_| faults.may_have_lost_data(cluster, node));
             if rows.is_empty() {
                 Err(Skipped::RowsNotListed)
             } else {
-                Ok(StoredRows { rows, damaged_until })
+                Ok(StoredRows { rows, data_lost_until })
             }
         };
         let name = cluster.layout.name(node);
@@ -530,11 +544,11 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
     times.dedup_by_key(|time| time.next.partition());
     times.reverse();
     let slowest = times.iter().min_by_key(|time| time.watermark)?;
-    let by = slowest.next.partition();
-    let mut unread = slowest.next.offset()..log.partitions[usize::from(by.0)].len();
+    let slowest_partition = slowest.next.partition();
+    let mut unread = slowest.next.offset()..log.partitions[usize::from(slowest_partition.0)].len();
     let never_ends = log.is_unbounded || !unread.is_empty();
     let removed = cluster.world.watcher().checkers.removed_records();
-    let is_drained = unread.all(|offset| removed.contains(&Root::new(by, offset)));
+    let is_drained = unread.all(|offset| removed.contains(&Root::new(slowest_partition, offset)));
     // Without checkpoints, no record is covered until all partitions are read.
     let blocks = |next: Root| {
         next.partition() == partition
@@ -546,7 +560,7 @@ pub(super) fn held_by_alignment(cluster: &SimulatedCluster, pending: Pending) ->
             && time.watermark > slowest.watermark.saturating_add(time.drift.as_millis())
     })?;
     let partition = waiting.next.partition();
-    (never_ends && is_drained).then_some(Obstacle::Alignment { partition, by })
+    (never_ends && is_drained).then_some(Obstacle::Alignment { partition, by: slowest_partition })
 }
 
 /// Reports state that nothing will ever clear.

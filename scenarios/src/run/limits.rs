@@ -4,6 +4,8 @@
 //! same event on every machine. Memory is an estimate: the state of all tasks, plus all that was
 //! emitted or added to state since the last checkpoint, commit or restart. Channels, open
 //! transactions and checkers may hold that much.
+//!
+//! The world keeps a running total of these bytes, called *charged*, which never decreases.
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_engine::node::Node;
@@ -109,22 +111,23 @@ fn allowance(setup: &Setup) -> Work {
     let Setup { scenario, topology, log, plan, submitted, upstream, .. } = setup;
     let bytes: u64 = log.partitions.iter().map(|partition| partition.bytes()).sum();
     let last_fault = plan.faults.iter().filter_map(injection_time).max().unwrap_or(Instant::ZERO);
-    let hand_overs = plan.operations.iter().filter_map(|planned| planned.operation.hand_over());
-    let downtime = hand_overs.map(|how| how.downtime.as_nanos()).fold(0, u64::saturating_add);
+    let redeployments =
+        plan.operations.iter().filter_map(|planned| planned.operation.redeployment());
+    let downtime = redeployments.map(|how| how.downtime.as_nanos()).fold(0, u64::saturating_add);
     let busy_nanos =
         records::duration(log).as_nanos().max(last_fault.nanos()).saturating_add(downtime);
-    let lull = plan.drain_timeout(scenario, records::duration(log));
-    // The lull counts twice.
-    let seconds = busy_nanos / 1_000_000_000 + lull.as_nanos() / 500_000_000;
+    let convergence_timeout = plan.drain_timeout(scenario, records::duration(log));
+    // The convergence timeout counts twice.
+    let seconds = busy_nanos / 1_000_000_000 + convergence_timeout.as_nanos() / 500_000_000;
     let size = ClusterLayout::new(scenario).machines().len() as u64 + u64::from(topology.tasks());
     let idle = seconds.saturating_mul(size * IDLE_EVENTS).min(MAX_IDLE_EVENTS);
-    let own = Work {
+    let this_job = Work {
         events: log.len() * PER_RECORD.events + bytes * PER_BYTE.events + idle,
         bytes: log.len() * PER_RECORD.bytes + bytes * PER_BYTE.bytes,
     };
     let others =
         submitted.iter().map(|job| &job.setup).chain(upstream.iter().map(|job| &job.setup));
-    others.map(allowance).fold(own, |sum, other| Work {
+    others.map(allowance).fold(this_job, |sum, other| Work {
         events: sum.events + other.events,
         bytes: sum.bytes + other.bytes,
     })

@@ -1,4 +1,5 @@
-//! The other jobs of a world: those that publish the input, and topologies that are submitted.
+//! The other jobs in a simulated world: upstream jobs that publish the input, and topologies that
+//! are submitted to the running cluster.
 
 mod intermediate;
 pub(super) mod joined;

@@ -1,5 +1,8 @@
 //! Creates the [`Setup`] of a run from a scenario: input, fault plan, expected rows and submitted
 //! topologies.
+//!
+//! To draw a scenario is to resolve its random choices for a seed. A submission is a further job
+//! that is submitted to the cluster while the first one runs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,12 +43,13 @@ impl Setup {
         seed: u64,
     ) -> Result<Setup, Diagnostic> {
         Setup::draw(scenario, registry, loader, seed, &[])?
-            .with_scale_twins(registry, loader)?
+            .with_scale_references(registry, loader)?
             .with_submissions(registry, loader)
             .map(Setup::with_aimed_operations)
     }
 
-    /// Like [`Setup::new`], without submissions, for a job whose topic `readers` read.
+    /// Like [`Setup::new`], without submissions, for a job whose output topic is read by the jobs
+    /// in `readers`.
     pub(super) fn draw(
         scenario: &Scenario,
         registry: &Registry,
@@ -93,7 +97,7 @@ impl Setup {
             Ok((input.joined_or_copied(scenario, topology, plan.seed, &plan.faults), plan))
         })?
         .with_expected_rows(loader)?
-        .with_scale_twins(registry, loader)?
+        .with_scale_references(registry, loader)?
         .with_submissions(registry, loader)
     }
 
@@ -115,7 +119,7 @@ impl Setup {
         if let Some(parallelism) = rescale {
             let rescale = Operation::rescale(parallelism, scenario.recovery);
             let mut planned = plan.operations.iter().map(|planned| &planned.operation);
-            // A saved plan has it already.
+            // A saved plan already contains the rescale.
             if !planned.any(|operation| operation.is_upgrade() || *operation == rescale) {
                 plan.add_rescale(rescale, scenario.pace.busy.middle(records::duration(&log)));
             }
@@ -128,6 +132,8 @@ impl Setup {
                 Diagnostic::new(scenario.origin.source(), format!("`{}`: {why}", service.name))
             })?;
         }
+        // The look-up tables of a script get their initial rows before the job starts. The topology
+        // is then built again with those rows.
         let loaded = scenario.origin.script().and_then(|parsed| {
             parsed.script().with_initial_rows(scenario.clock_epoch(), |table| {
                 let (source, records) = table_input(&scenario, &topology, &log, table)?;
@@ -144,6 +150,8 @@ impl Setup {
             None => topology,
         };
         let mut topologies = scenario.upgraded_topologies(registry, loaded.as_ref())?;
+        // With upgrades, `topology` becomes that of the last deployment, and `topologies` lists all
+        // of them, the initial one first.
         let upgrade = topologies.last().cloned().map(|last| {
             topologies.insert(0, std::mem::replace(&mut topology, last));
             let operations = plan.operations.clone();
@@ -168,7 +176,7 @@ impl Setup {
             upgrade,
             host: host.cloned(),
             suspends_expiry: false,
-            scale_twins: Vec::new(),
+            scale_references: Vec::new(),
             submitted: Vec::new(),
         })
     }
@@ -178,60 +186,80 @@ impl Setup {
         Ok(Setup { expected, ..self })
     }
 
-    fn with_scale_twins(
+    /// If a scaled job asks for reference runs, adds two setups without faults and operations: one
+    /// at its scale and one at half of it.
+    fn with_scale_references(
         mut self,
         registry: &Registry,
         loader: &Loader<'_>,
     ) -> Result<Setup, Diagnostic> {
         let scale = self.scenario.effective_scale();
-        if self.scenario.twins && scale > 1 {
-            let mut calm = Scenario { twins: false, ..Scenario::clone(&self.scenario) };
-            calm.thresholds.clear();
+        if self.scenario.reference_runs && scale > 1 {
+            let mut fault_free =
+                Scenario { reference_runs: false, ..Scenario::clone(&self.scenario) };
+            fault_free.thresholds.clear();
             for scale in [scale, scale / 2] {
-                calm.scale = Some(scale);
-                let mut twin = Setup::draw(&calm, registry, loader, self.plan.seed, &[])?;
-                twin.plan.operations.clear();
-                Arc::make_mut(&mut twin.scenario).operations.clear();
-                if let Some(life) = twin.upgrade.take() {
-                    twin.topology = Arc::clone(&life.topologies[0]);
+                fault_free.scale = Some(scale);
+                let mut reference =
+                    Setup::draw(&fault_free, registry, loader, self.plan.seed, &[])?;
+                reference.plan.operations.clear();
+                Arc::make_mut(&mut reference.scenario).operations.clear();
+                if let Some(upgrade) = reference.upgrade.take() {
+                    reference.topology = Arc::clone(&upgrade.topologies[0]);
                 }
-                self.scale_twins.push(twin.without_faults());
+                self.scale_references.push(reference.without_faults());
             }
         }
         Ok(self)
     }
 
+    /// Adds a setup for each submitted job. Its input and operations are delayed until its
+    /// submission.
     fn with_submissions(
         mut self,
         registry: &Registry,
         loader: &Loader<'_>,
     ) -> Result<Setup, Diagnostic> {
-        let host = Arc::clone(&self.scenario);
-        let times = faults::submission_times(&host, self.plan.seed, self.input_duration());
-        for (number, (spec, at)) in (1..).zip(host.submissions.iter().zip(times)) {
+        let main_scenario = Arc::clone(&self.scenario);
+        let times = faults::submission_times(&main_scenario, self.plan.seed, self.input_duration());
+        for (number, (spec, at)) in (1..).zip(main_scenario.submissions.iter().zip(times)) {
             let path = format!("submit.{number}.scenario");
-            let other =
-                upstream::load_scenario(&host, &spec.scenario, &spec.settings, &path, loader)?;
+            let submitted = upstream::load_scenario(
+                &main_scenario,
+                &spec.scenario,
+                &spec.settings,
+                &path,
+                loader,
+            )?;
             // Derive a separate seed; the same seed would generate equal inputs.
             let purpose = [fingerprint(b"submitted"), number];
             let seed = RandomStream::new(self.plan.seed, &purpose).next_u64();
-            let other = on_cluster(other.try_drawn(seed)?, &host, spec);
-            if other.operations.iter().any(|spec| spec.operation.is_upgrade()) {
-                let problem = host.origin.error_at_value(&path, "a submitted job has no upgrade");
+            let submitted = on_cluster(submitted.try_drawn(seed)?, &main_scenario, spec);
+            if submitted.operations.iter().any(|spec| spec.operation.is_upgrade()) {
+                let problem = main_scenario
+                    .origin
+                    .error_at_value(&path, "a submitted job cannot be upgraded");
                 return Err(problem.help("upgrade it in a scenario of its own"));
             }
-            if other.topic_in(Medium::LocalFiles).is_some() {
-                let message = "its input lies in files on the worker machines, which it shares";
+            if submitted.topic_in(Medium::LocalFiles).is_some() {
+                let message = "a submitted job cannot read local files, because it shares the \
+                               worker machines";
                 let help = "add `input.medium=topic` to `settings`";
-                return Err(host.origin.error_at_value(&path, message).help(help));
+                return Err(main_scenario.origin.error_at_value(&path, message).help(help));
             }
             let loader = upstream::relative_loader(&spec.scenario, loader);
             let delay = at.since(Instant::ZERO);
-            let setup = Setup::build(&other, registry, seed, |other, topology| {
-                let input =
-                    upstream::build_input(other, topology, registry, seed, &loader, &[&host])?;
+            let setup = Setup::build(&submitted, registry, seed, |submitted, topology| {
+                let input = upstream::build_input(
+                    submitted,
+                    topology,
+                    registry,
+                    seed,
+                    &loader,
+                    &[&main_scenario],
+                )?;
                 let input = input.copied();
-                let mut plan = input.plan(other, topology, seed)?;
+                let mut plan = input.plan(submitted, topology, seed)?;
                 let Input { log, published, topic, notes, .. } = input;
                 for operation in &mut plan.operations {
                     operation.at += delay;
@@ -246,7 +274,8 @@ impl Setup {
     }
 }
 
-/// Lets the job begin with the parallelism of `rescaled-from`. Returns that after its rescale.
+/// Changes the scenario so that the job starts with the parallelism of `rescaled-from`. Returns the
+/// parallelism to which it is then rescaled, by component.
 fn take_rescale(
     scenario: &mut Scenario,
     registry: &Registry,
@@ -258,13 +287,15 @@ fn take_rescale(
     scenario.keep_topic_places();
     scenario.keep_state_parts();
     let before = std::mem::take(&mut scenario.rescaled_from);
-    // The key for all chains of a jar is no component.
+    // A key that names no component applies to all chains of a jar.
     let is_for_all = before.keys().any(|name| topology.find(name).is_none());
     let changed = topology
         .components()
         .iter()
-        .filter(|it| is_for_all || before.contains_key(it.name.as_str()));
-    let mut after = BTreeMap::from_iter(changed.map(|it| (it.name.to_string(), it.parallelism)));
+        .filter(|component| is_for_all || before.contains_key(component.name.as_str()));
+    let mut after = BTreeMap::from_iter(
+        changed.map(|component| (component.name.to_string(), component.parallelism)),
+    );
     if scenario.recovery.takes_checkpoints() {
         scenario.topology.parallelism.extend(before);
     } else {
@@ -290,11 +321,13 @@ fn on_cluster(other: Scenario, host: &Scenario, spec: &SubmissionSpec) -> Scenar
     }
 }
 
-fn delayed(log: &InputLog, by: Span) -> InputLog {
-    let record = |record: Record| record.arriving_at(record.arrival + by);
+/// Returns the log with all arrivals and producer retries postponed by `delay`.
+fn delayed(log: &InputLog, delay: Span) -> InputLog {
+    let record = |record: Record| record.arriving_at(record.arrival + delay);
     let partitions =
         log.partitions.iter().map(|partition| partition.records().map(record).collect());
-    let repeat = |retry: &ProducerRetry| ProducerRetry { at: retry.at + by, offset: retry.offset };
+    let repeat =
+        |retry: &ProducerRetry| ProducerRetry { at: retry.at + delay, offset: retry.offset };
     let repeats = log.repeats.iter().map(|retries| retries.iter().map(repeat).collect());
     let shifted = InputLog::new(partitions.collect()).with_repeats(repeats.collect());
     InputLog { is_unbounded: log.is_unbounded, ..shifted }

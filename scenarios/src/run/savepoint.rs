@@ -29,8 +29,8 @@ use super::savepoint::state_match::counterpart;
 use crate::checkers::delivery_guarantee::barriers::snapshot::CheckerSnapshot;
 
 pub(super) mod flink_warnings;
-pub(super) mod hand_over;
 pub(super) mod old_run;
+pub(super) mod redeploy;
 pub(super) mod start_effects;
 pub(super) mod state_match;
 pub(super) mod store_export;
@@ -44,7 +44,7 @@ pub struct Savepoint {
     pub(super) topology: Arc<Topology>,
     /// Whether the next job differs in more than its parallelism. Its states have been compared.
     pub is_for_changed_job: bool,
-    /// Whether it has only the offsets of its checkpoint.
+    /// Whether it holds only the offsets of its checkpoint, without state.
     pub(super) has_only_offsets: bool,
     /// The input, which the next deployment continues to read.
     pub(crate) log: InputLog,
@@ -98,7 +98,8 @@ impl Savepoint {
         self.completed.checkpoint
     }
 
-    /// Checks that a job has the channels of the tuples in flight, if there are any.
+    /// Checks that `job` can restore the in-flight tuples, if there are any. That needs the same
+    /// job with the same parallelism.
     pub(super) fn check_channels(&self, job: &Topology) -> Result<(), Diagnostic> {
         let mut pairs = self.topology.components().iter().zip(job.components());
         let has_same_tasks =
@@ -108,8 +109,8 @@ impl Savepoint {
         if has_same_tasks || snapshots.all(|snapshot| snapshot.in_flight.is_empty()) {
             return Ok(());
         }
-        let why = "its tuples in flight are restored only into the same job and parallelism; stop \
-                   with a savepoint";
+        let why = "its in-flight data can be restored only with the same job and parallelism; stop \
+            with a savepoint";
         Err(not_restorable(self.checkpoint(), why))
     }
 
@@ -174,19 +175,19 @@ fn read_snapshot(
     read: &impl Fn(&FileRef) -> Option<Payload>,
 ) -> Result<Payload, String> {
     let read_intact = |file: &FileRef| {
-        read(file).ok_or_else(|| format!("no store has a sound copy of file {}", file.id))
+        read(file).ok_or_else(|| format!("no store has an intact copy of file {}", file.id))
     };
-    let damaged = || format!("what task {} kept is no snapshot", part.task.0);
+    let corrupt = || format!("the snapshot of task {} is corrupt", part.task.0);
     let data = match (&part.inline, &part.files[..]) {
         (Some(inline), _) => inline.clone(),
         (None, [file]) => read_intact(file)?,
         (None, files) => {
             let files: Vec<Payload> = files.iter().map(read_intact).collect::<Result<_, _>>()?;
             let files: Option<Vec<Snapshot>> = files.iter().map(Snapshot::decode).collect();
-            files.and_then(Snapshot::merge).ok_or_else(damaged)?.encode()
+            files.and_then(Snapshot::merge).ok_or_else(corrupt)?.encode()
         }
     };
-    Snapshot::decode(&data).ok_or_else(damaged)?;
+    Snapshot::decode(&data).ok_or_else(corrupt)?;
     Ok(data)
 }
 

@@ -1,4 +1,8 @@
 //! Inputs and options of a run. `prepare` creates them from a scenario.
+//!
+//! A run can involve several jobs: an upstream job that publishes the input topic, jobs that are
+//! submitted later, and the successive deployments of an upgraded job. A topic is sealed when its
+//! publisher has finished, which ends the input of its reader.
 
 use std::sync::Arc;
 
@@ -12,7 +16,7 @@ use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
 use stormglass_format::host::Hosting;
 use stormglass_format::plan::{Plan, PlannedOperation};
 use stormglass_format::scenario::{
-    Guarantee, HandOver, InputSource, JobIdentity, Metric, Scenario,
+    Guarantee, InputSource, JobIdentity, Metric, Redeployment, Scenario,
 };
 use stormglass_inputs::records;
 use stormglass_inputs::rows::ExpectedRows;
@@ -35,6 +39,7 @@ const MIN_RECORDS_FOR_CHECKSUMS: u64 = 10_000;
 pub struct Setup {
     /// The scenario, with its random choices drawn for the seed.
     pub scenario: Arc<Scenario>,
+    /// The topology that the scenario describes.
     pub topology: Arc<Topology>,
     /// The input. It lacks the records of `upstream`, which [`Setup::read_input`] adds.
     pub log: InputLog,
@@ -44,10 +49,13 @@ pub struct Setup {
     pub topic: Option<TopicFacts>,
     /// The job that publishes the input during the run.
     pub upstream: Option<Arc<Upstream>>,
+    /// What is reported about the job that publishes the input.
     pub upstream_notes: UpstreamNotes,
     /// Seed and faults.
     pub plan: Plan,
+    /// The planted bugs that are enabled.
     pub bugs: Vec<PlantedBug>,
+    /// The optional parts of the outcome to record.
     pub record: RecordOptions,
     /// The steps that [`RecordOptions::trace`] keeps even in a long run.
     pub focus: Focus,
@@ -61,12 +69,13 @@ pub struct Setup {
     /// With the operation `upgrade`: all deployments. `topology` is that of the last, or within a
     /// run that of the current one.
     pub upgrade: Option<UpgradeSetup>,
-    /// The host of the code that runs outside the simulator, if the job has any.
+    /// The host that executes user code outside the simulator, if the job has such code.
     pub host: Option<Arc<dyn Host>>,
     /// Whether a hosted script runs without a time to live, to find the rows that expiry changes.
     pub suspends_expiry: bool,
-    /// With `twins`: a scaled job without faults and operations, at its scale and at half of it.
-    pub scale_twins: Vec<Setup>,
+    /// With `reference-runs`: a scaled job without faults and operations, at its scale and at half
+    /// of it.
+    pub scale_references: Vec<Setup>,
     /// Topologies that are submitted to the running cluster.
     pub submitted: Vec<Submission>,
 }
@@ -89,8 +98,8 @@ impl UpgradeSetup {
         slices.nth(deployment).unwrap_or_default()
     }
 
-    fn hand_overs(&self) -> impl Iterator<Item = HandOver> {
-        self.operations.iter().filter_map(|planned| planned.operation.hand_over())
+    fn redeployments(&self) -> impl Iterator<Item = Redeployment> {
+        self.operations.iter().filter_map(|planned| planned.operation.redeployment())
     }
 }
 
@@ -105,9 +114,9 @@ pub struct RecordOptions {
     pub history: bool,
     /// Omits checkpoints from the history, because their memory use grows with the run's length.
     pub brief_history: bool,
-    /// The steps of all tasks, for the lives of records.
+    /// The steps of all tasks, for the lineage of records.
     pub trace: bool,
-    /// Limits the trace to what the page of a right run shows.
+    /// Limits the trace to what the HTML report of a passing run shows.
     pub brief_trace: bool,
     /// The rows that sinks publish.
     pub rows: RowRecording,
@@ -116,15 +125,15 @@ pub struct RecordOptions {
     pub tables: bool,
     /// The number of times that each disabled planted bug was reached.
     pub disabled_bugs: bool,
-    /// The number of times that each hard input has arrived at a built-in operator.
-    pub hard_inputs: bool,
+    /// The number of times that each edge case has arrived at a built-in operator.
+    pub edge_cases: bool,
     /// The recovery time, which needs a second run without faults. A threshold on the recovery
     /// time implies it.
     pub recovery_time: bool,
-    /// Panics if a run without planted bugs breaks an identity. Our own tests set it.
+    /// Panics if a run without planted bugs violates an identity. Our own tests set it.
     pub asserts_identities: bool,
-    /// Leaves out the checks that child processes, their rows and a broken run repeat.
-    pub trusts_children: bool,
+    /// Skips the checks that subprocesses, their rows and a failed run are reproducible.
+    pub trusts_subprocesses: bool,
     /// Leaves out [`Setup::file_digest`], which reads the whole input again. A case needs it.
     pub omits_file_digest: bool,
 }
@@ -132,6 +141,7 @@ pub struct RecordOptions {
 /// A topology that is submitted to the running cluster.
 #[derive(Clone, Debug)]
 pub struct Submission {
+    /// Time of the submission.
     pub at: Instant,
     /// The topology, with its input and its operations.
     pub setup: Setup,
@@ -145,7 +155,7 @@ pub struct Upstream {
     /// Time for which records arrive at the first job of the chain, or in another topic. Fault
     /// times refer to it.
     pub(super) duration: Span,
-    /// The moment at which the rehearsal has found the topic sealed.
+    /// The moment at which the topic was sealed in the preliminary run.
     pub(super) seal: Option<Seal>,
 }
 
@@ -157,7 +167,7 @@ pub struct UpstreamNotes {
     pub(super) warnings: Vec<Warning>,
 }
 
-/// The time of a seal, and the digest of the world then.
+/// The time at which a topic was sealed, and the world's digest at that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Seal {
     pub(super) at: Instant,
@@ -188,6 +198,7 @@ pub(super) fn table_input<'a>(
 }
 
 impl Setup {
+    /// Returns the setup with modified recording options.
     #[must_use]
     pub fn recording(mut self, change: impl FnOnce(&mut RecordOptions)) -> Setup {
         change(&mut self.record);
@@ -211,8 +222,8 @@ impl Setup {
         self.upstream.as_ref().map_or_else(own, |upstream| upstream.duration)
     }
 
-    /// Whether the job cannot be judged, because the job that publishes its input has failed or has
-    /// not run yet.
+    /// Whether the job cannot be checked, because the job that publishes its input has failed or
+    /// has not run yet.
     pub(super) fn lacks_input(&self) -> bool {
         self.topic.as_ref().map_or(self.upstream.is_some(), |topic| !topic.held)
     }
@@ -223,28 +234,30 @@ impl Setup {
 
     /// Returns the index of the current deployment.
     pub(super) fn deployment(&self) -> usize {
-        self.upgrade.as_ref().map_or(0, |life| life.index)
+        self.upgrade.as_ref().map_or(0, |upgrade| upgrade.index)
     }
 
     /// Returns the step to the next deployment, if there is one.
-    pub(super) fn next_hand_over(&self) -> Option<HandOver> {
-        let life = self.upgrade.as_ref().filter(|life| life.index + 1 < life.topologies.len())?;
-        life.hand_overs().nth(life.index)
+    pub(super) fn next_redeployment(&self) -> Option<Redeployment> {
+        let upgrade =
+            self.upgrade.as_ref().filter(|upgrade| upgrade.index + 1 < upgrade.topologies.len())?;
+        upgrade.redeployments().nth(upgrade.index)
     }
 
     pub(super) fn deployments(&self) -> Deployments {
-        let drains =
-            |own: &[PlannedOperation]| own.iter().any(|planned| planned.operation.drains());
-        let Some(life) = &self.upgrade else {
+        let drains = |operations: &[PlannedOperation]| {
+            operations.iter().any(|planned| planned.operation.drains())
+        };
+        let Some(upgrade) = &self.upgrade else {
             let (topology, drains) = (Arc::clone(&self.topology), drains(&self.plan.operations));
             return Deployments(Arc::new([DeployedJob { topology, job_id: 0, drains }]));
         };
-        let jobs = life.topologies.iter().enumerate().map(|(index, topology)| {
-            let earlier = life.hand_overs().take(index);
+        let jobs = upgrade.topologies.iter().enumerate().map(|(index, topology)| {
+            let earlier = upgrade.redeployments().take(index);
             DeployedJob {
                 topology: Arc::clone(topology),
                 job_id: earlier.filter(|how| how.job_id == JobIdentity::New).count() as u16,
-                drains: drains(life.operations_of(index)),
+                drains: drains(upgrade.operations_of(index)),
             }
         });
         Deployments(jobs.collect())
@@ -259,9 +272,9 @@ impl Setup {
         self.lacks_input() || self.old_run().is_some_and(|old| !old.facts.has_started)
     }
 
-    /// Whether this job or one before it has faults or rare events.
+    /// Whether this job or one before it has faults or buggify points.
     pub fn has_faults(&self) -> bool {
-        !(self.plan.faults.is_empty() && self.plan.rare_events.is_empty())
+        !(self.plan.faults.is_empty() && self.plan.buggify_points.is_empty())
             || self.upstream.as_ref().is_some_and(|upstream| upstream.setup.has_faults())
     }
 
@@ -272,10 +285,10 @@ impl Setup {
             || self.submitted.iter().any(|other| other.setup.needs_recovery_time())
     }
 
-    /// Returns the same job, input, seed and operations without faults and rare events.
+    /// Returns the same job, input, seed and operations without faults and buggify points.
     pub fn without_faults(mut self) -> Setup {
         self.plan.faults.clear();
-        self.plan.rare_events.clear();
+        self.plan.buggify_points.clear();
         for other in &mut self.submitted {
             other.setup = other.setup.clone().without_faults();
         }
@@ -287,18 +300,19 @@ impl Setup {
         self
     }
 
-    /// Whether the checkers forget the rows of sinks. No other run may continue from them then.
+    /// Whether the checkers keep only checksums of the sinks' rows. If so, no other run may
+    /// continue from their state.
     pub(super) fn uses_checksums(&self) -> bool {
-        let hands_over = !self.plan.operations.is_empty();
+        let has_operations = !self.plan.operations.is_empty();
         let records = self.log.len();
         let is_large = records >= MIN_RECORDS_FOR_CHECKSUMS || !self.scenario.audits_all(records);
         is_large
-            && !(self.record.tables || hands_over || self.compares_visible_rows())
+            && !(self.record.tables || has_operations || self.compares_visible_rows())
             && !self.evaluates_queries()
             && self.upgrade.is_none()
     }
 
-    /// Whether SQL sinks keep their rows, to be compared with their meaning.
+    /// Whether SQL sinks keep their rows, to be compared with their batch results.
     fn evaluates_queries(&self) -> bool {
         self.topology.is_sql()
             && (self.record.tables

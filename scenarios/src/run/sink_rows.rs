@@ -1,4 +1,7 @@
 //! Compares the rows that the sinks of a run publish with the expected ones.
+//!
+//! There are three references: the tables that the topology computes from the whole input, the
+//! expected rows that the scenario supplies, and the records of a topic that another job reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +16,7 @@ use stormglass_format::budget::Name;
 use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{Guarantee, Harm};
 use stormglass_inputs::rows::{ExpectedRows, PublishedRow, RowField};
-use stormglass_reference_sql::meaning::ClockRange;
+use stormglass_reference_sql::batch_result::ClockRange;
 use stormglass_runner::difference::{RowDifference, count_rows, subtract};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -24,7 +27,7 @@ use super::cluster::{JobRole, SimulatedCluster};
 use super::setup::Setup;
 use super::termination::Progress;
 use crate::checkers::whole_input::RunEnd;
-use crate::outcome::fates::FateRule;
+use crate::outcome::record_outcomes::OutcomeRule;
 use crate::outcome::results::{DeviationCause, ResultFacts};
 use crate::outcome::rows::SinkRows;
 use crate::outcome::{RestartFacts, RunOutcome};
@@ -50,8 +53,8 @@ pub(super) fn compare_with_whole_input(
     let restarted = cluster.restarts().last().map(RestartFacts::decided);
     let restarted = restarted.or(cluster.setup.old_run().map(|old| old.facts.at));
     let rows_since_restart = |sink: &Component| {
-        let own = visible.iter().flatten().filter(|rows| rows.sink == sink.name);
-        let changes = own.flat_map(|rows| &rows.changes);
+        let sink_rows = visible.iter().flatten().filter(|rows| rows.sink == sink.name);
+        let changes = sink_rows.flat_map(|rows| &rows.changes);
         let recent = changes.filter(|change| Some(change.at) >= restarted);
         recent.map(|change| change.row.values.to_vec()).collect()
     };
@@ -59,6 +62,7 @@ pub(super) fn compare_with_whole_input(
     let is_continued = cluster.setup.deployment() > 0;
     let first = u64::from(first_generation(cluster.setup.deployment()).0);
     let clock = clock_range(cluster);
+    // An upper bound on the time that can have passed on any wall clock.
     let elapsed = match moves_clock(&cluster.setup) {
         true => Span(u64::MAX),
         // This also covers the drift of clocks, and the run before a savepoint.
@@ -76,7 +80,10 @@ pub(super) fn compare_with_whole_input(
         clock,
         elapsed,
         suspends_expiry: cluster.setup.suspends_expiry,
-        is_plan_checked_later: cluster.setup.next_hand_over().is_some_and(|how| !how.changes_job),
+        is_plan_checked_later: cluster
+            .setup
+            .next_redeployment()
+            .is_some_and(|how| !how.changes_job),
         outputs: &outputs,
         distinct_messages: &distinct_messages,
         rows_since_restart: &rows_since_restart,
@@ -153,7 +160,7 @@ pub(super) fn check_expected_rows(
             .checks
             .push(CheckFacts::new(CheckKind::ExpectedRows, result).with_subject(&expected.sink));
     }
-    Some(violations).filter(|all| !all.is_empty())
+    Some(violations).filter(|violations_found| !violations_found.is_empty())
 }
 
 /// Returns the difference between a sink's table and the expected one, unless the guarantee
@@ -167,36 +174,38 @@ fn row_difference(
     let recorder = cluster.world.watcher().rows.as_ref().expect("expected rows are recorded");
     if progress.complete_at.is_none()
         || recorder.is_stopped
-        || cluster.setup.next_hand_over().is_some()
+        || cluster.setup.next_redeployment().is_some()
     {
         return Err(Skipped::Unfinished);
     }
     let sink = cluster.setup.topology.find(&expected.sink).expect("the sink was checked");
     // A generator cannot know which transactions its faults will lose.
-    let all = match cluster.setup.scenario.generated_files {
+    let sinks = match cluster.setup.scenario.generated_files {
         true => recorder.rows_with(&cluster.world.watcher().checkers.recovery.lost_transactions()),
         false => recorder.rows(),
     };
-    let rows = all.iter().find(|rows| rows.sink == sink.name).expect("each sink has a recorder");
+    let rows = sinks.iter().find(|rows| rows.sink == sink.name).expect("each sink has a recorder");
     if expected.are_records() {
         return record_difference(&cluster.setup, rows, expected, outcome);
     }
     let table = read_back(cluster, rows).unwrap_or_else(|| rows.counts());
     let mut difference = expected.compare(&table);
+    // If a comparison with the batch result has identified the rows that replays added, accept a
+    // table that matches with or without them.
     let compared = CheckFacts::new(CheckKind::WholeInput, Ok(())).with_subject(&expected.sink);
     let result = outcome.results.iter().find(|result| result.sink == expected.sink);
     let result = result.filter(|_| {
         cluster.setup.scenario.hosting() == Hosting::Script || outcome.checks.contains(&compared)
     });
     if let Some(table) = result.and_then(|result| without_repeated_outputs(rows, result)) {
-        let lasting = expected.compare(&table);
-        return Ok((!difference.is_empty() && !lasting.is_empty()).then_some(lasting));
+        let remaining = expected.compare(&table);
+        return Ok((!difference.is_empty() && !remaining.is_empty()).then_some(remaining));
     }
     let RunOutcome { duplicates, flow, .. } = outcome;
     let guarantee = cluster.setup.scenario.guarantee;
     // A queue can receive a duplicate over a new connection, without any replay.
     let was_disturbed = flow.replayed > 0 || outcome.effective_faults() > 0;
-    if FateRule::RepeatedRows.is_permitted_by(guarantee)
+    if OutcomeRule::RepeatedRows.is_permitted_by(guarantee)
         && (was_disturbed || duplicates.outputs > 0)
     {
         difference.repeated.clear();
@@ -257,7 +266,7 @@ fn without_repeated_outputs(
     result: &ResultFacts,
 ) -> Option<BTreeMap<PublishedRow, i64>> {
     let (mut table, fields) = (rows.counts(), Arc::from(&rows.fields[..]));
-    // A repeated change alters other rows. The changes of a removed record are no repeats.
+    // A duplicate change alters other rows. The changes of a removed record are not duplicates.
     let repeats_changes = has_retractions(rows) && result.gap != Some(Skipped::InputRemoved);
     for deviation in &result.deviations {
         match deviation.cause {
@@ -277,6 +286,8 @@ fn without_repeated_outputs(
     Some(table)
 }
 
+/// Returns the published changes of a sink as tuples. If its input is a changelog, each tuple
+/// starts with its row kind.
 fn visible_outputs(
     topology: &Topology,
     sink: &Component,
@@ -316,6 +327,8 @@ pub(super) fn compare_with_topic(
     let dataflow = &cluster.world.watcher().checkers.dataflow;
     let has_timers = dataflow.upstream(sink).any(|bolt| bolt.timing.has_processing_timers);
     let may_lack = topic.limit.is_some() || topic.is_endless || has_timers;
+    // A negative surplus means missing records. Extra records are wrong only for a `read_committed`
+    // reader.
     let is_wrong = |extra: &&i64| {
         if **extra < 0 { !may_lack } else { topic.isolation == Isolation::ReadCommitted }
     };

@@ -1,4 +1,8 @@
 //! Tracks the progress of a job, and decides when its run ends.
+//!
+//! A job must finish within the convergence timeout after its input has ended and its last fault
+//! has healed. Progress or a saturated resource extends that deadline. A finished job runs on for a
+//! grace period, so that late effects are checked too.
 
 use std::collections::BTreeSet;
 
@@ -26,8 +30,8 @@ const MAX_TIMER_DELAY: Span = Span::secs(300);
 /// Minimum time between two samples of the commits.
 const COMMIT_SAMPLES: Span = Span::secs(1);
 
-/// Number of lulls for which a job may keep a resource saturated without progress.
-const MAX_BUSY_LULLS: u64 = 10;
+/// Number of convergence timeouts for which a job may keep a resource saturated without progress.
+const MAX_BUSY_TIMEOUTS: u64 = 10;
 
 /// Number of events without progress after which a run no longer waits for the rest of its input.
 const MAX_FUTILE_EVENTS: u64 = 250_000;
@@ -41,7 +45,7 @@ pub(super) struct Progress {
     /// Time from which the job can see the end of a topic that another job publishes.
     sealed_at: Instant,
     /// Time that the job has to finish after the input has ended and the last fault has healed.
-    pub lull: Span,
+    pub convergence_timeout: Span,
     /// Time of the first sample at which all work was done.
     pub complete_at: Option<Instant>,
     last_rows: LastRows,
@@ -49,28 +53,30 @@ pub(super) struct Progress {
     held_since: Option<Instant>,
     /// Time of the first sample at which the job had ended, if another deployment follows.
     pub stopped_at: Option<Instant>,
+    /// The highest value of the job's progress counter since the input ended.
     progress: u64,
     /// Time at which `progress` last rose.
     pub advanced_at: Instant,
     /// The counts of exceeded limits at that time.
     pub exceeded: LimitCounts,
-    /// Time until which a busy job continues although it is out of time.
+    /// Time until which a busy job may continue past its deadline.
     overtime_until: Instant,
     /// Number of packets that unfinished restores had received at the last sample in overtime.
     pub received_packets: usize,
+    /// Number of completed checkpoints or, without checkpoints, the progress counter.
     commits: u64,
     /// Time at which `commits` last rose, or nothing waited for a commit.
     committed_at: Instant,
     /// Total of progress and commits during the input.
     steps: u64,
-    /// The world's events when `steps` last changed, or the job owed no step.
+    /// The world's event count when `steps` last changed, or when the job last had no pending work.
     pub events_at_step: u64,
     /// Time at which [`MAX_FUTILE_EVENTS`] had passed since then.
     stalled_at: Option<Instant>,
 }
 
-/// Rows that are still under way when all records are done, because no ack and no offset covers
-/// them: those of a final watermark, unanchored ones, and all with at-most-once delivery.
+/// Rows that are still in flight when all records are done, because no ack or offset covers them:
+/// rows fired by the final watermark, unanchored rows, and all rows under at-most-once delivery.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum LastRows {
     #[default]
@@ -89,7 +95,7 @@ impl Progress {
         Progress {
             input_duration,
             sealed_at,
-            lull: setup.plan.drain_timeout(&setup.scenario, input_duration) + replay,
+            convergence_timeout: setup.plan.drain_timeout(&setup.scenario, input_duration) + replay,
             ..Self::default()
         }
     }
@@ -108,7 +114,10 @@ impl Progress {
             let delays_checkpoints = cluster.setup.scenario.interval_during_backlog().is_some()
                 && observer.metrics.catch_up.iter().any(|job| job.behind_until > self.committed_at);
             let is_awaited = is_awaited && !delays_checkpoints;
-            let is_restarting = now < observer.activity.disturbed_at + self.lull.scale(1, 2);
+            let is_restarting =
+                now < observer.activity.disturbed_at + self.convergence_timeout.scale(1, 2);
+            // During the input, a job has stalled if it awaits a commit or a restart and many
+            // events pass without a step.
             let (steps, events) = (commits + progress(), cluster.world.events());
             if has_input_ended {
                 self.stalled_at = None;
@@ -135,7 +144,7 @@ impl Progress {
         }
     }
 
-    /// Keeps skipped quiet time from counting as a standstill, unless acks are outstanding.
+    /// Keeps skipped quiet time from counting as a stall, unless acks are outstanding.
     pub(super) fn on_skip(&mut self, cluster: &SimulatedCluster, skip: QuietSkip) {
         self.stalled_at = None;
         if cluster.setup.scenario.recovery.takes_checkpoints() {
@@ -147,7 +156,7 @@ impl Progress {
 
     /// Notes whether all work is done.
     pub(super) fn sample_completion(&mut self, cluster: &SimulatedCluster, now: Instant) {
-        // A new child of a spout starts over, and the run must see it to its end.
+        // A new subprocess of a spout starts over, and the run must see it to its end.
         let starts_over = || cluster.setup.topology.spouts().any(|spout| spout.is_external);
         let is_complete = || cluster.world.watcher().checkers.is_complete();
         self.complete_at.take_if(|_| starts_over() && !is_complete());
@@ -159,6 +168,7 @@ impl Progress {
         }
     }
 
+    /// Notes whether rows that no ack or offset covers may still be on their way to the sinks.
     fn sample_last_rows(&mut self, cluster: &SimulatedCluster, now: Instant) {
         // A broken link ends in a restart, which can fire the lost rows again.
         let is_watched = self.last_rows != LastRows::NotAwaited;
@@ -191,7 +201,7 @@ impl Progress {
             }
     }
 
-    /// Whether the last rows are still awaited, or the restart that decides their fate is.
+    /// Whether the last rows are still awaited, or the restart that decides their outcome is.
     pub(super) fn awaits_last_rows(&self, cluster: &SimulatedCluster) -> bool {
         self.last_rows == LastRows::Awaited
             || self.last_rows != LastRows::NotAwaited && cluster.current_workers().next().is_none()
@@ -212,7 +222,7 @@ impl Progress {
     /// Notes whether the job has ended for an upgrade. The downtime then postpones all deadlines.
     pub(super) fn sample_stop(&mut self, cluster: &SimulatedCluster, faults: &mut FaultInjector) {
         if self.stopped_at.is_none()
-            && let Some(how) = cluster.setup.next_hand_over()
+            && let Some(how) = cluster.setup.next_redeployment()
             && self.has_finished(cluster)
             && cluster.metadata().any(|metadata| metadata.is_stopped())
         {
@@ -238,13 +248,16 @@ impl Progress {
     /// Whether the run should end: the grace period after all work has passed, or the deadline has.
     pub(super) fn is_over(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
         let (now, observer) = (cluster.world.now(), cluster.world.watcher());
-        let stop = cluster.setup.next_hand_over().map(|how| how.stop);
+        let stop = cluster.setup.next_redeployment().map(|how| how.stop);
         // A job that has failed takes no savepoint, but it can be cancelled.
         let is_replaced =
             stop == Some(StopMode::Cancel) && observer.checkers.aborted_at().is_some();
+        // The job is waiting for its upgrade.
         if is_replaced || stop.is_some() && self.has_finished(cluster) {
             let requested = cluster.setup.plan.operations.last().map_or(now, |upgrade| upgrade.at);
-            let deadline = self.deadline(faults).max(requested.max(self.advanced_at) + self.lull);
+            let deadline = self
+                .deadline(faults)
+                .max(requested.max(self.advanced_at) + self.convergence_timeout);
             return observer.checkers.has_fatal_error() && !is_replaced || now >= deadline;
         }
         if let Some(at) = observer.checkers.aborted_at() {
@@ -264,28 +277,29 @@ impl Progress {
             return has_settled || now >= self.deadline(faults) + delay;
         }
         self.is_overdue(cluster, faults)
-            && now >= self.overtime_until.max(self.advanced_at + self.lull)
+            && now >= self.overtime_until.max(self.advanced_at + self.convergence_timeout)
     }
 
-    /// Whether a running job should have finished, or has stood still between two faults.
+    /// Whether a running job should have finished, or has stalled between two faults.
     pub(super) fn is_overdue(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
         let is_late = faults.next_due().is_none() && cluster.world.now() >= self.deadline(faults);
         self.complete_at.is_none()
-            && (is_late || self.standstill(cluster, faults) >= self.lull)
+            && (is_late || self.stall_time(cluster, faults) >= self.convergence_timeout)
             && cluster.world.watcher().checkers.aborted_at().is_none()
     }
 
-    /// Notes that work which `began` in time continues, which gives the job another lull.
+    /// Notes that work which `began` in time continues, which gives the job another convergence
+    /// timeout.
     pub(super) fn on_busy(&mut self, began: Instant, now: Instant, faults: &FaultInjector) {
         let since = self.stalled_at.unwrap_or(Instant::ZERO).max(self.advanced_at);
-        if began < since.max(faults.healed_at) + self.lull * MAX_BUSY_LULLS {
-            self.overtime_until = now + self.lull;
+        if began < since.max(faults.healed_at) + self.convergence_timeout * MAX_BUSY_TIMEOUTS {
+            self.overtime_until = now + self.convergence_timeout;
         }
     }
 
     /// Whether the job has advanced lately, after the end of its input.
     pub(super) fn is_advancing(&self, now: Instant) -> bool {
-        now < self.advanced_at + self.lull.scale(1, 2)
+        now < self.advanced_at + self.convergence_timeout.scale(1, 2)
     }
 
     /// Returns the time of the last progress, completed checkpoint or fault.
@@ -300,13 +314,15 @@ impl Progress {
     }
 
     /// Returns how long the job has left its work undone without faults, while more are to come.
-    /// A whole lull ends the run, because the restart after a later fault could hide the cause.
-    /// The same holds for a stalled job, whose input can last for days.
-    fn standstill(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> Span {
+    /// A stall as long as the convergence timeout ends the run, because the restart after a later
+    /// fault could hide the cause. The same holds for a stalled job, whose input can last for days.
+    fn stall_time(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> Span {
         let (now, plan) = (cluster.world.now(), &cluster.setup.plan);
         // An operator can take away all workers or a quorum, until a later operation.
         let operations = plan.operations.iter();
         let cures = operations.clone().filter(|spec| spec.at <= now || may_cure(&spec.operation));
+        // A stall starts at the last commit while faults are still due, or at `stalled_at`, but
+        // never before an operation that may end it.
         let starts = [
             faults
                 .next_due()
@@ -322,29 +338,29 @@ impl Progress {
         self.complete_at.is_some() || cluster.world.watcher().checkers.killed_at().is_some()
     }
 
-    /// Disables rare events in the middle of the lull. They are not faults, but skipped heartbeats
-    /// or declined checkpoints can keep a correct job from finishing.
-    pub(super) fn end_rare_events(
+    /// Disables buggify points in the middle of the recovery phase. They are not faults, but
+    /// skipped heartbeats or declined checkpoints can keep a correct job from finishing.
+    pub(super) fn end_buggify_points(
         &self,
         cluster: &mut SimulatedCluster,
         faults: &FaultInjector,
         now: Instant,
     ) {
-        let half = self.lull.scale(1, 2);
-        if now + half >= self.deadline(faults) || self.standstill(cluster, faults) >= half {
-            for event in &cluster.setup.plan.rare_events {
-                cluster.world.enable_rare_event(*event, 0);
+        let half = self.convergence_timeout.scale(1, 2);
+        if now + half >= self.deadline(faults) || self.stall_time(cluster, faults) >= half {
+            for event in &cluster.setup.plan.buggify_points {
+                cluster.world.enable_buggify_point(*event, 0);
             }
         }
     }
 
     fn deadline(&self, faults: &FaultInjector) -> Instant {
         let end_of_input = Instant::ZERO + self.input_duration;
-        end_of_input.max(self.waiting_at).max(faults.healed_at) + self.lull
+        end_of_input.max(self.waiting_at).max(faults.healed_at) + self.convergence_timeout
     }
 }
 
-/// Whether a correct job may stand still until this operation.
+/// Whether a correct job may legitimately stall until this operation.
 fn may_cure(operation: &Operation) -> bool {
     use Operation::{Activate, Coordinators, Join, Upgrade};
     matches!(operation, Activate {} | Coordinators { .. } | Join { .. } | Upgrade { .. })
@@ -370,7 +386,7 @@ impl Setup {
                 Span::nanos(by.0.unsigned_abs()) + self.scenario.clock.offset
             }
             Action::StrobeClock { by, .. } => *by,
-            Action::FreezeClock { lasting, .. } => *lasting,
+            Action::FreezeClock { duration, .. } => *duration,
             _ => Span::ZERO,
         });
         shifts.fold(Span::ZERO, |sum, shift| sum + shift)

@@ -1,4 +1,8 @@
-//! One topology in a run: its cluster, and the parts that disturb and watch it.
+//! The run of one topology: its cluster, with the fault injector, the inspector and the progress
+//! tracker.
+//!
+//! The progress test (see `reference_runs::overload`) tells an overloaded job from a stuck one by
+//! running copies of it, which are called trials.
 
 use stormglass_sim::time::Instant;
 
@@ -16,9 +20,10 @@ use crate::metrics::event_times::EventTimes;
 use crate::metrics::{LoadSampler, RecoveryMeasurement};
 use crate::outcome::{Overload, Shortfall};
 
-/// The work for which a job lacks time, and from which the test of progress starts.
+/// The work that a job did not finish in time, from which the progress test starts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Backlog {
+    /// The job has run out of time with work left to do.
     Pending,
     /// The job has ended far behind its input, or after timeouts.
     Past,
@@ -39,8 +44,9 @@ pub(super) struct TopologyRun {
     pub resources: ResourceSampler,
     /// Set if the job falls behind even without faults.
     pub shortfall: Option<Shortfall>,
+    /// Whether `shortfall` has been determined, so that it is not measured again.
     pub is_rate_measured: bool,
-    /// Set by the test of progress.
+    /// Set by the progress test.
     pub overload: Option<Overload>,
     /// Whether the run is part of a trial, and must not start another.
     pub is_trial: bool,
@@ -96,14 +102,14 @@ impl TopologyRun {
     /// Does the periodic work of all parts. Their order affects the digest.
     pub(super) fn sample(&mut self, now: Instant) {
         let TopologyRun { cluster, faults, services, inspector, progress, .. } = self;
-        let is_judged = cluster.world.watcher().is_judging;
-        if is_judged {
-            progress.end_rare_events(cluster, faults, now);
+        let is_checked = cluster.world.watcher().is_checking;
+        if is_checked {
+            progress.end_buggify_points(cluster, faults, now);
         }
         services.restart_services(cluster, faults);
         cluster.record_lifetimes();
         faults.sample_armed(cluster);
-        if !is_judged {
+        if !is_checked {
             return;
         }
         progress.sample(cluster, now);
@@ -129,7 +135,8 @@ impl TopologyRun {
             } else if self.resources.while_stuck.is_saturated()
                 && (self.is_copy || progress.exceeded.exceeded_since(cluster).is_empty())
             {
-                // So does work that no timeout interrupts, and the old backlog of a faster copy.
+                // Work that no timeout interrupts also ends by itself, as does the old backlog of a
+                // faster copy.
                 progress.on_busy(now, now, faults);
             }
             if !self.is_rate_measured {
@@ -145,6 +152,7 @@ impl TopologyRun {
         }
     }
 
+    /// Skips idle time, and accounts for it in the progress tracker and the resource samples.
     pub(super) fn skip_until(&mut self, end: Instant, empty_until: Instant) {
         let skip = self.quiet.skip_until(end, empty_until, &mut self.cluster);
         self.progress.on_skip(&self.cluster, skip);
@@ -156,28 +164,30 @@ impl TopologyRun {
     pub(super) fn drain_storage_events(&mut self) {
         let mut events = std::mem::take(&mut self.cluster.world.watcher_mut().storage_events);
         for event in events.drain(..) {
-            if self.cluster.world.watcher().is_judging {
+            if self.cluster.world.watcher().is_checking {
                 self.inspector.on_storage_event(&mut self.cluster, &self.faults, event);
             }
         }
         self.cluster.world.watcher_mut().storage_events = events;
     }
 
-    /// Whether nothing is left to wait for. A job that is not judged waits for nothing.
+    /// Whether nothing is left to wait for. A job that is not checked waits for nothing.
     pub(super) fn is_over(&self) -> bool {
-        let (now, lull) = (self.cluster.world.now(), self.progress.lull);
-        !self.cluster.world.watcher().is_judging
-            || self.is_job_over() && !self.sealer.is_awaited(now, lull)
+        let (now, convergence_timeout) =
+            (self.cluster.world.now(), self.progress.convergence_timeout);
+        !self.cluster.world.watcher().is_checking
+            || self.is_job_over() && !self.sealer.is_awaited(now, convergence_timeout)
     }
 
     /// Whether a checker has found that a fault lost changes of a database. The run ends there,
     /// because the other checkers expect an input that will never come.
-    pub(super) fn is_input_broken(&self) -> bool {
+    pub(super) fn has_lost_input(&self) -> bool {
         !self.cluster.world.watcher().checkers.violations().is_empty()
             && self.faults.has_lost_changes(&self.cluster)
     }
 
-    /// Whether all records are done, but rows have not arrived, and no healthy core is left.
+    /// Whether all records are done, but some rows have not reached their sinks and permanent
+    /// faults have left no healthy core.
     pub(super) fn are_rows_stranded(&self) -> bool {
         let TopologyRun { cluster, faults, progress, .. } = self;
         progress.awaits_last_rows(cluster)

@@ -1,12 +1,12 @@
-//! Warnings about a job: stalled watermarks, sinks without output, look-ups and settings without
-//! effect, columns without values, defects of Flink, and planted bugs that break no invariant.
+//! Warnings about a job: stalled watermarks, sinks without output, lookups and settings without
+//! effect, columns without values, known Flink bugs, and planted bugs that violate no invariant.
 
 use stormglass_api::ids::{Partition, ServiceId};
 use stormglass_api::operators::pattern::TIMED_OUT;
 use stormglass_api::operators::window::LATE;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Input, Topology};
-use stormglass_cluster::cluster::ReceiverSettings;
+use stormglass_cluster::cluster::SinkSystemSettings;
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::observation::Suspicion;
 use stormglass_cluster::probes::Probe;
@@ -37,13 +37,15 @@ use crate::outcome::{DEAD_LETTERS, RunOutcome};
 
 /// Minimum time that a partition must hold back a watermark to be reported.
 const STALL_THRESHOLD: Span = Span::secs(10);
-/// The same at a recorded pace, as a number of advances of other partitions.
+/// The equivalent for an input with a recorded pace: the number of times that other partitions
+/// advance.
 const STALL_ADVANCES: u64 = 20;
 /// Minimum wait for a lock of another job that is reported.
 const LOCK_WAIT_THRESHOLD: Span = Span::millis(500);
-/// Maximum number of records per file that are searched for the causes of defects of Flink.
+/// Maximum number of records per file that are searched for triggers of known Flink bugs.
 const SEARCHED_RECORDS: usize = 1_000;
 
+/// Returns the name of a component, as findings and warnings store it.
 pub fn component_name(component: &Component) -> Name {
     Name(component.name.to_string())
 }
@@ -59,6 +61,7 @@ pub(super) fn sample_watermarks(event_times: &mut EventTimes, cluster: &Simulate
     event_times.sample(world.now(), dataflow, tasks);
 }
 
+/// Collects the warnings at the end of a run.
 pub(super) fn of_run(
     cluster: &SimulatedCluster,
     progress: &Progress,
@@ -112,7 +115,9 @@ pub(super) fn of_run(
         warnings.push(Warning::TransactionsExpired { count, timeout });
     }
     let count = cluster.world.watcher().metrics.restarts_for(Suspicion::PollIntervalExceeded);
-    if let Some((service, group)) = setup.scenario.stream_groups().next().filter(|_| count > 0) {
+    if let Some((service, group)) = setup.scenario.stream_groups().next()
+        && count > 0
+    {
         let (service, interval) = (Name(service.to_string()), group.max_poll_interval);
         warnings.push(Warning::GroupLeft { count, service, interval });
     }
@@ -124,7 +129,7 @@ pub(super) fn of_run(
     warnings
 }
 
-/// Warns of the operations that have not met their step.
+/// Warns about operations that missed the protocol step with which they were meant to coincide.
 fn missed_steps(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Warning> {
     let planned = outcome.aimed.iter();
     let mut met = Vec::from_iter(
@@ -134,11 +139,11 @@ fn missed_steps(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Warning> {
     for (number, spec) in (1..).zip(&scenario.operations) {
         let Some(on) = &spec.on else { continue };
         match met.iter().position(|other| *other == (&spec.operation, on.event)) {
-            Some(at) => _ = met.remove(at),
+            Some(index) => _ = met.remove(index),
             None => warnings.push(Warning::SettingInapplicable {
                 setting: Name(format!("operation.{number}.on")),
                 condition: Name(format!(
-                    "such a `{}` during the input, and an operator who is in time",
+                    "a matching `{}` during the input, and a request that is sent in time for it",
                     on.event_name()
                 )),
             }),
@@ -155,37 +160,44 @@ fn coarse_scale(scenario: &Scenario, outcome: &RunOutcome) -> Option<Warning> {
     (were_full && scale / 2 > fitting).then_some(Warning::CoarseScale { scale, fitting })
 }
 
-/// Warns of the defects of Flink that the files of a script can set off. With generated rows or
-/// large files, the shape of the script is enough.
+/// Warns about known Flink bugs that a script's input files can trigger. With generated rows or
+/// large files, the structure of the script alone decides.
 fn known_defects(
     Setup { scenario, topology, log, .. }: &Setup,
     outcome: &RunOutcome,
 ) -> Vec<Warning> {
     let Some(parsed) = scenario.origin.script() else { return Vec::new() };
+    // `is_known` stays true only if `records` contains the whole input.
     let (script, mut records, mut is_known) = (parsed.script(), Vec::new(), true);
     let tables = Vec::from_iter(script.sources().iter().map(|table| table.name.clone()));
     for table in &tables {
         let input = table_input(scenario, topology, log, table);
-        let Some((_, own)) = input.filter(|(source, _)| source.file().is_some()) else {
+        let Some((_, table_records)) = input.filter(|(source, _)| source.file().is_some()) else {
             is_known = false;
             continue;
         };
-        let mut own = own
+        let mut table_records = table_records
             .map(|(record, position)| StepRecord { table: table.clone(), position, record })
             .peekable();
-        records.extend(own.by_ref().take(SEARCHED_RECORDS));
-        is_known &= own.peek().is_none();
-        // No shape tells of microseconds in a record, so they are searched in the whole file.
-        let fine = own.filter(|placed| fine_times_of(&placed.record).next().is_some());
+        records.extend(table_records.by_ref().take(SEARCHED_RECORDS));
+        is_known &= table_records.peek().is_none();
+        // The script does not show whether records have microseconds, so search the whole file for
+        // them.
+        let fine = table_records.filter(|placed| fine_times_of(&placed.record).next().is_some());
         records.extend(fine.take(SEARCHED_RECORDS));
     }
+    // Turn each reading order into a schedule of one record per step, followed by the end of all
+    // tables.
     let mut orders = Vec::new();
     let has_files = is_known || !records.is_empty();
-    for records in reading_orders(records).into_iter().filter(|_| has_files) {
-        let empty = InputStep { clock: scenario.clock_epoch().as_millis(), ..InputStep::default() };
-        let step = |record| InputStep { records: vec![record], ..empty.clone() };
-        let last = InputStep { ended: tables.clone(), ..empty.clone() };
-        orders.push(Vec::from_iter(records.into_iter().map(step).chain([last])));
+    if has_files {
+        for records in reading_orders(records) {
+            let empty =
+                InputStep { clock: scenario.clock_epoch().as_millis(), ..InputStep::default() };
+            let step = |record| InputStep { records: vec![record], ..empty.clone() };
+            let last = InputStep { ended: tables.clone(), ..empty.clone() };
+            orders.push(Vec::from_iter(records.into_iter().map(step).chain([last])));
+        }
     }
     let mut defects = defects_on_any(script, &orders, is_known);
     defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
@@ -193,8 +205,12 @@ fn known_defects(
     let differs = !outcome.findings.is_empty() || outcome.deviations().next().is_some();
     let may_be_late = outcome.flow.late > 0 || scenario.hosting() == Hosting::Script && differs;
     defects.retain(|defect| may_be_late || defect.kind.effect != DefectEffect::LateRows);
-    let texts = defects.iter().map(|found| {
-        (parsed.place(&found.location), parsed.sinks_at(&[&found.location]), found.kind.to_string())
+    let texts = defects.iter().map(|defect_found| {
+        (
+            parsed.place(&defect_found.location),
+            parsed.sinks_at(&[&defect_found.location]),
+            defect_found.kind.to_string(),
+        )
     });
     let warning = |(place, sinks, text)| Warning::FlinkDefect {
         place: Name(format!("{place}{sinks}")),
@@ -215,7 +231,7 @@ fn reading_orders(mut records: Vec<StepRecord>) -> Vec<Vec<StepRecord>> {
     ahead.chain([records.clone()]).collect()
 }
 
-/// Warns about the fields in files that the tables of a script pass over.
+/// Warns about fields in input files that the script's tables ignore.
 fn ignored_input(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for spout in topology.spouts() {
@@ -248,6 +264,7 @@ impl Setup {
     }
 }
 
+/// Warns about columns for which the input supplies no value.
 fn empty_columns(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for component in topology.spouts().filter(|spout| !spout.partitions.is_empty()) {
@@ -271,6 +288,8 @@ fn empty_columns(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
     warnings
 }
 
+/// Warns about times in input files that the script seems to misread, such as seconds taken for
+/// milliseconds.
 fn misread_times(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
     let Some(parsed) = scenario.origin.script() else { return Vec::new() };
     let (job, mut warnings) = (&parsed.script().job, Vec::new());
@@ -280,21 +299,21 @@ fn misread_times(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> 
         let Some(((_, records), codec)) = input.zip(parsed.script().codec(name)) else { continue };
         let mut records = records.map(|(record, _)| record).peekable();
         let first = records.peek().map_or(0, |record| record.timestamp());
-        let mut found = codec.0.misread_times(&job.expressions_over(name), &mut records);
-        if found.is_empty() && is_plausible_time(first.saturating_mul(1_000)) {
-            let mistake = "1,000 times too small: that of a record is in milliseconds";
-            found.insert(("timestamp", mistake.into()));
+        let mut misread = codec.0.misread_times(&job.expressions_over(name), &mut records);
+        if misread.is_empty() && is_plausible_time(first.saturating_mul(1_000)) {
+            let error = "1,000 times too small: record timestamps are in milliseconds";
+            misread.insert(("timestamp", error.into()));
         }
-        warnings.extend(found.into_iter().map(|(column, mistake)| Warning::MisreadTime {
+        warnings.extend(misread.into_iter().map(|(column, error)| Warning::MisreadTime {
             table: Name(name.clone()),
             column: Name(column.into()),
-            mistake: UserText(mistake),
+            error: UserText(error),
         }));
     }
     warnings
 }
 
-/// Warns about files with more disorder in a partition than the watermark of their table allows.
+/// Warns about files in which a partition is more out of order than the table's watermark allows.
 fn tight_watermarks(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
     let warning = |spout: &Component| {
         let table = scenario.origin.script()?.script().codec(&spout.name)?.0;
@@ -338,14 +357,14 @@ fn futile_lookups(topology: &Topology) -> Vec<Warning> {
     bolts.filter_map(warning).collect()
 }
 
-/// Warns about settings of the receiver that have no effect, except those of `unusual-settings`.
+/// Warns about settings of the sink system that have no effect, except those of `random-knobs`.
 fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
-    let (sink, default) = (&scenario.sink, ReceiverSettings::default());
+    let (sink, default) = (&scenario.sink, SinkSystemSettings::default());
     let mut services = topology.components().iter().filter_map(|component| component.service);
-    let is_used = services.any(|service| topology.service(service).name == Role::Receiver.name());
+    let is_used = services.any(|service| topology.service(service).name == Role::SinkSystem.name());
     let is_kafka = |id| topology.service(id).is::<KafkaSettings>();
     let has_kafka = topology.sinks().filter_map(|sink| sink.service).any(is_kafka);
-    if has_kafka || is_used && scenario.cluster.kind_of("receiver") != "postgres" {
+    if has_kafka || is_used && scenario.cluster.kind_of("sink-system") != "postgres" {
         return Vec::new();
     }
     let settings = [
@@ -363,18 +382,22 @@ fn unused_settings(scenario: &Scenario, topology: &Topology) -> Vec<Warning> {
 fn unused_keys(UnusedKeys { mut keys, condition }: UnusedKeys) -> Warning {
     let (setting, mut condition) = (Name(keys.remove(0)), condition.to_string());
     if !keys.is_empty() {
-        condition += &format!("; nor has `{}`", keys.join("` or `"));
+        condition += &format!("; the same goes for `{}`", keys.join("` or `"));
     }
     Warning::SettingInapplicable { setting, condition: Name(condition) }
 }
 
 fn inapplicable_settings(scenario: &Scenario) -> impl Iterator<Item = Warning> {
-    let mut hand_overs = scenario.operations.iter().filter_map(|spec| spec.operation.hand_over());
-    let lacks_state = hand_overs.any(|how| {
+    let mut redeployments =
+        scenario.operations.iter().filter_map(|spec| spec.operation.redeployment());
+    let lacks_state = redeployments.any(|how| {
         how.ignores_unclaimed && matches!(how.from, StartFrom::Offsets | StartFrom::Nothing)
     });
-    let lacks_wait =
-        scenario.topology.vertices.iter().any(|(_, it)| it.ordered && it.wait.is_none());
+    let lacks_wait = scenario
+        .topology
+        .vertices
+        .iter()
+        .any(|(_, vertex)| vertex.ordered && vertex.wait.is_none());
     let settings = [
         (lacks_state, "ignore-unclaimed-state", "a start from a savepoint or checkpoint"),
         (lacks_wait, "ordered", "`wait`"),
@@ -387,16 +410,17 @@ fn inapplicable_settings(scenario: &Scenario) -> impl Iterator<Item = Warning> {
     })
 }
 
-/// Warns of hazards that are allowed in a sink that the job lacks. That is no error, because one
-/// list serves all jobs and versions of a project.
+/// Warns about hazards that are allowed for a sink that the job does not have. This is not an
+/// error, because one list serves all jobs and versions of a project.
 fn unknown_allowed_sinks(scenario: &Scenario) -> Vec<Warning> {
     let Some(parsed) = scenario.origin.script() else { return Vec::new() };
     let warning = |id: &String| {
-        let of_fate = Allowance::parse(id).and_then(|allowance| allowance.place);
-        if of_fate.is_some_and(|table| parsed.script().codec(table).is_some()) {
+        let allowed_place = Allowance::parse(id).and_then(|allowance| allowance.place);
+        if allowed_place.is_some_and(|table| parsed.script().codec(table).is_some()) {
             return None;
         }
-        let sink = of_fate.or_else(|| Some(HazardKind::of_id(id).and(id.split_once(':'))?.1))?;
+        let sink =
+            allowed_place.or_else(|| Some(HazardKind::of_id(id).and(id.split_once(':'))?.1))?;
         let is_unknown = parsed.script().job.inserts.iter().all(|insert| insert.sink != sink);
         is_unknown.then(|| Warning::SettingInapplicable {
             setting: Name(format!("allow {id}")),
@@ -407,7 +431,7 @@ fn unknown_allowed_sinks(scenario: &Scenario) -> Vec<Warning> {
 }
 
 fn sets_rewrite_after(scenario: &Scenario) -> bool {
-    scenario.sink.rewrite_after != ReceiverSettings::default().rewrite_after
+    scenario.sink.rewrite_after != SinkSystemSettings::default().rewrite_after
         && !scenario.drew.contains_key("rewrite-after")
 }
 

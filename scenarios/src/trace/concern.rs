@@ -1,4 +1,4 @@
-//! Selects the observations that belong to the lives of records.
+//! Selects the observations that belong to the lineage of records.
 
 use stormglass_api::ids::{CheckpointId, Child, Generation, Partition, Root, TaskId};
 use stormglass_cluster::observation::Observation;
@@ -10,6 +10,7 @@ use stormglass_cluster::observation::queue::QueueBrokerEvent;
 /// The thing that an observation is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Concern {
+    /// An input record.
     Record(Root),
     /// The tuple that a sink task writes.
     Output(TaskId, Root, Child),
@@ -30,7 +31,7 @@ pub enum Concern {
 }
 
 impl Concern {
-    /// Returns `None` for an observation that is not part of a record's life.
+    /// Returns `None` for an observation that is not part of a record's lineage.
     pub fn of(observation: &Observation) -> Option<Concern> {
         use {AckingEvent as A, Observation as O, QueueBrokerEvent as Q};
         Some(match *observation {
@@ -82,6 +83,7 @@ impl Concern {
                 return None;
             }
             O::Queue(_) | O::Acking(_) | O::Table(_) | O::Aggregated { .. } | O::RowKept { .. } => {
+                // These kinds are matched by their fields: a record, or the fingerprint of a key.
                 let mut concern = None;
                 observation.facts(&mut |name, fact| match (name, fact) {
                     (_, Fact::Record(root)) => concern = Some(Concern::Record(root)),

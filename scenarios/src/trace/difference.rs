@@ -1,4 +1,7 @@
 //! Finds the first step that differs from the expected one.
+//!
+//! A step is one action of a task, such as executing a tuple or firing a timer. The oracle repeats
+//! the inputs of each task and supplies the expected steps.
 
 use std::collections::BTreeMap;
 
@@ -22,9 +25,10 @@ pub struct StepDivergence {
 
 /// Returns a tuple of a component with its values formatted as in the rows of sinks.
 pub fn shown_values(topology: &Topology, component: &Component, values: &[Value]) -> Vec<Value> {
-    let shown = |at, value| Some(topology.whole_input()?.label(&component.name, at, value)?.1);
+    let shown =
+        |index, value| Some(topology.whole_input()?.label(&component.name, index, value)?.1);
     let fields = values.iter().enumerate();
-    fields.map(|(at, value)| shown(at, value).unwrap_or_else(|| value.clone())).collect()
+    fields.map(|(index, value)| shown(index, value).unwrap_or_else(|| value.clone())).collect()
 }
 
 /// Returns the first key in which two snapshots differ, with its expected and its actual state.
@@ -41,18 +45,20 @@ pub(super) fn differing_key<'a>(
     };
     let states = |key: &[Value]| [state_of(expected, key), state_of(found, key)];
     let keys = expected.iter().filter(|_| *scope != SnapshotScope::Changed).chain(found);
-    keys.map(|(key, _)| (&key[..], states(&key[..]))).find(|(_, [one, other])| one != other)
+    keys.map(|(key, _)| (&key[..], states(&key[..])))
+        .find(|(_, [expected_state, actual_state])| expected_state != actual_state)
 }
 
 /// Returns the cells of a key among sorted rows; none if all are empty.
 fn state_of<'a>(rows: &'a [KeyAndState], key: &[Value]) -> &'a [Value] {
     match rows.binary_search_by(|(other, _)| other.as_slice().cmp(key)) {
-        Ok(at) if rows[at].1.iter().any(|cell| *cell != Value::Null) => &rows[at].1,
+        Ok(index) if rows[index].1.iter().any(|cell| *cell != Value::Null) => &rows[index].1,
         _ => &[],
     }
 }
 
-/// Finds the first stateful bolt that restores other rows than it has saved as that version.
+/// Finds the first stateful bolt whose restored state differs from what it saved for that
+/// checkpoint.
 pub(super) fn first_altered_restore(steps: &[(usize, &TaskStep)]) -> Option<StepDivergence> {
     let mut saved = BTreeMap::new();
     steps.iter().find_map(|(index, step)| {
@@ -73,7 +79,7 @@ fn agrees(found: &TaskStep, expected: &TaskStep) -> bool {
         (StepKind::Snapshot { .. }, StepKind::Snapshot { .. }) => {
             differing_key(found, expected).is_none()
         }
-        (one, other) => one == other && found.input == expected.input,
+        (found_kind, expected_kind) => found_kind == expected_kind && found.input == expected.input,
     };
     is_same_kind
         && found.key == expected.key
@@ -123,13 +129,16 @@ pub(super) fn first_divergence(
                 });
                 let is_surplus =
                     !expects_follow_up && actual.is_some_and(|(_, actual)| is_follow_up(actual));
-                return differs(actual.map(|(index, _)| index), Some(step).filter(|_| !is_surplus));
+                return differs(actual.map(|(index, _)| index), (!is_surplus).then_some(step));
             }
         }
+        // After the oracle's last step for this input, a further follow-up step of the task is
+        // surplus.
         let is_last =
             expected.steps.get(nth + 1).map_or(expected.has_room(), |next| next.task != step.task);
-        if let Some((index, actual)) =
-            queue.last().filter(|_| is_last && checkpoint_of(step).is_none())
+        if let Some((index, actual)) = queue.last()
+            && is_last
+            && checkpoint_of(step).is_none()
             && is_follow_up(actual)
             && actual.input == step.input
         {
@@ -139,7 +148,8 @@ pub(super) fn first_divergence(
     None
 }
 
-/// Whether the task decides to take the step. The oracle takes all others because the task did.
+/// Whether the task itself decides to take the step. The oracle takes all other steps only because
+/// the task did.
 const fn is_follow_up(step: &TaskStep) -> bool {
     matches!(step.kind, StepKind::Timer { .. } | StepKind::Advance { .. } | StepKind::Mark(_))
 }

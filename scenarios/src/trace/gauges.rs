@@ -1,4 +1,4 @@
-//! The load, watermark and state size of each component over time.
+//! Samples the load, watermark and state size of each component over time, for a trace.
 
 use stormglass_api::ids::{ComponentId, Generation, TaskId};
 use stormglass_api::time::BEGINNING;
@@ -13,6 +13,7 @@ const MAX_SAMPLES: usize = 400;
 /// The measurements of all components at one time.
 #[derive(Clone, Debug)]
 pub struct GaugeSample {
+    /// Time of the sample.
     pub at: Instant,
     /// By component.
     pub components: Vec<ComponentGauges>,
@@ -23,7 +24,9 @@ pub struct GaugeSample {
 pub struct ComponentGauges {
     /// Records or tuples, without watermarks.
     pub received: u64,
+    /// Tuples emitted.
     pub emitted: u64,
+    /// Time spent on executing tuples.
     pub busy: Span,
     /// Sampled time of waiting for credit.
     pub back_pressured: Span,
@@ -65,6 +68,7 @@ impl GaugeSampler {
             has_input.into(),
             step.emitted.len() as u64,
         );
+        // Keep the highest watermark of the newest generation.
         if let StepKind::Mark(mark) = &step.kind {
             let sent = &mut self.sent[usize::from(step.task.0)];
             *sent = mark.as_int().map(|time| (step.generation, time)).max(*sent);

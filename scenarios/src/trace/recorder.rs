@@ -1,4 +1,9 @@
 //! Records the trace of a run.
+//!
+//! Every step of every task is kept until the memory budget is spent. The trace is then full, and
+//! keeps only the steps in focus: those of selected records, keys and values, and their
+//! consequences. Each step is linked to its parent, the step that emitted its tuple. A `Root`
+//! identifies an input record.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,7 +67,7 @@ struct Emissions {
     generation: Generation,
     /// Indices in the trace, each with whether the step is in focus.
     steps: SmallVec<[(usize, bool); 1]>,
-    /// The number that each subscriber has executed.
+    /// The number of these tuples that each subscriber has executed.
     taken: SmallVec<[(ComponentId, u32); 2]>,
 }
 
@@ -85,30 +90,37 @@ impl Emissions {
 struct Emitters {
     /// In order of arrival, so that the tuples in flight lie close together.
     tuples: ChunkedQueue<(TupleId, Emissions)>,
+    /// Positions in `tuples`, by the hash of the tuple id.
     positions: HashTable<u64>,
 }
 
 impl Emitters {
     fn get_mut(&mut self, tuple: TupleId) -> Option<&mut Emissions> {
-        let at = *self.positions.find(hash_of(tuple), |at| self.tuples[*at].0 == tuple)?;
-        Some(&mut self.tuples[at].1)
+        let position =
+            *self.positions.find(hash_of(tuple), |position| self.tuples[*position].0 == tuple)?;
+        Some(&mut self.tuples[position].1)
     }
 
     fn get_or_insert(&mut self, tuple: TupleId) -> &mut Emissions {
         let Emitters { tuples, positions } = self;
-        let id = |at: &u64| tuples[*at].0;
-        let entry = positions.entry(hash_of(tuple), |at| id(at) == tuple, |at| hash_of(id(at)));
-        let at = *entry.or_insert(tuples.end()).get();
-        if at == tuples.end() {
+        let id = |position: &u64| tuples[*position].0;
+        let entry = positions.entry(
+            hash_of(tuple),
+            |position| id(position) == tuple,
+            |position| hash_of(id(position)),
+        );
+        let position = *entry.or_insert(tuples.end()).get();
+        if position == tuples.end() {
             tuples.push((tuple, Emissions::default()));
         }
-        &mut tuples[at].1
+        &mut tuples[position].1
     }
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct TraceRecorder {
     trace: Trace,
+    /// Size of the kept entries, which counts against the budget.
     bytes: u64,
     /// Number of entries when the trace became full.
     whole_entries: usize,
@@ -141,8 +153,9 @@ impl TraceRecorder {
         is_brief: bool,
         focus: Focus,
     ) -> Self {
-        let readers =
-            |partition| topology.spouts().filter(|it| it.partitions.contains(&partition)).count();
+        let readers = |partition| {
+            topology.spouts().filter(|spout| spout.partitions.contains(&partition)).count()
+        };
         let mut roots = RootSet::default();
         focus.records.iter().for_each(|root| roots.insert(*root));
         let (entries, full_at, values, divergence, tables, gauges) = Default::default();
@@ -203,7 +216,7 @@ impl TraceRecorder {
         self.trace.full_at.is_none() || self.trace.ends_at.is_none() && !self.focus.is_empty()
     }
 
-    /// Ends a brief trace if each sink has its first rows, unless a page will show later steps.
+    /// Ends a brief trace once each sink has its first rows, unless a report will show later steps.
     pub(crate) fn end_at_first_rows(&mut self, now: Instant, rows: &dyn Fn(ComponentId) -> usize) {
         let Trace { is_brief, has_removed_records, topology, .. } = &self.trace;
         if *is_brief
@@ -237,6 +250,7 @@ impl TraceRecorder {
         self.push(at, TraceEvent::Step(Arc::new(TracedStep::whole(read, key)), None));
     }
 
+    /// Links a step to its parent, and keeps it if the trace has room or the step is in focus.
     pub(crate) fn on_step(&mut self, at: Stamp, step: &TaskStep) {
         self.gauges.on_step(&self.trace.topology, step);
         self.has_late_steps |= step.late.is_some();
@@ -298,8 +312,8 @@ impl TraceRecorder {
         let (key, component) = (step.key.as_ref()?, topology.component_of(step.task).id);
         let entry = self.key_indices.entry(
             fingerprint(key),
-            |at| keys[*at as usize].0 == component && keys[*at as usize].1 == *key,
-            |at| fingerprint(&keys[*at as usize].1),
+            |index| keys[*index as usize].0 == component && keys[*index as usize].1 == *key,
+            |index| fingerprint(&keys[*index as usize].1),
         );
         let entry = entry.or_insert_with(|| {
             add_values(values, key);
@@ -319,7 +333,9 @@ impl TraceRecorder {
     /// Remembers the record of a tuple whose earlier steps are not kept, for a step in focus.
     fn remember(&mut self, step: &TaskStep, is_in_focus: bool) {
         let is_tuple = matches!(step.kind, StepKind::Tuple { .. });
-        self.trace.missed.extend((is_tuple && is_in_focus).then_some(step.root()));
+        if is_tuple && is_in_focus {
+            self.trace.missed.insert(step.root());
+        }
         let component = self.trace.topology.component_of(step.task);
         let Some(key) = step.key.as_deref().filter(|_| component.is_keyed()).map(fingerprint)
         else {
@@ -368,6 +384,8 @@ impl TraceRecorder {
             }
             return true;
         }
+        // Other steps of a watched key are in focus while they can still show the effect of the
+        // stored tuple.
         match (self.watched.get_mut(&key), &step.kind) {
             (Some((_, until)), StepKind::Timer { at, .. }) if at <= until => true,
             (Some((results @ 1.., _)), kind) => {
@@ -450,7 +468,8 @@ impl TraceRecorder {
         let is_whole = trace.full_at.is_none();
         trace.divergence = difference::first_divergence(&steps, is_whole, expected)
             .or_else(|| difference::first_altered_restore(&steps))
-            // The oracle repeats the answers of a host, and so knows no right step of it.
+            // The oracle only replays a host's replies, so it cannot tell which steps of a hosted
+            // bolt are correct.
             .filter(|_| !topology.components().iter().any(|component| component.is_hosted()));
         trace.tables.extend(expected.sinks.iter().cloned());
         trace.wrong_state.clone_from(&expected.wrong_state);

@@ -1,7 +1,10 @@
-//! A step as a trace stores it.
+//! The stored form of a step in a trace.
 //!
-//! A page shows few of the steps of a brief trace. All are therefore kept as bytes and decoded on
-//! first use. The facts by which steps are indexed and searched need no decoding.
+//! A report shows only a few steps of a brief trace, so steps are stored as bytes and decoded on
+//! first use. The fields by which steps are indexed and searched need no decoding.
+//!
+//! A *step* is one action of a task, such as reading a record, processing a tuple or firing a
+//! timer.
 
 #![expect(clippy::disallowed_types, reason = "a cache of a pure function: no run can observe it")]
 
@@ -16,25 +19,37 @@ use stormglass_cluster::observation::step::{StepKind, TaskStep};
 /// A [`StepKind`] without values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepOutline {
+    /// A spout reads a record.
     Read,
-    /// A tuple that names its timers, with the times of the first and the last.
+    /// A tuple that contributes to timers, such as those of its windows, with the times of the
+    /// first and the last.
     Feeder(i64, i64),
+    /// A timer fires at this time, in milliseconds since 1970.
     Timer(TimeDomain, i64),
     /// A task sends this watermark.
     Watermark(i64),
+    /// A task takes a snapshot.
     Snapshot,
+    /// Any other step.
     Other,
 }
 
+/// A step in a trace, whose values are decoded on demand.
 #[derive(Debug)]
 pub struct TracedStep {
+    /// The task that took the step.
     pub task: TaskId,
+    /// The input record to which the step belongs.
     pub root: Root,
+    /// The kind of the step.
     pub outline: StepOutline,
     /// An index in [`Trace::keys`](super::Trace::keys).
     pub key: Option<u32>,
+    /// Whether the step emitted a tuple.
     pub emits: bool,
+    /// Whether the step changed state.
     pub changes_state: bool,
+    /// Whether its tuple was reported as late.
     pub is_late: bool,
     /// Whether the step holds its tuple, or acts on held ones.
     pub has_held_tuples: bool,
@@ -63,6 +78,7 @@ impl TracedStep {
         TracedStep { whole: Box::new(step).into(), ..facts }
     }
 
+    /// Returns a step that has only the searchable fields, and neither bytes nor values.
     fn facts_of(step: &TaskStep, key: Option<u32>) -> Self {
         let outline = match (&step.kind, &step.feeds) {
             (StepKind::Read, _) => StepOutline::Read,

@@ -1,17 +1,21 @@
-//! Searches for the cheapest settings that meet goals for recovery time and latency.
+//! The `advise` command's search for the cheapest settings that meet goals for recovery time and
+//! latency.
 //!
 //! Machines cost most, so the search has four steps:
 //!
-//! 1. Each setting that needs no machine is tried, and kept if it helps.
-//! 2. The interval starts where the least time is lost to checkpoints and failures (Young and
-//!    Daly), and shrinks until the goals are met.
-//! 3. If none meets them, step 2 is repeated with a spare worker and with more tasks, fewest
+//! 1. Each setting that needs no extra machine is tried, and kept if it helps.
+//! 2. The checkpoint interval starts at the value that loses the least time to checkpoints and
+//!    failures (by the formulas of Young and Daly), and shrinks until the goals are met.
+//! 3. If no interval meets them, step 2 is repeated with a spare worker and with more tasks, fewest
 //!    machines first.
-//! 4. If commits stand in the way, the search is repeated with sinks that do not wait for them.
+//! 4. If waiting for commits is the obstacle, the search is repeated with non-transactional sinks.
 //!
-//! The search runs on the estimates of [`failover`](super::failover). Its result is simulated,
-//! which corrects the estimates, and it is repeated until it ends at simulated settings. Times are
-//! in seconds.
+//! The search uses the estimates of [`failover`](super::failover). Its result is then simulated,
+//! which corrects the estimates, and the search repeats until it ends at settings that were
+//! simulated. Times are in seconds.
+//!
+//! A lever is one change of the settings. The miss of a candidate is its worst ratio of a result to
+//! its limit, so a miss above 1 means that a goal is not met.
 
 use std::cell::RefCell;
 
@@ -42,11 +46,12 @@ const INTERVALS: [f64; 16] = [
 const GROWTH: [f64; 7] = [1.0, 1.25, 1.5, 2.0, 3.0, 4.0, 8.0];
 /// Limit on the tasks of a vertex, if the job states none.
 const MAX_TASKS: u16 = 128;
-/// Share of the limit of each goal that stays unused.
+/// Safety margin: the share of each goal's limit that must stay unused.
 pub const RESERVE: f64 = 0.1;
 /// Largest share of its interval that a checkpoint may take.
 const MAX_CHECKPOINT_SHARE: f64 = 0.5;
-/// Highest load that leaves a reserve. A job that barely keeps up needs hours after each failure.
+/// Highest load that leaves enough headroom. A job that barely keeps up needs hours to recover from
+/// each failure.
 pub const SAFE_LOAD: f64 = 0.8;
 /// A change is kept if it brings a time down to this share.
 const WORTHWHILE: f64 = 0.9;
@@ -80,10 +85,13 @@ pub struct Goals {
 pub enum Lever {
     /// A restart strategy with a short first delay, and without a limit.
     Restarts,
+    /// Incremental checkpoints.
     Incremental,
+    /// Local recovery, which restores state from the worker's own disk.
     LocalRecovery,
     /// Faster failure detection. The timeout still allows the longest pause and one lost heartbeat.
     Heartbeats,
+    /// Unaligned checkpoints.
     Unaligned,
     /// Tasks and workers grow by a factor, and a spare worker is added or not.
     Machines(f64, bool),
@@ -94,27 +102,34 @@ pub enum Lever {
 /// A change that was tried.
 #[derive(Clone, Debug)]
 pub struct TriedLever {
+    /// The change of the settings.
     pub lever: Lever,
+    /// The settings after the change, with their results.
     pub result: TriedSettings,
+    /// Whether the change is part of the advice.
     pub is_kept: bool,
 }
 
 /// The result of the search.
 #[derive(Clone, Debug)]
 pub struct Advice {
+    /// The job's current settings, with their results.
     pub today: TriedSettings,
-    /// The cheapest settings that meet the goals. If there are none, the nearest without more
-    /// machines than the job needs to keep up.
+    /// The cheapest settings that meet the goals. If there are none, the settings that come closest
+    /// without more machines than the job needs to keep up.
     pub advised: TriedSettings,
     /// The settings to which the first change was made.
     pub reference: TriedSettings,
+    /// The changes that were tried, in order.
     pub tried: Vec<TriedLever>,
-    /// Number of pauses that the advised settings took for failures.
+    /// Number of worker pauses that the advised failure detector mistook for failures.
     pub false_suspicions: u64,
     /// If the advice replaces transactional sinks: the nearest settings that keep them.
     pub with_transactions: Option<TriedSettings>,
+    /// A task that has far more work than the others of its vertex, if there is one.
     pub hot_task: Option<HotTask>,
-    /// Seconds of overhead per day, by the account of time: today, and as advised.
+    /// Seconds of overhead per day, from the time account: with the current settings, and with the
+    /// advised ones.
     pub lost_per_day: [Option<f64>; 2],
 }
 
@@ -126,11 +141,12 @@ struct SearchResult {
 }
 
 impl TriedSettings {
+    /// Returns the checkpoint interval, in seconds.
     pub fn interval(&self) -> f64 {
         self.scenario.checkpoint.interval.as_secs_f64()
     }
 
-    /// Infinite if it is unknown.
+    /// Returns the worst recovery time in seconds; infinite if it is unknown.
     pub fn worst_recovery(&self) -> f64 {
         self.worst.map_or(f64::INFINITY, |worst| worst.recovery)
     }
@@ -142,7 +158,7 @@ impl TriedSettings {
         steady.map_or(f64::INFINITY, |steady| steady.latency)
     }
 
-    /// Infinite if it is unknown.
+    /// Returns the checkpoint duration in seconds; infinite if it is unknown.
     pub fn checkpoint_time(&self) -> f64 {
         self.steady.as_ref().map_or(f64::INFINITY, |steady| steady.checkpoint)
     }
@@ -152,6 +168,7 @@ impl TriedSettings {
         self.checkpoint_time() / MAX_CHECKPOINT_SHARE
     }
 
+    /// Whether checkpoints are short enough for the interval, with a safety margin.
     pub fn checkpoints_fit(&self) -> bool {
         self.shortest_interval() <= self.interval()
     }
@@ -186,14 +203,14 @@ fn with_interval(scenario: &Scenario, interval: f64) -> Result<Option<Scenario>,
     scenario.set_all(&settings).map(Some)
 }
 
-/// Returns a limit less the reserve.
+/// Returns a limit minus the safety margin.
 fn usable(limit: Option<Span>) -> f64 {
     limit.map_or(f64::MAX, |limit| limit.as_secs_f64() * (1.0 - RESERVE))
 }
 
 impl Goals {
-    /// Returns the recovery time and the latency as multiples of their limits less the reserve.
-    /// Without a limit that is 0, and without a result it is infinite.
+    /// Returns the recovery time and the latency as multiples of their limits minus the safety
+    /// margin. A ratio is 0 without a limit, and infinite without a result.
     pub fn ratios(&self, candidate: &TriedSettings) -> [f64; 2] {
         [(candidate.worst_recovery(), self.max_recovery), (candidate.latency(), self.max_latency)]
             .map(|(time, limit)| time / usable(limit))
@@ -280,16 +297,18 @@ impl Lever {
                 if has_spare {
                     settings.extend(Lever::Heartbeats.settings(current, goals).unwrap_or_default());
                 }
-                for (name, flow) in scenario.vertex_flows().into_iter().filter(|_| factor > 1.0) {
-                    let limit = topology.vertices[name].max_tasks.or(topology.max_parallelism);
-                    let limited = grown(flow.tasks).min(limit.unwrap_or(MAX_TASKS));
-                    let tasks = u64::from(limited.max(flow.tasks));
-                    settings.push(Override::at(&["topology", "parallelism", name], tasks));
-                    if topology.vertices[name].inputs.is_empty() {
-                        settings.push(match scenario.topics.contains_key(name) {
-                            true => Override::at(&["topics", name, "partitions"], tasks),
-                            false => Override::new("input.partitions", tasks),
-                        });
+                if factor > 1.0 {
+                    for (name, flow) in scenario.vertex_flows() {
+                        let limit = topology.vertices[name].max_tasks.or(topology.max_parallelism);
+                        let limited = grown(flow.tasks).min(limit.unwrap_or(MAX_TASKS));
+                        let tasks = u64::from(limited.max(flow.tasks));
+                        settings.push(Override::at(&["topology", "parallelism", name], tasks));
+                        if topology.vertices[name].inputs.is_empty() {
+                            settings.push(match scenario.topics.contains_key(name) {
+                                true => Override::at(&["topics", name, "partitions"], tasks),
+                                false => Override::new("input.partitions", tasks),
+                            });
+                        }
                     }
                 }
                 settings
@@ -315,16 +334,19 @@ impl Lever {
 
 /// Searches settings for a scenario with `topology.vertices`.
 pub struct Adviser<'a> {
+    /// Simulates and estimates the failures of each candidate.
     pub study: FailoverStudy<'a>,
     goals: Goals,
     simulated: RefCell<Vec<TriedSettings>>,
 }
 
 impl<'a> Adviser<'a> {
+    /// Creates an adviser that has simulated nothing yet.
     pub fn new(study: FailoverStudy<'a>, goals: Goals) -> Self {
         Adviser { study, goals, simulated: RefCell::default() }
     }
 
+    /// Returns the results of a scenario that has been simulated before.
     fn known(&self, scenario: &Scenario) -> Option<TriedSettings> {
         self.simulated.borrow().iter().find(|known| known.scenario == *scenario).cloned()
     }
@@ -380,7 +402,8 @@ impl<'a> Adviser<'a> {
         let steady = known.steady.as_ref().ok().filter(|_| known.shortfall.is_none());
         let formula = formula(&known.scenario, self.goals.mtbf);
         let interval = if known.interval() > 0.0 { known.interval() } else { FIRST_INTERVAL };
-        // A longer interval repeats more records, and is not worth less than 1 % of the time.
+        // A longer interval replays more records, which is not worth a saving of less than 1 % of
+        // the time.
         let optimum = formula
             .optimal_period()
             .min(interval.max(formula.cost / NEGLIGIBLE_COST))
@@ -390,7 +413,7 @@ impl<'a> Adviser<'a> {
             true => latency.min(self.goals.transaction_timeout.as_secs_f64() / 3.0),
             false => f64::MAX,
         };
-        // Snapshots may take half of the time that records leave.
+        // Snapshots may take half of the time that is not needed for records.
         let shortest = 2.0 * formula.cost / (1.0 - known.load().min(SAFE_LOAD));
         let shortest = INTERVALS.into_iter().find(|interval| *interval >= shortest);
         let limit = optimum.min(limit).max(shortest.unwrap_or(f64::MAX));
@@ -416,17 +439,20 @@ impl<'a> Adviser<'a> {
             }
             let recovery = next.worst_recovery();
             let [recovery_ratio, latency_ratio] = goals.ratios(&next);
-            // A second less saves at most the time to repeat it, and to wait for a commit.
+            // Shortening the interval by a second saves at most the time to replay that second, and
+            // to wait for a commit.
             let gain = 1.0 / (1.0 - peak_load(scenario));
             let excess =
                 if recovery_ratio > 1.0 { recovery - recovery / recovery_ratio } else { 0.0 };
             let shortening = excess / gain;
             limit = (interval - shortening / 2.0).max(interval / 4.0);
+            // Give up if only the recovery is too slow, and the interval is too small a part of it
+            // to close the gap.
             let is_hopeless =
                 latency_ratio <= 1.0 && shortening > interval && interval * gain < recovery / 5.0;
             let is_last = goals.are_met(&next)
                 || is_hopeless
-                || next.worst.is_err_and(|why| why != NoRecovery::Broken);
+                || next.worst.is_err_and(|why| why != NoRecovery::InvariantViolated);
             // A shorter interval must be at least 2 % nearer to the goals.
             let keeps_nearest = nearest
                 .as_ref()
@@ -465,7 +491,9 @@ impl<'a> Adviser<'a> {
             for has_spare in [false, true] {
                 let lever = Lever::Machines(factor, has_spare);
                 let is_larger = factor > 1.0 || has_spare;
-                if let Some(settings) = lever.settings(current, &self.goals).filter(|_| is_larger) {
+                if let Some(settings) = lever.settings(current, &self.goals)
+                    && is_larger
+                {
                     clusters.push((lever, current.scenario.set_all(&settings)?));
                 }
             }
@@ -483,17 +511,19 @@ impl<'a> Adviser<'a> {
     pub fn advise(&self, scenario: &Scenario) -> Result<Advice, Diagnostic> {
         let goals = &self.goals;
         let today = self.complete(scenario.clone())?;
-        let (mut found, mut with_transactions) = (self.confirmed_search(scenario)?, None);
-        if self.is_held_up_by_commits(&found) {
+        let (mut best, mut with_transactions) = (self.confirmed_search(scenario)?, None);
+        if self.is_held_up_by_commits(&best) {
             let sinks = today.transactional_sinks().into_iter();
             let settings =
                 sinks.map(|sink| Override::at(&["topology", "sinks", sink.as_str()], "idempotent"));
-            let other = self.confirmed_search(&scenario.set_all(&Vec::from_iter(settings))?)?;
-            if goals.are_met(&other.advised) {
-                with_transactions = Some(std::mem::replace(&mut found, other).advised);
+            let without_transactions =
+                self.confirmed_search(&scenario.set_all(&Vec::from_iter(settings))?)?;
+            if goals.are_met(&without_transactions.advised) {
+                with_transactions =
+                    Some(std::mem::replace(&mut best, without_transactions).advised);
             }
         }
-        let SearchResult { reference, mut tried, advised } = found;
+        let SearchResult { reference, mut tried, advised } = best;
         if !goals.are_met(&advised)
             && let Some(settings) = Lever::Bandwidth.settings(&advised, goals)
         {
@@ -530,26 +560,28 @@ impl<'a> Adviser<'a> {
         let goals = &self.goals;
         let may_recover = |settings: &TriedSettings| match settings.worst {
             Ok(worst) => worst.caught_up() <= usable(goals.max_recovery),
-            Err(why) => why == NoRecovery::Broken,
+            Err(why) => why == NoRecovery::InvariantViolated,
         };
         let is_late = advised.worst.is_ok() && advised.latency() > usable(goals.max_latency);
-        let mut all = tried.iter().map(|trial| &trial.result).chain([advised]);
+        let mut results = tried.iter().map(|trial| &trial.result).chain([advised]);
         !goals.are_met(advised)
             && !advised.transactional_sinks().is_empty()
-            && (is_late || all.any(may_recover))
+            && (is_late || results.any(may_recover))
     }
 
     /// Repeats the search until its result is simulated.
     fn confirmed_search(&self, scenario: &Scenario) -> Result<SearchResult, Diagnostic> {
         let (goals, mut has_missed) = (&self.goals, false);
         loop {
-            let mut found = self.search(&self.estimate(scenario.clone())?)?;
-            if goals.are_met(&found.advised) {
-                match found.advised {
+            let mut searched = self.search(&self.estimate(scenario.clone())?)?;
+            if goals.are_met(&searched.advised) {
+                // Take the winner to the next level of evidence (estimate, one failure, all
+                // moments, whole run), then search again with that result.
+                match searched.advised {
                     advised @ TriedSettings { outages: Some(_), .. } => {
                         let advised = self.confirm(advised.scenario)?;
                         if goals.are_met(&advised) {
-                            return Ok(SearchResult { advised, ..found });
+                            return Ok(SearchResult { advised, ..searched });
                         }
                         advised
                     }
@@ -559,20 +591,20 @@ impl<'a> Adviser<'a> {
                 continue;
             }
             // A miss is confirmed by the nearest settings, and by the best larger cluster.
-            let larger = (found.tried.iter_mut())
+            let larger = (searched.tried.iter_mut())
                 .filter(|trial| matches!(trial.lever, Lever::Machines(..)))
                 .map(|trial| &mut trial.result)
-                .filter(|larger| has_missed && goals.miss(larger) < goals.miss(&found.advised))
+                .filter(|larger| has_missed && goals.miss(larger) < goals.miss(&searched.advised))
                 .min_by(|a, b| goals.miss(a).total_cmp(&goals.miss(b)));
             let mut is_confirmed = std::mem::replace(&mut has_missed, true);
-            for settings in larger.into_iter().chain([&mut found.advised]) {
+            for settings in larger.into_iter().chain([&mut searched.advised]) {
                 if settings.is_estimate {
                     *settings = self.simulate(settings.scenario.clone())?;
                     is_confirmed &= !goals.are_met(settings);
                 }
             }
             if is_confirmed {
-                return Ok(found);
+                return Ok(searched);
             }
         }
     }
@@ -614,7 +646,7 @@ impl<'a> Adviser<'a> {
         let mut load = overloaded.load();
         for (lever, scenario) in self.clusters(overloaded)? {
             let Lever::Machines(factor, false) = lever else { continue };
-            // A limit other than tasks and cores shows only in a run that exceeds it.
+            // Limits other than tasks and cores show only in a run that exceeds them.
             let has_other_limit = peak_load(&overloaded.scenario) <= MAX_LOAD;
             if peak_load(&scenario) > SAFE_LOAD
                 || has_other_limit && overloaded.load() / factor > SAFE_LOAD
@@ -658,7 +690,7 @@ impl<'a> Adviser<'a> {
                 continue;
             };
             let mut result = self.estimate(current.scenario.set_all(&settings)?)?;
-            // No formula tells the time for alignment.
+            // No formula predicts the alignment time.
             if lever == Lever::Unaligned && self.helps(&current, &result) {
                 current = self.simulate(current.scenario)?;
                 result = self.estimate(result.scenario)?;
@@ -667,6 +699,7 @@ impl<'a> Adviser<'a> {
                 }
             }
             let cluster = &current.scenario.cluster;
+            // A timeout this short would mistake the longest pause for a failure.
             let is_hasty = cluster.heartbeat_timeout < goals.pause + cluster.heartbeat_interval;
             let is_needed =
                 lever == Lever::Restarts && gives_up || lever == Lever::Heartbeats && is_hasty;
@@ -735,6 +768,8 @@ impl<'a> Adviser<'a> {
         Ok(None)
     }
 
+    /// Pauses a worker of the idle job `PAUSES` times, and returns how often it is wrongly
+    /// suspected. A generous heartbeat timeout is not simulated.
     fn false_suspicions(&self, scenario: &Scenario) -> Result<u64, Diagnostic> {
         let (pause, cluster) = (self.goals.pause, &scenario.cluster);
         if cluster.heartbeat_timeout > (pause + cluster.heartbeat_interval) * 3 {

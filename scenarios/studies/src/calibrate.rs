@@ -2,9 +2,9 @@
 //! cannot know.
 //!
 //! The input table has one line per failure: the age of the latest checkpoint, and the time until
-//! outputs were on time again. Each line is simulated with a failure at the same checkpoint age.
-//! A table of `import flink` has only the time of the last deployment. One parameter is fitted: the
-//! time that tasks need to start. Failures held out of the fit measure its quality.
+//! outputs were on time again. Each line is simulated with a failure at the same checkpoint age. A
+//! table from `import flink` has only the duration of the last deployment. One parameter is fitted:
+//! the time that tasks need to start. Failures held out of the fit measure its quality.
 
 use std::sync::Arc;
 
@@ -94,7 +94,9 @@ impl MeasuredFailures {
         }
         let mut columns: Vec<ColumnKind<'_>> =
             names.iter().map(|name| column_kind(name, scenario)).collect();
-        deploy_column.into_iter().for_each(|at| columns[at] = ColumnKind::Recovery);
+        if let Some(index) = deploy_column {
+            columns[index] = ColumnKind::Recovery;
+        }
         let (mut failures, mut skipped_lines) = (Vec::new(), Vec::new());
         while let Some(row) = file.next() {
             let values = row.values();
@@ -102,7 +104,7 @@ impl MeasuredFailures {
                 continue;
             }
             file.check_width(row, names.len())?;
-            if deploy_column.is_some_and(|at| values[at].is_empty()) {
+            if deploy_column.is_some_and(|index| values[index].is_empty()) {
                 skipped_lines.push(row.line);
                 continue;
             }
@@ -113,12 +115,13 @@ impl MeasuredFailures {
                 recovery: Span::ZERO,
                 settings: vec![],
             };
-            for (at, ((name, value), column)) in names.iter().zip(values).zip(&columns).enumerate()
+            for (index, ((name, value), column)) in
+                names.iter().zip(values).zip(&columns).enumerate()
             {
                 let number = || match value.parse::<f64>() {
                     Ok(number) if (0.0..1e12).contains(&number) => Ok(number),
                     _ => Err(file
-                        .error_at(row, at, format!("`{name}` is `{value}`, not a number"))
+                        .error_at(row, index, format!("`{name}` is `{value}`, not a number"))
                         .help("write a number without a unit, such as 1500 or 0.5")),
                 };
                 let span = || number().map(|millis| Span::nanos((millis * 1e6) as u64));
@@ -135,7 +138,7 @@ impl MeasuredFailures {
             failures.push(failure);
         }
         if failures.is_empty() {
-            return Err(Diagnostic::new(source, "there is no failure in this table"));
+            return Err(Diagnostic::new(source, "the table lists no failures"));
         }
         // The index column of pandas and R has no name.
         let unused = names.iter().zip(&columns).filter(|(name, _)| !name.is_empty());
@@ -148,6 +151,7 @@ impl MeasuredFailures {
     }
 }
 
+/// Decides by its name how a column of the table is used.
 fn column_kind<'a>(name: &str, scenario: &'a Scenario) -> ColumnKind<'a> {
     let cluster = &scenario.cluster;
     // The component with the highest CPU cost is the bottleneck.
@@ -184,6 +188,7 @@ fn column_kind<'a>(name: &str, scenario: &'a Scenario) -> ColumnKind<'a> {
 /// A measured failure with its simulated recovery times.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplayedFailure {
+    /// The failure of the real cluster.
     pub measured: MeasuredFailure,
     /// Whether the failure is used for the fit.
     pub is_training: bool,
@@ -193,6 +198,7 @@ pub struct ReplayedFailure {
     pub after: Span,
 }
 
+/// The start-up costs of tasks, and the recovery times that result from them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CalibratedCosts {
     /// Time that a worker needs to deploy tasks.
@@ -219,7 +225,8 @@ impl CalibratedCosts {
         let residuals: Vec<f64> = residuals.collect();
         let Summary { mean, error, .. } = Summary::of(&residuals);
         // A sample of n has n - 1 degrees of freedom, so its quantile is at index n - 2.
-        let limit = residuals.len().checked_sub(2).map(|at| T_95.get(at).copied().unwrap_or(2.0));
+        let limit =
+            residuals.len().checked_sub(2).map(|index| T_95.get(index).copied().unwrap_or(2.0));
         limit.is_none_or(|limit| mean.abs() > limit * error)
     }
 
@@ -251,7 +258,9 @@ pub fn ratio(simulated: Span, measured: &MeasuredFailure) -> f64 {
 pub struct Calibration<'a> {
     /// Scenario that models the cluster. Its only fault is the measured failure.
     pub scenario: &'a Scenario,
+    /// Resolves the scenario's topology by name.
     pub registry: &'a Registry,
+    /// Loads the scenario's input files.
     pub loader: &'a SharedLoader<'a>,
     /// Number of parallel simulations; at least one.
     pub jobs: usize,
@@ -278,11 +287,12 @@ impl Calibration<'_> {
         let costs = CalibratedCosts { deploy_time, load_time, init_time, failures: Vec::new() };
         let rows = &measured.failures;
         let times = self.recovery_times(rows, &costs, on_run)?;
-        let failures = rows.iter().cloned().zip(times).enumerate().map(|(at, (measured, time))| {
-            // Spread the training set evenly over the table.
-            let is_training = (at + 1) * fitted / rows.len() > at * fitted / rows.len();
-            ReplayedFailure { measured, is_training, before: time, after: time }
-        });
+        let failures =
+            rows.iter().cloned().zip(times).enumerate().map(|(index, (measured, time))| {
+                // Spread the training set evenly over the table.
+                let is_training = (index + 1) * fitted / rows.len() > index * fitted / rows.len();
+                ReplayedFailure { measured, is_training, before: time, after: time }
+            });
         Ok(CalibratedCosts { failures: failures.collect(), ..costs })
     }
 
@@ -304,26 +314,26 @@ impl Calibration<'_> {
             Summary::of(&Vec::from_iter(residuals)).mean
         };
         let mut total = (costs.deploy_time + costs.load_time + costs.init_time).as_secs_f64();
-        let mut last =
+        let mut last_excess =
             excess(&costs.training_set().map(|failure| failure.after).collect::<Vec<_>>());
         // Each second of downtime costs more than a second, because it leaves a backlog.
         let mut slope =
             if training.iter().any(|failure| failure.is_deployment) { 1.0 } else { 2.0 };
         for _ in 0..FIT_STEPS {
-            let next = (total - last / slope).clamp(0.0, MAX_DEPLOY_SECS);
+            let next = (total - last_excess / slope).clamp(0.0, MAX_DEPLOY_SECS);
             let span = Span::nanos((next * 1e9) as u64);
             costs.load_time = self.scenario.cluster.load_time.min(span);
             // More CPU time would hold up heartbeats, so the rest is time to initialize.
             costs.deploy_time = self.scenario.cluster.deploy_time.min(span - costs.load_time);
             costs.init_time = span - costs.load_time - costs.deploy_time;
-            let current = excess(&self.recovery_times(&training, costs, on_run)?);
-            let secant = (current - last) / (next - total);
+            let next_excess = excess(&self.recovery_times(&training, costs, on_run)?);
+            let secant = (next_excess - last_excess) / (next - total);
             slope = if secant.is_finite() && secant > 0.5 { secant } else { slope };
-            (total, last) = (next, current);
+            (total, last_excess) = (next, next_excess);
         }
-        let all: Vec<MeasuredFailure> =
+        let all_failures: Vec<MeasuredFailure> =
             costs.failures.iter().map(|failure| failure.measured.clone()).collect();
-        let times = self.recovery_times(&all, costs, on_run)?;
+        let times = self.recovery_times(&all_failures, costs, on_run)?;
         costs.failures.iter_mut().zip(times).for_each(|(failure, time)| failure.after = time);
         Ok(())
     }
@@ -361,7 +371,7 @@ impl Calibration<'_> {
         let end = at.since(Instant::ZERO) + failure.recovery * RECOVERY_MARGIN + WARM_UP;
         let fault_time = [
             Override::new("fault.1.at", Span::micros(at.nanos() / 1_000)),
-            Override::new("phases.storm", "0%..100%"),
+            Override::new("phases.faults", "0%..100%"),
         ];
         let scenario = self.scenario_with(&settings, end, &fault_time)?;
         let outcome = self.setup(&scenario)?.recording(|record| record.recovery_time = true).run();
@@ -369,9 +379,12 @@ impl Calibration<'_> {
         let deployment = restart.map(|restart| restart.restore);
         let time = if failure.is_deployment { deployment } else { outcome.recovery_time.known() };
         time.ok_or_else(|| {
-            let message = format!("the failure of line {} did not end within {end}", failure.line);
+            let message = format!(
+                "the job did not recover from the failure in line {} within {end}",
+                failure.line
+            );
             Diagnostic::new("", format!("{message} (verdict: {})", outcome.verdict.name()))
-                .help("is the cluster of the scenario fast enough?")
+                .help("check that the scenario's cluster is fast enough for its input")
         })
     }
 
@@ -417,8 +430,8 @@ impl Calibration<'_> {
             let message = "a calibration needs `input.words` and one `[[fault]]`";
             return Err(base.origin.error_at_value("fault", message));
         }
-        let lasting = super::failover::lasting(&base.set_all(settings)?, end);
-        base.set_all(&[settings, overrides, &lasting].concat()).map(Arc::new)
+        let duration = super::failover::set_input_duration(&base.set_all(settings)?, end);
+        base.set_all(&[settings, overrides, &duration].concat()).map(Arc::new)
     }
 
     fn setup(&self, scenario: &Arc<Scenario>) -> Result<Setup, Diagnostic> {
@@ -428,6 +441,7 @@ impl Calibration<'_> {
 
 /// Two-sided 95 % quantiles of Student's t-distribution, starting at 1 degree of freedom.
 const T_95: [f64; 12] = [12.71, 4.30, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26, 2.23, 2.20, 2.18];
+/// Number of iterations of the secant method.
 const FIT_STEPS: u64 = 3;
 /// Upper limit of the fitted time.
 const MAX_DEPLOY_SECS: f64 = 3_600.0;

@@ -1,6 +1,6 @@
 //! Campaigns: many runs in parallel, one world per thread, with results in seed order.
 //!
-//! The [`coverage`] of a scenario is measured against the rare events that it can reach.
+//! The [`coverage`] of a scenario is measured against the probes that it can reach.
 
 use stormglass_inputs::file::InputFile;
 pub use stormglass_runner::parallel::{Next, Shard, run};

@@ -1,10 +1,12 @@
-//! Measures a job of `topology.vertices`: without faults, and after the loss of a worker.
+//! Measures the steady state of an abstract job (`topology.vertices`), and its recovery from the
+//! loss of a worker.
 //!
-//! Failures are days apart, so only the time around one is simulated. The recovery time depends on
-//! the age of the last checkpoint and of the last heartbeat, so the failure is tried at moments
-//! that are spread over both intervals. `model` estimates other moments and settings from simulated
-//! ones. Failures branch off a `shared_run`. `steady` measures the job without faults. Times are
-//! in seconds.
+//! Real failures are days apart, so only the time around one failure is simulated. The recovery
+//! time depends on the age of the last checkpoint and of the last heartbeat, so the failure is
+//! injected at several moments, spread over both intervals.
+//!
+//! `steady` measures the job without faults. Failures are forked from a `shared_run`. `model`
+//! estimates other moments and settings from the simulated ones. Times are in seconds.
 
 #![expect(clippy::disallowed_types, reason = "the cache is shared among runs, outside of them")]
 
@@ -34,16 +36,16 @@ mod scheduling;
 mod shared_run;
 mod steady;
 
-pub(crate) use model::{MIN_STANDSTILL, checkpoint_time, standstill};
+pub(crate) use model::{MIN_SYNC_TIME, checkpoint_time, sync_time};
 pub use model::{longest_snapshot, snapshot_time};
 pub(crate) use scheduling::idle;
 use scheduling::{SchedulingSettings, SchedulingTimes};
 use shared_run::SharedRun;
 pub(crate) use steady::completed_checkpoints;
 
-/// Number of evenly spread moments. It is prime, so that they meet all phases of round intervals.
+/// Number of evenly spread failure moments. It is prime, to avoid aliasing with round intervals.
 pub const MOMENTS: usize = 7;
-/// Highest load at which a job is taken to catch up.
+/// Highest load at which a job is assumed to catch up.
 pub const MAX_LOAD: f64 = 0.97;
 /// Number of times that a run is tried, each with a longer input.
 pub(crate) const ATTEMPTS: usize = 3;
@@ -53,13 +55,13 @@ pub(crate) const MAX_SECS: f64 = 12.0 * 3_600.0;
 /// another scale complete it a little earlier or later.
 const LEAD_SHARE: f64 = 0.04;
 
-/// The way in which a worker is lost. Another is ready after `cluster.restart-delay`.
+/// How a worker is lost. A replacement is ready after `cluster.restart-delay`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Names)]
 #[names(what = "a kind of failure", plural = "kinds")]
 pub enum WorkerLoss {
     /// The process is killed, which closes its connections.
     Process,
-    /// The machine falls silent, and its disk is lost.
+    /// The machine stops responding, and its disk is lost.
     Machine,
 }
 
@@ -72,6 +74,7 @@ impl WorkerLoss {
         }
     }
 
+    /// Returns the name of this kind of failure in reports, such as "killed worker".
     pub const fn noun(self) -> &'static str {
         match self {
             WorkerLoss::Process => "killed worker",
@@ -80,7 +83,7 @@ impl WorkerLoss {
     }
 }
 
-/// A job without faults, after its first checkpoint.
+/// Measurements of a job without faults, after its first checkpoint.
 #[derive(Clone, Debug, Serialize)]
 pub struct SteadyState {
     /// Median time from the trigger of a checkpoint to its completion.
@@ -93,7 +96,9 @@ pub struct SteadyState {
     /// Longest wait of an output in its sink; zero without transactions.
     #[serde(skip)]
     pub commit_wait: f64,
+    /// Whether the job has a transactional sink.
     pub is_transactional: bool,
+    /// The load of each component.
     #[serde(skip)]
     pub components: Vec<ComponentFacts>,
     /// The scenario of this run.
@@ -101,10 +106,10 @@ pub struct SteadyState {
     pub scenario: Scenario,
     /// Duration of the first checkpoint, which transfers all state.
     first_checkpoint: f64,
-    /// Completion of the checkpoint after which workers are lost.
+    /// Completion time of the checkpoint after which failures are injected.
     #[serde(skip)]
     settled_at: f64,
-    /// Moment shortly before the next one completes.
+    /// A moment shortly before the next checkpoint completes, when the last one is oldest.
     #[serde(skip)]
     latest_at: f64,
     #[serde(skip)]
@@ -128,7 +133,7 @@ pub struct Outage {
     pub recovery: f64,
     /// The last part of `recovery`, in which the tasks have caught up and outputs await a commit.
     pub commit_wait: f64,
-    /// Whether its run ended before the input, and so without the checks that need the end.
+    /// Whether the run stopped before the end of its input, and so without the final checks.
     #[serde(skip)]
     is_branch: bool,
 }
@@ -142,7 +147,7 @@ impl Outage {
         recovery: &RecoveryFacts,
         restarts: &[RestartFacts],
     ) -> Option<Outage> {
-        let restart = lasting_restart(restarts)?;
+        let restart = successful_restart(restarts)?;
         let scheduled = restart.decided().as_secs_f64() - at;
         let [.., commit_wait] = recovery.phases();
         Some(Outage {
@@ -162,9 +167,10 @@ impl Outage {
         self.recovery - self.commit_wait
     }
 
-    /// Returns the same failure, if the tasks catch up just after a trigger, where that can happen.
-    /// With a timer that starts anew at a restart, a longer replay only shortens the wait, until
-    /// the tasks miss that trigger. The ticks of the other timers are a matter of chance.
+    /// Returns the same failure with the worst timing for commits: the tasks catch up just after a
+    /// checkpoint trigger, where that is possible. If the checkpoint timer restarts with the job, a
+    /// longer replay only shortens the wait, until the tasks miss that trigger. The phase of other
+    /// timers is random.
     fn with_longest_commit_wait(self, steady: &SteadyState) -> Outage {
         let job = &steady.scenario;
         let starts_anew = matches!(
@@ -189,7 +195,7 @@ impl Outage {
     }
 }
 
-/// Failures at all moments.
+/// A summary of the failures at all moments.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Outages {
     /// Mean time until the tasks run again.
@@ -199,6 +205,7 @@ pub struct Outages {
     /// The failure with the median recovery time. A transactional sink is on time again only at a
     /// commit, so no failure need be near the mean.
     pub typical: Outage,
+    /// The failure with the longest recovery time.
     pub worst: Outage,
 }
 
@@ -214,8 +221,8 @@ pub enum NoRecovery {
     CheckpointsOff,
     /// The restart strategy ends the job.
     GivesUp,
-    /// An invariant is broken, as when transactions time out.
-    Broken,
+    /// An invariant is violated, as when transactions time out.
+    InvariantViolated,
     /// The recovery outlasts the longest input.
     TooSlow,
 }
@@ -226,14 +233,18 @@ pub type Measurement<T> = Result<T, NoRecovery>;
 /// Settings with their results.
 #[derive(Clone, Debug)]
 pub struct TriedSettings {
+    /// The job with these settings.
     pub scenario: Scenario,
+    /// The topology of that job.
     pub topology: Arc<Topology>,
     /// Set if the run without faults falls behind.
     pub shortfall: Option<Shortfall>,
+    /// The measurements without faults.
     pub steady: Measurement<SteadyState>,
     /// The worst failure so far.
     pub worst: Measurement<Outage>,
-    /// `None` if only the moment before the end of a checkpoint was tried.
+    /// The failures at all moments; `None` if only the moment just before a checkpoint completes
+    /// was tried.
     pub outages: Option<Outages>,
     /// Whether the results are computed from those of other settings.
     pub is_estimate: bool,
@@ -242,23 +253,29 @@ pub struct TriedSettings {
 impl TriedSettings {
     /// Frees the memory of the run from which further failures would branch off.
     pub(crate) fn drop_run(&mut self) {
-        self.steady.iter_mut().for_each(|steady| steady.shared = None);
+        if let Ok(steady) = &mut self.steady {
+            steady.shared = None;
+        }
     }
 
-    /// Returns the input rate as a share of the rate that the job can manage.
+    /// Returns the input rate as a share of the job's maximum throughput.
     pub fn load(&self) -> f64 {
         let measured = self.shortfall.map(|rates| rates.arrive as f64 / rates.most.max(1) as f64);
         measured.unwrap_or_else(|| peak_load(&self.scenario))
     }
 }
 
+/// Simulates the loss of a worker under different settings.
 pub struct FailoverStudy<'a> {
+    /// Resolves the topologies of scenarios by name.
     pub registry: &'a Registry,
+    /// The kind of failure to simulate.
     pub loss: WorkerLoss,
     /// Number of parallel simulations; at least one.
     pub(crate) jobs: usize,
     /// Called before each long simulation.
     on_run: &'a (dyn Fn(&Scenario) + Sync),
+    /// Cache of the measured scheduling times, by the settings that affect them.
     scheduling: Mutex<Vec<(SchedulingSettings, Option<SchedulingTimes>)>>,
 }
 
@@ -267,6 +284,8 @@ pub fn span(seconds: f64) -> Span {
     Span::millis(libm::ceil(seconds.min(1e9) * 1e3) as u64)
 }
 
+/// Whether tasks can restore from their local disks: local recovery is enabled, and the state
+/// backend supports it.
 pub fn recovers_locally(Scenario { state, .. }: &Scenario) -> bool {
     state.local_recovery && matches!(state.backend, StateBackend::Log | StateBackend::Embedded)
 }
@@ -284,12 +303,12 @@ pub fn peak_load(scenario: &Scenario) -> f64 {
 }
 
 /// Returns the settings with which generated words arrive in all topics for this time.
-pub(super) fn lasting(scenario: &Scenario, duration: Span) -> Vec<Override> {
+pub(super) fn set_input_duration(scenario: &Scenario, duration: Span) -> Vec<Override> {
     let others = scenario.topics.iter().map(|(name, topic)| (vec!["topics", name], topic));
     let mut settings = Vec::new();
     for (path, topic) in others.chain([(vec!["input"], &scenario.input)]) {
         let below = |keys: &[&'static str]| [&path[..], keys].concat();
-        settings.extend(topic.lasting.map(|_| Override::at(&below(&["for"]), duration)));
+        settings.extend(topic.duration.map(|_| Override::at(&below(&["for"]), duration)));
         if scenario.origin.has_key(&below(&["words"]).join("."))
             || !matches!(topic.source, InputSource::Words { .. })
         {
@@ -300,7 +319,8 @@ pub(super) fn lasting(scenario: &Scenario, duration: Span) -> Vec<Override> {
     settings
 }
 
-/// The first setting drops the old table, which would be merged with the new.
+/// Returns the overrides that replace a table. The first one drops the old table, which would
+/// otherwise be merged with the new.
 fn replace_table(key: &str, table: TreeNode) -> [Override; 2] {
     [Override::new(key, false), Override::new(key, table)]
 }
@@ -317,20 +337,22 @@ pub fn with_fault(
 ) -> Result<Scenario, Diagnostic> {
     let mut settings = Vec::new();
     let input = scenario.origin.document().and_then(|tree| tree.find("input"));
-    if let Some(input) = input.filter(|_| scenario.input.backlog.is_some()) {
+    if let Some(input) = input
+        && scenario.input.backlog.is_some()
+    {
         let kept = input.entries().iter().filter(|entry| entry.key != "backlog");
         settings.extend(replace_table("input", TreeNode::table(kept.cloned().collect())));
     }
     if !scenario.rescaled_from.is_empty() {
         settings.extend(replace_table("rescaled-from", TreeNode::table(Vec::new())));
     }
-    settings.extend(lasting(scenario, span(seconds)));
+    settings.extend(set_input_duration(scenario, span(seconds)));
     let others = ["chaos", "operation", "submit", "thresholds"]
         .into_iter()
         .filter(|key| scenario.origin.has_key(key));
     settings.extend(others.map(|key| Override::new(key, SettingsTree::List(Vec::new()))));
     settings.push(Override::new("fault", SettingsTree::List(Vec::from_iter(fault))));
-    settings.push(Override::new("phases.storm", "0%..100%"));
+    settings.push(Override::new("phases.faults", "0%..100%"));
     scenario.set_all(&settings)
 }
 
@@ -340,15 +362,15 @@ fn at_scale_of(scenario: &Scenario, longer: &Scenario) -> Result<Scenario, Diagn
 }
 
 /// Returns the first restart after which the tasks run.
-fn lasting_restart(restarts: &[RestartFacts]) -> Option<&RestartFacts> {
+fn successful_restart(restarts: &[RestartFacts]) -> Option<&RestartFacts> {
     restarts.iter().find(|restart| !restart.replay.is_zero() || !restart.interrupted)
 }
 
 fn why_not_recovered(outcome: &RunOutcome) -> Option<NoRecovery> {
     if outcome.verdict.is_failure() {
-        return Some(NoRecovery::Broken);
+        return Some(NoRecovery::InvariantViolated);
     }
-    match outcome.unjudged()?.cause {
+    match outcome.inconclusive_reason()?.cause {
         Cause::JobFailed => Some(NoRecovery::GivesUp),
         Cause::Overloaded => Some(NoRecovery::Overloaded),
         _ => None,
@@ -373,7 +395,8 @@ impl SteadyState {
         self.settled_at + window * (index as f64 + 0.5) / MOMENTS as f64
     }
 
-    /// Simulates a failure. Adds the longest wait for a commit, and a scheduling of `slowest`.
+    /// Simulates a failure, and makes it the worst case: adds the longest commit wait, and assumes
+    /// that rescheduling takes `slowest`.
     fn worst_case(
         &self,
         at: f64,
@@ -415,7 +438,8 @@ impl SteadyState {
 }
 
 impl Outages {
-    /// `latest` is the failure just before a checkpoint completes. It is no part of the means.
+    /// Summarizes the failures at all moments. `latest` is the failure just before a checkpoint
+    /// completes. It is excluded from the means.
     fn summarize(outages: &[Outage], latest: Outage, steady: &SteadyState) -> Outages {
         let mean =
             |time: fn(&Outage) -> f64| outages.iter().map(time).sum::<f64>() / outages.len() as f64;
@@ -438,6 +462,8 @@ impl Outages {
 }
 
 impl<'a> FailoverStudy<'a> {
+    /// Creates a study that runs up to `jobs` simulations in parallel, and calls `on_run` before
+    /// each long one.
     pub fn new(
         registry: &'a Registry,
         loss: WorkerLoss,
@@ -494,8 +520,11 @@ impl<'a> FailoverStudy<'a> {
         worst
     }
 
-    /// Repeats the worst failure in a whole run, with all checks and a simulated baseline, unless
-    /// it had one. The worse result counts.
+    /// Repeats the worst failure in a whole run, with all checks and a simulated baseline, if it
+    /// was only simulated as a branch of the shared run. The worse result counts.
+    ///
+    /// # Errors
+    /// If the scenario is invalid.
     pub(crate) fn confirm(&self, tried: TriedSettings) -> Result<TriedSettings, Diagnostic> {
         let (Ok(steady), Ok(branch @ Outage { is_branch: true, .. })) =
             (&tried.steady, tried.worst)
@@ -508,7 +537,8 @@ impl<'a> FailoverStudy<'a> {
             true => whole,
             false => Outage { is_branch: false, ..branch },
         });
-        let outages = tried.outages.zip(worst.ok()).map(|(all, worst)| Outages { worst, ..all });
+        let outages =
+            tried.outages.zip(worst.ok()).map(|(summary, worst)| Outages { worst, ..summary });
         Ok(TriedSettings { worst, outages, ..tried })
     }
 
@@ -556,9 +586,10 @@ impl<'a> FailoverStudy<'a> {
             fault.set("crash.who", "worker-1");
             return with_fault(scenario, input, Some(fault));
         }
-        // Neither a timeout of TCP nor the return of the machine may end the silence early.
+        // Neither a TCP timeout nor the machine's return may reveal the failure before the
+        // heartbeat timeout does.
         let silent = scenario.set_all(&[
-            Override::new("network.patience", Span::mins(15)),
+            Override::new("network.tcp-timeout", Span::mins(15)),
             Override::new("network.keepalive", Span::hours(2)),
         ])?;
         fault.set("wipe-and-rejoin.who", "worker-1");

@@ -1,4 +1,4 @@
-//! Tools for a broken run.
+//! Tools for a failed run.
 //!
 //! A [`signature`] tells failures apart. A [`case`] saves one as a file, [`shrink`] finds the
 //! smallest run that fails for the same reason, [`explain`] finds its causes, and a [`regression`]

@@ -1,17 +1,19 @@
-//! Questions that take many runs to answer.
+//! Studies: analyses that take many runs.
 //!
-//! * A [`campaign`] tries seeds. A [`failure`] is saved, shrunk and explained.
+//! * A [`campaign`] runs many seeds. A [`failure`] is saved, shrunk and explained.
 //! * [`lineage`]: where did a record go, and where did a row come from?
 //! * [`sweep`]: how do the metrics change over a grid of settings, or among variants with the same
 //!   faults?
 //! * [`failover`]: how long does a job need to recover from the loss of a worker?
-//! * [`trade_off`]: what does each checkpoint interval cost a job, and how long is its recovery?
+//! * [`trade_off`]: how do overhead and recovery time depend on the checkpoint interval?
 //! * [`advise`]: which are the cheapest settings that meet goals for recovery time and latency?
 //! * [`calibrate`]: do simulated failures match measured ones?
 //! * [`planted_bugs`]: which scenario and which invariant catch each planted bug?
 //!
 //! **Invariant:** a result does not depend on the number of threads. Nothing here prints, or reads
 //! the machine's clock or files.
+
+#![warn(missing_docs)]
 
 pub mod advise;
 pub mod calibrate;

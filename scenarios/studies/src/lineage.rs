@@ -1,4 +1,9 @@
 //! Follows records forward to their rows, and rows backward to their records.
+//!
+//! A step is one action of a task in the trace, and is referred to by its index there. The children
+//! of a step execute the tuples that it emitted. `state_links` adds the links that lead through a
+//! bolt's state. A `Root` identifies an input record. A held tuple is one that a bolt keeps without
+//! acking it yet.
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::num::NonZeroUsize;
@@ -31,8 +36,9 @@ const MAX_KEY_EVENTS: usize = 2;
 pub enum DropReason {
     /// The source emitted nothing: a filter, or a record that cannot be parsed.
     NothingEmitted,
+    /// A queue removed it as a dead letter.
     DeadLetter,
-    /// No tuple of it reached the task behind its source.
+    /// None of its tuples reached a task downstream of its source.
     CutOff,
     /// No source read it, though records before and after it were read.
     Skipped,
@@ -43,6 +49,7 @@ pub enum DropReason {
 /// Indexes over a trace. Each list has indices of entries, in ascending order.
 #[derive(Debug)]
 pub struct Lineage<'a> {
+    /// The trace that is indexed.
     pub trace: &'a Trace,
     /// The steps that read a record, or act on a held tuple of it. Sorted.
     by_record: Vec<(Root, usize)>,
@@ -65,11 +72,13 @@ fn listed<'l, K: Ord>(lists: &'l BTreeMap<K, Vec<usize>>, key: &K) -> &'l [usize
     lists.get(key).map_or(&[], Vec::as_slice)
 }
 
+/// Returns the part of a sorted list of entries that comes after `index`.
 fn after(list: &[usize], index: usize) -> &[usize] {
-    &list[list.partition_point(|at| *at <= index)..]
+    &list[list.partition_point(|entry_index| *entry_index <= index)..]
 }
 
 impl<'a> Lineage<'a> {
+    /// Builds the indexes over a trace.
     pub fn new(trace: &'a Trace) -> Lineage<'a> {
         let keys = trace.keys.iter().map(|(component, key)| (*component, &key[..]));
         let mut lineage = Lineage {
@@ -135,25 +144,32 @@ impl<'a> Lineage<'a> {
 
     /// Returns the steps that execute the tuples of a step, and its error.
     fn children(&self, index: usize) -> impl Iterator<Item = usize> {
-        std::iter::successors(self.first_child[index], |at| self.next_sibling[at.get()])
-            .map(NonZeroUsize::get)
+        std::iter::successors(self.first_child[index], |entry_index| {
+            self.next_sibling[entry_index.get()]
+        })
+        .map(NonZeroUsize::get)
     }
 
     fn steps_of_record(&self, root: Root) -> impl Iterator<Item = usize> {
         let rest = &self.by_record[self.by_record.partition_point(|(other, _)| *other < root)..];
-        rest.iter().take_while(move |(other, _)| *other == root).map(|(_, at)| *at)
+        rest.iter()
+            .take_while(move |(other, _)| *other == root)
+            .map(|(_, entry_index)| *entry_index)
     }
 
     fn reading(&self, index: usize) -> Option<&'a TracedStep> {
         self.trace.traced(index).filter(|step| step.outline == StepOutline::Read)
     }
 
+    /// Returns the steps in which a spout read a record. Replays add further ones.
     pub fn readings(&self, root: Root) -> impl Iterator<Item = usize> {
-        self.steps_of_record(root).filter(|at| self.reading(*at).is_some())
+        self.steps_of_record(root).filter(|entry_index| self.reading(*entry_index).is_some())
     }
 
     /// Returns the steps of a component that no restore of a checkpoint has undone.
-    pub fn lasting_steps(&self, component: ComponentId) -> Vec<usize> {
+    pub fn surviving_steps(&self, component: ComponentId) -> Vec<usize> {
+        // A cut is the point at which a task takes its snapshot for a checkpoint. A restore undoes
+        // the task's steps after that cut.
         let (mut steps, mut cuts, mut generations) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         for (index, entry) in self.trace.entries.iter().enumerate() {
             match entry.event {
@@ -182,16 +198,17 @@ impl<'a> Lineage<'a> {
         steps.into_iter().map(|(_, index)| index).collect()
     }
 
+    /// Returns the steps of a component for one key, in order; empty if the key is unknown.
     pub fn steps_of_key(&self, component: ComponentId, key: &[Value]) -> Vec<usize> {
         self.key_indices
             .get(&(component, key))
-            .map(|at| self.by_key[*at].steps.clone())
+            .map(|key_index| self.by_key[*key_index].steps.clone())
             .unwrap_or_default()
     }
 
     /// Returns the steps of each key of each component.
     pub fn keys(&self) -> impl Iterator<Item = &[usize]> {
-        self.key_indices.values().map(|at| &self.by_key[*at].steps[..])
+        self.key_indices.values().map(|key_index| &self.by_key[*key_index].steps[..])
     }
 
     /// Whether a sink adds up its tuples by key.
@@ -237,10 +254,14 @@ impl<'a> Lineage<'a> {
                 let between = (previous.0 + 1..root.0).map(Root);
                 dropped.extend(between.map(|skipped| (skipped, DropReason::Skipped)));
             }
-            let readings = || steps.iter().filter_map(|(_, at)| Some((*at, self.reading(*at)?)));
+            let readings = || {
+                steps.iter().filter_map(|(_, entry_index)| {
+                    Some((*entry_index, self.reading(*entry_index)?))
+                })
+            };
             if readings().all(|(_, step)| !step.emits) {
                 dropped.insert(root, DropReason::NothingEmitted);
-            } else if readings().all(|(at, _)| self.is_cut_off(at)) {
+            } else if readings().all(|(entry_index, _)| self.is_cut_off(entry_index)) {
                 dropped.insert(root, DropReason::CutOff);
             }
         }
@@ -260,7 +281,7 @@ impl<'a> Lineage<'a> {
         let Some(step) = self.trace.step(index) else { return false };
         let mut entries = BTreeSet::new();
         self.add_output(index, step, &mut entries);
-        entries.iter().any(|at| match self.trace.entries[*at].event {
+        entries.iter().any(|entry_index| match self.trace.entries[*entry_index].event {
             TraceEvent::Observed(
                 Published { generation, .. }
                 | Appended { generation, .. }
@@ -272,15 +293,18 @@ impl<'a> Lineage<'a> {
 
     /// Returns a step and those that its tuple has gone through, latest first.
     pub fn path_to(&self, index: usize) -> impl Iterator<Item = usize> {
-        std::iter::successors(Some(index), |at| match self.trace.entries[*at].event {
-            TraceEvent::Step(_, parent) => parent,
-            _ => None,
+        std::iter::successors(Some(index), |entry_index| {
+            match self.trace.entries[*entry_index].event {
+                TraceEvent::Step(_, parent) => parent,
+                _ => None,
+            }
         })
     }
 
     /// Returns these steps, and those that their tuples go through before and after them.
     pub fn tuples_around(&self, mut open: BTreeSet<usize>) -> BTreeSet<usize> {
-        let mut visited = BTreeSet::from_iter(open.iter().flat_map(|at| self.path_to(*at)));
+        let mut visited =
+            BTreeSet::from_iter(open.iter().flat_map(|entry_index| self.path_to(*entry_index)));
         while let Some(index) = open.pop_first() {
             visited.insert(index);
             open.extend(self.children(index));
@@ -293,6 +317,7 @@ impl<'a> Lineage<'a> {
         listed(&self.outputs, &(sink, row)).to_vec()
     }
 
+    /// Returns the entries whose observations are about `concern`, in order.
     pub fn observations(&self, concern: Concern) -> &[usize] {
         listed(&self.observed, &concern)
     }
@@ -302,9 +327,9 @@ impl<'a> Lineage<'a> {
         concern: Concern,
         index: usize,
     ) -> impl Iterator<Item = (usize, Observation)> {
-        after(self.observations(concern), index).iter().filter_map(|at| {
-            match self.trace.entries[*at].event {
-                TraceEvent::Observed(observation) => Some((*at, observation)),
+        after(self.observations(concern), index).iter().filter_map(|entry_index| {
+            match self.trace.entries[*entry_index].event {
+                TraceEvent::Observed(observation) => Some((*entry_index, observation)),
                 _ => None,
             }
         })
@@ -335,7 +360,8 @@ impl<'a> Lineage<'a> {
     pub fn finds_state_gone(&self, index: usize) -> bool {
         let previous = || {
             let steps = &self.history(index)?.steps;
-            self.trace.step(*steps[..steps.partition_point(|at| *at < index)].last()?)
+            self.trace
+                .step(*steps[..steps.partition_point(|entry_index| *entry_index < index)].last()?)
         };
         let is_empty = |state: &[Value]| state.iter().all(|value| *value == Value::Null);
         self.trace.full_at.is_none()
@@ -352,6 +378,7 @@ impl<'a> Lineage<'a> {
         self.trace.traced(index).is_some_and(|step| step.changes_state)
     }
 
+    /// Whether the trace has any snapshot or commit of the step's task.
     pub fn is_saved(&self, step: &TaskStep) -> bool {
         !self.observations(Concern::Saves(step.task)).is_empty()
     }
@@ -365,26 +392,31 @@ impl<'a> Lineage<'a> {
     /// Returns these steps and those that follow from them.
     pub fn consequences(&self, mut open: BTreeSet<usize>) -> BTreeSet<usize> {
         let mut visited = BTreeSet::new();
-        while let Some(index) = open.pop_first().filter(|_| visited.len() < MAX_VISITS) {
+        while let Some(index) = open.pop_first()
+            && visited.len() < MAX_VISITS
+        {
             visited.insert(index);
             let Some(step) = self.trace.step(index) else { continue };
             // A step that releases held tuples emits those of other records, too.
-            let is_followed = |root| self.readings(root).any(|at| visited.contains(&at));
-            let is_own = |at: &usize| {
-                self.trace.step(*at).is_none_or(|child| {
+            let is_followed =
+                |root| self.readings(root).any(|entry_index| visited.contains(&entry_index));
+            let is_consequence = |entry_index: &usize| {
+                self.trace.step(*entry_index).is_none_or(|child| {
                     step.held_roots().all(|root| root != child.root()) || is_followed(child.root())
                 })
             };
-            open.extend(self.children(index).filter(is_own));
+            open.extend(self.children(index).filter(is_consequence));
+            // Follow a stored tuple through the state to the later results that include it.
             let Some(history) = self.history(index) else { continue };
             for later in history.results_of(self.trace, index) {
                 let results = self.children(later);
-                let includes_tuple = |at: &usize| history.is_in(self.trace, index, later, *at);
-                let own = Vec::from_iter(results.take(MAX_RESULTS).filter(includes_tuple));
-                if self.first_child[later].is_none() || !own.is_empty() {
+                let includes_tuple =
+                    |entry_index: &usize| history.is_in(self.trace, index, later, *entry_index);
+                let including = Vec::from_iter(results.take(MAX_RESULTS).filter(includes_tuple));
+                if self.first_child[later].is_none() || !including.is_empty() {
                     visited.insert(later);
                 }
-                open.extend(own);
+                open.extend(including);
             }
         }
         visited
@@ -396,10 +428,14 @@ impl<'a> Lineage<'a> {
         let (mut visited, mut records) = (BTreeSet::new(), BTreeSet::new());
         // Pairs of `is_result` and a step, so results are popped first. The other steps stored a
         // tuple in state, and their key has been searched already.
-        let mut open = BinaryHeap::from_iter(results.iter().map(|at| (true, *at)));
+        let mut open =
+            BinaryHeap::from_iter(results.iter().map(|entry_index| (true, *entry_index)));
         while let Some((is_result, start)) = open.pop() {
             let path = Vec::from_iter(self.path_to(start));
-            let record = path.last().and_then(|at| self.reading(*at)).map(|step| step.root);
+            let record = path
+                .last()
+                .and_then(|entry_index| self.reading(*entry_index))
+                .map(|step| step.root);
             let is_known = record.is_some_and(|root| records.contains(&root));
             if !is_known && (records.len() >= max_records || visited.len() >= MAX_VISITS) {
                 return (visited, true);
@@ -408,7 +444,7 @@ impl<'a> Lineage<'a> {
             let mut result = None;
             for index in path {
                 let mut stored = self.held_before(index, start);
-                stored.retain(|at| !visited.contains(at));
+                stored.retain(|entry_index| !visited.contains(entry_index));
                 if visited.insert(index)
                     && (is_result || index != start)
                     && let Some(history) = self.history(index)
@@ -417,7 +453,7 @@ impl<'a> Lineage<'a> {
                     let limit = 4 * max_records;
                     stored.extend(history.tuples_behind(self.trace, index, result, limit));
                 }
-                open.extend(stored.into_iter().map(|at| (false, at)));
+                open.extend(stored.into_iter().map(|entry_index| (false, entry_index)));
                 result = Some(index);
             }
         }
@@ -434,24 +470,30 @@ impl<'a> Lineage<'a> {
             roots.retain(|root| *root == anchor);
         }
         let holding = roots.into_iter().map(|root| listed(&self.holding, &(step.task, root)));
-        holding.filter_map(|steps| steps.iter().copied().rfind(|at| *at < index)).collect()
+        holding
+            .filter_map(|steps| steps.iter().copied().rfind(|entry_index| *entry_index < index))
+            .collect()
     }
 
     /// Adds the steps for the other tuples that `steps` send to the keys among them.
     pub fn add_siblings(&self, steps: &mut BTreeSet<usize>) {
-        let place =
-            |at: &usize| self.trace.step(*at).map(|step| (self.component(step).id, &step.key));
+        let place = |entry_index: &usize| {
+            self.trace.step(*entry_index).map(|step| (self.component(step).id, &step.key))
+        };
         let places = BTreeSet::from_iter(steps.iter().map(place));
-        let children = steps.iter().flat_map(|at| self.children(*at));
-        steps.extend(Vec::from_iter(children.filter(|at| places.contains(&place(at)))));
+        let children = steps.iter().flat_map(|entry_index| self.children(*entry_index));
+        steps.extend(Vec::from_iter(
+            children.filter(|entry_index| places.contains(&place(entry_index))),
+        ));
     }
 
+    /// Returns the records that spouts read in these steps.
     pub fn records_of(&self, steps: &BTreeSet<usize>) -> BTreeSet<Root> {
-        steps.iter().filter_map(|at| Some(self.reading(*at)?.root)).collect()
+        steps.iter().filter_map(|entry_index| Some(self.reading(*entry_index)?.root)).collect()
     }
 
     /// Adds the observations about `records` and about the steps among `entries`: deliveries,
-    /// acknowledgements, the checkpoints that cover them, and the fate of their outputs.
+    /// acknowledgements, the checkpoints that cover them, and the outcome of their outputs.
     pub fn add_observations(&self, records: &BTreeSet<Root>, entries: &mut BTreeSet<usize>) {
         for index in entries.clone() {
             let Some(step) = self.trace.step(index) else { continue };
@@ -482,11 +524,12 @@ impl<'a> Lineage<'a> {
         entries: &mut BTreeSet<usize>,
     ) -> bool {
         let ends = || self.observations_after(Concern::Checkpoint(checkpoint), index);
-        entries.extend(ends().map(|(at, _)| at));
+        entries.extend(ends().map(|(entry_index, _)| entry_index));
         ends().any(|(_, end)| matches!(end, Observation::CheckpointCompleted { .. }))
     }
 
-    /// Adds the offsets past a record that are saved after a step, up to the first that lasts.
+    /// Adds the saves of offsets past a record that follow a step, up to the first save that is not
+    /// rolled back.
     fn add_offsets(&self, root: Root, index: usize, entries: &mut BTreeSet<usize>) {
         let reading = self.trace.step(index).filter(|step| step.root() == root);
         let is_reader = |spout| reading.is_none_or(|step| self.component(step).id == spout);
@@ -504,20 +547,22 @@ impl<'a> Lineage<'a> {
             ) => start > root.offset(),
             _ => false,
         };
-        for (at, observation) in
+        for (entry_index, observation) in
             self.observations_after(Concern::Offsets(root.partition()), index).filter(is_past)
         {
-            entries.insert(at);
+            entries.insert(entry_index);
             let Observation::Position { checkpoint, .. } = observation else { break };
-            if self.add_checkpoint(checkpoint, at, entries) {
+            if self.add_checkpoint(checkpoint, entry_index, entries) {
                 break;
             }
         }
     }
 
-    /// Adds the snapshots or commits of a task after a step, up to the first that lasts.
+    /// Adds the snapshots or commits of a task after a step, up to the first that is not rolled
+    /// back.
     fn add_saves(&self, index: usize, step: &TaskStep, entries: &mut BTreeSet<usize>) {
-        for (at, observation) in self.observations_after(Concern::Saves(step.task), index) {
+        for (entry_index, observation) in self.observations_after(Concern::Saves(step.task), index)
+        {
             let is_last = match observation {
                 Observation::Cut { generation, .. }
                 | Observation::Acking(AckingEvent::Versioned { generation, .. })
@@ -527,14 +572,16 @@ impl<'a> Lineage<'a> {
                 }
                 Observation::InFlight { .. } => continue,
                 Observation::Cut { .. } if !self.changes_state(index) => break,
-                Observation::Cut { checkpoint, .. } => self.add_checkpoint(checkpoint, at, entries),
+                Observation::Cut { checkpoint, .. } => {
+                    self.add_checkpoint(checkpoint, entry_index, entries)
+                }
                 Observation::Acking(AckingEvent::Versioned { version: Some(version), .. }) => {
-                    self.add_checkpoint(version, at, entries);
+                    self.add_checkpoint(version, entry_index, entries);
                     true
                 }
                 _ => true,
             };
-            entries.insert(at);
+            entries.insert(entry_index);
             if is_last {
                 break;
             }
@@ -546,16 +593,18 @@ impl<'a> Lineage<'a> {
         use Observation as O;
         let TaskStep { task, input: (root, child), .. } = *step;
         let mut is_open = true;
-        for (at, observation) in self.observations_after(Concern::Output(task, root, child), index)
+        for (entry_index, observation) in
+            self.observations_after(Concern::Output(task, root, child), index)
         {
             let O::Staged { generation, checkpoint, .. } = observation else {
-                entries.insert(at);
+                entries.insert(entry_index);
                 continue;
             };
-            self.add_checkpoint(checkpoint, at, entries);
-            let own = self.observations(Concern::Transaction(task, generation, Some(checkpoint)));
-            is_open &= generation != step.generation || own.is_empty();
-            entries.extend(own);
+            self.add_checkpoint(checkpoint, entry_index, entries);
+            let transaction_events =
+                self.observations(Concern::Transaction(task, generation, Some(checkpoint)));
+            is_open &= generation != step.generation || transaction_events.is_empty();
+            entries.extend(transaction_events);
         }
         if is_open {
             entries.extend(self.observations(Concern::Transaction(task, step.generation, None)));
@@ -563,7 +612,7 @@ impl<'a> Lineage<'a> {
         if let Some(key) = &step.key {
             let events = self.observations_after(Concern::Key(fingerprint(key)), index);
             let changes = events.filter(|(_, event)| !matches!(event, O::RowKept { .. }));
-            entries.extend(changes.take(MAX_KEY_EVENTS).map(|(at, _)| at));
+            entries.extend(changes.take(MAX_KEY_EVENTS).map(|(entry_index, _)| entry_index));
         }
     }
 }

@@ -62,15 +62,19 @@ pub type CellLoader<'a> = dyn Fn(usize, &str) -> Result<InputFile, String> + Syn
 
 /// A scenario run at every cell of a grid with a range of seeds.
 ///
-/// Threads and shards take batches, which are numbered from 0. With a reference, a batch is all
-/// cells of a seed. Otherwise it is one run, by cell and then by seed.
+/// A cell is one combination of the varied settings. Work is handed to threads and shards in
+/// batches, numbered from 0. With a `reference` scenario, a batch runs all cells with one seed.
+/// Otherwise it is a single run, ordered by cell and then by seed.
 #[derive(Clone, Debug)]
 pub struct Sweep {
+    /// The settings that are varied.
     pub grid: Grid,
+    /// The scenario of each cell of the grid, in cell order.
     pub cells: Vec<Variant>,
     /// Scenario that runs first, and resolves the times and processes of the faults for all cells.
     /// Without it, a fault that waits for an event or aims at a task changes with the settings.
     reference: Option<Arc<Scenario>>,
+    /// The planted bugs that are enabled in every run.
     pub bugs: Vec<PlantedBug>,
     /// Seeds to run. All cells use the same seeds, so that they see the same random draws.
     pub seeds: Range<u64>,
@@ -85,22 +89,27 @@ pub struct SweepRow {
     pub cell: usize,
     /// Labels of the cell, one per axis.
     pub at: Vec<String>,
+    /// The seed of the run.
     #[serde(with = "stormglass_sim::units::serde::quoted")]
     pub seed: u64,
+    /// Its verdict and metrics.
     #[serde(flatten)]
     pub facts: SweepFacts,
 }
 
 /// A run with the details that its row does not store.
 pub struct SweepRun {
+    /// The part of the run that the results store.
     pub row: SweepRow,
     /// Scenario with the settings that the seed drew.
     pub scenario: Arc<Scenario>,
+    /// The topology that ran.
     pub topology: Arc<Topology>,
+    /// The complete outcome.
     pub outcome: RunOutcome,
 }
 
-/// Refuses an axis whose keys act in no cell.
+/// Rejects an axis whose keys have no effect in any cell.
 fn check_effect(axis: &GridAxis, cells: &[Variant]) -> Result<(), Diagnostic> {
     let mut condition = None;
     for cell in cells {
@@ -159,6 +168,7 @@ impl Sweep {
         Sweep { grid, cells, reference, bugs: Vec::new(), seeds, recovery_time: true }
     }
 
+    /// Returns the number of runs: cells times seeds.
     pub fn runs(&self) -> u64 {
         self.runs_per_cell().saturating_mul(self.cells.len() as u64)
     }
@@ -167,6 +177,8 @@ impl Sweep {
         self.seeds.end - self.seeds.start
     }
 
+    /// Returns the position of a run, from 0, in the order by cell and then by seed. `seed` must be
+    /// in `seeds`.
     pub fn run_number(&self, cell: usize, seed: u64) -> u64 {
         cell as u64 * self.runs_per_cell() + (seed - self.seeds.start)
     }
@@ -195,6 +207,8 @@ impl Sweep {
         })
     }
 
+    /// Executes the runs of one batch.
+    ///
     /// # Errors
     /// If a run cannot be set up.
     pub fn run_batch(
@@ -216,22 +230,27 @@ impl Sweep {
             return Ok(vec![self.run_cell(setup, cell, self.recovery_time)]);
         };
         // The reference run also serves the cell that has the same scenario.
-        let own_cell = self.cells.iter().position(|cell| cell.scenario == *reference);
-        let first = self.run_cell(set_up(reference, 0)?, own_cell.unwrap_or(0), own_cell.is_some());
+        let reference_cell = self.cells.iter().position(|cell| cell.scenario == *reference);
+        let reference_run = self.run_cell(
+            set_up(reference, 0)?,
+            reference_cell.unwrap_or(0),
+            reference_cell.is_some(),
+        );
         let mut runs = Vec::new();
         for (cell, Variant { scenario, shares_faults, .. }) in self.cells.iter().enumerate() {
-            let setup = if own_cell == Some(cell) {
+            let setup = if reference_cell == Some(cell) {
                 continue;
             } else if *shares_faults {
-                let plan = Plan { scenario: scenario.name.clone(), ..first.outcome.plan.pinned() };
+                let plan =
+                    Plan { scenario: scenario.name.clone(), ..reference_run.outcome.plan.pinned() };
                 Setup::with_plan(scenario, registry, &|file| load(cell, file), plan)?
             } else {
                 set_up(scenario, cell)?
             };
             runs.push(self.run_cell(setup, cell, self.recovery_time));
         }
-        if let Some(cell) = own_cell {
-            runs.insert(cell, first);
+        if let Some(cell) = reference_cell {
+            runs.insert(cell, reference_run);
         }
         Ok(runs)
     }
@@ -250,6 +269,7 @@ impl Sweep {
 /// Results of a sweep, grouped by cell.
 #[derive(Clone, Debug)]
 pub struct SweepResults {
+    /// The settings that were varied.
     pub grid: Grid,
     /// Results per cell, in cell order. A cell that was not run has no runs.
     pub points: Vec<CellResults>,
@@ -260,8 +280,8 @@ pub struct SweepResults {
 pub struct CellResults {
     /// Sorted by seed.
     pub runs: Vec<SweepRow>,
-    /// Whether runs that were not judged give no samples.
-    pub skips_unjudged: bool,
+    /// Whether runs that were inconclusive give no samples.
+    pub skips_inconclusive: bool,
     /// Whether the runs are spread evenly over all cases, so that their mean is the expected value.
     pub shows_means: bool,
 }
@@ -277,15 +297,18 @@ impl SweepResults {
         SweepResults { grid: grid.clone(), points }
     }
 
+    /// Makes all cells summarize their runs by the mean instead of the median.
     pub fn show_means(&mut self) {
         self.points.iter_mut().for_each(|cell| cell.shows_means = true);
     }
 
+    /// Returns the number of runs in all cells.
     pub fn runs(&self) -> u64 {
         self.points.iter().map(|point| point.runs.len() as u64).sum()
     }
 
-    /// Returns the cells at the numeric points of the first axis, and the first of all others.
+    /// Returns the cells at the numeric points of the first axis, with all other axes at their
+    /// first point.
     pub fn along_first_axis(&self) -> Vec<(f64, &CellResults)> {
         let points = &self.grid.axes[0].points;
         let cells = self.points.iter().step_by(self.points.len() / points.len());
@@ -301,7 +324,7 @@ impl CellResults {
 
     fn by_seed(&self, measure: Measure) -> impl Iterator<Item = Option<f64>> {
         self.runs.iter().map(move |run| match run.facts.verdict {
-            Verdict::CouldNotJudge if self.skips_unjudged => None,
+            Verdict::Inconclusive if self.skips_inconclusive => None,
             _ => measure.sample(&run.facts),
         })
     }
@@ -309,22 +332,28 @@ impl CellResults {
     /// Subtracts the samples of a cell with the same seeds, seed by seed.
     pub fn difference(&self, base: &CellResults, measure: Measure) -> PairedDifference {
         let pairs = self.by_seed(measure).zip(base.by_seed(measure));
-        PairedDifference::of(&Vec::from_iter(pairs.filter_map(|(own, base)| Some(own? - base?))))
+        PairedDifference::of(&Vec::from_iter(
+            pairs.filter_map(|(sample, base)| Some(sample? - base?)),
+        ))
     }
 
+    /// Returns the number of runs with this verdict.
     pub fn count(&self, verdict: Verdict) -> u64 {
         self.runs.iter().filter(|run| run.facts.verdict == verdict).count() as u64
     }
 
+    /// Returns the delivery guarantee of the cell's first run; empty if there are no runs.
     pub fn guarantee(&self) -> &str {
         self.runs.first().map_or("", |run| &run.facts.guarantee)
     }
 
+    /// Returns summary statistics of a measure over the runs.
     pub fn summary(&self, measure: Measure) -> Summary {
         Summary::of(&self.samples(measure))
     }
 
-    /// Returns the value that stands for all runs in tables and stacked bars.
+    /// Returns the value that represents all runs in tables and stacked bars: the median, or the
+    /// mean after [`SweepResults::show_means`].
     pub fn centre(&self, measure: Measure) -> f64 {
         let summary = self.summary(measure);
         if self.shows_means { summary.mean } else { summary.p50 }
@@ -337,8 +366,8 @@ impl CellResults {
         reasons.next().map(|first| (reasons.count() as u64 + 1, first))
     }
 
-    /// Returns the number of runs whose verdict is not `holds`.
+    /// Returns the number of runs whose verdict is not `passed`.
     pub fn failed(&self) -> u64 {
-        self.runs.len() as u64 - self.count(Verdict::Holds)
+        self.runs.len() as u64 - self.count(Verdict::Passed)
     }
 }

@@ -1,8 +1,9 @@
-//! Fits a sweep to any job of `topology.vertices`: its intervals, its input and its failures.
+//! Sweeps the checkpoint interval of any abstract job (`topology.vertices`), to show the trade-off
+//! between overhead and recovery time. Chooses the intervals, input lengths and failure times.
 //!
-//! Failures are too rare to wait for. So each run has one, and an input that outlasts the recovery.
-//! The seeds of a cell spread the failure evenly between two checkpoints. A short run without it
-//! finds these checkpoints and their cost. Times are in seconds.
+//! Real failures are too rare to wait for, so each run has exactly one, and an input that outlasts
+//! the recovery. The seeds of a cell spread the failure evenly between two checkpoints. A short
+//! fault-free run finds these checkpoints and their cost. Times are in seconds.
 
 use std::sync::Arc;
 
@@ -16,8 +17,8 @@ use stormglass_sim::time::Span;
 
 use crate::campaign::{self, Next};
 use crate::failover::{
-    ATTEMPTS, FailoverStudy, MAX_LOAD, MAX_SECS, MIN_STANDSTILL, WorkerLoss, checkpoint_time,
-    completed_checkpoints, longest_snapshot, peak_load, span, standstill, with_fault,
+    ATTEMPTS, FailoverStudy, MAX_LOAD, MAX_SECS, MIN_SYNC_TIME, WorkerLoss, checkpoint_time,
+    completed_checkpoints, longest_snapshot, peak_load, span, sync_time, with_fault,
 };
 use crate::sweep::facts::Measure;
 use crate::sweep::grid::{Grid, GridAxis};
@@ -32,16 +33,18 @@ const MAX_INTERVALS: usize = 8;
 const MIN_INTERVAL: f64 = 0.1;
 /// Factor by which the grid reaches beyond the intervals of interest.
 const REACH: f64 = 4.0;
-/// Most checkpoints during a recovery. More would not shorten it, and take long to simulate.
+/// Maximum number of checkpoints during a recovery. More would not shorten it, and take long to
+/// simulate.
 const MAX_CHECKPOINTS: f64 = 40.0;
-/// Least share of the time that a job needs to catch up.
+/// Minimum share of spare time that a job needs to catch up.
 const MIN_SPARE: f64 = 0.01;
 /// Time after its start in which a job settles.
 const WARM_UP: f64 = 10.0;
 /// Factor by which an input is longer than its estimate.
 const MARGIN: f64 = 1.25;
-/// Simulated records of a run: at least, and for each task of the widest vertex.
+/// Minimum number of simulated records in a run.
 const MIN_RECORDS: f64 = 2_000.0;
+/// Minimum number of simulated records for each task of the widest vertex.
 const RECORDS_PER_TASK: f64 = 300.0;
 
 /// Returns the time between two checkpoints or commits of changelogs; 0 if there are none.
@@ -62,14 +65,14 @@ pub fn busiest_vertex(job: &Scenario) -> (&str, f64) {
 /// One with less load repeats less work, as if its failures were rarer.
 pub fn formula(job: &Scenario, mtbf: Span) -> FormulaParameters {
     let load = busiest_vertex(job).1.clamp(1e-6, 1.0);
-    FormulaParameters { cost: standstill(job), mtbf: mtbf.as_secs_f64() / load, restart: 0.0 }
+    FormulaParameters { cost: sync_time(job), mtbf: mtbf.as_secs_f64() / load, restart: 0.0 }
 }
 
 /// Returns a setting for the cost of a snapshot, if the job states none.
 pub fn assumed_cost(job: &Scenario) -> Option<Override> {
     let is_free = longest_snapshot(job).is_zero();
     let key = ["topology", "snapshot-cpu", busiest_vertex(job).0];
-    (is_free && job.recovery.takes_checkpoints()).then(|| Override::at(&key, span(MIN_STANDSTILL)))
+    (is_free && job.recovery.takes_checkpoints()).then(|| Override::at(&key, span(MIN_SYNC_TIME)))
 }
 
 /// Returns the keys that set the interval of a job's mechanism, and the timeout that limits it.
@@ -93,7 +96,8 @@ pub fn interval_keys(job: &Scenario) -> Result<(&'static str, Span), Diagnostic>
 }
 
 impl FailoverStudy<'_> {
-    /// Chooses intervals in equal ratios, around the job's own and the one that should cost least.
+    /// Chooses logarithmically spaced intervals, around the job's own and the one that should cost
+    /// least.
     ///
     /// # Errors
     /// If the job's mechanism has no interval, or the job does not keep up at any.
@@ -105,23 +109,28 @@ impl FailoverStudy<'_> {
             let problem = refusal("the job has no time to catch up, at any interval".into());
             return Err(problem.help("lower `input.rate`, or let `advise` find more machines"));
         }
-        let own = if interval(job) > 0.0 { interval(job) } else { FIRST_INTERVAL };
-        let (best, cheap) = (formula(job, mtbf).young(), standstill(job) / NEGLIGIBLE_COST);
-        let shortest = (own.min(best).min(cheap) / REACH)
-            .max(MARGIN * standstill(job) / spare)
+        let current = if interval(job) > 0.0 { interval(job) } else { FIRST_INTERVAL };
+        // `best` is the optimum by Young's formula. From `cheap` on, the cost of snapshots is
+        // negligible.
+        let (best, cheap) = (formula(job, mtbf).young(), sync_time(job) / NEGLIGIBLE_COST);
+        // The shortest interval must leave time to catch up and to complete each checkpoint.
+        let shortest = (current.min(best).min(cheap) / REACH)
+            .max(MARGIN * sync_time(job) / spare)
             .max(checkpoint_time(job) + job.checkpoint.min_pause.as_secs_f64())
             .max(self.downtime(job) / spare / MAX_CHECKPOINTS)
             .max(MIN_INTERVAL);
-        let wanted = best.min(REACH * own.max(cheap)).max(REACH * shortest);
-        let longest = (REACH * wanted).max(2.0 * own);
+        let wanted = best.min(REACH * current.max(cheap)).max(REACH * shortest);
+        let longest = (REACH * wanted).max(2.0 * current);
         let longest = longest.min(timeout.min(mtbf).as_secs_f64() / 2.0);
-        let shortest = shortest.min(longest.max(own) / REACH);
+        let shortest = shortest.min(longest.max(current) / REACH);
+        // Step away from the current interval by the smallest whole ratio that gives few enough
+        // values.
         let mut ratio = 2.0;
         loop {
             let steps = |factor: f64| (libm::log2(factor) / libm::log2(ratio)).max(0.0) as i32;
-            let powers = -steps(own / shortest)..=steps(longest / own);
+            let powers = -steps(current / shortest)..=steps(longest / current);
             let values =
-                powers.map(|power| multiple(own, libm::pow(ratio, power.into())).to_string());
+                powers.map(|power| multiple(current, libm::pow(ratio, power.into())).to_string());
             let values = Vec::from_iter(values);
             if values.len() <= MAX_INTERVALS {
                 return GridAxis::new(keys, &values.join(","));
@@ -164,21 +173,25 @@ impl FailoverStudy<'_> {
         Ok(Measure::Overhead.sample(&self.run_failure(&sweep, 0, mtbf)?.row.facts))
     }
 
+    /// Executes run `number` of a sweep: first without faults to find the checkpoints, then with
+    /// one failure. The input is lengthened if the recovery outlasts it.
     fn run_failure(&self, sweep: &Sweep, number: u64, mtbf: Span) -> Result<SweepRun, Diagnostic> {
         let seeds = sweep.runs_per_cell();
         let (cell, index) = ((number / seeds) as usize, number % seeds);
         let job = &*sweep.cells[cell].scenario;
         let pause = job.checkpoint.min_pause.as_secs_f64();
         let mut period = interval(job).max(checkpoint_time(job) + pause);
-        let spare = 1.0 - peak_load(job) - standstill(job) / period;
+        let spare = 1.0 - peak_load(job) - sync_time(job) / period;
+        // The position of the failure between two checkpoints, as a share of the period.
         let moment = (index as f64 + 0.5) / seeds as f64;
         let backlog =
             self.downtime(job) + peak_load(job) * (moment * period + checkpoint_time(job));
         let mut allowed = MARGIN * backlog / spare.max(1.0 - MAX_LOAD) + period + WARM_UP;
-        // The first checkpoint has all state, and heartbeats have a phase of their own.
+        // The first checkpoint includes all state. The phase of the heartbeats is varied
+        // separately.
         let heartbeat = moment * job.cluster.heartbeat_interval.as_secs_f64();
         let start = WARM_UP + self.restore_time(job) + period;
-        let (calm_input, scale) = (start + heartbeat, scale_for(job, start + period + allowed));
+        let (baseline_input, scale) = (start + heartbeat, scale_for(job, start + period + allowed));
         let run = |job: Scenario| -> Result<SweepRun, Diagnostic> {
             let job = Arc::new(job.set_all(&[Override::new("scale", scale)])?);
             let mut setup =
@@ -187,15 +200,15 @@ impl FailoverStudy<'_> {
             Ok(sweep.run_cell(setup, cell, !job.faults.is_empty()))
         };
 
-        let calm = run(with_fault(job, calm_input, None)?)?;
-        let checkpoints = completed_checkpoints(&calm.outcome);
-        let last = checkpoints.iter().rfind(|checkpoint| checkpoint.start < calm_input);
+        let baseline = run(with_fault(job, baseline_input, None)?)?;
+        let checkpoints = completed_checkpoints(&baseline.outcome);
+        let last = checkpoints.iter().rfind(|checkpoint| checkpoint.start < baseline_input);
         let never_saves = job.recovery.takes_checkpoints() && checkpoints.is_empty();
         if never_saves {
-            return Ok(without_result(calm, UnknownRecovery::BaselineUnfinished));
+            return Ok(without_result(baseline, UnknownRecovery::BaselineUnfinished));
         }
         period = interval(job).max(last.map_or(0.0, |last| last.end - last.start + pause));
-        let at = last.map_or(calm_input, |last| last.end) + moment * period;
+        let at = last.map_or(baseline_input, |last| last.end) + moment * period;
         let mut attempts = 1..ATTEMPTS;
         loop {
             let mut failed = run(self.scenario_of(job, at, at + allowed.min(MAX_SECS))?)?;
@@ -207,7 +220,7 @@ impl FailoverStudy<'_> {
                 return Ok(without_result(failed, why));
             }
             if !failed.outcome.recoveries.iter().any(|recovery| recovery.outlasts_input) {
-                let time = extrapolate(&calm.outcome, period, &failed.outcome, mtbf);
+                let time = extrapolate(&baseline.outcome, period, &failed.outcome, mtbf);
                 failed.row.facts.time_ppm = std::array::from_fn(|at| time.ppm(TimeUse::ALL[at]));
                 failed.row.facts.accounted_ns = mtbf.as_nanos();
                 return Ok(failed);
@@ -243,19 +256,20 @@ fn without_result(mut run: SweepRun, why: UnknownRecovery) -> SweepRun {
     run
 }
 
-/// Returns the account of the costliest component from one failure to the next.
-fn extrapolate(calm: &RunOutcome, period: f64, failed: &RunOutcome, mtbf: Span) -> TaskTime {
-    let input = calm.input.duration.as_secs_f64();
-    let periods = match calm.checkpoints.completed {
+/// Returns the time account of the component with the highest overhead, from one failure to the
+/// next.
+fn extrapolate(baseline: &RunOutcome, period: f64, failed: &RunOutcome, mtbf: Span) -> TaskTime {
+    let input = baseline.input.duration.as_secs_f64();
+    let periods = match baseline.checkpoints.completed {
         0 => input,
         completed => completed as f64 * period,
     };
-    let pairs = calm.time.components.iter().zip(&failed.time.components);
-    let accounts = pairs.map(|(calm, failed)| {
+    let pairs = baseline.time.components.iter().zip(&failed.time.components);
+    let accounts = pairs.map(|(baseline, failed)| {
         // The mean of the tasks, since the sum of their times between failures can overflow.
-        let mean = |sum: Span| sum.scale(1, calm.by_task.len() as u64);
+        let mean = |sum: Span| sum.scale(1, baseline.by_task.len() as u64);
         let steady = |usage: TimeUse, measured: f64| {
-            mean(calm.all[usage]).scale(mtbf.as_nanos(), span(measured).as_nanos().max(1))
+            mean(baseline.all[usage]).scale(mtbf.as_nanos(), span(measured).as_nanos().max(1))
         };
         let (mut time, mut rest) = (TaskTime::default(), mtbf);
         for (usage, spent) in [

@@ -40,6 +40,8 @@ impl Spout for Payments {
 /// Event that closes an account. All other events are amounts.
 const CLOSED: &str = "closed";
 
+/// Returns the events of a payment: none for an overdraft, or for closing an account that is not
+/// open.
 fn decide(balance: &Value, payment: &[Value]) -> Vec<Value> {
     match payment[1].as_int().unwrap_or(0) {
         0 if *balance == Value::Null => Vec::new(),
@@ -49,6 +51,7 @@ fn decide(balance: &Value, payment: &[Value]) -> Vec<Value> {
     }
 }
 
+/// Returns the balance after an event; null after `CLOSED`.
 fn apply(balance: &Value, event: &Value) -> Value {
     let amount = event.as_int();
     amount.map_or(Value::Null, |amount| Value::Int(balance.as_int().unwrap_or(0) + amount))
@@ -86,7 +89,8 @@ impl WholeInput for LastBalances {
         if !run.in_order {
             return Err("a queue does not keep the order of an account's balances".to_string());
         }
-        run.with_records(|input| self.rows(input)).ok_or_else(|| "a record is no row".to_string())
+        run.with_records(|input| self.rows(input))
+            .ok_or_else(|| "a record is not a row".to_string())
     }
 }
 

@@ -24,9 +24,11 @@ fn format_time(ms: u64) -> String {
 pub fn event(seed: u64, at: Root) -> Option<String> {
     let (partition, n) = (u64::from(at.partition().0) % PARTITIONS, at.offset());
     let mut stream = RandomStream::new(seed, &[fingerprint(b"auctions"), at.0]);
+    // Returns a random number in `0..below`.
     let mut draw = |below: u64| stream.next_u64() % below;
     let late = if draw(4) == 0 { draw(3_000) } else { 0 };
     let ms = 3_600_000 + n * 100 - late;
+    // Each round of 50 records has the person at position 0, and the auctions at 1 to 3.
     let (round, slot) = (n / 50, n % 50);
     let person = |round: u64| round * PARTITIONS + partition;
     let auction = |number: u64| 1_000 + number * PARTITIONS + partition;

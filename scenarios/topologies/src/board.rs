@@ -22,9 +22,13 @@ use super::flights::{self, Clean, FLIGHTS, LineSpout};
 
 /// Last delays of an airport: at most `MAX_RECENT`, and none older than 4 s.
 pub const RECENT: ListState = ListState::new(0, "recent").ttl(Ttl::new(Span::secs(4)));
+/// Number of flights to each destination.
 pub const DESTINATIONS: MapState = MapState::new(1, "to");
+/// Longest delay of an airport, in minutes.
 pub const WORST: ReducingState = ReducingState::new(2, "worst", |a, b| a.max(b).clone());
+/// Mean delay of an airport, in minutes.
 pub const MEAN: AggregatingState = AggregatingState::new(3, "mean", &Mean);
+/// Histogram of an airport's delays.
 pub const DELAY_HISTOGRAM: UserState = UserState::new(4, "spread", &Histogram);
 /// Destination of the last flight. Expires if it is not accessed for 2 s.
 pub const LAST_DESTINATION: ValueState =
@@ -44,6 +48,7 @@ const VERY_LATE: i64 = 60;
 #[derive(Clone, Copy, Debug)]
 pub struct Mean;
 
+/// Reads a list of two integers; zeros if the value is not a list.
 fn pair(value: &Value) -> (i64, i64) {
     match value {
         Value::List(pair) => (pair[0].as_int().unwrap_or(0), pair[1].as_int().unwrap_or(0)),
@@ -171,6 +176,8 @@ impl Bolt for Board {
         }
         let flown = DESTINATIONS.get(cx, destination).and_then(Value::as_int).unwrap_or(0) + 1;
         DESTINATIONS.put(cx, destination.clone(), flown.into());
+        // This reset and that of the histogram are arbitrary. They exercise further state
+        // operations.
         if DESTINATIONS.entries(cx).len() > 12 {
             DESTINATIONS.clear(cx);
         }

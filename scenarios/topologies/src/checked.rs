@@ -12,7 +12,9 @@ use stormglass_api::value::Value;
 
 use super::words::{Count, Words};
 
+/// Stream of well-formed words.
 pub const WORDS: &str = "words";
+/// Stream of malformed records, each with the reason.
 pub const DEAD_LETTERS: &str = "dead-letters";
 
 /// Returns the reason why `text` is not a word, if any. A word consists of lowercase ASCII letters.

@@ -13,14 +13,17 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
+/// Number of flights.
 pub const COUNT: ValueState = ValueState::new(0, "count");
 /// Total delay in minutes.
 pub const TOTAL: ValueState = ValueState::new(1, "total");
 
+/// Stream of well-formed flights.
 pub const FLIGHTS: &str = "flights";
 /// Stream of malformed rows.
 pub const DEAD_LETTERS: &str = "dead-letters";
 
+/// Emits each record as an unparsed line.
 #[derive(Clone, Debug)]
 pub struct LineSpout;
 
@@ -60,6 +63,7 @@ impl Bolt for Clean {
     }
 }
 
+/// The fields of a row that the topology uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flight<'a> {
     /// Departure airport, as three capital letters.

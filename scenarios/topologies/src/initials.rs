@@ -33,6 +33,7 @@ impl Bolt for Compare {
             return Err(ComponentError(message));
         }
         cx.put(LATEST, current.clone());
+        // A tuple without a count comes directly from `words`, once for each occurrence of a word.
         if count.is_none() {
             let initial = word.as_str().and_then(|word| word.chars().next()).unwrap_or(' ');
             cx.write("initials", &[initial.to_string().into()], TOTAL, Value::Int(1));

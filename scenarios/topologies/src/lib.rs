@@ -57,6 +57,8 @@
 //! * [`configurable`] consists of the components that its settings list.
 //! * [`auctions`] generates records for SQL queries.
 
+#![warn(missing_docs)]
+
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -92,14 +94,15 @@ pub mod topic;
 pub mod visits;
 pub mod words;
 
-/// Topologies and kinds of services by name, and hosts. [`Registry::default`] contains the shipped
-/// topologies and services, and no host.
+/// Topologies, record generators and kinds of services by name, and the hosts that execute user
+/// code outside the simulator. [`Registry::default`] contains the shipped topologies and services,
+/// and no host.
 #[derive(Clone)]
 pub struct Registry {
     factories: BTreeMap<String, Arc<dyn TopologyFactory + Send + Sync + RefUnwindSafe>>,
     generators: BTreeMap<String, Generator>,
     connectors: BTreeMap<&'static str, ConnectorKind>,
-    /// Their trait is defined above this crate, so their types are hidden here.
+    /// The hosts' trait is defined in a crate that depends on this one, so their types are erased.
     hosts: Vec<Arc<dyn Any + Send + Sync + RefUnwindSafe>>,
 }
 
@@ -230,7 +233,8 @@ impl Registry {
         self.connectors.insert(kind, ConnectorKind::new::<C>(kind));
         self
     }
-    /// Adds a view of a host. Call `stormglass_scenarios::run::host::register` instead.
+    /// Adds a host as one of its trait objects. Call `stormglass_scenarios::run::host::register`
+    /// instead.
     #[doc(hidden)]
     #[must_use]
     pub fn with_host<H: Any + Send + Sync + RefUnwindSafe>(mut self, host: H) -> Self {
@@ -247,6 +251,7 @@ impl Registry {
     pub fn connectors(&self) -> impl Iterator<Item = &ConnectorKind> + Clone {
         self.connectors.values()
     }
+    /// Returns the record generator with this name.
     pub fn generator(&self, name: &str) -> Option<fn(u64, Root) -> Option<String>> {
         self.generators.get(name).copied()
     }
@@ -254,13 +259,13 @@ impl Registry {
     pub fn generators(&self) -> impl Iterator<Item = &str> + Clone {
         self.generators.keys().map(String::as_str)
     }
-    /// Creates the builder of a topology with default settings; none if there is no such topology,
-    /// or if it needs settings.
+    /// Creates the builder of a topology with default settings; `None` if there is no such
+    /// topology, or if it needs settings.
     pub fn get(&self, name: &str) -> Option<TopologyBuilder> {
         self.make(name, &TreeNode::default())?.ok()
     }
-    /// Creates the builder of a topology with the settings that a scenario writes; none if there is
-    /// no such topology.
+    /// Creates the builder of a topology with the settings that a scenario writes; `None` if there
+    /// is no such topology. The inner error reports invalid settings.
     pub fn make(
         &self,
         name: &str,

@@ -27,7 +27,8 @@ pub struct Lookups {
     /// One in this many lookups fails.
     #[setting(default = 50)]
     pub failing: u32,
-    /// Whether ticks end a batch in place of timers. Its size is then anchored to all its words.
+    /// Whether tick tuples end a batch instead of timers. The tuple with its size is then anchored
+    /// to all its words.
     #[setting(default = false)]
     pub ticks: bool,
 }
@@ -36,6 +37,7 @@ pub struct Lookups {
 const LINGER: i64 = 50;
 const TICK: Span = Span::millis(100);
 
+/// Buffers words without acking them, then looks up a whole batch and acks or fails its words.
 #[derive(Clone, Debug)]
 pub struct WordLookup {
     batch_size: usize,
@@ -80,6 +82,8 @@ impl Bolt for WordLookup {
         if self.waiting.len() >= self.batch_size {
             self.look_up(cx);
         } else if !self.has_ticks {
+            // Convert nanoseconds to milliseconds, and set the timer to the next multiple of
+            // `LINGER`.
             let now = cx.stamp() / 1_000_000;
             cx.set_processing_timer((now / LINGER + 1) * LINGER);
         }

@@ -72,7 +72,7 @@ impl Spout for Reports {
 const MOVING_AVERAGE: ValueState = ValueState::new(0, "usual");
 
 /// Emits loads that are far from their machine's exponential moving average, in which each new load
-/// has a weight of 1/5. Anomalous loads also update the average, so a lasting change soon stops
+/// has a weight of 1/5. Anomalous loads also update the average, so a persistent change soon stops
 /// being reported.
 #[derive(Clone, Debug)]
 pub struct AnomalyDetector {

@@ -47,6 +47,7 @@ const SUMS: &str = "sums";
 const CONCURRENT_ORDERS: u64 = 40;
 const CHANGES_PER_ORDER: u64 = 5;
 
+/// Returns a pseudo-random number that depends only on the seed, the partition and `number`.
 fn draw(seed: u64, position: Root, number: u64) -> u64 {
     let mut hasher = Mixer::new();
     hasher.pair(seed, u64::from(position.partition().0));
@@ -60,6 +61,7 @@ pub fn generate(seed: u64, position: Root) -> Option<String> {
     // Each group of eight changes is split into two transactions at a random point.
     let (group, in_group) = (offset / 8, offset % 8);
     let transaction = 2 * group + u64::from(in_group > draw(seed, position, group) % 7);
+    // A round takes `CONCURRENT_ORDERS` orders through all their changes, one step at a time.
     let round = offset / CONCURRENT_ORDERS / CHANGES_PER_ORDER;
     let step = offset / CONCURRENT_ORDERS % CHANGES_PER_ORDER;
     let order = round * CONCURRENT_ORDERS + offset % CONCURRENT_ORDERS + 1;
@@ -99,6 +101,7 @@ impl Spout for Changes {
         Some(RecordLayout::UncheckedColumns(columns().map(|column| column.name).into()))
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
+        // Any other record is decoded as a Debezium event.
         let Some(change) = ChangeRecord::parse(&record.text) else {
             let mut rows = Vec::new();
             DebeziumJsonFormat::default().decode(&columns(), record.value(), &mut rows)?;

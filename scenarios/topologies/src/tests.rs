@@ -1,3 +1,5 @@
+//! Tests of the shipped topologies and their registry.
+
 use stormglass_api::topology::Grouping;
 use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};

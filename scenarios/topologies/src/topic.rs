@@ -41,8 +41,8 @@ impl Spout for TopicSpout {
 /// Encodes values as the text of a record.
 pub fn write(values: &[Value]) -> String {
     let mut text = String::new();
-    for (at, value) in values.iter().enumerate() {
-        text += if at == 0 { "" } else { "," };
+    for (index, value) in values.iter().enumerate() {
+        text += if index == 0 { "" } else { "," };
         match value {
             Value::Null => {}
             Value::Str(string) => match parse_unquoted(string) {
@@ -99,6 +99,7 @@ fn unquote(mut rest: &str) -> Option<(Value, &str)> {
     }
 }
 
+/// Parses a value without quotes. Text that is of no other type is a string.
 fn parse_unquoted(text: &str) -> Value {
     let number = || text.parse().map(Value::Int).or_else(|_| text.parse().map(Value::Float));
     match text {

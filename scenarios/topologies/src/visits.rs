@@ -142,7 +142,9 @@ impl Bolt for VisitorTimeout {
         let time = tuple.values[2].as_int().unwrap_or(0);
         let last = cx.get(LAST_VISIT).and_then(Value::as_int);
         if last.is_none_or(|last| time > last) {
-            last.into_iter().for_each(|last| cx.delete_timer(last + self.timeout_ms));
+            if let Some(last) = last {
+                cx.delete_timer(last + self.timeout_ms);
+            }
             cx.put(LAST_VISIT, time.into());
             cx.set_timer(time + self.timeout_ms);
         }
@@ -156,6 +158,7 @@ impl Bolt for VisitorTimeout {
 }
 
 impl PageViews {
+    /// Adds the spout `visits`, with these delays and watermarks.
     pub fn add_spout(&self, builder: &mut TopologyBuilder) {
         let delays = Delays::new(self.delay, self.stragglers);
         let visits = Visits { delays, visitors: self.visitors.into() };

@@ -3,6 +3,9 @@
 //! [`topology`] reads one word per record, counts in a bolt, and publishes each new count.
 //! [`lines`] first splits records into words. [`totals`] adds each micro-batch to a table that
 //! outlives the job, as Trident does.
+//!
+//! All three call `commutative()`, which declares that the final counts do not depend on the order
+//! of the input. They are then also compared with those of the whole input in one fixed order.
 
 use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use stormglass_api::ids::Root;
@@ -13,8 +16,10 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
 
+/// Number of occurrences of a word.
 pub const COUNT: ValueState = ValueState::new(0, "count");
 
+/// Emits the text of each record unchanged, in the field `word`.
 #[derive(Clone, Debug)]
 pub struct Words;
 
@@ -93,6 +98,7 @@ pub fn sentence(seed: u64, at: Root) -> Option<String> {
         &["leader", "record", "checkpoint", "disk", "barrier"],
     ];
     let position = (u64::from(at.partition().0) << 48) ^ at.offset();
+    // Successive digits of one hash choose the five parts of the sentence.
     let mut draw = fingerprint(&[seed.to_le_bytes(), position.to_le_bytes()].concat());
     let words = PARTS.map(|part| {
         let word = part[(draw % part.len() as u64) as usize];

@@ -8,6 +8,7 @@ use stormglass_sim::node::NodeId;
 /// A resource that was busy for most of the time. That alone proves no overload.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Bottleneck {
+    /// The thread of a task.
     Task(TaskId),
     /// A device on the machine of a process.
     Device(NodeId, Device),
@@ -32,7 +33,7 @@ impl IsFact for Bottleneck {
                 phrase("the disk of ", node.fact(), " (`disk.bandwidth`, `disk.sync`)")
             }
             Bottleneck::Device(node, Device::Network) => {
-                phrase("the network card of ", node.fact(), " (`network.bandwidth`)")
+                phrase("the NIC of ", node.fact(), " (`network.bandwidth`)")
             }
             Bottleneck::Service(node) => node.fact(),
             Bottleneck::StoreRequests => {

@@ -22,17 +22,18 @@ pub enum CheckKind {
     AfterLastCommit,
     /// The built-in operators before a sink emit what their specifications compute.
     Audit,
-    /// As `audit`, for the keys that the seed has drawn, because the input is long.
+    /// Like `audit`, but only for a random sample of keys, because the input is large.
     SampledAudit,
     /// State or outputs that the topology declares commutative are the same in another order.
     AnyOrder,
-    /// The table of a sink equals the one that is computed from the whole input without bolts.
+    /// The table of a sink equals the batch result, computed from the whole input without bolts.
     WholeInput,
-    /// The plan of a query gives its meaning in a control run: without expiry, late rows or faults.
+    /// The plan of a query gives its batch result in a control run: without expiry, late rows or
+    /// faults.
     Plan,
     /// The table of a sink equals the file of expected rows that the scenario names.
     ExpectedRows,
-    /// The sinks of a job with child processes have the rows of the run without faults.
+    /// The sinks of a job with subprocesses have the rows of the run without faults.
     SameRows,
     /// A service has in the end the rows that it has reported as visible.
     FinalRows,
@@ -43,12 +44,13 @@ pub enum CheckKind {
     /// The thresholds of the scenario.
     Thresholds,
     /// Skipped time or a branch equals the run without that shortcut.
-    Twin,
+    ReferenceRun,
 }
 
 /// A check, and whether it ran. Failures of checks that ran are in the verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckFacts {
+    /// Which check this is.
     pub check: CheckKind,
     /// The sink, metric or submitted topology that was checked; `None` for the whole job.
     pub subject: Option<String>,
@@ -57,7 +59,8 @@ pub struct CheckFacts {
 }
 
 named! {
-    /// The reason why a check did not run. One that the job does not promise is not listed at all.
+    /// The reason why a check did not run. A check of something that the job does not guarantee is
+    /// not listed at all.
     Skipped:
     /// The oracle for changelogs cannot repeat what the job did.
     NotRepeated:
@@ -65,58 +68,59 @@ named! {
         groupings",
     /// The job ended early, or did not finish.
     Unfinished: "the job did not process its whole input",
-    /// A finding has ended the check, and the verdict names it. No run that holds has this reason.
-    AlreadyDecided: "the run is broken or not judged",
+    /// A finding has ended the check, and the verdict names it. No run that passes has this reason.
+    AlreadyDecided: "the run has failed or is inconclusive",
     /// After a restart without event time, bolts cannot tell which records are late.
     EventTimeLost:
-        "event time began anew after a restart (`checkpoint.event-time`), so late records may \
+        "watermarks were reset by a restart (`checkpoint.event-time`), so late records may \
         have passed unnoticed",
     /// The watermark of a bolt overtook results of an upstream bolt.
-    Overtaken: "results of timers were late for the bolt after them",
+    Overtaken: "timer results arrived late at a downstream bolt",
     /// User code asked for the time or for a random number.
     UsesClock: "a spout or bolt uses the clock or random numbers",
-    /// User code fails in the other order.
+    /// User code fails when the records are reordered.
     FailsInOtherOrder { error: UserText }:
-        "a spout or bolt fails in the other order: {error}",
+        "a spout or bolt fails when the records are reordered: {error}",
     /// A queue has dead letters, or the job lost a checkpoint whose records were acknowledged.
     InputRemoved: "a queue has removed records that the job may not have read",
-    /// An upgrade has changed or drained the job, or left its state behind.
-    Upgraded: "after the upgrade, the results are not those of one job and one input",
+    /// An upgrade changed or drained the job, or discarded its state.
+    Upgraded: "the upgrade changed the job or its state, so no single batch result applies",
     /// The input has too many records for a naive evaluation, and nothing suggests wrong rows.
     LargeInput { records: u64 }:
         "the input is large, so the plan was checked on its first {records:record}; `--audit all` \
         compares all rows",
     /// Effects were repeated or lost, as the guarantee allows.
     EffectsRepeated { restarts: u64, replayed: u64 }:
-        "after {restarts:restart} and {replayed:replayed record} the guarantee allows other \
-        results",
+        "after {restarts:restart} and {replayed:replayed record} the guarantee allows different \
+         results",
     /// The topology has no reference computation for this result.
     NoReference:
-        "there is no `whole_input`, so a mistake in the job's own logic is not found",
+        "the topology defines no `whole_input` reference, so bugs in its own logic go undetected",
     /// The reference computation gave no result.
     Abstained { reason: UserText }: "{reason}",
     /// The service has no `rows`, or was still recovering.
     RowsNotListed:
-        "the service lists no `rows`, so outputs that it drops after their commit are not found",
+        "the service lists no `rows`, so outputs that it drops after their commit go undetected",
     /// A fault may have destroyed rows of the service.
-    DiskDamaged:
-        "the disk of the service was damaged, so it may lack rows from before its last crash",
+    DiskDataLost:
+        "the disk of the service lost data, so it may lack rows from before its last crash",
     /// An operator has restored a state that no known inputs explain, as after an upgrade that
     /// changes it. Its other keys are audited.
     UnknownState { bolt: Name, key: OutputRow }:
         "the inputs behind the state that {bolt} restored for the key {key} are unknown",
     /// The metric of a threshold was never measured.
-    NoSample: "the run has no sample of it",
+    NoSample: "the run never measured this metric",
 }
 
 named! {
-    /// A condition that breaks no invariant, but that the author of a job probably did not intend.
+    /// A condition that violates no invariant, but that the author of a job probably did not
+    /// intend.
     Warning:
     /// A sink has published nothing from an input with records.
     NothingPublished { sink: Name, records: u64 }:
-        "{sink} published nothing from {records:record}",
-    /// A remark on the child processes of a component.
-    Program { component: Name, note: UserText }: "{component}: {note}",
+        "{sink} published nothing; the input has {records:record}",
+    /// A remark on a component's code, which runs in a subprocess or a JVM.
+    UserCode { component: Name, note: UserText }: "{component}: {note}",
     /// A job takes no checkpoints. Its input ends, or the user allows it.
     NoCheckpoints { effects: UserText }: "checkpoints are off, so {effects}",
     /// A request has waited for a lock of another job in a shared service.
@@ -132,21 +136,22 @@ named! {
         transaction, which was open for at least {age}",
     /// Transactions of tasks with changelogs have timed out.
     TransactionsExpired { count: u64, timeout: Span }:
-        "{count:transaction} outlasted `sink.transaction-timeout` ({timeout}), so tasks dropped \
+        "{count:transaction} exceeded `sink.transaction-timeout` ({timeout}), so tasks dropped \
         their state and restored it from the changelog",
-    /// Threads of a job with changelogs have left their consumer group.
+    /// Threads of a job with changelogs left their consumer group, as after Kafka's
+    /// `max.poll.interval.ms`.
     GroupLeft { count: u64, service: Name, interval: Span }:
-        "polled records outlasted `services.{service}.group.max-poll-interval` ({interval}), so \
+        "processing a poll exceeded `services.{service}.group.max-poll-interval` ({interval}), so \
         tasks left the group and restored their state in {count:rebalance}; raise it, or lower \
         `flow.fetch`",
-    /// A job with Flink's profile stalls under a lasting fault that heartbeats do not reveal.
+    /// A job with Flink's profile stalls under a permanent fault that heartbeats do not reveal.
     FlinkKeepsWorker { left: u64 }:
         "Flink stalls here, too, with {left:worker} left: it deploys to a faulty machine again \
         until that is taken offline, because only batch jobs have a blocklist (FLIP-224)",
-    /// The same with Storm's profile.
+    /// A job with Storm's profile stalls under a permanent fault that heartbeats do not reveal.
     StormKeepsWorker { left: u64 }:
         "Storm stalls here, too, with {left:worker} left: its `BlacklistScheduler` avoids lost \
-        supervisors and slots, but no worker that still sends heartbeats",
+        supervisors and slots, but not a worker that still sends heartbeats",
     /// A job stalls because the disk of a partition's leader hangs.
     KafkaKeepsLeader { broker: Name }:
         "Kafka stalls here, too, until {broker} is stopped: it stays the leader while its disk \
@@ -161,7 +166,7 @@ named! {
         or block readers; abort them when a task recovers",
     /// The script has the shape of a known defect of Flink.
     FlinkDefect { place: Name, defect: UserText }: "{place}: {defect}",
-    /// The child of a spout has emitted all its tuples before the first fault.
+    /// The subprocess of a spout has emitted all its tuples before the first fault.
     SpoutRanDry { spout: Name, tuples: u64 }:
         "{spout} had only {tuples:tuple}, all before the first fault: set `words.count` of its \
          input to {tuples}, or raise `topology.storm.idle-calls` if it only pauses",
@@ -174,15 +179,14 @@ named! {
         partition: u16, newest: Option<Name>, idles: bool }:
         "the watermark of {bolt} stood still for {time}, because {spout} read {newest:no event \
         time after *|no event time} from partition {partition} of topic {topic}{idles:|; an idle \
-        timeout (`scan.watermark.idle-timeout`, `.idle_after(..)`) passes over a \
-        partition without records}",
+        timeout (`scan.watermark.idle-timeout`, `.idle_after(..)`) ignores idle partitions}",
     /// At the end of an endless input, one partition holds back the watermark of a bolt.
     WatermarkStands { bolt: Name, waiting: u64, spout: Name, topic: Name,
         partition: u16, newest: Option<Name>, idles: bool }:
         "the watermark of {bolt} stands still with {waiting:record} ahead of it, because {spout} \
         read {newest:no event time after *|no event time} from partition {partition} of topic \
         {topic}{idles:|; an idle timeout (`scan.watermark.idle-timeout`, \
-        `.idle_after(..)`) passes over a partition without records}",
+        `.idle_after(..)`) ignores idle partitions}",
     /// A bolt looks up rows in a service that no component fills.
     NothingToLookUp { bolt: Name, service: Name }:
         "{bolt} finds no row in {service}, because nothing writes there; name that service for an \
@@ -191,17 +195,17 @@ named! {
     EmptyColumn { table: Name, column: Name, place: Name, cause: UserText }:
         "column `{column}` of table {table} is null in all records of {place}: {cause}",
     /// The numbers of a column or field become times in the wrong unit.
-    MisreadTime { table: Name, column: Name, mistake: UserText }:
-        "as a time, `{column}` of table {table} is {mistake}",
-    /// The file of a table has more disorder than its watermark allows.
+    MisreadTime { table: Name, column: Name, error: UserText }:
+        "as a time, `{column}` of table {table} is {error}",
+    /// The sample of a table is further out of order than its watermark allows.
     TightWatermark { table: Name, delay: Name, records: u64, disorder: Name }:
-        "the WATERMARK of table {table} waits {delay}, too little for {records:record}; raise it \
-        above their disorder of {disorder}",
-    /// Records of a sample do not arrive at their times.
+        "the WATERMARK of table {table} allows a delay of {delay}, too little for \
+         {records:record}; raise it above their out-of-orderness of {disorder}",
+    /// Records of a sample do not arrive at their recorded timestamps.
     UnusedTimes { table: Name, records: u64 }:
-        "no time passes for {records:record} of {table} with a placeholder or a time far out of \
-        order, so state may not expire; sort the file by time, oldest first",
-    /// The file of a table has values for a metadata column, which gets others.
+        "the clock ignores {records:record} of {table} with a placeholder or far out-of-order \
+         timestamp, so state may not expire; sort the file by time, oldest first",
+    /// The sample of a table has values for a metadata column, and they are ignored.
     MetadataIgnored { table: Name, column: Name, place: Name }:
         "metadata column `{column}` of table {table} does not get the values in {place}: a line \
         sets only the timestamp and the headers of its record, with values of the column's type",
@@ -212,10 +216,10 @@ named! {
     /// A file sink cannot tell when to commit a partition.
     PartitionCommitFails { sink: Name, error: UserText }:
         "with these rows, Flink fails at a checkpoint of {sink}: {error}",
-    /// A setting of the receiver has no effect on this job.
+    /// A setting of the sink system has no effect on this job.
     SettingUnused { setting: Name, is_database: bool }:
-        "`{setting}` has no effect, because {is_database:the receiver is a database, which has its \
-        own `write-time`|no sink writes to the receiver}",
+        "`{setting}` has no effect, because {is_database:the sink system is a database, which has \
+         its own `write-time`|no sink writes to the sink system}",
     /// A setting applies only under a condition that the scenario does not meet.
     SettingInapplicable { setting: Name, condition: Name }:
         "`{setting}` has no effect without {condition}",
@@ -239,11 +243,11 @@ named! {
     BugNotReached { bug: Name }:
         "the planted bug {bug} was never reached, so this run says nothing about it",
     /// An upgrade has lost or repeated the effects of records.
-    UpgradeDamage { effect: Name, component: Name, state: Name }:
+    UpgradeAnomaly { effect: Name, component: Name, state: Name }:
         "{effect} after the upgrade: `{state}` of {component}",
     /// A job starts from a savepoint that has the name and length of an open file.
     OpenFileChanged { sink: Name }:
-        "the open file of {sink} can have changed since the savepoint: Flink then fails to start, \
+        "the open file of {sink} may have changed since the savepoint: Flink then fails to start, \
         or commits a torn row; roll files at each checkpoint, or stop with the savepoint",
     /// A job starts without the state that names the open file of a sink.
     OpenFileAbandoned { sink: Name }:
@@ -257,27 +261,26 @@ named! {
     SavepointClaimed:
         "an earlier job has started from the same savepoint: in the claim mode CLAIM, Flink has \
         deleted it at that job's first checkpoint, and this start fails; keep NO_CLAIM",
-    /// A job is drained whose asynchronous calls have a retry strategy.
+    /// A job whose asynchronous calls have a retry strategy is drained.
     RetriesEnded { operator: Name }:
         "on Flink a drain gives each waiting retry of {operator} one last attempt: its result is \
         final, and an exception fails the stop; stop without draining",
-    /// The options of a source choose another start than `upgrade.from`.
+    /// The startup mode of a source differs from `upgrade.from`.
     StartsElsewhere { source: Name, position: Name, has_offsets: bool }:
         "without state, Flink starts {source} at {position}, not at {has_offsets:the committed \
-        offsets|the first record}, so it loses or repeats other rows; change its startup mode, or \
-        `upgrade.from`",
+         offsets|the first record}, so it loses or repeats different rows; change its startup \
+         mode, or `upgrade.from`",
     /// A job starts from a savepoint that a restart has restored. Flink takes the last checkpoint.
     FailoverBehindSavepoint { sink: Name }:
         "the job restarted between the savepoint and the next checkpoint: on Flink, {sink} can \
         then get the rows before the savepoint twice, or lose them; take a new savepoint",
     /// A job starts from the offsets of a checkpoint that completed while a broker was away.
     OffsetsNotCommitted { source: Name, records: u64 }:
-        "a broker was out of reach, so the commit of these offsets can have failed: on Flink, \
-        {source} then reads {records:record} before them again, whose outputs repeat; start from \
-        the checkpoint",
-    /// A planted bug acted, and no invariant was broken.
+        "a broker was unreachable, so the offset commit may have failed: on Flink, {source} then \
+         rereads {records:record} and repeats their outputs; start from the checkpoint",
+    /// A planted bug acted, and no invariant was violated.
     BugNotNoticed { bug: Name, times: u64 }:
-        "the planted bug {bug} was reached {times:time}, and broke no invariant",
+        "the planted bug {bug} was reached {times:time}, and violated no invariant",
 }
 
 impl Warning {

@@ -1,4 +1,7 @@
 //! The steps and tables that the oracles expect, kept in a traced run to explain a difference.
+//!
+//! A *step* is one action of a task, such as processing a tuple or taking a snapshot. An *epoch* is
+//! the part of a run between two checkpoints.
 
 use stormglass_api::ids::{CheckpointId, ComponentId, TaskId};
 use stormglass_api::value::Value;
@@ -54,20 +57,28 @@ pub struct Expectations {
     is_closed: bool,
     /// Expected outputs that a finding names by their fingerprints.
     pub outputs: Vec<Vec<Value>>,
+    /// The sinks whose tables differ from their reference.
     pub sinks: Vec<WrongTable>,
     /// The snapshots that the oracle has yet to check.
     pub saved: Vec<SavedState>,
+    /// The first difference between a snapshot and the oracle's state, if there is one.
     pub wrong_state: Option<WrongState>,
 }
 
 /// A key of the first wrong snapshot, with its first wrong cell.
 #[derive(Clone, Debug)]
 pub struct WrongState {
+    /// The task that saved the snapshot.
     pub task: TaskId,
+    /// The checkpoint of the snapshot.
     pub checkpoint: CheckpointId,
+    /// The values of the key whose state differs.
     pub key: Vec<Value>,
+    /// Name of the state cell.
     pub cell: &'static str,
+    /// The oracle's value; null if the cell should be empty.
     pub expected: Value,
+    /// The value in the snapshot; null if the cell is empty.
     pub found: Value,
 }
 
@@ -77,15 +88,19 @@ impl Expectations {
         Expectations { bytes: STEP_BUDGET, ..Expectations::default() }
     }
 
+    /// Whether the steps still take less memory than [`STEP_BUDGET`].
     pub fn has_room(&self) -> bool {
         self.bytes < STEP_BUDGET
     }
 
+    /// Keeps a snapshot until the oracle checks it, and drops those that are 16 or more checkpoints
+    /// older.
     pub fn add_saved(&mut self, state: &SavedState) {
         self.saved.retain(|old| old.checkpoint.0 + MAX_PENDING_CHECKPOINTS > state.checkpoint.0);
         self.saved.push(state.clone());
     }
 
+    /// Records a step of the oracle, unless the budget is spent or recording has ended.
     pub fn add_step(&mut self, step: TaskStep) {
         if self.has_room() && !self.is_closed {
             let step = within_budget(step, self.bytes);
@@ -94,8 +109,8 @@ impl Expectations {
         }
     }
 
-    /// Settles the steps from index `first` on, which the oracle is going to take again. They stay
-    /// only to explain a violation, and are then the last.
+    /// Resolves the provisional steps from index `first` on, which the oracle will execute again.
+    /// They are dropped, unless they explain a violation; in that case no later steps are recorded.
     pub fn settle_preview(&mut self, first: usize, is_violated: bool) {
         if is_violated {
             self.is_closed = true;
@@ -108,6 +123,8 @@ impl Expectations {
 /// A table that differs from its reference.
 #[derive(Clone, Debug)]
 pub struct WrongTable {
+    /// The sink that has the table.
     pub component: ComponentId,
+    /// The missing, unexpected and repeated rows.
     pub rows: RowDifference<Vec<Value>>,
 }

@@ -1,5 +1,9 @@
 //! Findings of the checkers. Each variant has the ids, numbers and names involved, and a message
 //! template in the same format as those of observations.
+//!
+//! A `Finding` says what went wrong, and a `Violation` adds the time, the part to blame and the
+//! evidence. The table below groups the findings under the `[Invariant]` that they violate. A
+//! `Root` identifies an input record, and a `Child` a tuple derived from it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -35,6 +39,7 @@ pub use invariant::Invariant;
 pub use raft::RaftFinding;
 
 impl Violation {
+    /// Returns the invariant that is violated.
     pub const fn invariant(&self) -> Invariant {
         self.finding.invariant()
     }
@@ -45,13 +50,18 @@ impl Violation {
 pub struct Witness {
     /// Time of the observation, in true time.
     pub at: Instant,
+    /// The process that reported the observation.
     pub node: NodeId,
+    /// What the process observed.
     pub observation: Observation,
 }
 
+/// A violation of an invariant, with its time and evidence.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
+    /// The component, role or service that is responsible.
     pub subject: Subject,
+    /// What went wrong, which also determines the invariant.
     pub finding: Finding,
     /// Time at which the checker noticed the violation, in true time.
     pub at: Instant,
@@ -70,6 +80,7 @@ impl fmt::Display for UserText {
     }
 }
 impl UserText {
+    /// Extracts the message of a panic. A payload that is not a string gives a placeholder.
     pub fn from_panic(payload: &(dyn std::any::Any + Send)) -> UserText {
         let text = payload.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
@@ -89,19 +100,23 @@ impl From<&ComponentError> for UserText {
     }
 }
 
-/// The part of the system that broke an invariant, as far as the checker can determine.
+/// The part of the system that violated an invariant, as far as the checker can determine.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Subject {
+    /// A spout, bolt or sink, by name.
     Component(Name),
+    /// A process of this role, such as a coordinator.
     Role(Role),
+    /// A named external service.
     Service(Name),
+    /// The cluster as a whole, if no single part can be blamed.
     Cluster,
     /// A metric that misses its threshold.
     Metric(Metric),
 }
 
 impl Subject {
-    /// Subject of the invariants that only coordinators can break.
+    /// Subject of the invariants that only coordinators can violate.
     pub const COORDINATOR: Subject = Subject::Role(Role::Coordinator);
 }
 
@@ -124,14 +139,14 @@ macro_rules! named {
         $(#[$doc:meta])* $name:ident:
         $(
             $(#[$about:meta])*
-            $variant:ident $({ $($field:ident: $of:ty),+ })? $(: $says:literal)?,
+            $variant:ident $({ $($field:ident: $ty:ty),+ })? $(: $says:literal)?,
         )+
     ) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, Debug, stormglass_sim::units::Names)]
         #[expect(missing_docs, reason = "fields are named after what they hold")]
         pub enum $name {
-            $($(#[$about])* $variant $({ $($field: $of),+ })?,)+
+            $($(#[$about])* $variant $({ $($field: $ty),+ })?,)+
         }
 
         impl $name {
@@ -150,6 +165,7 @@ macro_rules! named {
 }
 pub use named;
 
+/// A message with `{name}` placeholders, and the value for each name.
 pub type MessageTemplate = (&'static str, Vec<(&'static str, Fact)>);
 
 #[doc(hidden)]
@@ -163,14 +179,14 @@ macro_rules! told {
     };
 }
 
-/// Defines an enum of findings, grouped by the invariant that they break. Variants under `[_]` wrap
-/// another finding, which determines the invariant.
+/// Defines an enum of findings, grouped by the invariant that they violate. Variants under `[_]`
+/// wrap another finding, which determines the invariant.
 macro_rules! findings {
     (
         $(#[$doc:meta])* $name:ident:
         $([$invariant:ident] $(
             $(#[$about:meta])*
-            $variant:ident $({ $($field:ident: $of:ty),+ })? $(: $says:literal)?,
+            $variant:ident $({ $($field:ident: $ty:ty),+ })? $(: $says:literal)?,
         )+)+
         $([_]
             $(#[$others:meta])*
@@ -179,12 +195,12 @@ macro_rules! findings {
     ) => {
         named! {
             $(#[$doc])* $name:
-            $($($(#[$about])* $variant $({ $($field: $of),+ })? $(: $says)?,)+)+
+            $($($(#[$about])* $variant $({ $($field: $ty),+ })? $(: $says)?,)+)+
             $($(#[$others])* $outer { $process: $node, $inner: $kind },)*
         }
 
         impl $name {
-            /// Returns the invariant that the finding breaks.
+            /// Returns the invariant that the finding violates.
             pub const fn invariant(&self) -> Invariant {
                 match self {
                     $($($name::$variant { .. })|+ => Invariant::$invariant,)+
@@ -207,7 +223,7 @@ findings! {
     OutputsMissing { task: TaskId, outputs: u64, checkpoint: CheckpointId, generation: Generation,
         first: Root }:
         "{task} never published {outputs:output} of checkpoint {checkpoint:#}, which completed in \
-        generation {generation:#}; the first is of {first}",
+        generation {generation:#}; the first comes from {first}",
     /// A checkpoint completed before a non-transactional sink had written the outputs that it
     /// covers.
     OutputsLate { task: TaskId, outputs: u64, checkpoint: CheckpointId }:
@@ -221,8 +237,8 @@ findings! {
     OutputsExpired { outputs: u64, task: TaskId, checkpoint: CheckpointId, outage: Span,
         timeout: Span, enough: Option<Span> }:
         "{outputs:output} of completed checkpoints were lost because transactions expired; the \
-        one of {task} for checkpoint {checkpoint:#} waited {outage} for its commit, and \
-        `sink.transaction-timeout` is {timeout:=}{enough:; = would have been enough|}",
+         transaction of {task} for checkpoint {checkpoint:#} waited {outage} for its commit, and \
+         `sink.transaction-timeout` is {timeout:=}{enough:; = would have been enough|}",
     /// A source committed its offset past a record whose effects are not all durable.
     PassedEarly { root: Root, component: ComponentId }:
         "{root} will not be replayed, but {component} has not committed all of its effects",
@@ -240,7 +256,7 @@ findings! {
         "a source skipped {root}, though the broker still has it",
     /// A service restarted with a row that had been replaced.
     RowReverted { task: TaskId, key: u64 }:
-        "the service has {key:a row with key @|a row} that {task} had replaced",
+        "the service has {key:a row with key @|a row} that {task} had already replaced",
     /// A service restarted without a row.
     RowForgotten { component: ComponentId, key: u64 }:
         "the service lacks {key:the row with key @|a row} that {component} had written",
@@ -249,7 +265,7 @@ findings! {
         "{component} has no row {key:with key @|for a key}, though {root} wrote one",
     /// State that was rebuilt from the input misses a record that was read for it.
     NotRebuilt { root: Root, component: ComponentId }:
-        "{component} has no effect of {root} in its state, though a source read it again",
+        "the rebuilt state of {component} is missing {root}, though a source read it again",
     /// A sum lacks records.
     SumIncomplete { component: ComponentId, key: u64, found: u64, expected: u64 }:
         "{component} has {found} of {expected} records in the sum of {key:key @|a key}",
@@ -287,15 +303,14 @@ findings! {
         "{task} saved wrong operator state in checkpoint {checkpoint:#}",
     /// A query returned a value that differs from the oracle's at that moment.
     QueryDiffers { task: TaskId, generation: Generation }:
-        "{task} of generation {generation:#} answered a query with another value than the oracle \
-        has at that moment",
+        "{task} of generation {generation:#} answered a state query with a value that differs from \
+         the oracle's",
     /// A task with remote state saved a row that differs from the oracle's at that moment.
     SavedRowDiffers { task: TaskId, generation: Generation }:
-        "{task} of generation {generation:#} saved another row of a key than the oracle has at \
-        that moment",
+        "{task} of generation {generation:#} saved a state row that differs from the oracle's",
     /// A tuple updated a key group other than that of its key.
     WrongKeyGroup { task: TaskId, tuple: StreamElement, found: Option<u16>, expected: Option<u16> }:
-        "{task} executed {tuple} under another key than the oracle",
+        "{task} executed {tuple} under a different key than the oracle",
     /// A keyed task got a watermark where the result of a timer was due.
     WatermarkBeforeResult { task: TaskId, from: Sender, missing: StreamElement }:
         "{task} got a watermark from {from}, but not {missing}, which is due before it",
@@ -325,7 +340,7 @@ findings! {
         is no further key}",
 
     [OutputEqualsOracle]
-    /// A transaction published a different number of outputs than were staged at the receiver.
+    /// A transaction published a different number of outputs than were staged at the sink system.
     PublishedUnstaged { task: TaskId, outputs: u64, staged: u64, checkpoint: CheckpointId }:
         "{task} published {outputs:output} of checkpoint {checkpoint:#}, of which {staged:,} had \
         been written",
@@ -337,7 +352,7 @@ findings! {
     OutputDiffers { task: TaskId, tuple: TupleId, checkpoint: CheckpointId, found: u64,
         expected: u64 }:
         "{task} published {found:@|wrong values} with checkpoint {checkpoint:#}; expected \
-        {expected:@|others} for {tuple:root}",
+        {expected:@|other values} for {tuple:root}",
     /// A different output was published in place of the expected one.
     OutputReplaced { task: TaskId, tuple: TupleId, checkpoint: CheckpointId, expected: TupleId }:
         "{task} published {tuple} with checkpoint {checkpoint:#}; expected {expected}",
@@ -358,39 +373,38 @@ findings! {
     /// A row is from a write that a restart rolled back, and the replay did not write it again.
     RowRolledBack { component: ComponentId, key: u64, generation: Generation }:
         "{component} still has {key:the row with key @|a row} that generation {generation:#} \
-        wrote after its last checkpoint: the replay gave other results and did not replace it. \
+        wrote after its last checkpoint: the replay gave different results and did not replace it. \
         An idempotent sink \
         is exactly-once only if a replay writes the same keys, which timers, joins and the order \
         of inputs can prevent; use a transactional sink, or set guarantee = \"at-least-once\"",
     /// A sink's database table differs from the rows that the sink has committed.
     CommittedRowsDiffer { component: ComponentId, rows: u64, committed: u64 }:
-        "the table of {component} has {rows:row} in the end, and not exactly the \
-        {committed:output} that were committed",
+        "the final table of {component} has {rows:row} and does not match its {committed:committed \
+         output}",
 
     /// The results depend on the order of records, though the topology declares that they do not.
     OutputsDependOnOrder { component: ComponentId, outputs: u64,
         example: Option<OutputRow> }:
-        "{component} published other results than in another order of the records, though the \
-        topology declares that they do not depend on it: {outputs:output} missing, such as \
-        {example|one too many}; either a component before it is wrong, or the declaration \
-        `commutative_outputs`",
+        "the results of {component} depend on the order of records, though the topology declares \
+         `commutative_outputs`: {outputs:output} missing, such as {example|one too many}; either \
+         an upstream component or that declaration is wrong",
     /// The table built from a sink's changes differs from the reference computed from the whole
     /// input.
     TableDiffers { component: ComponentId, rows: u64, example: WrongRows }:
-        "the changes that {component} published make another table than the whole input at once: \
+        "the final table of {component} differs from the batch result: \
         {rows:row} wrong{example:, e.g. *|}",
     /// The table of a script on Flink differs from its reference.
     FlinkDiffers {
         component: ComponentId, version: Name, reference: Name, rows: u64,
         example: WrongRows
     }:
-        "Flink {version} gives {component} another table than {reference}: {rows:row} wrong\
+        "on Flink {version}, the table of {component} differs from {reference}: {rows:row} wrong\
         {example:, e.g. *|}",
-    /// The control run of a query differs from its meaning.
+    /// The control run of a query differs from its batch result.
     PlanDiffers { component: ComponentId, rows: u64, example: WrongRows }:
-        "without expiry, late rows and faults, {component} gets another table than its query \
-        means: {rows:row} wrong{example:, e.g. *|}. This is a defect of Stormglass: \
-        please report it",
+        "without expiry, late rows and faults, the table of {component} differs from the batch \
+         result: {rows:row} wrong{example:, e.g. *|}. This is a defect of Stormglass: please \
+         report it",
 
     [OperatorEqualsSpecification]
     /// A step of a built-in operator differs from its specification.
@@ -403,42 +417,42 @@ findings! {
     [Repeatable]
     /// A restarted bolt gives a different result than a copy that was not restarted.
     StateInField { component: ComponentId, root: Root }:
-        "{component} was restarted with the state that it had saved, and gives another result for \
-        {root} than without the restart: it keeps state in a field of its own, which a crash \
-        loses; keep it in a state cell, such as `ValueState`",
+        "{component} gives a different result for {root} after a restart from its saved state: it \
+         keeps state in a field, which a crash loses; keep it in a state cell, such as \
+         `ValueState`",
     /// Two new copies of a bolt give different results.
     NotRepeatable { component: ComponentId, root: Root }:
         "two copies of {component} give different results for {root} with the same state: it \
-        depends on the clock, on random numbers, on the order of a hash map, or on memory that \
-        copies share; use `now()` and `random()` of its context, and ordered maps",
-    /// A run differs from its rehearsal, or from a repetition.
+         depends on the clock, on random numbers, on the order of a hash map, or on memory that \
+         the copies share; use `now()` and `random()` of its context, and ordered maps",
+    /// Two runs of the same job and seed differ.
     RehearsalDiffers { seed: u64 }:
         "a job is not deterministic: two runs of seed {seed} differ; look for the system's clock, \
         random numbers, a `HashMap` or a global variable in its code",
 
-    [EqualsTwin]
-    /// A drained job has not ended its event time.
+    [EqualsReference]
+    /// A drained job stopped before the final watermark had reached all bolts.
     DrainIncomplete { component: ComponentId }:
-        "the drained job has stopped before the final watermark reached the bolts before \
-        {component}; a job whose input ends there also publishes the rows that still wait",
-    /// The last execution or output before a skip is not at the time that it has without skips.
-    SkipDiffers { until: Span, worked: Span, twin_worked: Span }:
+        "the drained job stopped before the final watermark reached the bolts before \
+        {component}; the end of input would also have flushed the pending rows",
+    /// Skipping quiet time changed the time of the last execution or output before the skip.
+    SkipDiffers { until: Span, worked: Span, reference_worked: Span }:
         "the run skips quiet time until {until}, and its last step or row was at {worked}; with \
-        `phases.skip-quiet = false` it is at {twin_worked}",
-    /// A branch has another digest than a whole run with its faults.
+         `phases.skip-quiet = false` it is at {reference_worked}",
+    /// The digest of a forked run differs from that of a full run with the same faults.
     BranchDiffers { branched: Span }:
-        "the copy of the run that branches off at {branched} differs from a whole run with the \
+        "the run that was forked at {branched} differs from a full run with the \
         same faults",
     /// The busy time of a component depends on the scale.
     ScaleDiffers { place: Name, percent: u64 }:
-        "{place} has {percent} % of the load that it has at half of the `scale`; choose a \
-        smaller one",
-    /// Only one of the two twins of a scaled job is broken.
-    ScaleBreaks { scale: u64 }:
-        "without faults the job is broken at a `scale` of {scale}, but not at another one",
+        "{place} has {percent} % of the load that it has at half of the `scale`; choose a smaller \
+         `scale`",
+    /// Only one of the two reference runs of a scaled job fails.
+    ScaleFails { scale: u64 }:
+        "without faults the job fails at a `scale` of {scale}, but not at another scale",
     /// Sampled checks report a violation that the checks of all keys do not find.
     SampleDiffers { seed: u64 }:
-        "the sampled checks of seed {seed} fail, but the run holds with `--audit all`",
+        "the sampled checks of seed {seed} fail, but the run passes with `--audit all`",
 
     [LegalOrder]
     /// A task executed an input before it had restored its state.
@@ -461,7 +475,7 @@ findings! {
     /// With a changelog: a task consumed a different tuple than an earlier incarnation did at the
     /// same input position.
     OrderChanged { task: TaskId, tuple: TupleId, expected: TupleId }:
-        "{task} consumed {tuple}; at the same place of its input it had consumed {expected} before",
+        "{task} consumed {tuple}; earlier it consumed {expected} at the same input position",
     /// A tuple went to a task that its grouping does not choose.
     Misrouted { task: TaskId, tuple: StreamElement, child: Child, grouping: Name, found: TaskId,
         expected: TaskId }:
@@ -477,8 +491,8 @@ findings! {
     /// A checkpoint has the effect of a tuple that was sent after the sender's snapshot.
     SentAfterSnapshot { task: TaskId, tuple: StreamElement, from: TaskId,
         checkpoint: CheckpointId }:
-        "{task} executed {tuple} before its snapshot for checkpoint {checkpoint:#}; {from} sent \
-        it after its own",
+        "{task} executed {tuple} before its snapshot for checkpoint {checkpoint:#}; {from} sent it \
+         after its own snapshot",
     /// A source's snapshot has an offset other than the next one to read.
     OffsetDiffers { task: TaskId, checkpoint: CheckpointId, generation: Generation,
         partition: Partition, found: Option<u64>, expected: u64 }:
@@ -520,7 +534,7 @@ findings! {
         "version {version:#} was committed, but {task} has not prepared it",
     /// The job ended with a checkpoint that is not a completed savepoint.
     EndedWithoutSavepoint { checkpoint: CheckpointId }:
-        "the job ended with checkpoint {checkpoint:#}, which is no complete savepoint",
+        "the job ended with checkpoint {checkpoint:#}, which is not a completed savepoint",
     /// A generation was granted after the job had ended.
     GrantedAfterEnd { generation: Generation }:
         "generation {generation:#} was granted after the job had ended with its savepoint",
@@ -538,7 +552,7 @@ findings! {
 
     [ServiceRules]
     /// The checker of a connector found a violation.
-    ServiceRuleBroken { service: Name, rule: UserText }:
+    ServiceRuleViolated { service: Name, rule: UserText }:
         "{service} {rule}",
 
     [Fencing]
@@ -597,20 +611,19 @@ findings! {
         "{task} restored its state twice in generation {generation:#}",
     /// A task rolled back to a state version other than the last committed one.
     VersionDiffers { task: TaskId, found: Option<CheckpointId>, expected: Option<CheckpointId> }:
-        "{task} went back to {found:version # of its state|empty state}; {expected:version # of \
+        "{task} rolled back to {found:version # of its state|empty state}; {expected:version # of \
         its state|empty state} was committed last",
     /// A task rolled back to the right version, but its contents differ.
     VersionAltered { task: TaskId, version: Option<CheckpointId> }:
-        "{task} went back to {version:version # of its state|empty state}, but with other \
-        contents than it had",
-    /// A task began with another state than its changelog stands for.
+        "{task} rolled back to {version:version # of its state|empty state}, but its contents have \
+         changed",
+    /// A task restored a state that differs from the contents of its changelog.
     LoggedStateAltered { task: TaskId, transactions: u64 }:
-        "{task} restored its state after {transactions:transaction}, but with other contents than \
-        it had",
+        "{task} restored its state after {transactions:transaction}, but its contents have changed",
     /// A source started its replay too late to rebuild the state.
     BegunTooLate { task: TaskId, root: Root, expected: Root, window: Span }:
-        "{task} began with {root}; the last {window} before its committed offset begin with \
-        {expected}",
+        "{task} began its replay at {root}; to cover the {window} before its committed offset, it \
+         must begin at {expected}",
 
     [Linearizable]
     /// A client received a reply to an operation that it had not sent.
@@ -647,22 +660,22 @@ findings! {
         "a query got a value of generation {generation:#} that no task had read",
     /// A client accepted as current a value that an older generation had read.
     ValueOutdated { generation: Generation, newer: Generation }:
-        "a query took a value of generation {generation:#} for current, though generation \
+        "a query accepted a value of generation {generation:#} as current, though generation \
         {newer:#} had been granted before the value was read",
     /// A task read a value of another component that no owner in its generation had returned.
     ReadInvented { task: TaskId, generation: Generation }:
-        "{task} of generation {generation:#} read a value of another component that its owner in \
-        this generation had not given",
+        "{task} of generation {generation:#} read a state value of another component that the \
+         key's current owner never returned",
 
-    [PatientSpout]
+    [NoEarlyTimeout]
     /// A spout timed out a record before its message timeout had expired.
     FailedEarly { task: TaskId, root: Root, waited: Span, timeout: Span }:
-        "{task} gave up {root} after {waited}, before the message timeout of {timeout:=}",
+        "{task} timed out {root} after {waited}, before the message timeout of {timeout:=}",
 
     [PendingLimit]
     /// A source has more pending records than allowed.
     TooManyPending { task: TaskId, pending: u64, most: u32 }:
-        "{task} has {pending:record} under way; `acking.max-pending` is {most}",
+        "{task} has {pending:pending record}; `acking.max-pending` is {most}",
 
     [Progress]
     /// A sink task failed, though it runs no user code.
@@ -686,29 +699,30 @@ findings! {
 
     [SameRows]
     /// A sink differs from the run without faults. `missing` and `extra` are rows of one key.
-    RowsDamaged { sink: Name, lost: u64, changed: u64, repeated: u64, missing: Option<UserText>,
+    RowAnomalies { sink: Name, lost: u64, changed: u64, repeated: u64, missing: Option<UserText>,
         extra: Option<UserText>, cause: Option<UserText> }:
-        "{sink} has {lost:row} lost, {changed} changed and {repeated} repeated against the run \
-         without faults{cause:: *|}{missing:. For example: *|}",
-    /// A child process has ended or broken the protocol, which it does not without faults.
-    ProgramFailed { component: ComponentId, error: UserText, output: UserText }:
+        "{sink} differs from the run without faults: {lost:row} lost, {changed} changed, \
+         {repeated} repeated{cause:; *|}{missing:. For example: *|}",
+    /// A subprocess exited or violated the multilang protocol, but only in the run with faults.
+    SubprocessFailed { component: ComponentId, error: UserText, output: UserText }:
         "{component} fails only with faults: {error}",
-    /// An operator of a Java job has other results than without a restore, or than on the heap.
-    /// `steps` has a line for each of its last steps up to the first wrong output. A row of
-    /// `example` is one text.
-    OperatorDiverged { operator: UserText, mistake: UserText, effect: UserText, steps: UserText,
+    /// An operator of a Java job gives different results than without a restore, or than with heap
+    /// state. `steps` has one line for each of its last steps up to the first wrong output. Each
+    /// row of `example` is a single string.
+    OperatorDiverged { operator: UserText, cause: UserText, effect: UserText, steps: UserText,
         example: WrongRows }:
-        "{operator}: {mistake}. {effect}",
+        "{operator} causes wrong rows: {cause}. {effect}",
 
     [Hazard]
-    /// The table of a sink differs from the meaning of its query, for a cause in Flink's design.
+    /// The table of a sink differs from the batch result of its query, for a cause in Flink's
+    /// design.
     HazardOccurred { hazard: Name, component: ComponentId, rows: u64, example: WrongRows,
         cause: UserText }:
         "{hazard}: {component} ends with {rows:row} wrong{example:, e.g. *|}. {cause}",
-    /// A named rule has lost, altered or repeated data, and nothing accepts that.
-    FateRefused { rule: Name, count: u64, effect: Name, place: Name, detail: Option<UserText> }:
+    /// A rule such as `late-rows` lost, altered or repeated data, and the user has not allowed it.
+    OutcomeRefused { rule: Name, count: u64, effect: Name, place: Name, detail: Option<UserText> }:
         "{count:,} {effect} in {place}{detail:: *|}. `--allow {rule}` accepts that, and `--allow \
-        {rule}=N` up to a count or share",
+         {rule}=N` sets a limit",
     /// A job takes no checkpoints, and needs them.
     NoCheckpoints { effects: UserText }: "checkpoints are off, so {effects}",
     /// The new job of an upgrade cannot restore the savepoint.
@@ -725,23 +739,26 @@ findings! {
     ThresholdUnknown { threshold: Threshold, why: UnknownRecovery },
 
     [_]
-    /// A replica of the metadata broke an invariant of Raft.
+    /// A replica of the metadata violated an invariant of Raft.
     Raft { replica: NodeId, what: RaftFinding },
 
     [_]
-    /// A process broke an invariant of cluster management.
+    /// A process violated an invariant of cluster management.
     Cluster { process: NodeId, what: ClusterFinding },
 
     [_]
-    /// A topology that was submitted to the cluster broke an invariant.
+    /// A topology that was submitted to the cluster violated an invariant.
     Submitted { of: Box<FindingTopology>, finding: Box<Finding> },
 }
 
 /// The submitted topology that a finding is about, with the context needed to format the finding.
 #[derive(Clone, Debug)]
 pub struct FindingTopology {
+    /// Name of the submitted topology, which prefixes the message. Equality compares only this.
     pub name: Name,
+    /// The layout that names its processes.
     pub places: ClusterLayout,
+    /// The topology that names its components and tasks.
     pub topology: Arc<Topology>,
 }
 
@@ -753,19 +770,21 @@ impl PartialEq for FindingTopology {
 impl Eq for FindingTopology {}
 
 impl RaftFinding {
+    /// Attributes the finding to the coordinator `replica`.
     pub const fn for_replica(self, replica: NodeId) -> Finding {
         Finding::Raft { replica, what: self }
     }
 }
 
 impl ClusterFinding {
+    /// Attributes the finding to `process`, whose name starts the message.
     pub const fn for_process(self, process: NodeId) -> Finding {
         Finding::Cluster { process, what: self }
     }
 }
 
 impl Finding {
-    /// Returns the input of a task that the finding is about, if the oracle has told its kind.
+    /// Returns the stream element that the finding is about, if the oracle has determined its kind.
     pub fn element(&self) -> Option<StreamElement> {
         match *self {
             Finding::WrongKeyGroup { tuple, .. }
@@ -788,7 +807,7 @@ impl Finding {
 }
 
 impl FindingTopology {
-    /// Prepares a violation of this topology for the outcome of another.
+    /// Wraps a violation of this submitted topology, so that the main job's outcome can report it.
     pub fn attach(&self, violation: Violation) -> Violation {
         let finding =
             Finding::Submitted { of: Box::new(self.clone()), finding: Box::new(violation.finding) };

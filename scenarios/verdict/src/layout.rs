@@ -1,4 +1,8 @@
 //! Layout of a cluster: its machines, and the addresses and names of its processes.
+//!
+//! Machines are numbered role by role, and a process is addressed by its machine and port. When
+//! several jobs run in one simulation, a later job is a guest: machines are reserved for its
+//! services too, but these may run on the machines of an earlier job's services.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,7 +20,7 @@ const MACHINE_ORDER: [Role; 11] = [
     Role::Coordinator,
     Role::Broker,
     Role::Store,
-    Role::Receiver,
+    Role::SinkSystem,
     Role::Supervisor,
     Role::Client,
     Role::Operator,
@@ -40,10 +44,11 @@ pub struct ClusterLayout {
     shared_supervisor: Option<NodeId>,
     /// By role. [`ClusterLayout::with_offset`] derives the addresses.
     members: [Members; Role::ALL.len()],
-    /// `None` for the first job of a world.
+    /// `None` for the first job of a simulation.
     guest: Option<Arc<Guest>>,
+    /// The topics that this job publishes for another job, or reads from one.
     pub shared_topics: SharedTopics,
-    /// Time for which records arrive in the topic of another job that this one reads.
+    /// If this job reads another job's topic: the time for which records arrive there.
     pub topic_duration: Span,
 }
 
@@ -55,13 +60,13 @@ struct Members {
     per_machine: u16,
 }
 
-/// The place of a job among the services of earlier jobs.
+/// The placement of a later job's processes on the services that it shares with earlier jobs.
 #[derive(Debug)]
 struct Guest {
     /// Port of its processes on the machines of shared services.
     port: u16,
-    /// For each such process: the machine that is numbered for it and stays empty, and the machine
-    /// on which it runs.
+    /// For each such process: the machine reserved for it, which stays empty, and the machine on
+    /// which it actually runs.
     hosts: Vec<(MachineId, MachineId)>,
 }
 
@@ -124,6 +129,12 @@ impl ClusterLayout {
         self
     }
 
+    /// Creates the layouts of jobs that run in one simulation, in order. Later jobs share worker
+    /// machines and services with earlier ones where they can.
+    ///
+    /// # Panics
+    ///
+    /// If `jobs` is empty.
     pub fn of_jobs(jobs: &[(&Scenario, &Topology)]) -> Vec<ClusterLayout> {
         let mut layouts = vec![ClusterLayout::new(jobs[0].0)];
         for (scenario, topology) in &jobs[1..] {
@@ -142,7 +153,8 @@ impl ClusterLayout {
         (self.shared_topics.read_from, self.topic_duration) = (brokers, duration);
     }
 
-    /// Whether a process belongs to this topology, or has a topic that it reads.
+    /// Whether a process belongs to this topology, or is a broker of another job whose topic this
+    /// one reads.
     pub fn depends_on(&self, node: NodeId) -> bool {
         self.contains(node) || self.shared_topics.read_from.contains(&node)
     }
@@ -171,14 +183,19 @@ impl ClusterLayout {
         }
         let (layout, mut hosts) = (layout.with_offset(machines), Vec::new());
         for service in topology.services() {
-            let own = layout.service_nodes(&service.name);
+            let reserved = layout.service_nodes(&service.name);
             let equal = earlier.iter().filter(|(_, topology)| {
                 let mut services = topology.services().iter();
                 services.any(|other| other.name == service.name && other.kind == service.kind)
             });
             let mut places = equal.map(|(other, _)| other.service_nodes(&service.name));
-            let shared = places.find(|nodes| nodes.len() == own.len()).unwrap_or_default();
-            hosts.extend(own.iter().zip(shared).map(|(own, host)| (own.machine, host.machine)));
+            let shared = places.find(|nodes| nodes.len() == reserved.len()).unwrap_or_default();
+            hosts.extend(
+                reserved
+                    .iter()
+                    .zip(shared)
+                    .map(|(reserved, host)| (reserved.machine, host.machine)),
+            );
         }
         let port = SERVICE_PORT + earlier.len() as u16;
         ClusterLayout { guest: Some(Arc::new(Guest { port, hosts })), ..layout }
@@ -189,16 +206,18 @@ impl ClusterLayout {
         self.guest.as_ref().map_or(String::new(), |guest| format!("topology-{}/", guest.port))
     }
 
+    /// Returns the directory for this job's files on the machine of `node`; empty unless that
+    /// machine may be shared.
     pub fn directory_of(&self, node: NodeId) -> String {
         let may_share = self.worker_machines().contains(&node.machine.0)
             || self.numbered(node.machine) != node.machine;
         if may_share { self.directory() } else { String::new() }
     }
 
-    /// Returns the machine that is numbered for this job's process on `machine`.
+    /// Returns the machine that is reserved for this job's process that runs on `machine`.
     fn numbered(&self, machine: MachineId) -> MachineId {
         let mut hosts = self.guest.iter().flat_map(|guest| &guest.hosts);
-        hosts.find(|(_, host)| *host == machine).map_or(machine, |(own, _)| *own)
+        hosts.find(|(_, host)| *host == machine).map_or(machine, |(reserved, _)| *reserved)
     }
 
     /// Whether a process belongs to this topology.
@@ -207,14 +226,14 @@ impl ClusterLayout {
         if self.worker_machines().contains(&node.machine.0) {
             return self.worker_ports().contains(&node.port);
         }
-        let own = self.numbered(node.machine);
-        self.own_machines().contains(&own.0)
-            && placed(self.guest.as_deref(), ClusterLayout::service(own)) == node
+        let reserved = self.numbered(node.machine);
+        self.own_machines().contains(&reserved.0)
+            && placed(self.guest.as_deref(), ClusterLayout::service(reserved)) == node
     }
 
     /// Whether a process belongs to one of the services, whose machines jobs can share.
     pub fn is_service(&self, node: NodeId) -> bool {
-        let roles = [Role::Broker, Role::Receiver, Role::Table, Role::Service];
+        let roles = [Role::Broker, Role::SinkSystem, Role::Table, Role::Service];
         roles.into_iter().any(|role| self.iter_nodes(role).any(|member| member == node))
     }
 
@@ -232,6 +251,7 @@ impl ClusterLayout {
         self.machines().filter(is_used).chain(self.shared_machines())
     }
 
+    /// Returns the numbers of the machines on which supervisors and workers run.
     #[inline]
     pub fn worker_machines(&self) -> Range<u16> {
         self.machine_range(Role::Supervisor)
@@ -244,7 +264,7 @@ impl ClusterLayout {
         first.port - 1..first.port + per_machine
     }
 
-    /// Returns the machines that are numbered for a role of [`MACHINE_ORDER`].
+    /// Returns the machines that are reserved for a role of [`MACHINE_ORDER`].
     #[inline]
     const fn machine_range(&self, role: Role) -> Range<u16> {
         let Members { first, count, .. } = self.members[role as usize];
@@ -268,15 +288,19 @@ impl ClusterLayout {
         })
     }
 
+    /// Returns the processes of a named service or of a role, in order; empty for an unknown name.
     pub fn service_nodes(&self, name: &str) -> Vec<NodeId> {
         if let Some(role) = Role::ALL.iter().find(|role| role.name() == name) {
             return self.nodes(*role);
         }
         let services = self.service_machines().filter(|(service, _)| *service == name);
         let machines = services.flat_map(|(_, range)| range);
-        machines.map(|at| placed(self.guest.as_deref(), NodeId::new(at, SERVICE_PORT))).collect()
+        machines
+            .map(|machine| placed(self.guest.as_deref(), NodeId::new(machine, SERVICE_PORT)))
+            .collect()
     }
 
+    /// Returns the processes of each of a topology's services, in the order of their declaration.
     pub fn services_of(&self, topology: &Topology) -> Vec<Vec<NodeId>> {
         topology.services().iter().map(|service| self.service_nodes(&service.name)).collect()
     }
@@ -352,6 +376,7 @@ impl ClusterLayout {
         NodeId { machine, port: SERVICE_PORT }
     }
 
+    /// Returns all machines on which the job runs, except `machine`.
     pub fn other_machines(&self, machine: MachineId) -> Vec<MachineId> {
         self.used_machines().filter(|other| *other != machine).collect()
     }
@@ -366,20 +391,26 @@ impl ClusterLayout {
     pub fn iter_nodes(&self, role: Role) -> impl Iterator<Item = NodeId> + Clone + use<> {
         let Members { first, count, per_machine } = self.members[role as usize];
         let guest = self.guest.clone();
-        (0..count).map(move |at| placed(guest.as_deref(), nth_node(first, at, per_machine)))
+        (0..count).map(move |index| placed(guest.as_deref(), nth_node(first, index, per_machine)))
     }
 
+    /// Returns the first process of a role, such as the sink system.
+    ///
+    /// # Panics
+    ///
+    /// If the role has no process.
     pub fn single(&self, role: Role) -> NodeId {
         self.node(role, 1).expect("there is one of each service")
     }
 }
 
-/// Returns the address of a process that has the address `own` unless its service is shared.
+/// Returns the actual address of a process: `reserved`, unless it runs on a shared service's
+/// machine.
 #[inline]
-fn placed(guest: Option<&Guest>, own: NodeId) -> NodeId {
-    let Some(Guest { port, hosts }) = guest else { return own };
-    let host = hosts.iter().find(|(machine, _)| *machine == own.machine);
-    host.map_or(own, |(_, machine)| NodeId { machine: *machine, port: *port })
+fn placed(guest: Option<&Guest>, reserved: NodeId) -> NodeId {
+    let Some(Guest { port, hosts }) = guest else { return reserved };
+    let host = hosts.iter().find(|(machine, _)| *machine == reserved.machine);
+    host.map_or(reserved, |(_, machine)| NodeId { machine: *machine, port: *port })
 }
 
 /// Returns the process `number` positions after `first`, with `per_machine` processes on each

@@ -40,6 +40,7 @@ pub enum Pending {
 /// Service processes that exit repeatedly without an injected fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CrashLoop {
+    /// The role of the processes.
     pub role: Role,
     /// Number of processes that keep exiting.
     pub processes: usize,
@@ -56,6 +57,7 @@ pub struct CrashLoop {
 pub struct UnfinishedRun {
     /// Time since the last fault.
     pub after: Span,
+    /// The work that is still outstanding.
     pub pending: Pending,
     /// Services that keep exiting, if they are the reason.
     pub crash_loop: Option<CrashLoop>,
@@ -81,22 +83,34 @@ pub enum Obstacle {
     Inactive,
     /// Watermark alignment makes a partition wait for one that gets no more records.
     Alignment {
+        /// The partition that is held back.
         partition: Partition,
+        /// The partition that it waits for.
         by: Partition,
     },
+    /// Checkpoints keep being aborted.
     Aborted {
+        /// Number of checkpoints that were aborted in a row.
         times: u64,
+        /// The reason for the aborts.
         reason: AbortReason,
         /// Whether `timeout` is `acking.message-timeout` instead of `checkpoint.timeout`.
         is_message_timeout: bool,
+        /// The time after which a checkpoint expires.
         timeout: Span,
     },
+    /// An activity has stopped.
     Stalled {
+        /// Which activity has stopped.
         activity: StalledActivity,
+        /// Time since which it has made no progress.
         since: Instant,
     },
+    /// The job keeps restarting.
     Restarted {
+        /// Number of restarts.
         times: u64,
+        /// Why workers were suspected.
         reason: Suspicion,
         /// `cluster.deploy-timeout`.
         timeout: Span,

@@ -1,4 +1,7 @@
 //! Collects the violations and the checks of a run.
+//!
+//! A `Witness` is an observation with its time and the process that reported it. A violation lists
+//! witnesses as its evidence.
 
 use std::ops::Deref;
 
@@ -14,7 +17,8 @@ use crate::pending::Pending;
 /// The first violation of each invariant, in the order of discovery.
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
-    /// Whether a checksum of results differs. Only the whole tables show the violation.
+    /// Whether a checksum of the results differs, so that the full tables are needed to describe
+    /// the violation.
     pub needs_tables: bool,
     violations: Vec<Violation>,
     /// Set in a traced run.
@@ -32,7 +36,7 @@ impl Findings {
         self.now = witness.at;
         CheckedEvent { witness, findings: self }
     }
-    /// Records the violation unless its invariant is already broken.
+    /// Records the violation unless its invariant is already violated.
     #[cold]
     pub fn raise(&mut self, violation: Violation) {
         let same_invariant = |known: &Violation| known.invariant() == violation.invariant();
@@ -55,7 +59,7 @@ impl Findings {
     pub fn record_check(&mut self, check: CheckKind, result: Result<(), Skipped>) {
         self.checks.push(CheckFacts::new(check, result));
     }
-    /// Records the loss and duplicate checks that the guarantee promises.
+    /// Records the loss and duplicate checks that the delivery guarantee requires.
     pub fn record_guarantee_checks(&mut self, guarantee: Guarantee) {
         if guarantee != Guarantee::AtMostOnce {
             self.record_check(CheckKind::NoLoss, Ok(()));
@@ -78,6 +82,7 @@ impl Findings {
         });
         self.raise(loss);
     }
+    /// Returns the first violation of each invariant, in the order of discovery.
     pub fn violations(&self) -> &[Violation] {
         &self.violations
     }
@@ -87,6 +92,7 @@ impl Findings {
 #[derive(Debug)]
 pub struct CheckedEvent<'a> {
     witness: Witness,
+    /// The findings of the run, to which violations are added.
     pub findings: &'a mut Findings,
 }
 

@@ -1,4 +1,4 @@
-//! `Encode` and `Decode`.
+//! Derives `Encode` and `Decode`, the binary encoding of structs and enums.
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
@@ -30,10 +30,12 @@ fn layouts(input: &DeriveInput) -> Result<Vec<Layout<'_>>> {
     Ok(layouts.collect())
 }
 
+/// Generates `Encode`: a one-byte tag for a variant, then the fields in order.
 pub(crate) fn encode(input: &DeriveInput) -> Result<TokenStream> {
     let encode = quote!(stormglass_api::codec::Encode);
     let layouts = layouts(input)?;
-    // A match of its own compiles to no jump, and all variants share the code that writes a tag.
+    // The tag is computed in a separate `match`, which compiles without a jump. All variants then
+    // share the code that writes it.
     let tags = layouts.iter().map(|Layout { tag, path, .. }| quote!(#path { .. } => #tag,));
     let has_tags = layouts.iter().any(|layout| layout.tag.is_some());
     let tag = has_tags.then(|| quote!(to.number(match *self { #(#tags)* }, 1);));
@@ -59,6 +61,7 @@ pub(crate) fn encode(input: &DeriveInput) -> Result<TokenStream> {
     })
 }
 
+/// Generates `Decode`, which returns `None` for an unknown tag.
 pub(crate) fn decode(input: &DeriveInput) -> Result<TokenStream> {
     let decode = quote!(stormglass_api::codec::Decode);
     let option = quote!(::core::option::Option);

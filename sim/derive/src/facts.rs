@@ -1,4 +1,8 @@
-//! `Facts` and `IsFact`.
+//! Derives `Facts` and `IsFact`, which expose the fields of an observation by name, for reports and
+//! schemas.
+//!
+//! An observation is an event that a simulated process reports to the checkers. A fact is one of
+//! its fields.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -12,6 +16,8 @@ fn text_of(variant: &Variant) -> Result<String> {
     Ok(string(&variant.attrs, "text")?.unwrap_or(name_of(variant)?.replace('-', " ")))
 }
 
+/// Derives `Facts` for an enum of observations: a table that describes each variant, and a visitor
+/// of its fields.
 pub(crate) fn facts(input: &DeriveInput) -> Result<TokenStream> {
     let fact = quote!(stormglass_cluster::observation::fact);
     let prefix = string(&input.attrs, "name")?.unwrap_or_default();
@@ -19,6 +25,7 @@ pub(crate) fn facts(input: &DeriveInput) -> Result<TokenStream> {
     let (mut kind_arms, mut facts_arms) = (Vec::new(), Vec::new());
     for variant in variants(input)? {
         let ident = &variant.ident;
+        // A tuple variant wraps another enum of observations, and delegates to it.
         if let Fields::Unnamed(fields) = &variant.fields {
             if fields.unnamed.len() != 1 {
                 let message = "name these fields, or wrap one enum that derives `Facts`";
@@ -52,6 +59,7 @@ pub(crate) fn facts(input: &DeriveInput) -> Result<TokenStream> {
         }
         let (name, text) = (prefix.clone() + &name_of(variant)?, text_of(variant)?);
         let doc = doc(&variant.attrs);
+        // The first sentence of the docstring describes the kind.
         let says = doc.split(". ").next().unwrap_or_default().trim_end_matches('.');
         let index = kinds.len();
         kinds.push(quote! {
@@ -80,6 +88,7 @@ pub(crate) fn facts(input: &DeriveInput) -> Result<TokenStream> {
     })
 }
 
+/// Derives `IsFact` for an enum without fields, so that it can be a field of an observation.
 pub(crate) fn is_fact(input: &DeriveInput) -> Result<TokenStream> {
     let fact = quote!(stormglass_cluster::observation::fact);
     let name = &input.ident;

@@ -1,4 +1,4 @@
-//! `Handled`.
+//! Derives `Handled`, which generates patterns for the messages that each handler must match.
 
 use std::collections::BTreeSet;
 
@@ -22,6 +22,8 @@ pub(crate) fn derive(input: &DeriveInput) -> Result<TokenStream> {
         messages.push((quote!($crate::message::#name::#ident { .. }), handlers));
     }
     let handlers: BTreeSet<&Ident> = messages.iter().flat_map(|(_, handlers)| handlers).collect();
+    // Returns one macro rule per handler, which expands to a pattern of all messages that it
+    // handles, or of all that it does not.
     let rules = |is_handled: bool| -> TokenStream {
         let rules = handlers.iter().map(|&handler| {
             let patterns = messages

@@ -1,4 +1,4 @@
-//! Variants, attributes and generics of the type that a macro is applied to.
+//! Helpers that read the variants, attributes and generics of a macro's input type.
 
 use proc_macro2::TokenStream;
 use quote::{ToTokens, format_ident, quote};

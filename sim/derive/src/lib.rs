@@ -10,6 +10,8 @@
 //! Generated code refers to `stormglass_sim`, `stormglass_api` and `stormglass_cluster`. A crate
 //! that has them under other names imports them: `use stormglass::api as stormglass_api;`.
 
+#![warn(missing_docs)]
+
 use proc_macro::TokenStream;
 use syn::{DeriveInput, Error, Result};
 

@@ -1,4 +1,5 @@
-//! `Names`.
+//! Derives `Names`, which gives the variants of an enum kebab-case names that can be listed,
+//! printed and parsed.
 
 use proc_macro2::TokenStream;
 use quote::quote;

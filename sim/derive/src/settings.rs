@@ -1,5 +1,5 @@
-//! `settings`: translates `#[setting(..)]` to the attributes of serde, whose `default` cannot be an
-//! expression.
+//! The `settings` attribute macro. It translates `#[setting(..)]` to serde attributes, because
+//! serde's own `default` cannot be an expression.
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
@@ -21,7 +21,7 @@ struct Options {
     has_default: bool,
     range: Option<Expr>,
     skip: bool,
-    /// Options for the generator of jobs, as entries of a JSON object.
+    /// Options for the random job generator, as entries of a JSON object.
     drawing: Vec<TokenStream>,
 }
 
@@ -75,8 +75,9 @@ struct Fields {
 }
 
 impl Fields {
-    /// Gives a field the attributes of serde. Returns its default; `None` if it is required.
-    /// `variant` is `Self` or the path of a variant, whose key is `table`.
+    /// Adds serde attributes to a field, and records its key and its range check. Returns its
+    /// default; `None` if it is required. `variant` is `Self` or the path of a variant, whose key
+    /// is `table`.
     fn translate(
         &mut self,
         field: &mut Field,
@@ -93,6 +94,8 @@ impl Fields {
         let mut options = vec![if skip { quote!(skip) } else { quote!(rename = #key) }];
         if let Some(default) = &default {
             let ty = &field.ty;
+            // Serde needs the path of a function, so generate one for a default that is an
+            // expression.
             let path = if is_type_default {
                 format!("<{}>::default", quote!(#ty))
             } else {
@@ -101,14 +104,14 @@ impl Fields {
                 format!("{}::{name}", self.owner)
             };
             options.push(quote!(default = #path));
-            let test = absence_test(&field.ty).filter(|_| !skip);
-            options.extend(test.map(|test| quote!(skip_serializing_if = #test)));
+            let is_absent = absence_test(&field.ty).filter(|_| !skip);
+            options.extend(is_absent.map(|is_absent| quote!(skip_serializing_if = #is_absent)));
         }
         field.attrs.push(parse_quote!(#[serde(#(#options),*)]));
         if !drawing.is_empty() {
             field.attrs.push(parse_quote!(#[schemars(extend("x-drawing" = { #(#drawing),* }))]));
         }
-        // The keys of a skipped field stand beside the others.
+        // The keys of a skipped field appear in the parent table, so its path is empty.
         let path = if skip { "" } else { &key };
         let mut check = quote!(stormglass_sim::settings::NestedField(value).check(#path));
         let mut value = quote!(value);
@@ -123,11 +126,15 @@ impl Fields {
                 return Err(wrong.under(#table));
             }
         });
-        self.keys.extend((!skip).then_some(key));
+        if !skip {
+            self.keys.push(key);
+        }
         Ok(default)
     }
 }
 
+/// Expands `#[settings]`: derives serde and the JSON schema, and generates the list of keys, the
+/// range checks and, if all fields of a struct have defaults, `Default`.
 pub(crate) fn expand(argument: Option<Ident>, mut input: DeriveInput) -> Result<TokenStream> {
     let name = input.ident.clone();
     let (parameters, arguments, bounds) = input.generics.split_for_impl();

@@ -17,7 +17,7 @@ use stormglass_sim::net::NetworkSpec;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 
-/// Whether it is a reply; and the caller, the number of its call, and padding.
+/// Whether the packet is a reply, and its payload: the caller, the call number, and padding.
 type Packet = (bool, Box<[u32; 25]>);
 
 struct Peer {

@@ -1,19 +1,22 @@
-//! The input of a run.
+//! The input of a protocol run: its seed, settings, planted bugs and faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::fault::ProtocolFault;
 
-/// Everything that determines a run of a protocol. The seed draws what is left open.
+/// Everything that determines a run of a protocol. Unspecified settings and faults are generated
+/// from the seed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProtocolCase {
+    /// Seed of all random choices.
     pub seed: u64,
-    /// Selects other latencies and random numbers of processes than the seed's own, which are 0.
+    /// Selects a variant of the run with different latencies and process random numbers; 0 is the
+    /// original.
     pub fork: u64,
     /// The values of settings, by name.
     pub settings: BTreeMap<String, String>,
-    /// The planted bugs that are switched on.
+    /// The planted bugs that are enabled.
     pub bugs: BTreeSet<String>,
-    /// `None` for those that the system lists and those that the seed draws.
+    /// The fault plan. `None` means the system's explicit faults plus random ones from the seed.
     pub faults: Option<Vec<ProtocolFault>>,
 }

@@ -1,51 +1,59 @@
-//! The header of a case file.
+//! The header that the case files of all job kinds share.
 //!
-//! A case file of any kind of job is one JSON object. Its first keys are the header: the version of
-//! the format, the kind, and the result that the run had. All other keys are the input of the run,
-//! such as its seed and its faults, and belong to the kind.
+//! A case file is one JSON object. Its first keys are the header: the format version, the job kind,
+//! and the recorded result. All other keys are the input of the run, such as its seed and its
+//! faults, and are specific to the job kind.
 
 use serde_json::{Map, Value};
 
-/// Version of the format that this program reads and writes.
+/// Version of the format that this build reads and writes.
 const VERSION: u64 = 1;
-/// Name and version of the program, as files record them.
-pub const PROGRAM: &str = concat!("stormglass ", env!("CARGO_PKG_VERSION"));
+/// Name and version of Stormglass, as files record them.
+pub const NAME_AND_VERSION: &str = concat!("stormglass ", env!("CARGO_PKG_VERSION"));
 
 /// The result that a run had when its case was saved.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CaseHeader {
     /// The kind of job, such as `sql` or `protocol`.
     pub kind: String,
-    /// The program that wrote the case; for information only.
+    /// The Stormglass build that wrote the case; for information only.
     pub program: String,
+    /// Digest of the run; empty if the job is not deterministic.
     pub digest: String,
     /// Name of the verdict.
     pub verdict: String,
-    /// The invariant that broke first, if one did.
+    /// The invariant that was violated first, if any.
     pub invariant: Option<String>,
 }
 
 impl CaseHeader {
+    /// Creates a header for a run of this Stormglass version.
     pub fn new(kind: &str, digest: String, verdict: &str, invariant: Option<&str>) -> CaseHeader {
         let (verdict, invariant) = (verdict.to_string(), invariant.map(String::from));
-        CaseHeader { kind: kind.into(), program: PROGRAM.to_string(), digest, verdict, invariant }
+        CaseHeader {
+            kind: kind.into(),
+            program: NAME_AND_VERSION.to_string(),
+            digest,
+            verdict,
+            invariant,
+        }
     }
 
     /// Returns the text of a case file. `input` is an indented JSON object with at least one key.
     pub fn to_json(&self, input: &str) -> String {
         let CaseHeader { kind, program, digest, verdict, invariant } = self;
         let keys = [("kind", kind), ("program", program), ("digest", digest), ("verdict", verdict)];
-        let keys = keys.into_iter().chain(invariant.iter().map(|name| ("law", name)));
+        let keys = keys.into_iter().chain(invariant.iter().map(|name| ("invariant", name)));
         let lines: String =
             keys.map(|(key, text)| format!("\n  \"{key}\": {},", Value::from(&**text))).collect();
         let after_brace = &input.trim_end()[1..];
         format!("{{\n  \"version\": {VERSION},{lines}{after_brace}\n")
     }
 
-    /// Reads a case file, and returns its header and the keys of its input.
+    /// Parses a case file, and returns its header and the remaining keys.
     ///
     /// # Errors
-    /// If the text is no case, or has another version.
+    /// If the text is not a case file, or has an unsupported version.
     pub fn from_json(text: &str) -> Result<(CaseHeader, Map<String, Value>), String> {
         let mut keys: Map<String, Value> =
             serde_json::from_str(text).map_err(|error| format!("this is not a case: {error}"))?;
@@ -53,13 +61,14 @@ impl CaseHeader {
             Some(version) if version == VERSION => {}
             Some(version) => {
                 return Err(format!(
-                    "the case has version {version}, this program reads {VERSION}\nhelp: run its \
+                    "the case has version {version}, this build reads {VERSION}\nhelp: run its \
                      seed again to write a case of this version"
                 ));
             }
             None => return Err("this is not a case: it has no `version`".to_string()),
         }
-        // Cases from before the key `kind` have one of these keys, or are of a scenario.
+        // Older cases have no `kind` key. They are recognised by one of these keys, or else are
+        // scenarios.
         let older_kind = ["protocol", "finding"].into_iter().find(|key| keys.contains_key(*key));
         let mut optional = |key: &str| {
             let value = keys.remove(key).unwrap_or_default();
@@ -67,7 +76,7 @@ impl CaseHeader {
                 .map_err(|error| format!("`{key}`: {error}"))
         };
         let kind = optional("kind")?.unwrap_or(older_kind.unwrap_or("scenario").into());
-        let invariant = optional("law")?;
+        let invariant = optional("invariant")?;
         let mut text = |key| optional(key)?.ok_or(format!("`{key}` is missing"));
         let (program, digest, verdict) = (text("program")?, text("digest")?, text("verdict")?);
         Ok((CaseHeader { kind, program, digest, verdict, invariant }, keys))

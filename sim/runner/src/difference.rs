@@ -7,27 +7,32 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// The rows that were found more or less often than expected. Each copy is listed.
+/// The rows that were found more or less often than expected. A row is listed once per copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowDifference<Row> {
+    /// Expected rows that were not found.
     pub missing: Vec<Row>,
-    /// Further copies of expected rows.
+    /// Duplicates of expected rows.
     pub repeated: Vec<Row>,
     /// Copies of rows that are not expected at all.
     pub unexpected: Vec<Row>,
 }
 
-/// The numbers of wrong rows of a sink, to which guarantees and allowances apply.
+/// The numbers of wrong rows in a sink, which are checked against its delivery guarantee and the
+/// allowed anomalies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AnomalyCounts {
-    /// Number of expected rows, to which an allowed share refers.
+    /// Number of expected rows; the base for limits that are given as a percentage.
     pub expected: u64,
+    /// Number of expected rows that are absent, and not replaced by a changed row.
     pub missing: u64,
+    /// Number of rows that were not expected at all.
     pub changed: u64,
+    /// Number of duplicates of expected rows.
     pub repeated: u64,
 }
 
-/// Adds up the copies of equal rows. No number in the result is 0.
+/// Sums the counts of equal rows, and drops the rows whose sum is 0.
 pub fn add_up<Row: Ord>(rows: impl IntoIterator<Item = (Row, i64)>) -> BTreeMap<Row, i64> {
     let mut sums = BTreeMap::new();
     for (row, copies) in rows {
@@ -42,7 +47,8 @@ pub fn count_rows<Row: Ord>(rows: impl IntoIterator<Item = Row>) -> BTreeMap<Row
     add_up(rows.into_iter().map(|row| (row, 1)))
 }
 
-/// Returns the copies that `found` has more (above 0) or less than `expected`.
+/// Returns `found` minus `expected` for each row whose counts differ: positive for surplus copies,
+/// negative for missing ones.
 pub fn subtract<Row: Ord + Clone>(
     found: &BTreeMap<Row, i64>,
     expected: &BTreeMap<Row, i64>,
@@ -55,7 +61,7 @@ pub fn subtract<Row: Ord + Clone>(
     surplus
 }
 
-/// Returns each run of equal rows as one row with its number of copies.
+/// Collapses consecutive equal rows into one row with its count.
 pub fn with_copies<Row: PartialEq>(rows: &[Row]) -> impl Iterator<Item = (&Row, i64)> {
     rows.chunk_by(Row::eq).map(|equal| (&equal[0], equal.len() as i64))
 }
@@ -100,10 +106,12 @@ impl<Row: Clone> RowDifference<Row> {
         list.extend(std::iter::repeat_n(row, found.abs_diff(expected) as usize));
     }
 
+    /// Whether the two sides were equal.
     pub fn is_empty(&self) -> bool {
         self.missing.is_empty() && !self.has_surplus()
     }
 
+    /// Whether any row is duplicated or unexpected.
     pub fn has_surplus(&self) -> bool {
         self.surplus().next().is_some()
     }
@@ -120,8 +128,8 @@ impl<Row: Clone> RowDifference<Row> {
         RowDifference { missing, repeated, unexpected }
     }
 
-    /// Counts the wrong rows among `expected` ones. Each unexpected row is a changed one, and takes
-    /// the place of one missing row with the same `key`.
+    /// Counts the wrong rows, given the number of `expected` ones. Each unexpected row counts as
+    /// changed, and cancels one missing row with the same `key`.
     pub fn counts<Key: Ord>(&self, expected: u64, key: impl Fn(&Row) -> Key) -> AnomalyCounts {
         let by_key = RowDifference::between(&self.missing, &self.unexpected, |row| key(row));
         AnomalyCounts {

@@ -1,6 +1,11 @@
-//! Further runs after a failure: shrinking, and branches by replay.
+//! Analysis of a failed protocol run: shrinks its case, and forks it to find when the failure
+//! became inevitable.
 //!
-//! [`story`] selects the causes of a failure, and [`repeat`] finds hidden randomness.
+//! [`causal_history`] selects the events that led to a failure, and [`repeat`] detects
+//! nondeterminism.
+//!
+//! A protocol is a user's own distributed system, written against the `host` API. To fork a run is
+//! to continue it with other random draws.
 
 use stormglass_sim::time::{Instant, Span};
 
@@ -14,13 +19,14 @@ use crate::shrink::{Search, ShrinkBudget, ShrinkProgress};
 use crate::signature::Signature;
 use crate::trial::{Failure, ForkableRun};
 
+pub mod causal_history;
 pub mod repeat;
-pub mod story;
 
 /// Number of forks with which a simpler case is tried. Any change shifts all later events, so a
-/// failure can depend on a fault that is not its cause.
+/// failure can depend on the timing effect of a fault that is not its cause.
 const FORKS: u64 = 40;
 
+/// The goal of shrinking: a case that fails with the same signature as `failed`.
 struct SameReason<'a> {
     runner: &'a Runner,
     failed: &'a ProtocolOutcome,
@@ -38,7 +44,8 @@ impl Failure for SameReason<'_> {
     }
 
     fn is_reproduced(&self, case: &ProtocolCase) -> bool {
-        // A system without the command that starts it is stuck for another reason.
+        // Removing the command that starts a system also makes it stuck, but for a different
+        // reason.
         let never_works = |outcome: &ProtocolOutcome| {
             outcome.counts.operations == 0
                 && outcome.failure.iter().any(|failure| {
@@ -56,7 +63,7 @@ impl Failure for SameReason<'_> {
 }
 
 impl ProtocolCase {
-    /// Returns the faults, or none if they are still to be drawn.
+    /// Returns the fault plan, which is empty if it has not been generated yet.
     pub fn plan(&self) -> &[ProtocolFault] {
         self.faults.as_deref().unwrap_or_default()
     }
@@ -87,8 +94,10 @@ pub fn shrink(
         |case| case.plan().to_vec(),
         |case, kept| ProtocolCase { faults: Some(kept.to_vec()), ..case.clone() },
     );
+    // The cases with one fault less, or with one setting reset to its default.
     let smaller = |case: &ProtocolCase| {
-        let mut cases = Vec::from_iter((0..case.plan().len()).map(|at| case.replacing(at, None)));
+        let mut cases =
+            Vec::from_iter((0..case.plan().len()).map(|index| case.replacing(index, None)));
         for (name, default) in
             failed.defaults.iter().filter(|&(name, default)| case.settings[name] != *default)
         {
@@ -98,6 +107,7 @@ pub fn shrink(
         }
         cases
     };
+    // First remove what can be removed, trying each candidate with other random draws too.
     loop {
         let candidates = smaller(&search.best);
         let forks = (1..=FORKS).flat_map(|fork| {
@@ -107,11 +117,12 @@ pub fn shrink(
             break;
         }
     }
+    // Then simplify the remaining faults.
     loop {
         let best = &search.best;
         let faults = best.plan().iter().enumerate();
-        let simpler = faults.flat_map(|(at, fault)| {
-            simplified(fault).map(move |fault| best.replacing(at, Some(fault)))
+        let simpler = faults.flat_map(|(index, fault)| {
+            simplified(fault).map(move |fault| best.replacing(index, Some(fault)))
         });
         if search.accept_first(smaller(best).into_iter().chain(simpler).collect()).is_none() {
             return (search.best, search.runs);
@@ -159,11 +170,13 @@ fn simplified(fault: &ProtocolFault) -> impl Iterator<Item = ProtocolFault> {
 /// Returns a list of targets without each of its items in turn.
 fn shorter(list: &str) -> impl Iterator<Item = String> {
     let items = Vec::from_iter(list.split(','));
-    let lists = (0..items.len()).map(move |at| [&items[..at], &items[at + 1..]].concat().join(","));
+    let lists = (0..items.len())
+        .map(move |index| [&items[..index], &items[index + 1..]].concat().join(","));
     lists.filter(|list| !list.is_empty())
 }
 
-/// A run that cannot be copied. A fork replays it up to the instant, and reseeds it there.
+/// A forkable view of a run that cannot be cloned: each fork replays the run up to `at`, and
+/// reseeds it there.
 struct Replay<'a> {
     runner: &'a Runner,
     case: &'a ProtocolCase,
@@ -186,12 +199,13 @@ impl ForkableRun for Replay<'_> {
         let mode = RunMode { branch: Some((self.at, self.fork)), ..RunMode::default() };
         match self.runner.run_as(self.case, mode) {
             Ok(outcome) => outcome.signature(),
-            Err(mistake) => Some(Signature { invariant: mistake, ..Signature::default() }),
+            Err(error) => Some(Signature { invariant: error, ..Signature::default() }),
         }
     }
 }
 
-/// Returns the results of `forks` continuations from `points` instants, and from around the faults.
+/// Forks a failed run `forks` times at each of `points` evenly spaced times and around its faults,
+/// and counts the forks that fail.
 pub fn failure_curve(
     runner: &Runner,
     failed: &ProtocolOutcome,

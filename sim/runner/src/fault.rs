@@ -1,7 +1,8 @@
-//! Faults of a user's protocol or application. Their names and keys are those of scenarios.
+//! Faults for a user's protocol or application. They use the same names and keys as the faults of
+//! scenarios.
 //!
-//! [`line`](mod@line) parses the one-line form for all kinds of job. For protocols, `plan` draws
-//! the faults of a seed, `roster` finds their targets, and `inject` applies them.
+//! [`line`](mod@line) parses the one-line syntax for all job kinds. For protocols, `plan` generates
+//! the random faults of a seed, `roster` resolves their targets, and `inject` applies them.
 
 use std::fmt;
 
@@ -28,18 +29,20 @@ pub enum FaultKind {
     Crash,
     /// The machine dies and restarts. Data that is not synced may be lost or torn.
     CrashMachine,
-    /// The process handles no event, as in a long garbage collection.
+    /// The process is suspended, as in a long garbage collection pause.
     Pause,
     /// No packet passes between the target and its peers.
     Isolate,
-    /// No packet passes from the target to its peers, nor back if it is `symmetric`. Seeds draw
-    /// only one direction.
+    /// No packet passes from the target to its peers, nor back if the cut is `symmetric`. Random
+    /// cuts are always one-way.
     Cut,
     /// A share of the packets between the target and its peers is lost.
     LosePackets,
-    /// A share of those messages arrives twice. The copy is late, and passes later cuts.
+    /// A share of the messages between the target and its peers arrives twice. The duplicate is
+    /// delayed, and is not blocked by later cuts.
     DuplicatePackets,
-    /// A share of those packets is late, so that messages overtake each other.
+    /// A share of the packets between the target and its peers is delayed, so that messages are
+    /// reordered.
     ReorderPackets,
     /// The connections between the target and its peers are reset.
     BreakConnections,
@@ -47,7 +50,7 @@ pub enum FaultKind {
     StepClock,
     /// Disk operations take longer; 20 times by default.
     SlowDisk,
-    /// The process receives a command of its operator.
+    /// The process receives an operator command.
     Command,
     /// Both clocks run faster or slower than true time. Not drawn by default.
     DriftClock,
@@ -65,7 +68,7 @@ impl FaultKind {
         matches!(self, FaultKind::Crash | FaultKind::CrashMachine | FaultKind::WipeAndRejoin)
     }
 
-    /// Returns the keys of its table, starting with that of the target.
+    /// Returns the keys of this kind's fault table. The first one names the target.
     pub(crate) const fn keys(self) -> &'static [&'static str] {
         use FaultKind::*;
         match self {
@@ -93,10 +96,12 @@ impl FaultKind {
         }
     }
 
+    /// Whether this kind also applies to the groups in `FaultBudget::spared`.
     pub(crate) fn reaches_spared(self) -> bool {
         self.has_peers() || self == FaultKind::Command
     }
 
+    /// Whether this is a network fault, which has processes at the other end of its links.
     pub(crate) fn has_peers(self) -> bool {
         matches!(self.keys(), [_, "from" | "to", ..])
     }
@@ -104,7 +109,7 @@ impl FaultKind {
 
 /// Directions of a machine's links.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
-#[names(what = "a way", plural = "ways")]
+#[names(what = "a direction", plural = "directions")]
 pub enum Ways {
     /// Incoming and outgoing traffic.
     Both,
@@ -120,16 +125,16 @@ pub const fn clock_step(SignedSpan(nanos): SignedSpan) -> ClockStep {
     if nanos < 0 { ClockStep::Back(span) } else { ClockStep::Forward(span) }
 }
 
-/// The faults that a seed may draw.
+/// Limits on the random faults of a seed.
 #[derive(Clone, Debug)]
 pub struct FaultBudget {
-    /// Each seed uses a random part of these kinds.
+    /// The allowed kinds. Each seed uses a random subset.
     pub kinds: Vec<FaultKind>,
     /// Maximum number of faults that a seed draws; 12 by default.
     pub faults: u64,
     /// Maximum number of processes of a group that are down at once; no limit by default.
     pub down: usize,
-    /// Groups that get only commands and faults of the network, such as an outside service.
+    /// Groups that receive only commands and network faults, such as an external service.
     pub spared: Vec<&'static str>,
     /// Whether `step-clock` may step forward; true by default.
     pub forward_steps: bool,
@@ -169,26 +174,31 @@ const MAX_FACTOR: u32 = 10_000;
 
 /// A planned fault: `crash-machine leader at 2s on sync nth 3 down 500ms`.
 ///
-/// Targets and peers are lists with commas. An item is `all`, a process, a group, or a role, which
-/// means the process that took it last. `NAME#2` is the second of a group or of a role's holders,
-/// `!NAME` is the rest of its group, and `-ITEM` removes from the list.
+/// Targets and peers are comma-separated lists. An item is `all`, a process, a group, or a role,
+/// which selects the process that took the role last. `NAME#2` is the second member of a group or
+/// holder of a role, `!NAME` is the rest of that process's group, and `-ITEM` removes from the
+/// list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProtocolFault {
+    /// The action of the fault.
     pub kind: FaultKind,
+    /// The processes that the fault applies to.
     pub target: String,
     /// `from` or `to`: the other end of the links.
     pub peers: String,
     /// True time at which the targets are looked up.
     pub at: Instant,
-    /// `on`: the fault waits until a target passes this point for the `nth` time.
+    /// `on`: the fault waits until a target reaches this point for the `nth` time.
     pub point: Option<String>,
+    /// Number of times that `point` must be reached; at least 1.
     pub nth: u64,
     /// `for` or `down`.
     pub duration: Span,
     /// The directions of the links, seen from the target. A cut that is not `symmetric` has `Out`.
     pub ways: Ways,
+    /// Share of the packets that are lost, duplicated or delayed.
     pub share: Share,
-    /// The fixed delay of a copy.
+    /// The fixed delay of a duplicate.
     pub after: Span,
     /// The maximum random delay of a packet.
     pub late: Span,
@@ -196,8 +206,9 @@ pub struct ProtocolFault {
     pub step: SignedSpan,
     /// `by` of `drift-clock`.
     pub drift: Drift,
+    /// Slowdown factor of `slow-disk`, from 1 to 10,000.
     pub factor: u32,
-    /// `with`: a text without spaces.
+    /// `with`: the text of a `command`, without spaces.
     pub command: String,
 }
 
@@ -260,7 +271,10 @@ impl ProtocolFault {
         let (triggers, actions): (Vec<_>, Vec<_>) =
             table.as_table()?.iter().partition(|entry| ["at", "on"].contains(&&*entry.key));
         let ([trigger], [action]) = (&triggers[..], &actions[..]) else {
-            return Err(error("a fault has either `at` or `on`, one action, and no other key", ""));
+            return Err(error(
+                "a fault needs either `at` or `on`, exactly one action, and no other key",
+                "",
+            ));
         };
         let kind = find_kind(&action.key)?;
         let mut fault = ProtocolFault::new(kind, "");
@@ -273,7 +287,7 @@ impl ProtocolFault {
         let step = Span(fault.step.0.unsigned_abs());
         let times = [Span(fault.at.0), fault.duration, fault.after, fault.late, step];
         let problem = if times.iter().any(|time| *time > MAX_TIME) {
-            "a time is at most one year"
+            "times must be at most one year"
         } else if fault.nth == 0 {
             "`nth` must be at least 1"
         } else if !(1..=MAX_FACTOR).contains(&fault.factor) {
@@ -286,7 +300,7 @@ impl ProtocolFault {
         Err(error(problem, ""))
     }
 
-    /// Sets the entries of a table that may have `keys`.
+    /// Applies the entries of a table whose allowed keys are `keys`.
     fn set_all(
         &mut self,
         table: &TreeNode,
@@ -305,9 +319,10 @@ impl ProtocolFault {
         }
     }
 
+    /// Applies one key of the fault's action or trigger.
     fn set(&mut self, TreeEntry { key, value, .. }: &TreeEntry) -> Result<(), SettingsError> {
         let word = line::to_word(value);
-        // Cases and reports have the fault as a line.
+        // Case files and reports store the fault in its one-line form, which is split at spaces.
         if word.is_empty() || word.contains(char::is_whitespace) {
             return Err(error(format!("`{key}` must be one word"), ""));
         }

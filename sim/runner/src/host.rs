@@ -1,7 +1,11 @@
-//! The interface of a user's process: a [`Handler`] receives events, and acts through its [`Host`].
+//! The API for a user's process: a [`Handler`] receives events, and acts through its [`Host`].
 //!
-//! A handler runs in no time, but each blocking disk operation delays all that follows it:
-//! messages, timers, observations and checks. They never happen if the process dies before.
+//! A handler takes no virtual time, but each blocking disk operation delays the effects that follow
+//! it: messages, timers, observations and checks. These are lost if the process dies first.
+//!
+//! A lane is a simulated thread of a process. A report is a call to the `Recorder`, which holds the
+//! checks and the journal of the run. A point is a place in the code at which a fault can be
+//! injected.
 
 use std::any::{Any, type_name};
 use std::cell::Cell;
@@ -31,13 +35,14 @@ pub(crate) mod recorder;
 pub use messages::UserMessage;
 use messages::{Wire, Yield};
 
-/// The lane of all handlers. The others time delayed reports.
+/// The lane on which all handlers run. Other lanes only serve as timers for delayed reports.
 const MAIN: Lane = Lane(0);
 
 /// A process whose messages have the type `M`. It need not be `Clone`, `Debug` or `Send`.
 ///
-/// An event without its method ends the run with an error.
+/// If an event arrives whose method is not implemented, the run ends with an error.
 pub trait Handler<M: UserMessage>: Any {
+    /// Receives a message that another process passed to [`Host::send`].
     fn on_message(&mut self, _from: NodeId, _message: M, host: &mut Host<M>) {
         host.refuse_event(type_name::<Self>(), "on_message");
     }
@@ -45,6 +50,7 @@ pub trait Handler<M: UserMessage>: Any {
     fn on_timer(&mut self, _token: u64, host: &mut Host<M>) {
         host.refuse_event(type_name::<Self>(), "on_timer");
     }
+    /// Receives an event of a byte stream; see [`Host::connect`].
     fn on_stream(&mut self, _stream: ConnId, _event: StreamEvent, host: &mut Host<M>) {
         host.refuse_event(type_name::<Self>(), "on_stream");
     }
@@ -63,9 +69,14 @@ pub trait Handler<M: UserMessage>: Any {
     }
 }
 
-/// The result of a function that starts a process: a handler, or a `Result` with one. After an
-/// error, the process exits and starts again. `Form` only tells the two apart.
+/// The return value of a function that starts a process: a handler, or a `Result` with one. After
+/// an error, the process exits and restarts. `Form` only keeps the two implementations from
+/// overlapping.
 pub trait Started<M, Form> {
+    /// Boxes the handler.
+    ///
+    /// # Errors
+    /// The message of the start function's error.
     fn into_handler(self) -> Result<Box<dyn Handler<M>>, String>;
 }
 
@@ -90,8 +101,9 @@ pub enum StreamEvent {
     Accepted(NodeId),
     /// The next bytes: any part of a write, or parts of several.
     Data(Vec<u8>),
-    /// The stream has refused a write, and has room again.
+    /// A stream that rejected a write has buffer space again.
     Writable,
+    /// The stream is closed, and delivers no more events.
     Closed(CloseReason),
 }
 
@@ -101,7 +113,8 @@ type Report = Box<dyn FnOnce(&mut Recorder, Reporter)>;
 #[derive(Default)]
 struct HostState {
     disk: Option<DiskHandle>,
-    /// Reports that wait for the work before them: with their lane, delay and event.
+    /// Reports that are delayed until the preceding work finishes, each with its lane, delay and
+    /// event number.
     reports: VecDeque<(Lane, Span, u64, Report)>,
     /// Bytes that have arrived, with their sender and the timer of the next read.
     unread: SortedMap<ConnId, (Vec<u8>, NodeId, TimerId)>,
@@ -117,14 +130,14 @@ impl HostState {
     }
 }
 
-/// The machine of a process, while that handles an event.
+/// A process's access to its machine, the network and the checks, while it handles an event.
 pub struct Host<'a, M: UserMessage> {
     cx: &'a mut dyn Context<Wire<M>>,
     shared: &'a Rc<Shared>,
     state: &'a mut HostState,
 }
 
-/// Also after a panic, the journal gets the last disk operations.
+/// Records the last disk operations in the journal, even after a panic.
 impl<M: UserMessage> Drop for Host<'_, M> {
     #[inline(always)]
     fn drop(&mut self) {
@@ -142,18 +155,19 @@ impl<M: UserMessage> Host<'_, M> {
     /// Returns the position of this process in its group, from 0.
     pub fn index(&self) -> usize {
         let members = &self.shared.recorder.borrow().roster.members;
-        let own = usize::from(self.me().machine.0);
-        members[..own].iter().filter(|member| member.group == members[own].group).count()
+        let process = usize::from(self.me().machine.0);
+        members[..process].iter().filter(|member| member.group == members[process].group).count()
     }
 
-    /// Returns the addresses of a group, or the one of a process.
+    /// Returns the addresses of a group's members, or the address of the process with this name.
     ///
     /// # Panics
-    /// If nothing has that name.
+    /// If no group or process has that name.
     pub fn group(&self, name: &str) -> Vec<NodeId> {
         let mut recorder = self.shared.recorder.borrow_mut();
-        let found = recorder.roster.group(name).inspect_err(|error| recorder.refuse(error.clone()));
-        found.expect("the group exists").into_iter().map(address).collect()
+        let members =
+            recorder.roster.group(name).inspect_err(|error| recorder.refuse(error.clone()));
+        members.expect("the group exists").into_iter().map(address).collect()
     }
 
     /// Returns the number of starts of this process, including this one.
@@ -204,6 +218,7 @@ impl<M: UserMessage> Host<'_, M> {
         })
     }
 
+    /// Cancels a timer. Does nothing if it has already fired.
     pub fn cancel_timer(&mut self, timer: TimerId) {
         self.cx.cancel_timer(timer);
     }
@@ -266,15 +281,15 @@ impl<M: UserMessage> Host<'_, M> {
         self.act(|host| host.cx.spend(MAIN, duration));
     }
 
-    /// Ends this process, as after a fatal error. It starts again 100 ms later. The handler should
+    /// Ends this process, as after a fatal error. It restarts 100 ms later. The handler should
     /// return: nothing that it does afterwards has an effect, except a panic.
     pub fn exit(&mut self, why: impl Display) {
         let why = why.to_string();
-        self.report(|recorder, by| {
-            recorder.log(by, EntryKind::Exits, &why);
+        self.report(|recorder, reporter| {
+            recorder.log(reporter, EntryKind::Exits, &why);
             recorder.counts.exits += 1;
-            recorder.last_exits.insert(by.process, why);
-            recorder.schedule(by.at, Action::Exit(by.process));
+            recorder.last_exits.insert(reporter.process, why);
+            recorder.schedule(reporter.at, Action::Exit(reporter.process));
         });
         // Later effects of the handler then fall after the exit.
         self.spend(Span(1));
@@ -282,29 +297,30 @@ impl<M: UserMessage> Host<'_, M> {
 
     /// Whether a client should start another operation.
     ///
-    /// Once the faults have ended, a process that got a yes must [complete](Host::complete) one
-    /// more operation. Then the answer is no for the rest of the run.
+    /// After the faults have ended, a process for which this returned true must
+    /// [complete](Host::complete) one more operation. From then on it returns false.
     pub fn has_load(&mut self) -> bool {
-        let by = self.act(Self::reporter);
-        self.shared.recorder.borrow_mut().has_load(by)
+        let reporter = self.act(Self::reporter);
+        self.shared.recorder.borrow_mut().has_load(reporter)
     }
 
-    /// Reports that an operation has completed. A run without any does not hold.
+    /// Reports that an operation has completed. A run without any completed operation is
+    /// inconclusive.
     pub fn complete(&mut self, operation: impl Display) {
         let text = operation.to_string();
-        self.report(move |recorder, by| recorder.on_completion(by, &text));
+        self.report(move |recorder, reporter| recorder.on_completion(reporter, &text));
     }
 
-    /// Adds a line to the timeline and to explanations. It is formatted only for them.
+    /// Adds a line to the timeline and to explanations. The text is formatted only in traced runs.
     pub fn note(&mut self, text: impl Display) {
         self.act(|host| host.log(EntryKind::Note, format_args!("{text}")));
     }
 
     /// Passes a value to the [monitors](crate::system::System::monitor) of its type.
     pub fn observe(&mut self, observation: impl Debug + 'static) {
-        self.report(move |recorder, by| {
-            recorder.record(by, EntryKind::Observes, &format!("{observation:?}"));
-            recorder.on_observation(by, &observation);
+        self.report(move |recorder, reporter| {
+            recorder.record(reporter, EntryKind::Observes, &format!("{observation:?}"));
+            recorder.on_observation(reporter, &observation);
         });
     }
 
@@ -314,7 +330,7 @@ impl<M: UserMessage> Host<'_, M> {
         let location = Location::caller();
         let evidence =
             (!condition).then(|| FailureEvidence::False { location: location.to_string() });
-        self.report(move |recorder, by| recorder.check(name, by, evidence));
+        self.report(move |recorder, reporter| recorder.check(name, reporter, evidence));
     }
 
     /// Reports whether a [declared](crate::system::System::sometimes) situation is reached.
@@ -327,11 +343,11 @@ impl<M: UserMessage> Host<'_, M> {
 
     /// Reports whether this process has a [declared](crate::system::System::role) role now.
     pub fn role(&mut self, name: &'static str, holds: bool) {
-        self.report(move |recorder, by| recorder.set_role(by, name, holds));
+        self.report(move |recorder, reporter| recorder.set_role(reporter, name, holds));
     }
 
-    /// Passes a [declared](crate::system::System::point) point, at which a fault can strike.
-    /// Returns true if the process certainly dies here.
+    /// Marks a [declared](crate::system::System::point) point in the code, at which a fault can be
+    /// injected. Returns true if the process is certain to die here.
     pub fn point(&mut self, name: &'static str) -> bool {
         if !self.shared.recorder.borrow().roster.points.contains(&name) {
             self.report(move |recorder, _| recorder.refuse_undeclared("point", name));
@@ -341,11 +357,11 @@ impl<M: UserMessage> Host<'_, M> {
     }
 
     fn refuse_event(&mut self, handler: &str, method: &str) {
-        let mistake = format!("`{handler}` gets an event for `{method}`; implement that method");
-        self.report(|recorder, _| recorder.refuse(mistake));
+        let error = format!("`{handler}` received an event for `{method}`; implement that method");
+        self.report(|recorder, _| recorder.refuse(error));
     }
 
-    /// Runs `action` after the disk operations so far, while the simulator has its disk.
+    /// Runs `action` after the preceding disk operations, with the disk returned to the simulator.
     #[inline(always)]
     fn act<T>(&mut self, action: impl FnOnce(&mut Self) -> T) -> T {
         self.return_disk();
@@ -371,39 +387,48 @@ impl<M: UserMessage> Host<'_, M> {
     /// Takes the disk back from its handle, and records the operations.
     fn settle(&mut self, handle: &DiskHandle) {
         let mut slot = handle.slot();
-        slot.disk.take().into_iter().for_each(|disk| self.cx.return_disk(MAIN, disk));
+        if let Some(disk) = slot.disk.take() {
+            self.cx.return_disk(MAIN, disk);
+        }
         for step in slot.done.drain(..) {
-            let mut by = self.reporter();
-            by.at = by.at + step.delay - self.cx.delay();
-            self.shared.recorder.borrow_mut().log(by, EntryKind::Disk, &step.text);
+            let mut reporter = self.reporter();
+            reporter.at = reporter.at + step.delay - self.cx.delay();
+            self.shared.recorder.borrow_mut().log(reporter, EntryKind::Disk, &step.text);
             if step.is_error {
-                self.shared.recorder.borrow_mut().last_disk_error = Some(by);
+                self.shared.recorder.borrow_mut().last_disk_error = Some(reporter);
             }
             if let Some(point) = step.point {
-                // A sync passes its point 1 ns early, so that a fault can still prevent it.
-                self.pass_at(Reporter { at: by.at - Span(u64::from(point == SYNC)), ..by }, point);
+                // The `sync` point is reached 1 ns early, so that a fault can still prevent the
+                // sync.
+                self.pass_at(
+                    Reporter { at: reporter.at - Span(u64::from(point == SYNC)), ..reporter },
+                    point,
+                );
             }
         }
     }
 
-    /// Returns the true time of the next effect.
+    /// Returns this process, the current event and the true time of the next effect.
     fn reporter(&mut self) -> Reporter {
         let answer = Cell::new(Reporter::default());
         self.cx.detail(&answer);
         Reporter { at: answer.get().at + self.cx.delay(), ..answer.get() }
     }
 
+    /// Notes that the process reaches `point`. Returns true if a fault is certain to kill it there.
     #[inline(always)]
     fn pass(&mut self, point: &str) -> bool {
         self.shared.is_armed.get() && {
-            let by = self.reporter();
-            self.pass_at(by, point)
+            let reporter = self.reporter();
+            self.pass_at(reporter, point)
         }
     }
 
-    fn pass_at(&mut self, by: Reporter, point: &str) -> bool {
+    /// Like `pass`, at the time of `reporter`. If a fault is due, yields to the driver, which
+    /// injects it.
+    fn pass_at(&mut self, reporter: Reporter, point: &str) -> bool {
         let mut recorder = self.shared.recorder.borrow_mut();
-        let Some(kills) = recorder.on_point(by, point) else { return false };
+        let Some(kills) = recorder.on_point(reporter, point) else { return false };
         self.shared.is_armed.set(!recorder.armed.is_empty());
         // The fault comes between the effects so far and the later ones.
         self.cx.spend(MAIN, Span(1));
@@ -436,40 +461,44 @@ impl<M: UserMessage> Host<'_, M> {
         number: u64,
         text: fmt::Arguments<'_>,
     ) {
-        let by = self.reporter();
-        if let Some(entry) = self.shared.recorder.borrow_mut().log(by, kind, &text.to_string()) {
+        let reporter = self.reporter();
+        if let Some(entry) =
+            self.shared.recorder.borrow_mut().log(reporter, kind, &text.to_string())
+        {
             (entry.peer, entry.number) = (peer.map(|peer| peer.machine.0.into()), number);
         }
     }
 
-    /// Calls `report` when the work so far is done, unless the process dies before.
+    /// Calls `report` when the preceding work has finished, unless the process dies first.
     pub(crate) fn report(&mut self, report: impl FnOnce(&mut Recorder, Reporter) + 'static) {
         self.queue_report(Box::new(report));
     }
 
     fn queue_report(&mut self, report: Report) {
         self.act(|host| {
-            let (delay, by) = (host.cx.delay(), host.reporter());
+            let (delay, reporter) = (host.cx.delay(), host.reporter());
             if delay.is_zero() {
-                return host.run_report(report, by);
+                return host.run_report(report, reporter);
             }
             let last = host.state.reports.back().map(|&(lane, delay, ..)| (lane, delay));
             let (mut lane, last_delay) = last.unwrap_or((MAIN, Span::ZERO));
             if delay > last_delay {
-                // A pause delays a busy lane as much as the work that it waits for.
+                // The report waits on a busy lane, so that a pause delays it as much as the work
+                // that precedes it.
                 lane.0 = lane.0.saturating_add(1);
                 host.cx.spend(lane, Span::ZERO);
-                host.cx.post(lane, Wire::Due(by.event));
+                host.cx.post(lane, Wire::Due(reporter.event));
             }
-            host.state.reports.push_back((lane, delay, by.event, report));
+            host.state.reports.push_back((lane, delay, reporter.event, report));
         });
     }
 
-    fn run_report(&mut self, report: Report, by: Reporter) {
+    /// Calls `report` now. Yields to the driver if that ends the run or schedules an action.
+    fn run_report(&mut self, report: Report, reporter: Reporter) {
         let mut recorder = self.shared.recorder.borrow_mut();
         let actions = recorder.agenda.len();
         if !recorder.is_over() {
-            report(&mut recorder, by);
+            report(&mut recorder, reporter);
         }
         if recorder.is_over() || recorder.agenda.len() > actions {
             self.cx.observe(Yield);

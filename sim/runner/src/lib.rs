@@ -1,18 +1,20 @@
 //! Runs any protocol on the simulator, and searches for its failures.
 //!
-//! A run is a pure function of the user's code and a [`ProtocolCase`](case::ProtocolCase). Nothing
-//! here prints or reads a file: `stormglass-harness` has the test API and the command line.
+//! A run is a pure function of the user's code and a [`ProtocolCase`](case::ProtocolCase). This
+//! crate neither prints nor reads files: the test API and the command line are in
+//! `stormglass-harness`.
 //!
-//! - A user writes a [`system`] of processes, which act through their [`host`] and its [`disk`].
-//! - Ready parts: clients and a history that are checked for [`linearizability`], and a
-//!   [`record_log`].
-//! - One [`run`] injects each [`fault`] of a [`case`], and gives an [`outcome`] and a [`trace`].
-//! - [`failure`] shrinks and forks a failed run, selects its causes, and finds hidden randomness.
-//! - Shared with the stream engine: the traits of a [`trial`], [`parallel`] runs, the search for a
+//! - A user describes a [`system`] of processes, which act through their [`host`] and its [`disk`].
+//! - Building blocks: clients and a history that are checked for [`linearizability`], and a
+//!   crash-safe [`record_log`].
+//! - A [`run`] injects each [`fault`] of a [`case`], and produces an [`outcome`] and a [`trace`].
+//! - [`failure`] shrinks and forks a failed run, selects its causes, and detects nondeterminism.
+//! - Shared with the stream engine: the [`trial`] traits, [`parallel`] runs, the search for a
 //!   smaller input ([`shrink`]), the [`likelihood`] of a failure over time, its [`signature`], the
-//!   [`case_header`] of a saved run, the [`verdict`], the [`difference`] of rows, and quiet
-//!   [`panics`].
+//!   [`case_header`] of a saved run, the [`verdict`], the [`difference`] between row sets, and the
+//!   capture of [`panics`].
 
+#![warn(missing_docs)]
 // The lint cannot be allowed for a smaller scope than the crate.
 #![expect(clippy::disallowed_macros, reason = "`panics` keeps a message per thread, and prints")]
 

@@ -1,10 +1,13 @@
-//! Checks a history against a sequential model (Herlihy and Wing, 1990).
+//! Linearizability checker: tests a history against a sequential model (Herlihy and Wing, 1990).
 //!
-//! The search linearizes an operation as late as possible, when a reply demands it (Lowe, Testing
+//! The search linearizes an operation as late as possible, when a reply requires it (Lowe, Testing
 //! for Linearizability, 2017). An operation without a reply may take effect at any later time, or
 //! never. The cost is exponential in the number of open operations that change the state.
 //!
-//! A protocol records its operations in a [`history`], or uses the ready [`clients`].
+//! A protocol records its operations in a [`history`], or uses the ready-made [`clients`].
+//!
+//! An operation is open from its invocation until its reply. The search keeps every order of the
+//! operations so far that explains all replies, and extends these orders at each reply.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Debug;
@@ -14,15 +17,20 @@ pub mod history;
 #[cfg(test)]
 mod tests;
 
-/// The state of an object that executes one call at a time. The optional methods make the search
-/// faster. It relies on them: a wrong one can blame a right system.
+/// Sequential specification of an object: its state, and the effect of one call at a time.
+///
+/// The optional methods speed up the search. The checker trusts them, so a wrong implementation can
+/// make a correct system fail.
 pub trait Model: Clone + Ord + 'static {
+    /// An operation with its arguments.
     type Call: Clone + Debug;
+    /// The result of an operation.
     type Reply: Clone + Debug + PartialEq;
 
     /// Maximum number of steps of the search for one reply.
     const MAX_STEPS: u64 = 100_000;
 
+    /// Executes a call on the state, and returns the correct reply.
     fn apply(&mut self, call: &Self::Call) -> Self::Reply;
 
     /// Whether a call never changes the state.
@@ -30,19 +38,22 @@ pub trait Model: Clone + Ord + 'static {
         false
     }
 
-    /// Calls with different keys do not affect each other, and are checked apart.
+    /// Returns the partition of a call. Calls with different keys must not affect each other, and
+    /// are checked separately.
     fn key(_call: &Self::Call) -> u64 {
         0
     }
 
-    /// Whether `reply` can depend on `call` having taken effect before, also through other calls.
+    /// Whether `reply` can depend on `call` having taken effect earlier, directly or through other
+    /// calls.
     fn can_show(_reply: &Self::Reply, _call: &Self::Call) -> bool {
         true
     }
 
     /// Returns the sequences of `unanswered` calls, as indices, after which `call` may get its
     /// recorded reply. A sequence can be left out if a part of it leads to the same state after
-    /// `call`. With `None` the search tries all. Each step of work counts `steps_left` down.
+    /// `call`. `None` makes the search try all sequences. Decrement `steps_left` for each step of
+    /// work.
     fn prefixes(
         &self,
         _call: &Self::Call,
@@ -57,14 +68,17 @@ pub trait Model: Clone + Ord + 'static {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Register(pub u64);
 
+/// A call to a [`Register`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegisterAccess {
+    /// Reads the value.
     Read,
+    /// Replaces the value.
     Write(u64),
 }
 
 impl Register {
-    /// Makes a read, or a write of the operation's `id`, from a `random` number.
+    /// Generates a read, or a write of the operation's `id`, from a `random` number.
     pub const fn draw(id: u64, random: u64) -> RegisterAccess {
         if random.is_multiple_of(2) { RegisterAccess::Read } else { RegisterAccess::Write(id) }
     }
@@ -89,20 +103,26 @@ impl Model for Register {
     }
 }
 
-/// An operation. Its times only order invocations and replies; at equal times they overlap.
+/// An operation in a history. Its times only order invocations and replies; operations with equal
+/// times overlap.
 #[derive(Clone, Debug)]
 pub struct Invocation<S: Model> {
+    /// The call that the client made.
     pub call: S::Call,
+    /// Logical time of the invocation.
     pub invoked: u64,
+    /// Logical time and value of the reply; `None` if the client never received one.
     pub reply: Option<(u64, S::Reply)>,
 }
 
+/// Result of checking a history whose replies have the type `R`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Linearizability<R> {
+    /// The history is linearizable.
     Holds,
-    /// The reply of the operation at this index is the first that no order explains. These replies
-    /// would have been explained.
-    Broken(usize, Vec<R>),
+    /// The history is not linearizable. Holds the index of the first operation whose reply no order
+    /// explains, and the replies that would have been valid.
+    Violated(usize, Vec<R>),
     /// There are too many orders to try.
     Undecided,
 }
@@ -110,13 +130,17 @@ pub enum Linearizability<R> {
 /// Indices of operations.
 type Operations = BTreeSet<usize>;
 
-/// A linearization so far: the state, the open operations in it, and those without a reply in it.
+/// A partial linearization: the resulting state, the open operations that it includes whose replies
+/// are still to come (`done`), and the operations that it includes which never get a reply
+/// (`used`).
 type Order<S> = (S, Operations, Operations);
 
-/// Of two orders that differ only in operations without a reply, the one with fewer is enough.
+/// A set of partial linearizations. Of two that differ only in their unanswered operations, one
+/// that uses a subset makes the other redundant.
 struct Orders<S>(BTreeMap<(S, Operations), Vec<Operations>>);
 
 impl<S: Model> Orders<S> {
+    /// Adds an order. Returns false if a known one makes it redundant.
     fn insert(&mut self, (state, done, used): Order<S>) -> bool {
         let variants = self.0.entry((state, done)).or_default();
         let is_new = !variants.iter().any(|known| known.is_subset(&used));
@@ -134,6 +158,7 @@ pub fn check<S: Model>(model: &S, history: &[Invocation<S>]) -> Linearizability<
     // Time, whether it is a reply, and operation. At equal times, invocations sort first.
     let mut events = Vec::new();
     for (index, Invocation { call, invoked, reply }) in history.iter().enumerate() {
+        // An unanswered operation matters only if it is a write whose effect some reply can show.
         if reply.is_some()
             || !S::is_read(call) && replies().any(|(_, reply)| S::can_show(reply, call))
         {
@@ -175,6 +200,8 @@ fn extend<S: Model>(
 ) -> Result<VecDeque<Order<S>>, Linearizability<S::Reply>> {
     let (mut visited, mut explained) = (Orders(BTreeMap::new()), Orders(BTreeMap::new()));
     let (mut possible, mut steps_left) = (Vec::new(), S::MAX_STEPS);
+    // Applies an operation, and returns whether its recorded reply fits. Collects the replies that
+    // `wanted` could get, for the report.
     let mut apply = |state: &mut S, index: usize| {
         let reply = state.apply(&history[index].call);
         let fits = history[index].reply.as_ref().is_none_or(|(_, seen)| *seen == reply);
@@ -194,14 +221,15 @@ fn extend<S: Model>(
     let is_read = |index: &usize| S::is_read(&history[*index].call);
     let reads = Vec::from_iter(open.iter().copied().filter(is_read));
     while let Some((mut state, mut done, used)) = orders.pop_front() {
-        // A read that fits now loses nothing by taking effect now.
-        done.extend(reads.iter().filter(|at| apply(&mut state, **at)));
+        // A read that matches the current state can be linearized now without excluding any order.
+        done.extend(reads.iter().filter(|operation| apply(&mut state, **operation)));
         if done.remove(&wanted) {
             explained.insert((state, done, used));
         } else if visited.insert((state.clone(), done.clone(), used.clone())) {
             let is_left = |index: &usize| !done.contains(index) && !used.contains(index);
             let left = Vec::from_iter(open.iter().copied().filter(is_left));
-            let each_write = || left.iter().filter(|index| !is_read(index)).map(|at| vec![*at]);
+            let each_write =
+                || left.iter().filter(|index| !is_read(index)).map(|operation| vec![*operation]);
             for sequence in shortcuts(history, &state, &left, &mut steps_left)
                 .unwrap_or_else(|| each_write().collect())
             {
@@ -211,7 +239,9 @@ fn extend<S: Model>(
                     set.insert(index);
                     apply(&mut state, index)
                 });
-                orders.extend(fits.then_some((state, done, used)));
+                if fits {
+                    orders.push_back((state, done, used));
+                }
                 steps_left = steps_left.saturating_sub(1);
             }
         }
@@ -222,7 +252,7 @@ fn extend<S: Model>(
     for ((state, done), variants) in explained.0 {
         orders.extend(variants.into_iter().map(|used| (state.clone(), done.clone(), used)));
     }
-    if orders.is_empty() { Err(Linearizability::Broken(wanted, possible)) } else { Ok(orders) }
+    if orders.is_empty() { Err(Linearizability::Violated(wanted, possible)) } else { Ok(orders) }
 }
 
 /// Returns the sequences of `left` operations that [`Model::prefixes`] proposes. Each ends with its
@@ -239,7 +269,9 @@ fn shortcuts<S: Model>(
     let mut sequences = Vec::new();
     for last in answered {
         for prefix in state.prefixes(&history[last].call, &calls, steps_left)? {
-            sequences.push(prefix.into_iter().map(|at| unanswered[at]).chain([last]).collect());
+            sequences.push(
+                prefix.into_iter().map(|position| unanswered[position]).chain([last]).collect(),
+            );
         }
     }
     Some(sequences)

@@ -1,4 +1,8 @@
-//! The result of a run. A process is its index in [`ProtocolOutcome::processes`].
+//! The result of a *protocol run*: one simulation of a user's own distributed system, such as a
+//! replicated log, rather than of a streaming job.
+//!
+//! Processes are identified by their index in [`ProtocolOutcome::processes`]. All times are *true
+//! time*: the simulator's global clock, from which the clock of a machine may deviate.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +14,26 @@ use crate::signature::Signature;
 use crate::trace::Journal;
 use crate::verdict::Verdict;
 
+/// The result of one run of a protocol.
 #[derive(Clone, Debug)]
 pub struct ProtocolOutcome {
-    /// The input, with all that was drawn.
+    /// The input, including the settings and faults that were generated from the seed.
     pub case: ProtocolCase,
-    /// The first value of each setting.
+    /// The default of each setting, which is its first choice.
     pub defaults: BTreeMap<String, String>,
+    /// Names of all processes.
     pub processes: Vec<String>,
     /// The first failure, which ends the run.
     pub failure: Option<CheckFailure>,
-    /// One for each fault of the case.
+    /// What each fault of the case did, in the same order.
     pub effects: Vec<FaultEffect>,
+    /// How often each check and situation was exercised.
     pub counts: CheckCounts,
     /// Whether the search for a linearization gave up.
     pub is_undecided: bool,
+    /// True time at which the run ended.
     pub ended: Instant,
+    /// Number of simulator events.
     pub events: u64,
     /// Covers the time and order of all events, and the contents of observations and operations.
     pub digest: Digest,
@@ -34,21 +43,25 @@ pub struct ProtocolOutcome {
 
 impl ProtocolOutcome {
     /// Whether an operation completed, and all checks passed.
-    pub fn holds(&self) -> bool {
-        self.verdict() == Verdict::Holds
+    pub fn has_passed(&self) -> bool {
+        self.verdict() == Verdict::Passed
     }
 
+    /// Returns the verdict. A run without a failure is inconclusive if no operation completed, or
+    /// if the linearizability check gave up.
     pub fn verdict(&self) -> Verdict {
-        let is_in_doubt = self.is_undecided || self.counts.operations == 0;
-        let failures = self.failure.iter().map(|_| Verdict::Broken);
-        Verdict::of(failures.chain(is_in_doubt.then_some(Verdict::CouldNotJudge)))
+        let is_inconclusive = self.is_undecided || self.counts.operations == 0;
+        let failures = self.failure.iter().map(|_| Verdict::Failed);
+        Verdict::of(failures.chain(is_inconclusive.then_some(Verdict::Inconclusive)))
     }
 
+    /// Returns the signature of the failure, or `None` if the run did not fail.
     pub fn signature(&self) -> Option<Signature> {
         self.failure.as_ref().map(CheckFailure::signature)
     }
 }
 
+/// Coverage counters of one run.
 #[derive(Clone, Debug, Default)]
 pub struct CheckCounts {
     /// Number of operations that completed.
@@ -57,59 +70,77 @@ pub struct CheckCounts {
     pub exits: u64,
     /// Number of times that each check was made.
     pub checks: BTreeMap<&'static str, u64>,
-    /// Number of times that each `sometimes` was true, each role taken and each point passed.
+    /// Number of times that each `sometimes` condition was true, a process took each role (such as
+    /// `leader`), and each fault injection point in the code was passed.
     pub sometimes: BTreeMap<&'static str, u64>,
-    /// Number of times that each declared command or fault took effect.
+    /// For each administrative command and fault that the system under test declares, the number
+    /// of times that it took effect.
     pub declared: BTreeMap<String, u64>,
 }
 
+/// What a planned fault did in a run.
 #[derive(Clone, Debug, Default)]
 pub struct FaultEffect {
-    /// `None` if the fault was not injected.
+    /// Time of the injection; `None` if the fault was not injected.
     pub at: Option<Instant>,
+    /// The processes that the fault was applied to.
     pub processes: Vec<usize>,
-    /// False, for example, for a cut that no packet has met.
+    /// Whether the fault changed anything. False, for example, if it cut a network link on which
+    /// no packet was sent.
     pub took_effect: bool,
-    /// Whether writes that were not synced are lost.
+    /// Whether unsynced writes were lost.
     pub loses_data: bool,
-    /// The event whose handler passed the point of the fault.
+    /// A fault can wait until its target reaches a point in the code, such as a send or a sync.
+    /// This is then the number of the simulator event in which the point was reached.
     pub event: Option<u64>,
 }
 
 /// Name of the check that clients complete operations after the faults.
 pub const PROGRESS: &str = "progress";
-/// Name of the check of a history.
+/// Name of the linearizability check.
 pub const LINEARIZABLE: &str = "linearizable";
 
+/// A failed check.
 #[derive(Clone, Debug)]
 pub struct CheckFailure {
+    /// Name of the check, which reports call the invariant.
     pub check: &'static str,
+    /// True time of the failure.
     pub at: Instant,
+    /// The process at which the check failed; `None` for a check of the whole system.
     pub process: Option<usize>,
     /// Number of the simulator's event.
     pub event: u64,
+    /// What went wrong.
     pub evidence: FailureEvidence,
 }
 
+/// The details of a failed check.
 #[derive(Clone, Debug)]
 pub enum FailureEvidence {
-    /// The condition of an `always` at this place in the code is false.
+    /// The condition of an `always` assertion is false.
     False {
+        /// File, line and column of the call.
         location: String,
     },
-    /// A monitor has returned this error.
+    /// A monitor, a user's check that sees the observations of all processes, returned this error.
     Rejected(String),
+    /// A process panicked.
     Panic {
+        /// The panic message.
         message: String,
+        /// File, line and column of the panic.
         location: String,
     },
-    /// A client has completed nothing for this time since the faults ended.
+    /// A client completed no operation for this long after the faults ended.
     Stuck(Span),
-    /// An `eventually` still returns this error, this time after the load has stopped.
+    /// An `eventually` check still returns this error, this long after the load stopped.
     Unsettled(String, Span),
-    /// The run has more events than this.
+    /// The run exceeded this number of events.
     EventLimit(u64),
+    /// A history is not linearizable.
     NotLinearizable {
+        /// The first operation whose reply no order explains.
         operation: ShownOperation,
         /// The replies that would have been right.
         possible: Vec<String>,
@@ -121,13 +152,19 @@ pub enum FailureEvidence {
 /// An operation of a history, as text.
 #[derive(Clone, Debug)]
 pub struct ShownOperation {
+    /// The client that invoked the operation.
     pub process: usize,
+    /// True time of the invocation.
     pub invoked: Instant,
+    /// `Debug` output of the call.
     pub call: String,
+    /// True time and `Debug` output of the reply; `None` if there was none.
     pub reply: Option<(Instant, String)>,
 }
 
 impl CheckFailure {
+    /// Returns the key by which this failure is grouped. Panics are distinguished by their
+    /// location. The signature's `phase` of the run is left empty.
     pub fn signature(&self) -> Signature {
         let component = match &self.evidence {
             FailureEvidence::Panic { location, .. } => location.clone(),

@@ -54,7 +54,10 @@ pub(crate) fn drop_quietly<T>(value: T) {
     KEPT.set(earlier);
 }
 
-/// Calls user code. Returns the message and the location of its panic, if it panics.
+/// Calls user code, and catches its panic without printing it.
+///
+/// # Errors
+/// The message and the location of the panic.
 pub fn catch<T>(call: impl FnOnce() -> T) -> Result<T, (String, String)> {
     let (result, panic) = capture_panics(|| catch_unwind(AssertUnwindSafe(call)));
     result.map_err(|payload| {

@@ -1,6 +1,6 @@
-//! Many runs in parallel, one world per thread, with results in the order of their numbers.
+//! Executes many runs in parallel, one world per thread, and delivers the results in seed order.
 //!
-//! `rayon` cannot hand over results in seed order while later seeds run, and then stop early.
+//! `rayon` cannot deliver results in seed order while later seeds run, and then stop early.
 
 #![expect(clippy::disallowed_methods, reason = "one world a thread; no world knows of another")]
 
@@ -16,6 +16,7 @@ use std::sync::mpsc;
 pub struct Shard {
     /// Shard number, counted from 1.
     pub number: u64,
+    /// Number of shards.
     pub total: u64,
 }
 
@@ -48,12 +49,13 @@ impl std::fmt::Display for Shard {
 /// A callback's decision to continue or stop a campaign.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Next {
+    /// Keep starting runs.
     Continue,
     /// Start no more runs. Runs in progress are still finished and delivered.
     Stop,
 }
 
-/// Returns the first index in `0..count` for which `test` is true, testing `jobs` indices in
+/// Returns the first index in `0..count` for which `predicate` is true, testing `jobs` indices in
 /// parallel.
 ///
 /// The result does not depend on `jobs`: all earlier indices have been tested, and some later ones
@@ -61,13 +63,13 @@ pub enum Next {
 pub(crate) fn find_first(
     count: usize,
     jobs: usize,
-    test: &(dyn Fn(usize) -> bool + Sync),
+    predicate: &(dyn Fn(usize) -> bool + Sync),
 ) -> Option<usize> {
-    let test = |at: u64| Ok::<bool, Infallible>(test(at as usize));
+    let predicate = |index: u64| Ok::<bool, Infallible>(predicate(index as usize));
     let (mut found, mut indices) = (None, 0..count);
-    let Ok(()) = run(&test, jobs, 0..count as u64, &|_| true, |is_match| {
-        let at = indices.next();
-        found = found.or(at.filter(|_| is_match));
+    let Ok(()) = run(&predicate, jobs, 0..count as u64, &|_| true, |is_match| {
+        let index = indices.next();
+        found = found.or(index.filter(|_| is_match));
         if found.is_some() { Next::Stop } else { Next::Continue }
     });
     found

@@ -1,8 +1,8 @@
-//! An append-only file of records with checksums.
+//! A crash-safe, append-only log file with checksummed records.
 //!
-//! A record has three little-endian words before its body: a checksum, the length of the body, and
-//! the length of the file at its last sync. The last word tells a torn end from damage to synced
-//! records (Alagappan et al., Protocol-Aware Recovery for Consensus-Based Storage, 2018).
+//! Each record has a header of three little-endian words: a checksum, the length of the body, and
+//! the length of the file at its last sync. The last word distinguishes a torn tail from corruption
+//! of synced records (Alagappan et al., Protocol-Aware Recovery for Consensus-Based Storage, 2018).
 
 use std::fmt;
 
@@ -13,9 +13,9 @@ use crate::disk::DiskHandle;
 
 const HEADER_BYTES: usize = 24;
 
-/// A log whose synced records survive any power loss. Of the others, a prefix survives.
+/// A log whose synced records survive any power loss. Of the unsynced records, a prefix survives.
 ///
-/// After an error, open it again.
+/// After an error, reopen the log.
 #[derive(Debug)]
 pub struct RecordLog {
     disk: DiskHandle,
@@ -24,11 +24,13 @@ pub struct RecordLog {
     synced: u64,
 }
 
+/// Reason why a log cannot be opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogError {
+    /// A disk operation failed.
     Disk(DiskError),
-    /// The synced record at this offset is damaged. Damage to the records of the last sync looks
-    /// like a torn write, and is not reported.
+    /// The synced record at this offset is corrupt. Corruption of the records of the last sync
+    /// looks like a torn write, and is not reported.
     Corrupt(u64),
 }
 
@@ -42,7 +44,7 @@ impl fmt::Display for LogError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LogError::Disk(error) => error.fmt(f),
-            LogError::Corrupt(offset) => write!(f, "the record at byte {offset} is damaged"),
+            LogError::Corrupt(offset) => write!(f, "the record at byte {offset} is corrupt"),
         }
     }
 }
@@ -65,10 +67,11 @@ fn record_at(bytes: &[u8], offset: usize) -> Option<(&[u8], u64)> {
 }
 
 impl RecordLog {
-    /// Opens or creates a log, cuts off a torn end, and returns the records. They are durable.
+    /// Opens or creates a log, truncates a torn tail, and returns the records, which are then
+    /// durable.
     ///
     /// # Errors
-    /// If the disk fails, or a synced record is damaged.
+    /// If the disk fails, or a synced record is corrupt.
     pub fn open(disk: DiskHandle, file: &str) -> Result<(RecordLog, Vec<Vec<u8>>), LogError> {
         let bytes = match disk.read(file) {
             Err(DiskError::NotFound) => disk.write_at(file, 0, &[]).map(|()| Vec::new()),
@@ -80,8 +83,10 @@ impl RecordLog {
             end += HEADER_BYTES + body.len();
         }
         let len = end as u64;
+        // If a valid record further on says that the file was synced beyond this point, the invalid
+        // record is corrupt. Otherwise it is a torn tail.
         if (end..bytes.len())
-            .any(|at| record_at(&bytes, at).is_some_and(|(_, synced)| synced > len))
+            .any(|offset| record_at(&bytes, offset).is_some_and(|(_, synced)| synced > len))
         {
             return Err(LogError::Corrupt(len));
         }
@@ -95,6 +100,9 @@ impl RecordLog {
     }
 
     /// Appends a record, which is durable after [`RecordLog::sync`].
+    ///
+    /// # Errors
+    /// If the disk fails or is full.
     pub fn append(&mut self, record: &[u8]) -> Result<(), DiskError> {
         let header = [checksum(self.len, self.synced, record), record.len() as u64, self.synced];
         let bytes = [header.map(u64::to_le_bytes).as_flattened(), record].concat();
@@ -103,6 +111,10 @@ impl RecordLog {
         Ok(())
     }
 
+    /// Makes all appended records durable.
+    ///
+    /// # Errors
+    /// If the disk fails.
     pub fn sync(&mut self) -> Result<(), DiskError> {
         self.disk.sync(&self.file).map(|()| self.synced = self.len)
     }

@@ -1,4 +1,8 @@
-//! One run of a protocol: load with faults, then load without faults, then neither.
+//! Drives one run of a protocol through three phases: client load with faults, load without faults,
+//! and finally convergence without load.
+//!
+//! A protocol is a user's own distributed system, described by a `System`. A case holds the seed,
+//! settings and faults of one run.
 
 use std::any::Any;
 use std::cell::RefMut;
@@ -28,15 +32,15 @@ use crate::trace::{EntryKind, JOURNAL_EVENTS, Journal};
 
 /// Time from the exit of a process to its restart.
 const RESTART_DELAY: Span = Span::millis(100);
-/// Number of times that progress is looked at within the patience of a system.
+/// Number of progress checks within the convergence timeout.
 const POLLS: u64 = 200;
 
 /// Variations of a run that are not part of its case.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunMode {
-    /// The events of the journal.
+    /// The range of event numbers to record in the journal.
     pub(crate) traced: Range<u64>,
-    /// From this instant on, the run draws the random numbers of this fork.
+    /// Time at which the run is reseeded, and the fork number to reseed it with.
     pub(crate) branch: Option<(Instant, u64)>,
 }
 
@@ -67,12 +71,13 @@ impl Runner {
     /// Runs a case.
     ///
     /// # Errors
-    /// If the case does not fit the system, or the system uses the API wrongly.
+    /// If the case does not match the system, or the system misuses the API.
     pub fn run(&self, case: &ProtocolCase) -> Result<ProtocolOutcome, String> {
         self.run_as(case, RunMode::default())
     }
 
-    /// Repeats a run with a journal, which is complete before its failure or else from its start.
+    /// Repeats a run and records its journal. For a long run, the journal covers the events before
+    /// the failure, or the first events if there is no failure.
     ///
     /// # Errors
     /// As [`Runner::run`].
@@ -91,13 +96,15 @@ impl Runner {
     }
 }
 
+/// Executes one run: advances the world, and performs the scheduled actions, such as faults,
+/// between its events.
 struct Driver<M: UserMessage> {
     world: World<Hosted<M>, HostWatcher>,
     system: System<M>,
     shared: Rc<Shared>,
     faults: Vec<ProtocolFault>,
     effects: Vec<FaultEffect>,
-    /// The simulator's counters of hits, each with the index of its fault.
+    /// The simulator's hit counters, each with the index of its fault.
     counters: Vec<(usize, ArmedId)>,
     paused_until: Vec<Instant>,
 }
@@ -107,7 +114,9 @@ impl<M: UserMessage> Driver<M> {
         let mut recorder = std::mem::take(&mut system.recorder);
         let is_traced = !mode.traced.is_empty();
         recorder.traced = mode.traced;
-        mode.branch.into_iter().for_each(|(at, fork)| recorder.schedule(at, Action::Reseed(fork)));
+        if let Some((at, fork)) = mode.branch {
+            recorder.schedule(at, Action::Reseed(fork));
+        }
         let shared = Rc::new(Shared { is_traced, recorder: recorder.into(), ..Shared::default() });
         let network = NetworkSpec { copies_pass_cuts: true, ..system.network.clone() };
         let mut world = World::new(system.case.seed, network, HostWatcher);
@@ -131,6 +140,7 @@ impl<M: UserMessage> Driver<M> {
         self.shared.recorder.borrow_mut()
     }
 
+    /// Runs all phases, checks the histories for linearizability, and builds the outcome.
     fn run(mut self) -> Result<ProtocolOutcome, String> {
         if let Err((message, location)) = panics::catch(|| self.run_phases()) {
             let process = self.world.panicked_process().map(|node| node.machine.0.into());
@@ -176,7 +186,7 @@ impl<M: UserMessage> Driver<M> {
         recorder.entries.sort_by_key(|entry| entry.at);
         let causes = self.world.causal_log().cloned().unwrap_or_default();
         panics::capture_panics(|| drop(self.world));
-        recorder.mistake.map_or(Ok(()), Err)?;
+        recorder.error.map_or(Ok(()), Err)?;
         Ok(ProtocolOutcome {
             case: self.system.case,
             defaults: self.system.defaults,
@@ -197,11 +207,12 @@ impl<M: UserMessage> Driver<M> {
         self.recorder().failure.get_or_insert(CheckFailure { check, at, process, event, evidence });
     }
 
-    /// Returns `None` as soon as the run has failed.
+    /// Runs the three phases. Returns `None` as soon as the run has failed.
     fn run_phases(&mut self) -> Option<()> {
         for index in 0..self.faults.len() {
             let fault = &self.faults[index];
-            // These come before the first event.
+            // Triggered faults and network faults at time zero must be active before the first
+            // event.
             match fault.at == Instant::ZERO && (fault.point.is_some() || fault.kind.has_peers()) {
                 true => self.perform(Action::Begin(index)),
                 false => self.recorder().schedule(fault.at, Action::Begin(index)),
@@ -212,18 +223,20 @@ impl<M: UserMessage> Driver<M> {
             fault.at + fault.duration + delay
         });
         self.advance(ends.fold(Instant::ZERO + self.system.duration, Instant::max))?;
+        // Faults that still wait for their point are dropped. Those in progress run to their end.
         self.recorder().armed.clear();
         while let Some(end) = self.next_fault_action() {
             self.advance(end)?;
         }
         self.recorder().faults_ended = Some(self.world.now());
-        let patience = self.system.patience;
+        let convergence_timeout = self.system.convergence_timeout;
+        // Each client must complete one more operation, and then the `eventually` checks must pass.
         if let Some(client) = self.poll(|driver| driver.recorder().awaited_client())? {
-            self.fail(PROGRESS, Some(client), FailureEvidence::Stuck(patience));
+            self.fail(PROGRESS, Some(client), FailureEvidence::Stuck(convergence_timeout));
         }
         if let Some((name, error)) = self.poll(Self::unsettled)? {
             let error = self.recorder().roster.with_names(&error);
-            self.fail(name, None, FailureEvidence::Unsettled(error, patience));
+            self.fail(name, None, FailureEvidence::Unsettled(error, convergence_timeout));
         }
         Some(())
     }
@@ -236,11 +249,11 @@ impl<M: UserMessage> Driver<M> {
             .map(|(&(at, _), _)| at)
     }
 
-    /// Continues until `obstacle` finds none. Returns the one that outlasts the patience.
-    /// The outer `None` means that the run has failed.
+    /// Continues the run until `obstacle` returns `None`, or the convergence timeout expires.
+    /// Returns the obstacle that remains, if any. The outer `None` means that the run has failed.
     fn poll<T>(&mut self, obstacle: impl Fn(&mut Self) -> Option<T>) -> Option<Option<T>> {
         for remaining in (0..POLLS).rev() {
-            self.advance(self.world.now() + self.system.patience.scale(1, POLLS))?;
+            self.advance(self.world.now() + self.system.convergence_timeout.scale(1, POLLS))?;
             match obstacle(self) {
                 Some(_) if remaining > 0 => {}
                 last => return Some(last),
@@ -257,7 +270,7 @@ impl<M: UserMessage> Driver<M> {
                 Some(handler) => live.handlers.push(handler as &dyn Any),
                 None => {
                     let why = self.recorder().last_exits.get(&process).cloned().unwrap_or_default();
-                    return Some(("restart", format!("{node} exits again and again: {why}")));
+                    return Some(("restart", format!("{node} keeps exiting: {why}")));
                 }
             }
         }
@@ -300,7 +313,8 @@ impl<M: UserMessage> Driver<M> {
             }
             Action::End(index) => {
                 let (fault, targets) = (&self.faults[index], &self.effects[index].processes);
-                // A start fails if a power loss has followed the crash. Its end starts the process.
+                // The restart fails if the machine lost power after the crash. The process then
+                // starts when that fault ends.
                 targets
                     .iter()
                     .flat_map(|target| inject::ending(fault, *target))
@@ -321,13 +335,13 @@ impl<M: UserMessage> Driver<M> {
         }
     }
 
-    /// Returns the processes that a fault names now, except protected ones that only a role or
-    /// `all` selects.
+    /// Returns the processes that a fault currently targets. Spared processes, and clients if the
+    /// fault kills, are skipped unless the fault names them or their group explicitly.
     fn targets(&self, fault: &ProtocolFault) -> Vec<usize> {
         let roster = &self.recorder().roster;
         let mut targets = roster.resolve(&fault.target).expect("the names are checked");
-        targets.retain(|at| {
-            let member = &roster.members[*at];
+        targets.retain(|process| {
+            let member = &roster.members[*process];
             fault.kind.reaches_spared()
                 || fault.target.split(',').any(|name| name == member.name || name == member.group)
                 || !(self.system.budget.spared.contains(&member.group)
@@ -336,14 +350,15 @@ impl<M: UserMessage> Driver<M> {
         targets
     }
 
-    /// Removes the targets that are down already, and those that the budget keeps up.
+    /// Removes the targets that are already down, and those whose death would exceed the fault
+    /// budget.
     fn limit_deaths(&self, kind: FaultKind, targets: &mut Vec<usize>) {
         let members = &self.recorder().roster.members;
         let mut down = Vec::from_iter(
             self.world.nodes_down().map(|node| members[usize::from(node.machine.0)].group),
         );
-        targets.retain(|at| {
-            let (node, group) = (address(*at), members[*at].group);
+        targets.retain(|process| {
+            let (node, group) = (address(*process), members[*process].group);
             if !self.world.is_up(node) {
                 return kind != FaultKind::Crash && self.world.is_machine_up(node.machine);
             }
@@ -394,8 +409,10 @@ impl<M: UserMessage> Driver<M> {
     }
 
     fn log_fault(&self, kind: EntryKind, index: usize) {
-        let by =
+        let reporter =
             Reporter { at: self.world.now(), process: self.effects[index].processes[0], event: 0 };
-        self.recorder().log(by, kind, "").into_iter().for_each(|entry| entry.number = index as u64);
+        if let Some(entry) = self.recorder().log(reporter, kind, "") {
+            entry.number = index as u64;
+        }
     }
 }

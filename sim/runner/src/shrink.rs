@@ -1,4 +1,5 @@
-//! Generic search for a smaller input. Tracks the rejected candidates and the best one.
+//! Generic shrinking: searches for a smaller input that reproduces a failure, and caches the
+//! rejected candidates.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +15,7 @@ pub struct ShrinkBudget {
     pub jobs: usize,
 }
 
+/// A progress report during shrinking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShrinkProgress {
     /// Number of candidates run so far.
@@ -26,7 +28,9 @@ pub struct ShrinkProgress {
 
 /// State of the search for the smallest input that reproduces a failure.
 pub struct Search<'a, F: Failure> {
+    /// The failure that candidates must reproduce.
     pub failure: F,
+    /// Limits on the search.
     pub budget: ShrinkBudget,
     /// Smallest input so far. Invariant: it reproduces the failure.
     pub best: F::Input,
@@ -43,6 +47,7 @@ pub struct Search<'a, F: Failure> {
 }
 
 impl<'a, F: Failure> Search<'a, F> {
+    /// Starts a search from `original`, which must reproduce the failure.
     pub fn new(
         failure: F,
         original: F::Input,
@@ -53,6 +58,7 @@ impl<'a, F: Failure> Search<'a, F> {
         Search { failure, budget, best: original, runs, accepted, pass, rejected, progress }
     }
 
+    /// Whether the budget of runs is used up.
     pub fn is_exhausted(&self) -> bool {
         self.runs >= self.budget.runs
     }
@@ -113,7 +119,8 @@ impl<'a, F: Failure> Search<'a, F> {
     }
 }
 
-/// Reduces `items` to a minimal sublist that still fails, by Zeller's delta debugging.
+/// Reduces `items` to a minimal sublist that still fails, by delta debugging (`ddmin` in Zeller and
+/// Hildebrandt, Simplifying and Isolating Failure-Inducing Input, 2002).
 ///
 /// It tests chunks of the list and their complements, with ever smaller chunks, until no single
 /// element can be removed. The result is 1-minimal, but not always the shortest failing sublist.
@@ -131,7 +138,7 @@ pub fn ddmin<T: Clone>(
     while items.len() >= 2 {
         let chunks: Vec<Vec<T>> = split(&items, parts);
         let complement = |removed: usize| -> Vec<T> {
-            let remaining = chunks.iter().enumerate().filter(|(at, _)| *at != removed);
+            let remaining = chunks.iter().enumerate().filter(|(index, _)| *index != removed);
             remaining.flat_map(|(_, chunk)| chunk.clone()).collect()
         };
         let mut lists = chunks.clone();
@@ -140,8 +147,8 @@ pub fn ddmin<T: Clone>(
             lists.extend((0..chunks.len()).map(complement));
         }
         match first_failing(&lists) {
-            Some(at) if at < chunks.len() => (items, parts) = (lists.swap_remove(at), 2),
-            Some(at) => (items, parts) = (lists.swap_remove(at), (parts - 1).max(2)),
+            Some(index) if index < chunks.len() => (items, parts) = (lists.swap_remove(index), 2),
+            Some(index) => (items, parts) = (lists.swap_remove(index), (parts - 1).max(2)),
             None if parts >= items.len() => break,
             None => parts = (2 * parts).min(items.len()),
         }

@@ -1,4 +1,5 @@
-//! The description of a system: processes, settings, faults and checks.
+//! The builder with which a user describes the system under test: processes, settings, faults and
+//! checks.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,16 +30,18 @@ const WALL_CLOCK_START: Span = Span::secs(1_767_225_600);
 
 pub(crate) type Eventually = Box<dyn FnMut(&LiveProcesses) -> Result<(), String>>;
 
-/// A system whose messages have the type `M`. A user's function fills a new one for each run.
+/// A system under test whose messages have the type `M`. The user's function describes a fresh one
+/// for each run.
 pub struct System<M: UserMessage> {
-    /// Length of the phase with load and faults; 10 s by default. Drawn faults scale with it, so it
-    /// should be at least ten times the longest timeout of the protocol.
+    /// Length of the fault phase; 10 s by default. Random faults scale with it, so it should be at
+    /// least ten times the longest timeout of the protocol.
     pub duration: Span,
     /// Time that clients get to complete an operation after the faults, and that
     /// [`System::eventually`] gets after the load; 60 s by default.
-    pub patience: Span,
+    pub convergence_timeout: Span,
     /// A run with more events fails; two million by default.
     pub max_events: u64,
+    /// Limits on the random faults of each seed.
     pub budget: FaultBudget,
     /// The network without faults; by default a message takes 0.2 to 2 ms.
     pub network: NetworkSpec,
@@ -61,10 +64,10 @@ pub struct LiveProcesses<'a> {
 }
 
 impl LiveProcesses<'_> {
-    /// Returns the handlers of one type, in the order of their processes.
+    /// Returns the handlers of one type, in process order.
     ///
     /// # Panics
-    /// If there is none, because a check of nothing would pass.
+    /// If there is none, because the check would pass vacuously.
     #[track_caller]
     pub fn all<H: Any>(&self) -> Vec<&H> {
         let all = Vec::from_iter(self.handlers.iter().filter_map(|handler| handler.downcast_ref()));
@@ -80,7 +83,7 @@ impl<M: UserMessage> System<M> {
         let network = NetworkSpec::uniform(Span::micros(200), Span::millis(2));
         System {
             duration: Span::secs(10),
-            patience: Span::secs(60),
+            convergence_timeout: Span::secs(60),
             max_events: 2_000_000,
             budget,
             network,
@@ -96,12 +99,13 @@ impl<M: UserMessage> System<M> {
         }
     }
 
+    /// Returns the seed of this run.
     pub fn seed(&self) -> u64 {
         self.case.seed
     }
 
-    /// Adds a process on a machine of its own. `start` is called at each start, and only the disk
-    /// must carry state from one to the next.
+    /// Adds a process on its own machine. `start` is called on every start and restart; state must
+    /// survive a restart only through the disk.
     pub fn server<F, H: Started<M, F>>(
         &mut self,
         name: &'static str,
@@ -120,7 +124,8 @@ impl<M: UserMessage> System<M> {
         self.add(name, Some(count), false, Rc::new(move |host| start(host).into_handler()))
     }
 
-    /// Adds a group of processes that never crash. Other faults strike them, too.
+    /// Adds a group of client processes. Random faults never crash them, but can pause them or
+    /// affect their clocks and network.
     pub fn clients<F, H: Started<M, F>>(
         &mut self,
         name: &'static str,
@@ -173,8 +178,11 @@ impl<M: UserMessage> System<M> {
         }
     }
 
-    /// Returns one of `choices`, which the seed draws unless the case names it by its debug text.
-    /// Shrinking tries the first.
+    /// Declares a setting, and returns its value: one of `choices`, picked by the seed unless the
+    /// case fixes it by its `Debug` output. Shrinking prefers the first choice.
+    ///
+    /// # Panics
+    /// If `choices` is empty.
     pub fn setting<T: Clone + Debug>(&mut self, name: &str, choices: &[T]) -> T {
         assert!(!choices.is_empty(), "the setting `{name}` needs a value");
         let texts =
@@ -182,6 +190,8 @@ impl<M: UserMessage> System<M> {
         choices[self.choose(name, &Vec::from_iter(texts))].clone()
     }
 
+    /// Returns the index of a setting's value: the one that the case fixes, or else a random one,
+    /// which is stored in the case.
     fn choose(&mut self, name: &str, choices: &[String]) -> usize {
         self.check_word(name);
         self.defaults.insert(name.to_string(), choices[0].clone());
@@ -200,7 +210,8 @@ impl<M: UserMessage> System<M> {
         })
     }
 
-    /// Returns whether the case switches on a planted bug, which shows that the checks can fail.
+    /// Declares a planted bug, and returns whether the case enables it. Planted bugs show that the
+    /// checks can fail.
     pub fn bug(&mut self, name: &'static str) -> bool {
         self.known_bugs.insert(name);
         self.case.bugs.contains(name)
@@ -214,35 +225,38 @@ impl<M: UserMessage> System<M> {
         }
     }
 
-    /// Fixes the latency and draws no delays and copies, so that each link keeps its order.
+    /// Makes every link deliver in order, by fixing the latency and disabling random reordering and
+    /// duplication.
     pub fn ordered_links(&mut self) {
         let min = self.network.latency.shortest();
         self.network.latency = Latency::Uniform { min, max: min };
         self.budget.without(&[FaultKind::DuplicatePackets, FaultKind::ReorderPackets]);
     }
 
-    /// Declares a role, such as `leader`. Half of the faults aim at the holders of roles.
+    /// Declares a role, such as `leader`. Half of the random faults target the holder of a role.
     pub fn role(&mut self, name: &'static str) {
         self.check_new_target(name);
         self.sometimes(name);
         self.recorder.roster.roles.push((name, Vec::new()));
     }
 
-    /// Declares a point in the code at which faults strike, besides `send`, `write` and `sync`.
+    /// Declares a point in the code at which faults can be injected, in addition to `send`, `write`
+    /// and `sync`.
     pub fn point(&mut self, name: &'static str) {
         self.check_word(name);
         self.sometimes(name);
         self.recorder.roster.points.push(name);
     }
 
-    /// Declares a command of an operator, which is drawn and shrunk like a fault. A campaign in
-    /// which no process receives it is not judged.
+    /// Declares an operator command, which is generated and shrunk like a fault. A campaign in
+    /// which no process receives it is inconclusive.
     pub fn command(&mut self, target: &'static str, command: &'static str) {
         self.check_word(command);
         self.recorder.roster.commands.push((target, command));
     }
 
-    /// Declares a situation that some seed of each campaign must reach, like each role and point.
+    /// Declares a situation that at least one seed of each campaign must reach. Roles and points
+    /// are declared this way implicitly.
     pub fn sometimes(&mut self, name: &'static str) {
         self.recorder.counts.sometimes.insert(name, 0);
     }
@@ -269,7 +283,8 @@ impl<M: UserMessage> System<M> {
         self.eventually.push((name, Box::new(check)));
     }
 
-    /// Returns an empty history, whose operations must be linearizable from the state `model`.
+    /// Returns an empty history, whose operations must be linearizable with `model` as the initial
+    /// state.
     pub fn history<S: Model>(&mut self, model: S) -> History<S> {
         let (history, check) = History::new(model);
         self.recorder.counts.checks.insert(LINEARIZABLE, 0);
@@ -277,11 +292,12 @@ impl<M: UserMessage> System<M> {
         history
     }
 
-    /// Draws what the case has left open, and checks the names in it.
+    /// Generates the settings and faults that the case leaves unspecified, and validates the names
+    /// in it.
     pub(crate) fn complete_case(&mut self) -> Result<(), String> {
         let stops_early =
             !self.eventually.is_empty() && self.setting("load-stops-early", &[false, false, true]);
-        self.recorder.mistake.take().map_or(Ok(()), Err)?;
+        self.recorder.error.take().map_or(Ok(()), Err)?;
         if self.processes.is_empty() {
             return Err("the system has no process; call `system.server`".to_string());
         }
@@ -301,6 +317,7 @@ impl<M: UserMessage> System<M> {
                 crate::fault::plan::draw(self.case.seed, roster, &self.budget, self.duration);
             [std::mem::take(&mut self.faults), drawn].concat()
         });
+        // If the load stops early, it stops in the middle of the last fault.
         let middles = faults.iter().map(|fault| fault.at + fault.duration.scale(1, 2));
         self.recorder.load_stops = middles.max().filter(|_| stops_early);
         faults.iter().try_for_each(|fault| {

@@ -1,4 +1,4 @@
-//! The verdict of any command. Checks collect findings, and [`decide`] weighs them once.
+//! The verdict of any command. Checks collect findings, and [`decide`] picks the worst.
 
 use stormglass_sim::units::{Names, Share};
 
@@ -6,21 +6,22 @@ use stormglass_sim::units::{Names, Share};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Names)]
 #[names(what = "a verdict", plural = "verdicts")]
 pub enum Verdict {
-    /// No check has found a violation or a doubt.
+    /// No check has found a violation, and the checks are conclusive.
     #[default]
-    Holds,
-    /// No check has found a violation, but there is a reason for doubt.
-    CouldNotJudge,
-    /// The engine works as specified, and its design harms this job.
+    Passed,
+    /// No check has found a violation, but the checks are not conclusive.
+    Inconclusive,
+    /// The engine works as specified, but its semantics give this job wrong results.
     Hazard,
-    /// An invariant is broken, or a threshold is missed.
-    Broken,
+    /// An invariant is violated, or a threshold is missed.
+    Failed,
 }
 
-/// Returns the first of the worst findings, or the `claim` that holds if none speaks against it.
-/// A finding is a reason, with the verdict that it would give alone.
+/// Returns the worst finding with its verdict, preferring the first among equals. If no finding is
+/// worse than "passed", returns `claim`. Each finding is a reason, paired with the verdict that it
+/// would give alone.
 pub fn decide<T>(claim: T, findings: impl IntoIterator<Item = (Verdict, T)>) -> (Verdict, T) {
-    let mut decision = (Verdict::Holds, claim);
+    let mut decision = (Verdict::Passed, claim);
     for (verdict, reason) in findings {
         if verdict > decision.0 {
             decision = (verdict, reason);
@@ -35,18 +36,15 @@ impl Verdict {
         decide((), findings.into_iter().map(|verdict| (verdict, ()))).0
     }
 
-    /// Weighs the runs that are not judged: they count only beyond their allowed share.
-    pub fn of_unjudged(unjudged: u64, runs: u64, allowed: Share) -> Verdict {
-        let are_too_many = unjudged * 1_000_000 > runs * u64::from(allowed.0);
-        if runs == 0 || are_too_many { Verdict::CouldNotJudge } else { Verdict::Holds }
+    /// Returns the verdict on a set of runs without failures: inconclusive if there are none, or if
+    /// more than the `allowed` share of them is inconclusive.
+    pub fn of_inconclusive(inconclusive: u64, runs: u64, allowed: Share) -> Verdict {
+        let are_too_many = inconclusive * 1_000_000 > runs * u64::from(allowed.0);
+        if runs == 0 || are_too_many { Verdict::Inconclusive } else { Verdict::Passed }
     }
 
+    /// Whether the verdict is "failed" or "hazard".
     pub fn is_failure(self) -> bool {
         self >= Verdict::Hazard
-    }
-
-    /// Returns the word for people. Files have the [`name`](Self::name).
-    pub fn label(self) -> &'static str {
-        if self == Verdict::CouldNotJudge { "not judged" } else { self.name() }
     }
 }

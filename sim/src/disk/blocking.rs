@@ -1,4 +1,5 @@
-//! The blocking API, for a handler's context and for a disk that it has lent.
+//! The blocking disk API, implemented for a handler's context and for a disk that the context has
+//! lent out.
 
 use super::files::Action;
 use super::{Disk, ProcessId};
@@ -6,10 +7,10 @@ use crate::node::{BlockingDisk, DiskError, DiskOp, LentDisk};
 use crate::payload::Payload;
 use crate::time::{Instant, Span};
 
-/// A handler's way to its machine's disk.
+/// A handler's access to its machine's disk.
 pub(crate) trait DiskAccess {
-    /// Calls `operation` with the current time and the departure time, and delays the later effects
-    /// until the instant that it returns.
+    /// Calls `operation` with the current time and the time at which the handler's next effect is
+    /// issued, and delays the later effects until the instant that it returns.
     fn wait_for<T>(
         &mut self,
         operation: impl FnOnce(&mut Disk, Instant, Instant, ProcessId) -> (T, Instant),
@@ -29,10 +30,12 @@ pub(crate) trait DiskAccess {
     }
 }
 
+/// A disk that is moved out of its machine for a handler, for code that cannot borrow the context.
 pub(crate) struct DiskLoan {
     pub(crate) disk: Disk,
     pub(crate) owner: ProcessId,
     pub(crate) now: Instant,
+    /// Time at which the last blocking operation completes, and later effects are issued.
     pub(crate) effect_time: Instant,
 }
 

@@ -1,4 +1,8 @@
 //! Contents of one file, both in the page cache and on the device.
+//!
+//! The contents on the device are called durable: a sync makes the cached contents durable, and a
+//! power loss may destroy the rest. A payload's logical size, which counts for time and space, can
+//! exceed the bytes that it really holds.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -258,7 +262,9 @@ impl Content {
                     }
                 }
                 let tail_len = paged.len as usize % PAGE;
-                if let Some(last) = paged.pages.last_mut().filter(|_| tail_len > 0) {
+                if let Some(last) = paged.pages.last_mut()
+                    && tail_len > 0
+                {
                     Arc::make_mut(last)[tail_len..].fill(0);
                 }
             }
@@ -279,6 +285,7 @@ impl Content {
         self.paged().set_len(len);
     }
 
+    /// Returns the contents as pages, converting a log first if necessary.
     fn paged(&mut self) -> &mut Paged {
         if let Content::Log { .. } = self {
             let (cached, durable) = (self.read(), self.durable());
@@ -311,6 +318,7 @@ impl Content {
         }
         let (new, old) = (self.read(), self.durable());
         let loss = SectorLoss::new(mode, draws, new.bytes(), old.bytes());
+        // Start from the old contents, and copy in each changed sector that survives.
         let mut remaining = old.bytes().to_vec();
         remaining.resize(loss.len, 0);
         let (mut lost, mut all_survived) = (0, loss.len == new.bytes().len());
@@ -355,6 +363,8 @@ struct SectorLoss {
 }
 
 impl SectorLoss {
+    /// Finds the changed sectors, and draws the point of a tear and the length that the file is
+    /// left with.
     fn new(mode: PowerLoss, draws: FileDraws, new: &[u8], old: &[u8]) -> Self {
         let sectors = (0..new.len()).step_by(SECTOR).map(|at| at..new.len().min(at + SECTOR));
         let changed: Vec<_> =
@@ -403,7 +413,8 @@ impl SectorLoss {
     }
 }
 
-/// Aspects of the draws of a power loss. Sectors and bytes add their offset.
+/// Keys that keep the random choices of a power loss independent of each other. Choices for a
+/// sector or a byte add its offset to the key.
 const LENGTH: u64 = 1;
 const TORN: u64 = 2;
 const SECTORS: u64 = 1 << 32;
@@ -427,13 +438,14 @@ pub(crate) fn claim_survived(remaining: &[u8], claimed: &[u8], new: &[u8]) -> bo
 /// Overwrites bytes of `chunks` at `offset` without extending them. Returns whether any byte
 /// changed.
 fn splice(chunks: &mut [Payload], offset: u64, data: &[u8]) -> bool {
-    let (mut at, mut changed) = (0, false);
+    let (mut chunk_start, mut changed) = (0, false);
     for chunk in chunks {
         let len = chunk.bytes().len() as u64;
-        let (from, to) = (offset.max(at), (offset + data.len() as u64).min(at + len));
+        let (from, to) =
+            (offset.max(chunk_start), (offset + data.len() as u64).min(chunk_start + len));
         if from < to {
             let new = &data[(from - offset) as usize..(to - offset) as usize];
-            let range = (from - at) as usize..(to - at) as usize;
+            let range = (from - chunk_start) as usize..(to - chunk_start) as usize;
             if chunk.bytes()[range.clone()] != *new {
                 let mut bytes = chunk.bytes().to_vec();
                 bytes[range].copy_from_slice(new);
@@ -441,7 +453,7 @@ fn splice(chunks: &mut [Payload], offset: u64, data: &[u8]) -> bool {
                 changed = true;
             }
         }
-        at += len;
+        chunk_start += len;
     }
     changed
 }

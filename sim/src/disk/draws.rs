@@ -1,4 +1,4 @@
-//! Random draws that belong to one file.
+//! Per-file random numbers, which decide the effects of disk faults.
 
 use crate::draw::rng::Draws;
 use crate::hash::Mixer;

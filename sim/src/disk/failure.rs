@@ -1,4 +1,7 @@
 //! Effects of injected failures on disk operations.
+//!
+//! A failure is armed first, and then matches later operations by their kind and by a prefix of the
+//! file name.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -26,7 +29,7 @@ struct Location {
     offset: u64,
 }
 
-/// Aspects of the draws of a failure.
+/// Keys that keep the random choices of a failure independent of each other.
 const BIT: u64 = 1;
 const FILE: u64 = 2;
 const TARGET_SECTOR: u64 = 3;
@@ -182,6 +185,7 @@ impl Files {
             return Some(Location { inode, offset });
         }
         let drawn = failure.draws.below(TARGET_SECTOR, sectors);
+        // In the same file, step over the sector that was meant.
         let skip = u64::from(&**name == file && drawn >= offset / sector);
         Some(Location { inode, offset: (drawn + skip) * sector })
     }
@@ -223,6 +227,7 @@ impl Files {
         if old == data.bytes() && !hit_target {
             return None;
         }
+        // The write succeeds, but stores the bytes that were there before.
         let mut stale = old;
         stale.resize(len as usize, 0);
         let left = Payload::with_size(stale, data.size());

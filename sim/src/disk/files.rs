@@ -1,13 +1,19 @@
 //! The file system of one disk: cached and durable contents and directory entries.
+//!
+//! A change is visible at once, but survives a power loss for certain only after a sync: of the
+//! file for its contents, and of the directory for its name. A lying sync reports success without
+//! making anything durable.
+//!
+//! When a fault destroys data that was reported as durable, a *data loss* is recorded.
 
 use alloc::vec::Vec;
 
 use crate::disk::content::{Content, claim_survived};
-use crate::disk::damage::DamageLog;
+use crate::disk::data_loss::DataLossLog;
 use crate::disk::draws::FileDraws;
 use crate::disk::failure::MatchedFailure;
 use crate::draw::rng::Draws;
-use crate::fault::{Damage, DamageKind, PowerLoss};
+use crate::fault::{DataLoss, DataLossKind, PowerLoss};
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
 use crate::payload::Payload;
 use crate::sorted::SortedMap;
@@ -28,7 +34,7 @@ pub(crate) enum Action {
         file: FileName,
         len: u64,
     },
-    /// A blocking read of `bytes` bytes, or of the file's length if `bytes` is zero.
+    /// A blocking read of `bytes` bytes. With zero bytes, it is a query for the file's length.
     ReadAt {
         file: FileName,
         offset: u64,
@@ -120,7 +126,7 @@ pub(crate) struct Files {
     used: u64,
     /// Number of operations that may have changed a file or a name.
     edits: u64,
-    damage_log: DamageLog,
+    loss_log: DataLossLog,
 }
 
 impl Files {
@@ -162,7 +168,7 @@ impl Files {
         at: Instant,
     ) -> (DiskResult, bool) {
         self.edits += u64::from(failure.is_some() || !action.is_read_only());
-        match failure.and_then(|strike| self.perform_faulty(action, strike, capacity, at)) {
+        match failure.and_then(|failure| self.perform_faulty(action, failure, capacity, at)) {
             Some(outcome) => (outcome, true),
             None => (self.apply(action, capacity, at), false),
         }
@@ -176,16 +182,17 @@ impl Files {
                 let size = self.content(file).map_or(0, Content::size);
                 self.ensure_space(end.saturating_sub(size), capacity)?;
                 let inode = self.edit_file(file, |c| c.write_at(*offset, data.bytes()));
-                self.damage_log.on_write(inode, *offset, end);
+                self.loss_log.on_write(inode, *offset, end);
                 Ok(DiskReply::Done)
             }
             Action::SetLen { file, len } => {
                 let size = self.content(file).map_or(0, Content::size);
                 self.ensure_space(len.saturating_sub(size), capacity)?;
                 let inode = self.edit_file(file, |c| c.set_len(*len));
-                self.damage_log.on_write(inode, *len, u64::MAX);
+                self.loss_log.on_write(inode, *len, u64::MAX);
                 Ok(DiskReply::Done)
             }
+            // The caller copies the bytes itself. This action only exists for faults to match.
             Action::ReadAt { .. } => Ok(DiskReply::Done),
         }
     }
@@ -204,7 +211,7 @@ impl Files {
                 let size = self.content(file).map_or(0, Content::size);
                 self.ensure_space(data.size().saturating_sub(size), capacity)?;
                 let inode = self.edit_file(file, |c| c.write(data.clone()));
-                self.damage_log.on_write(inode, 0, u64::MAX);
+                self.loss_log.on_write(inode, 0, u64::MAX);
             }
             DiskOp::Append { file, data } => {
                 self.ensure_space(data.size(), capacity)?;
@@ -214,8 +221,8 @@ impl Files {
             DiskOp::Sync { file } => {
                 let inode = *self.names.get(file).ok_or(DiskError::NotFound)?;
                 self.edit_inode(inode).content.sync();
-                if !self.damage_log.on_sync(inode) {
-                    self.damage_log.record_damage(inode, file, DamageKind::NeverWritten, at);
+                if !self.loss_log.on_sync(inode) {
+                    self.loss_log.record_data_loss(inode, file, DataLossKind::NeverWritten, at);
                 }
             }
             DiskOp::Rename { from, to } => {
@@ -224,7 +231,7 @@ impl Files {
                 if let Some(replaced) = self.names.insert(to.clone(), inode) {
                     self.edit_inode(replaced).links -= 1;
                 }
-                self.damage_log.on_rename(inode, to);
+                self.loss_log.on_rename(inode, to);
                 let change = DirChange::Rename { from: from.clone(), to: to.clone(), inode };
                 self.changes.push((change, false));
             }
@@ -264,12 +271,12 @@ impl Files {
         inode
     }
 
-    /// Flips a bit of one of the files whose names start with `prefix`. Returns whether a bit
-    /// flipped.
-    pub(crate) fn rot(&mut self, prefix: &str, file: u64, bit: u64, at: Instant) -> bool {
+    /// Flips a bit of one of the files whose names start with `prefix`. `selector`, modulo the
+    /// number of those files, chooses the file. Returns whether a bit flipped.
+    pub(crate) fn rot(&mut self, prefix: &str, selector: u64, bit: u64, at: Instant) -> bool {
         let names: Vec<FileName> =
             self.with_prefix(prefix).map(|(name, ..)| name.clone()).collect();
-        let Some(number) = file.checked_rem(names.len() as u64) else { return false };
+        let Some(number) = selector.checked_rem(names.len() as u64) else { return false };
         self.rot_file(&names[number as usize], bit, at)
     }
 
@@ -280,7 +287,7 @@ impl Files {
         let content = &mut self.edit_inode(inode).content;
         let Some(durable) = content.rot(bit) else { return false };
         if durable {
-            self.record_damage(inode, DamageKind::Rotted, at);
+            self.record_data_loss(inode, DataLossKind::Rotted, at);
         }
         true
     }
@@ -296,26 +303,26 @@ impl Files {
         let content = &mut self.edit_inode(inode).content;
         let changed = content.overwrite_durable(offset, data);
         if changed {
-            self.record_damage(inode, DamageKind::Overwritten, at);
+            self.record_data_loss(inode, DataLossKind::Overwritten, at);
         }
         changed
     }
 
-    /// Records damage to durable contents, provided that the file has a durable name.
-    fn record_damage(&mut self, inode: u32, kind: DamageKind, at: Instant) {
+    /// Records a loss of durable contents, provided that the file has a durable name.
+    fn record_data_loss(&mut self, inode: u32, kind: DataLossKind, at: Instant) {
         let has_name = |(name, other): (&FileName, &u32)| (*other == inode).then(|| name.clone());
         if self.durable_names.values().any(|other| *other == inode)
             && let Some(name) =
                 self.names.iter().chain(self.durable_names.iter()).find_map(has_name)
         {
-            self.damage_log.record_damage(inode, &name, kind, at);
+            self.loss_log.record_data_loss(inode, &name, kind, at);
         }
     }
 
     /// Records that an acknowledged write did not reach a byte range.
     pub(crate) fn record_lost_write(&mut self, file: &str, from: u64, to: u64) {
         let inode = *self.names.get(file).expect("it was just written");
-        self.damage_log.record_lost_write(inode, from, to);
+        self.loss_log.record_lost_write(inode, from, to);
     }
 
     /// Records a lying sync of a file. Returns false if there is nothing to lie about.
@@ -325,7 +332,7 @@ impl Files {
         let lies = content.differs_from_durable();
         if lies {
             let content = content.clone();
-            self.damage_log.record_false_sync(inode, content);
+            self.loss_log.record_false_sync(inode, content);
         }
         lies
     }
@@ -365,29 +372,30 @@ impl Files {
         let mut offsets = 0..after.bytes().len();
         if let Some(first) = offsets.find(differs) {
             let last = offsets.rfind(differs).unwrap_or(first);
-            self.damage_log.record_lost_write(inode, first as u64, last as u64 + 1);
+            self.loss_log.record_lost_write(inode, first as u64, last as u64 + 1);
         }
         true
     }
 
-    /// Returns an empty file system that keeps the damage records and adds the wiped files to them.
+    /// Returns an empty file system that keeps the data loss records and adds the wiped files to
+    /// them.
     pub(crate) fn wiped(&self, at: Instant) -> Files {
-        let mut damage_log = self.damage_log.damage_only();
+        let mut loss_log = self.loss_log.losses_only();
         for (name, &inode) in self.durable_names.iter() {
             if self.inode(inode).durable_len() > 0 {
-                damage_log.record_damage(inode, name, DamageKind::Wiped, at);
+                loss_log.record_data_loss(inode, name, DataLossKind::Wiped, at);
             }
         }
-        // Inode numbers are never reused, because damage records refer to them.
-        Files { damage_log, next_inode: self.next_inode, edits: self.edits + 1, ..Files::default() }
+        // Inode numbers are never reused, because data loss records refer to them.
+        Files { loss_log, next_inode: self.next_inode, edits: self.edits + 1, ..Files::default() }
     }
 
-    pub(crate) fn forget_damage(&mut self) {
-        self.damage_log = Default::default();
+    pub(crate) fn forget_data_losses(&mut self) {
+        self.loss_log = Default::default();
     }
 
-    pub(crate) fn damage(&self) -> Vec<Damage> {
-        self.damage_log.damage()
+    pub(crate) fn data_losses(&self) -> Vec<DataLoss> {
+        self.loss_log.data_losses()
     }
 
     /// Checks that `more` bytes fit. Before a file system reports that it is full, it commits its
@@ -464,8 +472,8 @@ impl Files {
         });
     }
 
-    /// Applies a power loss. `mode` and `draws` decide which unsynced sectors and directory changes
-    /// survive.
+    /// Applies a power loss. `mode` and the random source `draws` decide which unsynced sectors and
+    /// directory changes survive.
     pub(crate) fn lose_power(&mut self, mode: PowerLoss, draws: Draws, at: Instant) -> Losses {
         self.edits += 1;
         let changes = core::mem::take(&mut self.changes);
@@ -474,7 +482,7 @@ impl Files {
         let mut losses = Losses { had_unsynced, ..Losses::default() };
         let (file_draws, dir_draws) =
             (self.dirty_file_draws(draws, at), FileDraws::new(draws, at, ""));
-        let claims = self.damage_log.on_power_loss();
+        let lying_syncs = self.loss_log.on_power_loss();
         self.lose_names(changes, mode, dir_draws, &mut losses, at);
         self.names = self.durable_names.clone();
         for (inode, Inode { content, links, edits }) in self.inodes.iter_mut() {
@@ -482,36 +490,44 @@ impl Files {
             if content.is_clean() {
                 continue;
             }
-            let claim = claims.iter().find(|(synced, _)| *synced == *inode);
-            let key = file_draws.get(inode).copied().unwrap_or(dir_draws);
-            let before = claim.map(|_| content.read());
-            losses.bytes += content.lose_power(mode, key);
-            if let (Some((_, claimed)), Some(new)) = (claim, before)
-                && !claim_survived(content.read().bytes(), claimed.read().bytes(), new.bytes())
+            // If a lying sync reported this file as durable, keep what it reported and what the
+            // file holds now. A data loss is recorded unless one of the two survives.
+            let lying_sync = lying_syncs.iter().find(|(synced, _)| *synced == *inode);
+            let cached = lying_sync.map(|_| content.read());
+            let content_draws = file_draws.get(inode).copied().unwrap_or(dir_draws);
+            losses.bytes += content.lose_power(mode, content_draws);
+            if let (Some((_, claimed)), Some(cached)) = (lying_sync, cached)
+                && !claim_survived(content.read().bytes(), claimed.read().bytes(), cached.bytes())
                 && let Some((name, _)) = self.names.iter().find(|(_, other)| *other == inode)
             {
-                self.damage_log.record_damage(*inode, name, DamageKind::NeverSynced, at);
+                self.loss_log.record_data_loss(*inode, name, DataLossKind::NeverSynced, at);
             }
         }
+        // Recount the links, which were reset above, from the names that survived.
         for inode in self.names.values() {
-            self.inodes.get_mut(inode).into_iter().for_each(|inode| inode.links += 1);
+            if let Some(inode) = self.inodes.get_mut(inode) {
+                inode.links += 1;
+            }
         }
         self.used = self.inodes.values().map(|inode| inode.content.size()).sum();
         self.free_orphans();
         losses
     }
 
-    /// Returns the draws for each unsynced file, keyed by its name and indexed by inode.
+    /// Maps the inode of each file with unsynced contents to its own random source, which is
+    /// derived from the file's name and the time.
     fn dirty_file_draws(&self, draws: Draws, at: Instant) -> SortedMap<u32, FileDraws> {
-        let mut keys = SortedMap::new();
+        let mut by_inode = SortedMap::new();
         for (name, inode) in self.durable_names.iter().chain(self.names.iter()) {
             if !self.inode(*inode).is_clean() {
-                keys.insert(*inode, FileDraws::new(draws, at, name));
+                by_inode.insert(*inode, FileDraws::new(draws, at, name));
             }
         }
-        keys
+        by_inode
     }
 
+    /// Decides which unsynced directory changes survive a power loss. Records a data loss for a new
+    /// name that a lying sync had reported as durable.
     fn lose_names(
         &mut self,
         changes: Vec<(DirChange, bool)>,
@@ -520,11 +536,12 @@ impl Files {
         losses: &mut Losses,
         at: Instant,
     ) {
+        // In a torn power loss, a random number of the oldest changes survive.
         let survivors = match mode {
             PowerLoss::Torn => draws.below(0, changes.len() as u64 + 1),
             _ => 0,
         };
-        for (n, (change, claimed)) in changes.into_iter().enumerate() {
+        for (n, (change, was_reported_durable)) in changes.into_iter().enumerate() {
             let survives = match mode {
                 PowerLoss::Nothing => false,
                 PowerLoss::Everything => true,
@@ -538,9 +555,9 @@ impl Files {
             losses.names += 1;
             if let DirChange::Create { name, inode } | DirChange::Rename { to: name, inode, .. } =
                 change
-                && claimed
+                && was_reported_durable
             {
-                self.damage_log.record_damage(inode, &name, DamageKind::NeverSynced, at);
+                self.loss_log.record_data_loss(inode, &name, DataLossKind::NeverSynced, at);
             }
         }
     }

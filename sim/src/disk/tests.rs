@@ -140,8 +140,8 @@ impl Model {
             }
             let Some(left) = remaining else { continue };
             prop_assert_eq!(files.durable(&name(file)), Some(left.clone()));
-            if let Some(&inode) =
-                self.durable.get(&file).filter(|_| !self.unsynced_names.contains(&file))
+            if let Some(&inode) = self.durable.get(&file)
+                && !self.unsynced_names.contains(&file)
             {
                 let (new, old) = &self.inodes[inode];
                 check_sectors(left.bytes(), new, old)?;

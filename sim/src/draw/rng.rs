@@ -24,8 +24,8 @@ pub(crate) enum Purpose {
     Link = 2,
     /// Survival of unsynced data and other disk faults; the owner is a machine.
     Disk = 3,
-    /// Whether a rare event happens; the owner is the fingerprint of its name.
-    RareEvent = 5,
+    /// Whether a buggify point fires; the owner is the fingerprint of its name.
+    BuggifyPoint = 5,
 }
 
 /// Root from which all random streams of a run are derived.
@@ -71,7 +71,9 @@ pub(crate) struct Draws {
     salt: u64,
 }
 
+/// The increment of SplitMix64, whose finaliser `Draws::word` adapts.
 const GAMMA: u64 = 0x9e37_79b9_7f4a_7c15;
+/// An odd multiplier that spreads the `aspect` of a draw over all bits.
 const ASPECT: u64 = 0xd6e8_feb8_6659_fd93;
 
 impl Draws {

@@ -26,6 +26,7 @@ pub enum Links {
 }
 
 impl Links {
+    /// Returns the single directed link from one machine to another.
     pub fn one(from: MachineId, to: MachineId) -> Links {
         Links::Pairs(Vec::from([(from, to)]))
     }
@@ -169,10 +170,12 @@ impl Impairment {
 pub enum Party {
     /// All processes of a machine.
     Machine(MachineId),
+    /// One process.
     Node(NodeId),
 }
 
 impl Party {
+    /// Whether a process belongs to this party.
     pub fn contains(self, node: NodeId) -> bool {
         match self {
             Party::Machine(machine) => node.machine == machine,
@@ -188,7 +191,8 @@ pub enum Break {
     /// Both ends see a reset after the link's minimum latency. Data in flight is lost.
     Reset,
     /// The first party sees a reset immediately and forgets the connection; the other party notices
-    /// when it writes. Data that the first party had already sent still arrives.
+    /// when it writes, as with a half-open TCP connection (RFC 9293, 3.5.1). Data that the first
+    /// party had already sent still arrives.
     HalfOpen,
     /// Both directions drop everything without notice. An end with unacknowledged data times out;
     /// an idle end does so only if keep-alives are on.

@@ -32,7 +32,8 @@ pub fn symmetric(one: &[MachineId], other: &[MachineId]) -> Links {
     Links::Pairs(pairs)
 }
 
-/// Cuts one machine off from all others, in both directions.
+/// Cuts one machine off from all others, in both directions. As `partition-random-node` in
+/// `jepsen.nemesis`, for a given machine.
 pub fn isolate(machine: MachineId, all: &[MachineId]) -> Links {
     symmetric(&[machine], all)
 }
@@ -44,7 +45,7 @@ pub fn minority(all: &[MachineId]) -> Links {
 }
 
 /// Builds a partial partition: two groups that cannot reach each other, but can both reach
-/// `bridge`. The bridge may be listed in either group.
+/// `bridge`. The bridge may be listed in either group. As `bridge` in `jepsen.nemesis`.
 pub fn bridge(one: &[MachineId], bridge: MachineId, other: &[MachineId]) -> Links {
     let Links::Pairs(mut pairs) = symmetric(one, other) else { unreachable!("it lists pairs") };
     pairs.retain(|(from, to)| *from != bridge && *to != bridge);
@@ -53,7 +54,8 @@ pub fn bridge(one: &[MachineId], bridge: MachineId, other: &[MachineId]) -> Link
 
 /// Lets each machine receive from a different majority: itself and its neighbours, with the list
 /// taken as a ring. If the majority is odd, connectivity is symmetric; if it is even, each machine
-/// also receives from one more successor. Cuts nothing for fewer than three machines.
+/// also receives from one more successor. Cuts nothing for fewer than three machines. Modelled on
+/// `majorities-ring` in `jepsen.nemesis`.
 pub fn majorities_ring(all: &[MachineId]) -> Links {
     let (count, majority) = (all.len(), all.len() / 2 + 1);
     let mut pairs = Pairs::new();

@@ -1,5 +1,9 @@
 //! The clocks of a machine. The monotonic clock runs at its own rate, which a fault can change
 //! temporarily. The wall clock follows it and can be stepped, smeared, strobed and frozen.
+//!
+//! *True time* is the simulation's global time. A *drift* is a temporary change of rate. A *step*
+//! moves the wall clock at once, a *smear* moves it gradually, and a *strobe* makes it jump back
+//! and forth.
 
 use alloc::vec::Vec;
 
@@ -217,7 +221,7 @@ impl Clock {
 
     /// Moves the wall clock by `amount` nanoseconds, evenly over `duration`.
     pub(crate) fn smear_wall(&mut self, now: Instant, amount: i128, duration: Span) {
-        assert!(!duration.is_zero(), "what moves evenly takes time");
+        assert!(!duration.is_zero(), "a smear needs a positive duration");
         self.fold_expired(now);
         self.shifts.push(Shift { start: now, duration, amount, period: None });
     }
@@ -225,7 +229,7 @@ impl Clock {
     /// Steps the wall clock forward by `amount` nanoseconds now, and then back and forward in turn
     /// after each `period`, for `duration`.
     pub(crate) fn strobe_wall(&mut self, now: Instant, amount: i128, period: Span, duration: Span) {
-        assert!(!period.is_zero(), "it stands somewhere for some time");
+        assert!(!period.is_zero(), "a strobe needs a positive period");
         self.fold_expired(now);
         self.shifts.push(Shift { start: now, duration, amount, period: Some(period) });
     }

@@ -1,4 +1,7 @@
 //! Memory accounting of a process: reservations, limits and injected allocation failures.
+//!
+//! A *site* is a place in the code that allocates memory, and a *part* is the piece of the process
+//! that it is for, such as a task or a connection.
 
 use alloc::vec::Vec;
 
@@ -76,13 +79,13 @@ impl Memory {
             return ReserveResult::Granted;
         }
         if bytes > previous
-            && let Some(at) = self.refusals.iter().position(|refusal| refusal.site == site)
+            && let Some(index) = self.refusals.iter().position(|refusal| refusal.site == site)
         {
-            let Refusal { remaining: left, id, .. } = &mut self.refusals[at];
+            let Refusal { remaining: left, id, .. } = &mut self.refusals[index];
             let id = *id;
             *left -= 1;
             if *left == 0 {
-                self.refusals.remove(at);
+                self.refusals.remove(index);
             }
             return ReserveResult::Refused(id);
         }

@@ -14,8 +14,9 @@ pub struct MachineSpec {
     pub zone: u16,
     /// The failure domain above machines. Rack numbers are unique across zones.
     pub rack: u16,
+    /// The machine's disk.
     pub disk: DiskSpec,
-    /// Bandwidth of the network card in each direction, in bytes per second; `None` is unlimited.
+    /// Bandwidth of the NIC in each direction, in bytes per second; `None` is unlimited.
     pub nic: Option<u64>,
     /// Rate of the clocks relative to true time, in parts per million; above -1,000,000.
     pub clock_ppm: i32,
@@ -24,7 +25,7 @@ pub struct MachineSpec {
 }
 
 impl Default for MachineSpec {
-    /// Four cores, the default disk, an unlimited network card, and exact clocks.
+    /// Four cores, the default disk, an unlimited NIC, and exact clocks.
     fn default() -> Self {
         MachineSpec {
             cores: 4,
@@ -69,11 +70,14 @@ impl Default for DiskSpec {
 /// A failure domain: machines that share a power supply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Domain {
+    /// The machines with this [`MachineSpec::rack`].
     Rack(u16),
+    /// The machines with this [`MachineSpec::zone`].
     Zone(u16),
 }
 
 impl Domain {
+    /// Whether a machine belongs to this domain.
     pub fn contains(self, machine: &MachineSpec) -> bool {
         match self {
             Domain::Rack(rack) => machine.rack == rack,

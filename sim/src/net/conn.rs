@@ -162,7 +162,7 @@ impl<M> Pipe<M> {
     }
 
     /// Returns the number of segments in flight that have left the sender. None leaves before an
-    /// earlier one, even if a less busy lane has written it.
+    /// earlier one, even if a less busy thread (lane) of the process has written it.
     pub(crate) fn departed(&self, now: Instant) -> usize {
         self.in_flight.iter().take_while(|segment| segment.departs <= now).count()
     }

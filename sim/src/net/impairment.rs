@@ -3,8 +3,11 @@
 //! This code runs only while packets may be impaired or corrupted. An impairment uses the packet's
 //! own random draws, so it never shifts the draws of another packet, and two impairments of one
 //! link do not change each other's choices.
+//!
+//! An impairment is a fault that adds delay, loss, duplication, corruption or a bandwidth limit to
+//! some links. `hits` counts, for each fault, the packets that it has affected.
 
-use super::card::transfer_end;
+use super::nic::transfer_end;
 use crate::draw::rng::Draws;
 use crate::fault::{ArmedId, Impairment, Links};
 use crate::net::{
@@ -164,6 +167,8 @@ impl Net {
             let hit = !delay.is_zero() || active.spec.speed.is_some();
             hits[active.id.0 as usize] += u64::from(hit);
         }
+        // Retransmit, with a doubling timeout, until an attempt is neither lost nor rejected by the
+        // checksum.
         let (mut sent_at, mut timeout, mut bit) = (departs, spec.retransmit, None);
         for attempt in 0..MAX_ATTEMPTS {
             let mut loss = Roulette::new(draws, number, STREAM_LOSS + attempt);
@@ -204,6 +209,7 @@ impl Net {
         let free = self.queue_ends.get(&link).copied().unwrap_or_default();
         let (impairments, start) = (&self.impairments, departs.max(free));
         let (id, link) = (link, &self.links[link as usize]);
+        // At any time the lowest limit applies, until the first of the limits ends.
         let end = transfer_end(start, bytes, |at| {
             let active = impairments.iter().filter(|s| s.applies_to(link, at));
             let limits = active.filter_map(|s| Some((s.spec.speed?, s.until)));

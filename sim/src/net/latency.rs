@@ -10,9 +10,15 @@ mod tests;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Latency {
     /// Uniform over `min..=max`.
-    Uniform { min: Span, max: Span },
+    Uniform {
+        /// Shortest latency.
+        min: Span,
+        /// Longest latency, inclusive.
+        max: Span,
+    },
     /// A minimum plus an exponentially distributed delay, which models queueing.
     Exponential {
+        /// Shortest latency.
         min: Span,
         /// Mean of the delay that is added to `min`.
         mean: Span,
@@ -32,6 +38,7 @@ pub enum Latency {
 }
 
 impl Latency {
+    /// Returns the minimum of the distribution.
     pub const fn shortest(self) -> Span {
         match self {
             Latency::Uniform { min, .. }
@@ -64,7 +71,7 @@ impl Latency {
     fn sample_tail(self, word: u64) -> Span {
         let uniform = ((word >> 11) + 1) as f64 / (1u64 << 53) as f64; // in (0, 1]
         let (time, max) = match self {
-            Latency::Uniform { .. } => unreachable!("it needs none"),
+            Latency::Uniform { .. } => unreachable!("a uniform latency has no tail"),
             Latency::Exponential { min, mean, max } => {
                 (min.0 as f64 - mean.0 as f64 * libm::log(uniform), max)
             }

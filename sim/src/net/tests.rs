@@ -1,3 +1,5 @@
+//! Tests of the network model.
+
 use super::*;
 
 fn net() -> (Net, RngRoot) {
@@ -69,12 +71,12 @@ fn a_packet_has_met_every_cut_that_healed_after_it_left() {
 }
 
 /// Regression test (swarm-time, seed 2035). A message that a clog delayed by four seconds blocked
-/// the receiver's card for all later messages, which left three coordinators without a leader.
+/// the receiver's NIC for all later messages, which left three coordinators without a leader.
 #[test]
 fn a_message_that_arrives_later_does_not_hold_up_those_before_it() {
     let ms = |ms: u64| Instant(ms * 1_000_000);
-    let mut card = card::Card::new(Some(1_000_000));
-    let mut arrives = |at, bytes| card.receive(ms(0), at, Span::ZERO, bytes, &mut []);
+    let mut nic = nic::Nic::new(Some(1_000_000));
+    let mut arrives = |at, bytes| nic.receive(ms(0), at, Span::ZERO, bytes, &mut []);
     assert_eq!(arrives(ms(4_000), 2_000), ms(4_002));
     assert_eq!(arrives(ms(10), 2_000), ms(12));
     assert_eq!(arrives(ms(11), 2_000), ms(14), "one by one");

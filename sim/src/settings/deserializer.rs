@@ -41,7 +41,8 @@ pub fn read_beside<'n, S: DeserializeOwned>(
 pub fn read_strictly<S: SettingsValue>(from: &TreeNode) -> Result<S, SettingsError> {
     let pass = Pass::default();
     let settings: S = pass.read_or_suggest(from, &[])?;
-    // A key was dropped if a value that no type accepts gives the same settings.
+    // Serde ignored a key if replacing its value with one that no type accepts gives the same
+    // settings.
     let as_json = |settings: &S| serde_json::to_value(settings).ok();
     for entry in pass.untyped.take() {
         let spoiled = Pass { spoiled: Some(&entry.value), ..Pass::default() };
@@ -57,14 +58,15 @@ fn unused_key(entry: &TreeEntry) -> SettingsError {
     SettingsError::new(entry.key_span.clone(), message, help)
 }
 
-/// One deserialization of a tree.
+/// One deserialization of a tree. Extra passes over a slightly changed tree find ignored keys
+/// (`spoiled`) and keys to suggest (`wrapped`).
 #[derive(Default)]
 struct Pass<'a> {
     /// Entries whose values were requested without a type.
     untyped: RefCell<Vec<&'a TreeEntry>>,
     /// Node that is presented as invalid bytes.
     spoiled: Option<&'a TreeNode>,
-    /// Position of a value, and the key of the table as which it is presented.
+    /// Position of a value to wrap in a table, and the key to wrap it under.
     wrapped: Option<(Range<usize>, &'static str)>,
     /// Whether strings may have control characters, because they are only copied.
     is_copy: bool,
@@ -170,6 +172,7 @@ impl de::Error for Error {
     }
 }
 
+/// The deserializer of one node of the tree.
 #[derive(Clone, Copy)]
 struct NodeReader<'a, 'p> {
     node: &'a TreeNode,
@@ -201,7 +204,7 @@ impl<'a, 'p> NodeReader<'a, 'p> {
         self.node.mismatch(expected).into()
     }
 
-    /// Presents the node as what it is.
+    /// Passes the node to the visitor as its own type.
     fn visit<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match &self.node.tree {
             SettingsTree::Text(text) if self.pass.is_copy => visitor.visit_str(text),
@@ -352,6 +355,8 @@ impl<'de> de::Deserializer<'de> for NodeReader<'_, '_> {
         name: &str,
         visitor: V,
     ) -> Result<V::Value, Error> {
+        // This special name asks for the node with its position, as the list of start, end and
+        // value.
         if name != WITH_SPAN {
             return visitor.visit_newtype_struct(self);
         }

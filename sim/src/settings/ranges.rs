@@ -1,6 +1,6 @@
-//! The ranges that keys declare with `#[setting(range = ..)]`.
+//! Validation of the value ranges that settings declare with `#[setting(range = ..)]`.
 //!
-//! They are checked after reading, so that they also apply to settings that are built in Rust.
+//! Ranges are checked after parsing, so that they also apply to settings that are built in Rust.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -16,8 +16,11 @@ pub const POSITIVE: RangeFrom<Span> = Span::nanos(1)..;
 /// A validation error: the key path of the value, a message and a remedy.
 #[derive(Debug)]
 pub struct InvalidValue {
+    /// Dotted path of the key, relative to the table that was checked.
     pub path: String,
+    /// What is wrong with the value.
     pub message: String,
+    /// Suggested fix; may be empty.
     pub help: String,
 }
 
@@ -36,6 +39,8 @@ impl From<InvalidValue> for String {
     }
 }
 
+/// Shorthand for returning an [`InvalidValue`].
+///
 /// # Errors
 /// Always.
 pub fn invalid<T>(
@@ -48,8 +53,10 @@ pub fn invalid<T>(
 
 /// Settings whose keys can have ranges. [`settings`](macro@super::settings) implements it.
 pub trait Ranges {
+    /// Checks that every value is within its declared range.
+    ///
     /// # Errors
-    /// The first value that is out of range, also in a nested table.
+    /// The first value that is out of range, including those in nested tables.
     fn check_ranges(&self) -> Result<(), InvalidValue>;
 }
 
@@ -77,8 +84,8 @@ impl<T: PartialOrd> Ranges for Between<T> {
     }
 }
 
-/// A field in derived code. Its own `check` applies if its type has ranges, and else that of
-/// [`PlainField`].
+/// Wraps a field in derived code. Method resolution picks the inherent `check` if the field's type
+/// implements [`Ranges`], and the no-op of [`PlainField`] otherwise.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct NestedField<'a, T>(pub &'a T);

@@ -1,3 +1,5 @@
+//! Tests of reading and writing settings, and of their error messages.
+
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};

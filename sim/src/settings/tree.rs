@@ -13,6 +13,7 @@ use crate::time::Span;
 /// A value with its position in the source text.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TreeNode {
+    /// The value.
     pub tree: SettingsTree,
     /// Byte range in the source text; `0..0` if the value was not parsed.
     pub span: Range<usize>,
@@ -25,8 +26,11 @@ pub enum SettingsTree {
     Text(String),
     /// An integer.
     Whole(i128),
+    /// A floating-point number.
     Real(f64),
+    /// A boolean.
     Flag(bool),
+    /// A list.
     List(Vec<TreeNode>),
     /// A table. Keys are unique.
     Table(Vec<TreeEntry>),
@@ -35,16 +39,20 @@ pub enum SettingsTree {
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TreeEntry {
+    /// The key, without quotes.
     pub key: String,
     /// Byte range of the key in the source text.
     pub key_span: Range<usize>,
+    /// The value of the key.
     pub value: TreeNode,
 }
 
+/// An error in a settings file, with its position and a suggested fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingsError {
     /// Byte range of the key or value in the source text.
     pub span: Range<usize>,
+    /// What is wrong.
     pub message: String,
     /// Suggested fix; may be empty.
     pub help: String,
@@ -103,6 +111,7 @@ impl TreeEntry {
 }
 
 impl TreeNode {
+    /// Creates a table without a source position.
     pub fn table(entries: Vec<TreeEntry>) -> TreeNode {
         SettingsTree::Table(entries).into()
     }
@@ -137,7 +146,7 @@ impl TreeNode {
     /// Returns the value of a key, which is added as an empty table if it is missing.
     ///
     /// # Panics
-    /// If this is no table.
+    /// If this node is not a table.
     pub fn child(&mut self, key: &str) -> &mut TreeNode {
         let SettingsTree::Table(entries) = &mut self.tree else { panic!("`{key}` has no table") };
         let at = entries.iter().position(|entry| entry.key == key).unwrap_or_else(|| {
@@ -177,6 +186,7 @@ impl TreeNode {
             _ => {}
         }
     }
+    /// Returns the string, or `None` for any other type of value.
     pub fn as_text(&self) -> Option<&str> {
         match &self.tree {
             SettingsTree::Text(text) => Some(text),
@@ -219,6 +229,7 @@ impl TreeNode {
 }
 
 impl SettingsError {
+    /// Creates an error at a byte range of the source text, without a suggested key.
     pub fn new(span: Range<usize>, message: impl Into<String>, help: impl Into<String>) -> Self {
         SettingsError {
             span,

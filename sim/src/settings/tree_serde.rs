@@ -1,4 +1,9 @@
-//! The tree itself as a serde type, for values that stay unparsed or read themselves.
+//! `Serialize` and `Deserialize` for the settings tree itself, for values that stay unparsed or
+//! have a hand-written parser.
+//!
+//! A `SettingsTree` is an untyped value of a settings file: a string (`Text`), an integer
+//! (`Whole`), a float (`Real`), a Boolean (`Flag`), a list or a table. A `TreeNode` is such a value
+//! with its position in the file.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,8 +15,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{SettingsTree, TreeEntry, TreeNode};
 
-/// Name under which a [`TreeNode`] asks for itself, as `toml::Spanned` does. The deserializer of
-/// trees answers with the list `[start, end, value]`. Other formats give only the value.
+/// Newtype name with which a [`TreeNode`] requests its own position, as `toml::Spanned` does. The
+/// tree deserializer answers with the list `[start, end, value]`. Other formats supply only the
+/// value.
 pub(super) const WITH_SPAN: &str = "$TreeNode";
 
 /// Parses the output of `serde_json`. `null` is an empty table.
@@ -24,6 +30,7 @@ impl Serialize for TreeNode {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         match &self.tree {
             SettingsTree::Text(text) => to.serialize_str(text),
+            // Integers are stored as `i128` to cover both `u64` and `i64`.
             SettingsTree::Whole(number) => match u64::try_from(*number) {
                 Ok(number) => to.serialize_u64(number),
                 Err(_) => to.serialize_i64(*number as i64),
@@ -54,6 +61,7 @@ impl<'de> Deserialize<'de> for TreeNode {
     }
 }
 
+/// Reads a node from either answer to `WITH_SPAN`: `[start, end, value]`, or only the value.
 struct NodeVisitor;
 
 impl<'de> Visitor<'de> for NodeVisitor {

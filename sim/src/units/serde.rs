@@ -162,6 +162,6 @@ pub mod quoted {
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
         let text = String::deserialize(from)?;
-        text.parse().map_err(|_| Error::custom(format!("`{text}` is no number")))
+        text.parse().map_err(|_| Error::custom(format!("`{text}` is not a number")))
     }
 }

@@ -1,6 +1,10 @@
 //! Causality of kernel events: the time, process and cause of each. Recording is optional and does
 //! not change the run.
 //!
+//! The *kernel* is the simulator's event loop. It delivers most events to a *lane*, one thread of a
+//! simulated process. An event that arrives at a busy lane waits in the lane's backlog, and is
+//! delivered by a later *wake-up* event.
+//!
 //! An event happens after its cause, and after all earlier events of its process. These two
 //! relations form Lamport's *happened before* (Time, Clocks, and the Ordering of Events, 1978).
 
@@ -14,12 +18,14 @@ use crate::time::Instant;
 
 const CHUNK_EVENTS: usize = 256;
 
+/// A kernel event with its cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CausalEvent {
-    /// True time.
+    /// Time on the simulator's global clock, from which a machine's clock may deviate.
     pub time: Instant,
     /// Process that handled the event; `None` if only the kernel did.
     pub node: Option<NodeId>,
+    /// The kind of input that the process received.
     pub kind: CausalKind,
     /// Number of the event whose handler sent the message, set the timer or submitted the disk
     /// operation. `None` for an external cause: a boot, a fault or console input.
@@ -33,6 +39,7 @@ pub struct CausalEvent {
 pub enum CausalKind {
     /// No process handled the event.
     Kernel,
+    /// The process started.
     Start,
     /// A message from another process.
     Message,
@@ -40,6 +47,7 @@ pub enum CausalKind {
     Connection,
     /// A message that the process posted to itself.
     Posted,
+    /// A timer fired.
     Timer,
     /// A disk operation completed.
     Disk,
@@ -67,10 +75,10 @@ impl CausalLog {
 
     /// Returns an event by its number, as in [`Stamp::event`](crate::watch::Stamp::event).
     pub fn get(&self, event: u64) -> Option<&CausalEvent> {
-        let at = usize::try_from(event.checked_sub(self.skipped + 1)?).ok()?;
-        match self.full.get(at / CHUNK_EVENTS) {
-            Some(chunk) => chunk.get(at % CHUNK_EVENTS),
-            None => self.tail.get(at - self.full.len() * CHUNK_EVENTS),
+        let index = usize::try_from(event.checked_sub(self.skipped + 1)?).ok()?;
+        match self.full.get(index / CHUNK_EVENTS) {
+            Some(chunk) => chunk.get(index % CHUNK_EVENTS),
+            None => self.tail.get(index - self.full.len() * CHUNK_EVENTS),
         }
     }
 
@@ -96,8 +104,8 @@ impl CausalLog {
         self.tail.push(CausalEvent { time, node: None, kind: CausalKind::Kernel, cause, name: 0 });
     }
 
-    /// Corrects the cause of the last event, which waited for a busy lane and was not caused by the
-    /// wake-up.
+    /// Replaces the cause of the last event. A wake-up uses this to take on the cause of the
+    /// waiting event that it delivers.
     pub(crate) fn set_last_cause(&mut self, cause: u64) {
         let cause = self.resolve_cause(cause);
         if let Some(last) = self.tail.last_mut() {
@@ -139,6 +147,7 @@ impl CausalLog {
         };
     }
 
+    /// Returns the one-based index of a message's name in `names`, and adds the name if it is new.
     fn intern_name(&mut self, message: &impl Debug) -> u16 {
         let mut prefix = PrefixWriter(String::with_capacity(64));
         // The writer returns an error to stop formatting once it has enough text.
@@ -163,12 +172,16 @@ impl Write for PrefixWriter {
     }
 }
 
+/// Cuts the `Debug` text of a message down to its variant's name, followed by that of a wrapped
+/// variant: `Raft(Append { .. })` gives `Raft Append`.
 fn variant_name(mut text: String) -> String {
     fn word(text: &str) -> &str {
         text.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
     }
     let outer = word(&text);
     let mut end = outer.len();
+    // An inner name that starts with the outer one, as in `Append(AppendRequest { .. })`, would
+    // only repeat it, and is left out.
     if let Some(inner) = text[end..].strip_prefix('(').map(word)
         && inner.starts_with(char::is_uppercase)
         && !inner.starts_with(outer)

@@ -1,4 +1,8 @@
 //! The world's implementation of [`Context`] and [`BlockingDisk`].
+//!
+//! A handler runs at one instant, but the work that it spends delays its later effects, such as
+//! sends and timers. The time at which an effect leaves the process is its departure. A lane is a
+//! thread of the process.
 
 use alloc::boxed::Box;
 
@@ -7,9 +11,9 @@ use crate::disk::{Disk, ProcessId};
 use crate::fault::ArmedId;
 use crate::machine::memory::ReserveResult;
 use crate::node::{
-    BlockingDisk, BugOf, ConnId, Context, DiskOp, DiskTicket, Event, IoStep, Lane, LentDisk,
-    MachineId, MessageOf, Name, NodeId, Observation, ObservationOf, ProbeOf, Process, Protocol,
-    RareEventOf, SiteOf, TimerId, Work, WriteError,
+    BlockingDisk, BugOf, BuggifyPointOf, ConnId, Context, DiskOp, DiskTicket, Event, IoStep, Lane,
+    LentDisk, MachineId, MessageOf, Name, NodeId, Observation, ObservationOf, ProbeOf, Process,
+    Protocol, SiteOf, TimerId, Work, WriteError,
 };
 use crate::shared_server::SharedServer;
 use crate::time::{Instant, Span};
@@ -27,7 +31,10 @@ pub(crate) struct HandlerContext<'w, P: Process, W> {
     pub(crate) owner: ProcessId,
     /// Departure time of the next effect. Invariant: not before the current time.
     pub(crate) effect_time: Instant,
+    /// Whether the process has been crashed during this handler, by the watcher or for lack of
+    /// memory.
     pub(crate) stopped: bool,
+    /// Whether the watcher has asked to return to the driver after this handler.
     pub(crate) yielded: bool,
     /// Whether the handler was stopped for exceeding a memory limit.
     pub(crate) out_of_memory: bool,
@@ -39,6 +46,7 @@ pub(crate) struct HandlerContext<'w, P: Process, W> {
 
 /// Placeholder id that is returned to a stopped handler.
 const INVALID_ID: u64 = u64::MAX;
+/// Marks an observation in the digest of the run.
 const OBSERVATION_TAG: u64 = 0x0b5e_0000_0000_0000;
 
 impl<P: Process, W> HandlerContext<'_, P, W> {
@@ -216,6 +224,8 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
             return;
         }
         let node = &self.kernel.nodes[self.owner.slot as usize];
+        // The work starts when the lane is free. The processes of a shared server share their
+        // lanes.
         let mut busy = node.lanes.get(usize::from(lane.0)).map_or(Instant::ZERO, |l| l.busy_until);
         if let Some(server) = self.shared_server() {
             busy = busy.max(*server.busy_until.entry(lane.0).or_insert(busy));
@@ -283,7 +293,9 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
 
     fn kill(&mut self, port: u16) {
         let slot = self.kernel.slot(NodeId { machine: self.me.machine, port });
-        if let Some(slot) = slot.filter(|_| !self.stopped) {
+        if let Some(slot) = slot
+            && !self.stopped
+        {
             self.record_departure();
             let envelope = Envelope::Kill { by: self.owner, slot };
             self.kernel.queue.push(self.effect_time, envelope);
@@ -357,8 +369,8 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         }
     }
 
-    fn rare(&mut self, event: RareEventOf<P>) -> bool {
-        !self.stopped && self.kernel.rare.on_occasion(event, self.me)
+    fn buggify(&mut self, event: BuggifyPointOf<P>) -> bool {
+        !self.stopped && self.kernel.buggify.on_occasion(event, self.me)
     }
 
     fn bug(&mut self, bug: BugOf<P>) -> bool {

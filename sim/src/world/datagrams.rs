@@ -1,4 +1,7 @@
 //! Transmission of datagrams, and faults that target single messages.
+//!
+//! A datagram departs once the work before it in its handler has ended, which can be later than
+//! now. A slot is the index of a process in the kernel, and a lane is one of its threads.
 
 use crate::fault::{ArmedId, MessageAction};
 use crate::net::LOOPBACK;
@@ -78,11 +81,12 @@ impl<P: Process> Kernel<P> {
         {
             return self.send_in_general(from, incarnation, departs, to, message);
         }
+        // The common case: a healthy link between two machines, and no message fault.
         let delayed_sender = if departs > self.now { incarnation } else { 0 };
         let link = self.net.link(from.machine, to.machine, &self.rng);
         let latency = self.net.sample_latency(link);
-        let (departs, spread) = self.card_send(from.machine, departs, message.wire_size());
-        let arrives = self.card_receive(to.machine, departs + latency, spread, &message);
+        let (departs, spread) = self.nic_send(from.machine, departs, message.wire_size());
+        let arrives = self.nic_receive(to.machine, departs + latency, spread, &message);
         let event = Event::Datagram { from, message };
         self.queue.push(arrives, Envelope::Datagram { to, link, delayed_sender, departs, event });
     }
@@ -115,7 +119,7 @@ impl<P: Process> Kernel<P> {
                 bit = self.net.impair_datagram(link, departs, &mut arrivals, armed).or(bit);
             }
             let spread;
-            (departs, spread) = self.card_send(from.machine, departs, message.wire_size());
+            (departs, spread) = self.nic_send(from.machine, departs, message.wire_size());
             if delayed_sender == 0 && self.net.is_cut(link) {
                 self.net.count_blocked(link, &mut self.armed_hits);
                 return;
@@ -126,11 +130,11 @@ impl<P: Process> Kernel<P> {
             if arrivals.copy.is_some() || changes.duplicate {
                 let latency = arrivals.copy.unwrap_or_else(|| self.net.copy_latency(link, departs));
                 let arrives = departs + latency + extra;
-                copy = Some(self.card_receive(to.machine, arrives, spread, &message));
+                copy = Some(self.nic_receive(to.machine, arrives, spread, &message));
             }
             if let Some(latency) = arrivals.first {
                 arrives = departs + latency + extra;
-                arrives = self.card_receive(to.machine, arrives, spread, &message);
+                arrives = self.nic_receive(to.machine, arrives, spread, &message);
             }
         }
         if let Some(after) = changes.replay_after {
@@ -220,7 +224,7 @@ impl<P: Process> Kernel<P> {
         is_datagram: bool,
     ) -> Option<MessageAction> {
         let mut hit = None;
-        for (at, fault) in self.message_faults.iter_mut().enumerate() {
+        for (index, fault) in self.message_faults.iter_mut().enumerate() {
             let drops_reply = fault.id.is_none();
             if fault.from != from || fault.to != to || (drops_reply && !is_datagram) {
                 continue;
@@ -228,7 +232,7 @@ impl<P: Process> Kernel<P> {
             if fault.skip > 0 {
                 fault.skip -= 1;
             } else if hit.is_none() {
-                hit = Some(at);
+                hit = Some(index);
             }
         }
         let fault = self.message_faults.remove(hit?);
@@ -238,10 +242,10 @@ impl<P: Process> Kernel<P> {
         Some(fault.action)
     }
 
-    /// Passes a message through the sender's network card. Returns the departure time of its last
+    /// Passes a message through the sender's NIC. Returns the departure time of its last
     /// packet, and the time between its first and last packets.
     #[inline]
-    pub(crate) fn card_send(
+    pub(crate) fn nic_send(
         &mut self,
         machine: MachineId,
         departs: Instant,
@@ -249,15 +253,15 @@ impl<P: Process> Kernel<P> {
     ) -> (Instant, Span) {
         let machine = &mut self.machines[usize::from(machine.0)];
         machine.bytes_sent += bytes;
-        if !machine.card.limited {
+        if !machine.nic.limited {
             return (departs, Span::ZERO);
         }
-        machine.card.send(self.now, departs, bytes, &mut self.armed_hits)
+        machine.nic.send(self.now, departs, bytes, &mut self.armed_hits)
     }
 
-    /// Passes a message through the receiver's network card, and returns the completion time.
+    /// Passes a message through the receiver's NIC, and returns the completion time.
     #[inline]
-    pub(crate) fn card_receive(
+    pub(crate) fn nic_receive(
         &mut self,
         machine: MachineId,
         arrives: Instant,
@@ -265,9 +269,9 @@ impl<P: Process> Kernel<P> {
         message: &MessageOf<P>,
     ) -> Instant {
         let Some(machine) = self.machines.get_mut(usize::from(machine.0)) else { return arrives };
-        if !machine.card.limited {
+        if !machine.nic.limited {
             return arrives;
         }
-        machine.card.receive(self.now, arrives, spread, message.wire_size(), &mut self.armed_hits)
+        machine.nic.receive(self.now, arrives, spread, message.wire_size(), &mut self.armed_hits)
     }
 }

@@ -1,9 +1,9 @@
-//! Fault injection.
+//! Fault injection: applies a fault to a world, and counts the hits of armed faults.
 
 use alloc::vec::Vec;
 
 use crate::disk::ProcessId;
-use crate::fault::{ArmedId, Damage, Effect, Fault, FaultError};
+use crate::fault::{ArmedId, DataLoss, Effect, Fault, FaultError};
 use crate::machine::slowdown::Slowdown;
 use crate::node::{Event, MachineId, Message, MessageOf, NodeId, Process};
 use crate::time::Span;
@@ -46,11 +46,11 @@ impl<P: Process, W> World<P, W> {
         self.kernel.machines.iter().fold(messages, |sum, m| sum + m.disk.hits_at(now, id))
     }
 
-    /// Returns the damage that faults did to durable, or supposedly durable, data on a machine's
+    /// Returns the losses that faults caused in durable, or supposedly durable, data on a machine's
     /// disk, ordered by time. Only the first 4,096 records are stored. Below that limit, an
     /// unlisted file whose contents and name were synced is intact.
-    pub fn damage(&self, machine: MachineId) -> Vec<Damage> {
-        self.files(machine).map_or(Vec::new(), |files| files.damage())
+    pub fn data_losses(&self, machine: MachineId) -> Vec<DataLoss> {
+        self.files(machine).map_or(Vec::new(), |files| files.data_losses())
     }
 }
 
@@ -97,7 +97,7 @@ impl<P: Process> Kernel<P> {
             Fault::Cut { .. }
             | Fault::Impair { .. }
             | Fault::Heal { .. }
-            | Fault::SlowCard { .. }
+            | Fault::SlowNic { .. }
             | Fault::Break { .. }
             | Fault::Message { .. } => self.inject_network(fault),
             Fault::SlowDisk { .. }

@@ -1,4 +1,8 @@
 //! The kernel: all state of a world except its watcher.
+//!
+//! A *slot* is the index in `Kernel::nodes` of a process's address, an *incarnation* is one start
+//! of a process there, and a *lane* is one of its threads. An envelope that has left the queue
+//! stays *parked* under its handle until it is taken, for example while it waits for a busy lane.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -24,7 +28,7 @@ use crate::node::{
 use crate::sorted::SortedMap;
 use crate::time::{Instant, Span};
 use crate::world::datagrams::MessageFault;
-use crate::world::planted::{PlantedBugs, RareEvents};
+use crate::world::planted::{BuggifyPoints, PlantedBugs};
 use crate::world::queue::{Handle, Queue};
 
 /// An entry of the event queue: an event with its destination, or an internal action of the kernel.
@@ -215,7 +219,7 @@ pub(crate) struct Kernel<P: Process> {
     /// Number of hits of each armed fault, by id. Disks count their own hits.
     pub(crate) armed_hits: Vec<u64>,
     pub(crate) bugs: PlantedBugs<BugOf<P>>,
-    pub(crate) rare: RareEvents,
+    pub(crate) buggify: BuggifyPoints,
     /// Bytes that all processes have reserved.
     pub(crate) memory: u64,
     /// Hits by probe and process.
@@ -223,7 +227,7 @@ pub(crate) struct Kernel<P: Process> {
     /// Time and event count at the last check that found that time had advanced.
     pub(crate) last_advance: (Instant, u64),
     pub(crate) meter: WorkMeter,
-    /// Factor by which work is faster than processes state.
+    /// Factor by which all work is sped up; see `World::speed_up`.
     pub(crate) speed: u64,
 }
 
@@ -253,11 +257,11 @@ impl<P: Process> Kernel<P> {
         };
         let hint = owner.map_or(String::new(), |owner| {
             format!(
-                "; {} is next, with a timer of no length or a message to itself",
+                "; {} is next, with a zero-length timer or a message to itself",
                 self.nodes[owner.slot as usize].id
             )
         });
-        panic!("time stands still at {now}: {events} events and no end{hint}");
+        panic!("livelock at {now}: {events} events without time advancing{hint}");
     }
 
     /// Returns the slot of the process that runs, or ran, at an address.
@@ -439,7 +443,7 @@ impl<P: Process> Kernel<P> {
     pub(crate) fn start_process(&mut self, slot: u32, image: Box<P>, parent: Option<ProcessId>) {
         let rng = self.rng;
         let node = &mut self.nodes[slot as usize];
-        assert!(!node.alive, "a place has one process at a time");
+        assert!(!node.alive, "an address has one process at a time");
         self.lifecycle_changes += 1;
         node.incarnation += 1;
         node.alive = true;
@@ -450,7 +454,7 @@ impl<P: Process> Kernel<P> {
         let owner = node.id.word() | (u64::from(node.incarnation) << 32);
         node.draws = rng.draws(Purpose::Process, owner);
         node.draw_count = 0;
-        assert!(node.lanes.is_empty(), "a new life has no backlog");
+        assert!(node.lanes.is_empty(), "a new incarnation has no backlog");
         if !self.crash_loops.is_empty() {
             self.schedule_loop_crashes(slot);
         }
@@ -461,7 +465,7 @@ impl<P: Process> Kernel<P> {
     pub(crate) fn end_process(&mut self, slot: u32, exit: Exit, silent: bool) {
         let now = self.now;
         let node = &mut self.nodes[slot as usize];
-        assert!(node.alive, "only the living die");
+        assert!(node.alive, "only a live process can end");
         self.lifecycle_changes += 1;
         node.alive = false;
         node.died_at = Some(now);
@@ -488,6 +492,8 @@ impl<P: Process> Kernel<P> {
         }
     }
 
+    /// Returns the event that `make` builds for a connection, with its destination; `None` if the
+    /// owner has died.
     pub(crate) fn conn_event(
         &self,
         conn: u64,

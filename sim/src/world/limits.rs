@@ -1,4 +1,7 @@
 //! Limits on the work of a world, which end a run that would exhaust the real machine.
+//!
+//! *Work* is the real cost of the simulation, in events and bytes. A handler *charges* what it does
+//! beyond one event to a *part* of its process, such as a task.
 
 use super::kernel::Kernel;
 use crate::node::{Process, Work};
@@ -14,7 +17,7 @@ pub struct ExceededLimit {
 }
 
 impl ExceededLimit {
-    /// Whether a panic at this place ends a run at its limit, and so is no defect.
+    /// Whether a panic at this location is the deliberate end of a run at its limit, and not a bug.
     pub fn is_raised_at(location: &core::panic::Location<'_>) -> bool {
         location.file() == file!()
     }

@@ -1,4 +1,6 @@
-//! Switches and counters of planted bugs and rare events.
+//! Switches and counters of planted bugs and buggify points.
+//!
+//! An *occasion* is one time that execution reaches the code of a planted bug or a buggify point.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -50,8 +52,8 @@ impl<B: BugId> PlantedBugs<B> {
     /// Counts an occasion and returns whether the bug is enabled.
     #[inline]
     pub(crate) fn on_occasion(&mut self, bug: B) -> bool {
-        let at = self.position(bug);
-        let Some((_, state)) = &mut self.slots[at] else {
+        let index = self.position(bug);
+        let Some((_, state)) = &mut self.slots[index] else {
             self.set(bug, BugState { enabled: false, occasions: 1 });
             return false;
         };
@@ -63,81 +65,81 @@ impl<B: BugId> PlantedBugs<B> {
     #[inline]
     fn position(&self, bug: B) -> usize {
         let mask = self.slots.len() - 1;
-        let mut at = bug.id() as usize & mask;
-        while matches!(&self.slots[at], Some((other, _)) if other.id() != bug.id()) {
-            at = (at + 1) & mask;
+        let mut index = bug.id() as usize & mask;
+        while matches!(&self.slots[index], Some((other, _)) if other.id() != bug.id()) {
+            index = (index + 1) & mask;
         }
-        at
+        index
     }
 
     #[cold]
     fn set(&mut self, bug: B, state: BugState) {
-        let at = self.position(bug);
-        self.used += usize::from(self.slots[at].replace((bug, state)).is_none());
+        let index = self.position(bug);
+        self.used += usize::from(self.slots[index].replace((bug, state)).is_none());
         if 2 * self.used > self.slots.len() {
             let larger = vec![None; 2 * self.slots.len()];
             for (bug, state) in core::mem::replace(&mut self.slots, larger).into_iter().flatten() {
-                let at = self.position(bug);
-                self.slots[at] = Some((bug, state));
+                let index = self.position(bug);
+                self.slots[index] = Some((bug, state));
             }
         }
     }
 }
 
-/// The rare events of a world, by their index.
+/// The buggify points of a world, by their index.
 #[derive(Clone, Debug)]
-pub(crate) struct RareEvents(Vec<RareEventState>);
+pub(crate) struct BuggifyPoints(Vec<BuggifyPointState>);
 
 #[derive(Clone, Debug)]
-struct RareEventState {
+struct BuggifyPointState {
     /// Probability per occasion in parts per million; zero if disabled.
     ppm: u32,
-    /// Number of times that the event happened.
+    /// Number of times that the point fired.
     fired: u64,
-    /// Number of occasions per process while the event was enabled, sorted by process.
+    /// Number of occasions per process while the point was enabled, sorted by process.
     occasions: SortedMap<NodeId, u64>,
     draws: Draws,
 }
 
-impl RareEvents {
-    /// Creates the set with all events disabled.
+impl BuggifyPoints {
+    /// Creates the set with all points disabled.
     pub(crate) fn new<T: Name>(rng: &RngRoot) -> Self {
-        let event = |name: &T| RareEventState {
+        let initial_state = |name: &T| BuggifyPointState {
             ppm: 0,
             fired: 0,
             occasions: SortedMap::new(),
-            draws: rng.draws(Purpose::RareEvent, fingerprint(name.name().as_bytes())),
+            draws: rng.draws(Purpose::BuggifyPoint, fingerprint(name.name().as_bytes())),
         };
-        RareEvents(T::ALL.iter().map(event).collect())
+        BuggifyPoints(T::ALL.iter().map(initial_state).collect())
     }
 
-    /// Derives a new random stream for every event.
+    /// Derives a new random stream for every point.
     pub(crate) fn reseed<T: Name>(&mut self, rng: &RngRoot) {
-        let fresh = RareEvents::new::<T>(rng);
-        for (event, fresh) in self.0.iter_mut().zip(fresh.0) {
-            event.draws = fresh.draws;
+        let fresh = BuggifyPoints::new::<T>(rng);
+        for (point, fresh) in self.0.iter_mut().zip(fresh.0) {
+            point.draws = fresh.draws;
         }
     }
 
-    pub(crate) fn enable(&mut self, event: impl Name, ppm: u32) {
-        self.0[event.index()].ppm = ppm;
+    pub(crate) fn enable(&mut self, point: impl Name, ppm: u32) {
+        self.0[point.index()].ppm = ppm;
     }
 
-    pub(crate) fn fired(&self, event: impl Name) -> u64 {
-        self.0[event.index()].fired
+    pub(crate) fn fired(&self, point: impl Name) -> u64 {
+        self.0[point.index()].fired
     }
 
-    /// Decides whether the event happens to `node` on this occasion.
+    /// Decides whether the point fires in `node` on this occasion.
     #[inline]
-    pub(crate) fn on_occasion(&mut self, event: impl Name, node: NodeId) -> bool {
-        let event = &mut self.0[event.index()];
-        let fires = event.ppm > 0 && event.draw(node);
-        event.fired += u64::from(fires);
+    pub(crate) fn on_occasion(&mut self, point: impl Name, node: NodeId) -> bool {
+        let point = &mut self.0[point.index()];
+        let fires = point.ppm > 0 && point.draw(node);
+        point.fired += u64::from(fires);
         fires
     }
 }
 
-impl RareEventState {
+impl BuggifyPointState {
     /// Draws for the next occasion of `node`. Draws are keyed by process, so additional occasions
     /// in one process do not affect another.
     #[cold]

@@ -68,6 +68,7 @@ impl Handle {
     }
 }
 
+/// An entry of the slab: one item, and the place of its key in the calendar.
 #[derive(Clone, Debug)]
 struct Cell<T> {
     /// time:64 | sequence:40 | cell:24, as in the calendar.
@@ -211,7 +212,8 @@ impl<T> Queue<T> {
         self.cells.iter().filter_map(|c| c.item.as_ref())
     }
 
-    /// Whether all queued and parked items match `filter`. Visits no free cell of an idle world.
+    /// Whether all queued and parked items match `filter`. If all items are in the open list, as in
+    /// an idle world, only that list is visited.
     pub(crate) fn all(&self, filter: impl Fn(&T) -> bool) -> bool {
         if self.open.len() < self.live {
             return self.items().all(filter);
@@ -229,7 +231,8 @@ impl<T> Queue<T> {
         found.into_iter().map(|c| (Instant(time_of(c.key)), handle_of(c))).collect()
     }
 
-    /// Like [`Queue::find`] for all items. Those of an idle world are sorted already.
+    /// Like [`Queue::find`] for all items. If all are in the open list, as in an idle world, no
+    /// sort is needed.
     pub(crate) fn in_order(&self) -> Vec<(Instant, Handle)> {
         if self.open.len() < self.queued {
             return self.find(|_| true);
@@ -327,6 +330,8 @@ impl<T> Queue<T> {
         }
     }
 
+    /// Inserts a key into the open list. Returns to the calendar slots if the list has become too
+    /// long, or too dense, to insert into quickly.
     #[inline(always)]
     fn place_open(&mut self, key: u128) {
         let earlier = self.insert_open(key);
@@ -338,7 +343,8 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Inserts a key into the sorted open list. Returns the number of earlier keys, if many.
+    /// Inserts a key into the sorted open list. Returns the number of earlier keys, or 0 if there
+    /// are fewer than `LINEAR_SCAN`.
     #[inline(always)]
     fn insert_open(&mut self, key: u128) -> usize {
         let open = &mut self.open;
@@ -346,23 +352,24 @@ impl<T> Queue<T> {
             && open[later] < key
         {
             // Comparing only times is faster than comparing whole keys, and few times are equal.
-            let mut at = open[..later].partition_point(|&k| time_of(k) > time_of(key));
-            while open[at] > key {
-                at += 1;
+            let mut index = open[..later].partition_point(|&k| time_of(k) > time_of(key));
+            while open[index] > key {
+                index += 1;
             }
-            open.insert(at, key);
-            return open.len() - 1 - at;
+            open.insert(index, key);
+            return open.len() - 1 - index;
         }
-        let mut at = open.len();
+        let mut index = open.len();
         open.push(key);
-        while at > 0 && open[at - 1] < key {
-            open[at] = open[at - 1];
-            at -= 1;
+        while index > 0 && open[index - 1] < key {
+            open[index] = open[index - 1];
+            index -= 1;
         }
-        open[at] = key;
+        open[index] = key;
         0
     }
 
+    /// Inserts a key into the finest far wheel that reaches its time.
     #[inline(never)]
     fn place_far(&mut self, key: u128) {
         for w in 0..WHEELS {
@@ -438,6 +445,7 @@ impl<T> Queue<T> {
         self.open.sort_unstable_by(|a, b| b.cmp(a));
     }
 
+    /// Moves the keys of all slots into the open list, and sets the cursor to `LAST_SLOT`.
     fn open_all(&mut self) {
         if self.cursor == LAST_SLOT {
             return;
@@ -638,9 +646,9 @@ impl<T> Queue<T> {
         let (key, wheel, index) = (cell.key, cell.wheel as usize, cell.index as usize);
         self.queued -= 1;
         if wheel == 0 && time_of(key) >> NEAR_SHIFT <= self.cursor {
-            let at = self.open.partition_point(|&k| k > key);
-            assert!(self.open[at] == key, "an open key is in the open slot");
-            self.open.remove(at);
+            let open_index = self.open.partition_point(|&k| k > key);
+            assert!(self.open[open_index] == key, "an open key is in the open slot");
+            self.open.remove(open_index);
             return Some(key);
         }
         let (list, map, s) = if wheel == 0 {

@@ -114,7 +114,7 @@ impl Protocol for Actor {
     type Observation = Note;
     type Probe = TestName;
     type PlantedBug = TestName;
-    type RareEvent = TestName;
+    type BuggifyPoint = TestName;
     type Site = TestName;
     type Image = Self;
 }

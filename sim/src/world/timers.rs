@@ -1,4 +1,5 @@
-//! The timers and clocks of an idle world, for a driver that skips time in which nothing happens.
+//! Access to the timers and clocks of an idle world, so that a driver can fast-forward through
+//! periods in which nothing happens.
 
 use alloc::vec::Vec;
 
@@ -9,16 +10,21 @@ use crate::world::World;
 use crate::world::kernel::Envelope;
 use crate::world::queue::Handle;
 
+/// A timer that has not fired yet.
 #[derive(Clone, Copy, Debug)]
 pub struct PendingTimer {
+    /// The id that the process received when it set the timer.
     pub id: TimerId,
+    /// The process that set the timer.
     pub node: NodeId,
+    /// The token that the timer will deliver.
     pub token: u64,
     /// True time at which it fires.
     pub at: Instant,
 }
 
-/// The clocks of a machine. They convert no true time that lies in the past.
+/// Converts true times to readings of a machine's clocks. Valid only for the present and the
+/// future.
 #[derive(Clone, Copy, Debug)]
 pub struct MachineClock<'w>(&'w Clock);
 
@@ -33,6 +39,7 @@ impl MachineClock<'_> {
     pub fn elapsed(self, at: Instant) -> Instant {
         self.0.monotonic(at)
     }
+    /// Returns [`Context::wall_clock`](crate::node::Context::wall_clock) at a true time.
     pub fn wall(self, at: Instant) -> Instant {
         self.0.wall(at)
     }
@@ -86,6 +93,8 @@ impl<P: Process, W> World<P, W> {
         })
     }
 
+    /// Returns the clocks of a machine.
+    ///
     /// # Panics
     /// If there is no such machine.
     pub fn clock(&self, machine: MachineId) -> MachineClock<'_> {

@@ -1,5 +1,9 @@
 //! Transport of messages over connections: transmission, flow control, timeouts and resets.
 //!
+//! A connection has two ends and two pipes, one for each direction. A pipe carries segments, which
+//! are messages or control signals. A segment is *held* while it cannot be sent, and a *silent*
+//! connection drops everything without telling either end.
+//!
 //! End 0 has opened the connection. End `pipe` writes into that pipe, and end `1 - pipe` reads it.
 
 use crate::disk::ProcessId;
@@ -211,6 +215,7 @@ impl<P: Process> Kernel<P> {
         }
     }
 
+    /// Puts a segment in flight, and schedules its arrival after that of all earlier ones.
     #[inline(always)]
     fn send_segment(
         &mut self,
@@ -225,7 +230,7 @@ impl<P: Process> Kernel<P> {
             self.net.spec.loopback
         } else {
             if let SegmentBody::Data(_) = &held.body {
-                (departs, spread) = self.card_send(from, departs, held.bytes);
+                (departs, spread) = self.nic_send(from, departs, held.bytes);
             }
             let link = self.net.link(from, to, &self.rng);
             let time = self.net.sample_segment(link);
@@ -239,7 +244,7 @@ impl<P: Process> Kernel<P> {
         if from != to
             && let SegmentBody::Data(message) = &held.body
         {
-            arrives = self.card_receive(to, arrives, spread, message);
+            arrives = self.nic_receive(to, arrives, spread, message);
         }
         let conn = self.conns.get(id).expect("the connection is known");
         let state = &mut conn.pipes[pipe];
@@ -304,6 +309,7 @@ impl<P: Process> Kernel<P> {
             return;
         }
         let threshold = state.low_watermark(buffer);
+        // Find the acknowledgement that brings the buffer down to the threshold.
         let mut buffered = state.unacked_bytes;
         let mut at = now;
         for segment in &state.in_flight {
@@ -359,7 +365,7 @@ impl<P: Process> Kernel<P> {
         let waits = conn.ends[pipe].phase != Phase::Gone;
         let unanswered = stuck || conn.ends[1 - pipe].phase == Phase::Gone;
         let oldest = conn.pipes[pipe].oldest_departure().filter(|_| stuck);
-        let (due, probes) = match (oldest, keepalive) {
+        let (due, is_keepalive) = match (oldest, keepalive) {
             (Some(oldest), _) => (Some((oldest + timeout).max(now + Span(1))), false),
             (None, Some(keepalive)) if unanswered => (Some(now + keepalive), true),
             _ => (None, false),
@@ -368,7 +374,9 @@ impl<P: Process> Kernel<P> {
         let alarm = conn.pipes[pipe].timeout;
         // An earlier timeout stays scheduled, unless none is due at all.
         let Some(at) = due.filter(|at| alarm.is_none_or(|alarm| *at < alarm.at)) else {
-            if let Some(alarm) = alarm.filter(|_| due.is_none()) {
+            if let Some(alarm) = alarm
+                && due.is_none()
+            {
                 conn.pipes[pipe].timeout = None;
                 self.queue.remove_queued(alarm.handle);
             }
@@ -378,7 +386,7 @@ impl<P: Process> Kernel<P> {
             self.queue.remove_queued(alarm.handle);
         }
         let handle = self.queue.push(at, Envelope::PipeTimeout { conn: id, pipe: pipe as u8 });
-        self.conn(id).pipes[pipe].timeout = Some(PipeTimeout { handle, at, is_keepalive: probes });
+        self.conn(id).pipes[pipe].timeout = Some(PipeTimeout { handle, at, is_keepalive });
     }
 
     /// Handles the timeout scheduled by [`Kernel::update_timeout`].
@@ -535,8 +543,8 @@ impl<P: Process> Kernel<P> {
         peer: NodeId,
     ) -> Delivery<MessageOf<P>> {
         let now = self.now;
-        let found = self.slot(address).filter(|&slot| self.nodes[slot as usize].alive);
-        let Some(slot) = found else {
+        let listener = self.slot(address).filter(|&slot| self.nodes[slot as usize].alive);
+        let Some(slot) = listener else {
             self.conn(id).ends[1].phase = Phase::Gone;
             self.transmit(id, 1, SegmentBody::Refuse, 0, now, Span::ZERO);
             self.remove_if_closed(id);

@@ -339,13 +339,13 @@ fn every_fault_makes_a_liar_of_the_unprotected_alone() {
 
 /// A bank without a replica stops when it finds corruption, instead of guessing.
 #[test]
-fn without_a_twin_rot_closes_the_bank() {
+fn without_a_replica_rot_closes_the_bank() {
     for seed in 0..SEEDS {
         let mut lab = Lab::new(Guards::ALL.without(Guards::REPLICA), seed, true);
         lab.run_until_logged();
         let prefix = "bank/0.log".into();
         lab.fault(Fault::RotFile { machine: DISK, prefix, file: 0, bit: 77 * seed });
-        assert_eq!(lab.world.damage(DISK).len(), 1);
+        assert_eq!(lab.world.data_losses(DISK).len(), 1);
         lab.restart();
         let (end, took_effect) = lab.finish();
         assert!(took_effect && end == BankOutcome::Stopped, "seed {seed}: {end:?}");

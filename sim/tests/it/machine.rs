@@ -96,7 +96,7 @@ impl Protocol for Actor {
     type Observation = NamedValue;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = Site;
     type Image = Self;
 }

@@ -142,12 +142,12 @@ fn a_network_with_checksums_needs_none_above() {
 }
 
 #[test]
-fn narrow_cards_and_cuts_hurt_a_courier() {
+fn throttled_nics_and_cuts_hurt_a_courier() {
     use courier::Lacks::{Retransmission, Sequencing};
     let (client, server) = (courier::CLIENT.machine, courier::SERVER.machine);
     for machine in [client, server] {
-        let slow = Fault::SlowCard { machine, speed: 3_000, duration: Span::millis(400) };
-        check("a narrow card", courier::run, Sequencing, &[(ms(20), slow)]);
+        let slow = Fault::SlowNic { machine, speed: 3_000, duration: Span::millis(400) };
+        check("a throttled NIC", courier::run, Sequencing, &[(ms(20), slow)]);
     }
     let duration = Span::millis(60);
     for links in [partition::one_way(&[client], &[server]), Links::Of(server)] {

@@ -47,7 +47,7 @@ impl Protocol for Actor {
     type Observation = Bytes;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = NoName;
     type Image = Self;
 }
@@ -106,7 +106,7 @@ fn time_that_stands_still_is_reported() {
         let mut world = world(MachineSpec::default(), &[script]);
         let run = catch_unwind(AssertUnwindSafe(|| world.run_until(Instant(1_000))));
         let text = run.expect_err("it has no end").downcast::<String>().expect("it says why");
-        assert!(text.contains("time stands still at 0s") && text.contains("m0:1"), "{text}");
+        assert!(text.contains("livelock at 0s") && text.contains("m0:1"), "{text}");
     }
 }
 
@@ -143,7 +143,7 @@ fn monotonic_clocks_begin_anew_after_a_reboot() {
 }
 
 #[test]
-fn packets_of_a_message_overlap_on_the_two_cards() {
+fn packets_of_a_message_overlap_on_the_two_nics() {
     let sender: Script = |event, cx, _| {
         if let Event::Start = event {
             let conn = cx.connect(B);
@@ -156,8 +156,8 @@ fn packets_of_a_message_overlap_on_the_two_cards() {
             notes.push(cx.now().nanos());
         }
     };
-    let card = MachineSpec { nic: Some(1_000_000), ..MachineSpec::default() };
-    let mut world = world(card, &[sender, receiver]);
+    let nic = MachineSpec { nic: Some(1_000_000), ..MachineSpec::default() };
+    let mut world = world(nic, &[sender, receiver]);
     world.run_until(Instant(10_000_000_000));
     let [first, second] = notes(&world, B)[..] else { panic!("both arrive") };
     assert!((1_000_000_000..1_010_000_000).contains(&first), "{first}");

@@ -1,4 +1,4 @@
-//! Sorted vectors behave like B-trees.
+//! Property tests that the sorted-vector map and set behave like the standard B-trees.
 
 use std::collections::{BTreeMap, BTreeSet};
 

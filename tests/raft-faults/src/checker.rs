@@ -275,7 +275,7 @@ impl RaftChecker {
                 }
                 self.violated(
                     RaftInvariant::Recovery,
-                    format!("{id} takes its log to be durable up to {at}"),
+                    format!("{id} wrongly considers its log durable up to {at}"),
                 )
             }
             RaftPoint::Committed { index, term } => self.on_committed(id, index, term),
@@ -325,14 +325,14 @@ impl RaftChecker {
     fn on_appended(&mut self, id: ReplicaId, index: Index, mark: EntryMark) -> StepResult {
         let log = &mut self.replicas[usize::from(id.0)].log;
         if index.0 != log.len() as u64 + 1 {
-            let text = format!("{id} appends {} behind {}", index.0, log.len());
+            let text = format!("{id} appends entry {} to a log of length {}", index.0, log.len());
             return violated(RaftInvariant::LogMatching, text);
         }
         let before = log.last().map_or(Term(0), |last| last.0);
         log.push(mark);
         let known = self.entries.entry((index.0, mark.0)).or_insert((mark.1, before));
         if *known != (mark.1, before) {
-            let text = format!("{id} has another entry {} of term {}", index.0, mark.0.0);
+            let text = format!("{id} has a conflicting entry {} of term {}", index.0, mark.0.0);
             return violated(RaftInvariant::LogMatching, text);
         }
         Ok(())
@@ -341,11 +341,11 @@ impl RaftChecker {
     fn on_truncated(&mut self, id: ReplicaId, from: Index) -> StepResult {
         let replica = self.replica(id);
         if let Some(term) = replica.leader_term {
-            let text = format!("{id} leads term {} and cuts its log at {}", term.0, from.0);
+            let text = format!("{id} leads term {} and truncates its log at {}", term.0, from.0);
             return violated(RaftInvariant::LeaderAppendOnly, text);
         }
         if from.0 <= replica.applied {
-            let text = format!("{id} cuts its log at {}, which it has applied", from.0);
+            let text = format!("{id} truncates its log at {}, which it has applied", from.0);
             return violated(RaftInvariant::StateMachineSafety, text);
         }
         replica.log.truncate(from.0 as usize - 1);

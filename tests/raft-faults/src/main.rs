@@ -1,8 +1,9 @@
-//! Random tests of the engine's Raft, with one to seven replicas. The program has the runner's
-//! commands: `cargo run -p raft-faults -- campaign --set profile=Votes --bug raft-vote-kept`.
+//! Randomised fault tests of the engine's Raft, with one to seven replicas. The binary offers the
+//! protocol runner's commands: `cargo run -p raft-faults -- campaign --set profile=Votes --bug
+//! raft-vote-kept`.
 //!
-//! A `profile` draws a `plan` of requests and faults. Each `replica` keeps its `storage` on the
-//! simulated disk, and shows each step to the `checker`. `progress` is checked at the end.
+//! A `profile` generates a `plan` of requests and faults. Each `replica` keeps its `storage` on the
+//! simulated disk, and reports each step to the `checker`. `progress` checks liveness at the end.
 
 mod chance;
 mod checker;

@@ -1,4 +1,5 @@
-//! Plans: a cluster configuration and timed actions, which become faults of the runner.
+//! Test plans: a cluster configuration and timed actions, which are translated to faults of the
+//! protocol runner.
 
 use stormglass_cluster::cluster::control::ConsensusSettings;
 use stormglass_cluster::raft::{Membership, RaftPoint};
@@ -151,7 +152,7 @@ pub(crate) enum Action {
         to: ReplicaTarget,
         during: Span,
     },
-    /// The messages to a replica arrive again.
+    /// The messages to a replica are delivered a second time.
     Replay {
         to: ReplicaTarget,
         during: Span,
@@ -196,7 +197,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// Returns the actions and the faults of the network, as the runner reads them.
+    /// Returns the actions and the network faults in the runner's one-line fault syntax.
     pub(crate) fn faults(&self) -> Vec<String> {
         let (NetworkModel { loss_ppm, duplicate_ppm, late_ppm, late, .. }, end) =
             (self.network, self.end);

@@ -1,5 +1,5 @@
-//! After the faults, a new entry must reach every member. One replica is first isolated, because a
-//! minority that never returns must not block the others.
+//! Liveness check: after the faults, a new entry must be applied by every member. In a first round
+//! one replica stays isolated, because a minority that never returns must not block the others.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use crate::plan::{Action, Plan};
 use crate::replica::{Cluster, Replica};
 
 /// Time for one round. It covers many elections on the slowest clock.
-const PATIENCE: Span = Span::secs(10);
+const ROUND_TIMEOUT: Span = Span::secs(10);
 /// Extra time for each entry that a replica lacks: one round trip with a slow disk.
 const TIME_PER_ENTRY: Span = Span::millis(90);
 
@@ -31,7 +31,7 @@ pub(crate) fn add_check(
             _ => {}
         }
     }
-    system.patience = (PATIENCE + TIME_PER_ENTRY * entries) * 2;
+    system.convergence_timeout = (ROUND_TIMEOUT + TIME_PER_ENTRY * entries) * 2;
     if can_isolate {
         system.fault(&format!(
             "command all at {} with isolate:{}",
@@ -58,7 +58,7 @@ pub(crate) fn add_check(
             .iter()
             .map(|replica| longest.unwrap_or(0).saturating_sub(replica.applied))
             .max();
-        deadline = live.now + PATIENCE + TIME_PER_ENTRY * backlog.unwrap_or(0);
+        deadline = live.now + ROUND_TIMEOUT + TIME_PER_ENTRY * backlog.unwrap_or(0);
         Err("the round has just begun".to_string())
     });
 }
@@ -72,13 +72,13 @@ fn is_applied(
     let leaders = connected()
         .filter_map(|replica| replica.raft.as_ref())
         .filter(|raft| raft.role() == RaftRole::Leader);
-    let members = leaders.max_by_key(|raft| raft.term()).ok_or("nobody leads")?.membership();
+    let members = leaders.max_by_key(|raft| raft.term()).ok_or("there is no leader")?.membership();
     let is_member = |id| members.voters.contains(id) || members.learners.contains(id);
     match connected().find(|replica| is_member(&replica.id) && replica.applied < index) {
         Some(behind) => {
             Err(format!("{} has applied {} of {index} entries", behind.id, behind.applied))
         }
         None if members.outgoing.is_empty() => Ok(()),
-        None => Err("the change of the membership does not end".to_string()),
+        None => Err("the membership change does not finish".to_string()),
     }
 }

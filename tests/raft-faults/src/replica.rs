@@ -1,5 +1,5 @@
-//! A replica as a process of the runner. It handles Raft's outputs in order, and shows each one to
-//! the checker first.
+//! A Raft replica as a process of the protocol runner. It handles Raft's outputs in order, and
+//! passes each one to the checker first.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use crate::checker::{RaftChecker, RaftInvariant, StepResult, next_state, violate
 use crate::plan::FaultPoint;
 use crate::storage::{FILE, Frame, Storage};
 
-/// The situations that are counted.
+/// Names of the situations that are counted with `sometimes`.
 pub(crate) const ACTIVITIES: [&str; 6] =
     ["election", "commit", "read", "restart", "new-membership", "installed-snapshot"];
 
@@ -33,7 +33,8 @@ pub(crate) struct Cluster {
     /// A replica whose messages are dropped.
     pub(crate) isolated: Option<ReplicaId>,
     pub(crate) requests: u64,
-    /// Set while progress is checked; then the index of the first proposal that is acknowledged.
+    /// `Some` while progress is checked. The inner value is the index of the first proposal that
+    /// has been acknowledged since.
     pub(crate) awaited: Option<Option<u64>>,
 }
 
@@ -48,7 +49,8 @@ pub(crate) struct Replica {
     storage: Storage,
     timer: Option<(Instant, TimerId)>,
     state: u64,
-    /// Proposals that wait to be applied. One that checks progress has the isolated replica.
+    /// Proposals that wait to be applied. The value is `Some` for a proposal of the progress check,
+    /// and holds the replica that was isolated at the time.
     proposals: BTreeMap<(Index, Term), Option<Option<ReplicaId>>>,
     /// Indices that must be applied before reads are served.
     ready: Vec<Index>,
@@ -56,7 +58,7 @@ pub(crate) struct Replica {
     is_dying: bool,
 }
 
-/// The surroundings of one call of Raft.
+/// The context of one call into Raft, and its outputs.
 struct Step<'a, 'b> {
     cluster: &'a mut Cluster,
     host: &'a mut Host<'b, RaftMessage>,
@@ -150,10 +152,9 @@ impl Replica {
         let deadline = self.raft().deadline().min(host.now() + Span::millis(500));
         if self.timer.is_none_or(|timer| timer.0 > deadline) {
             let timer = host.set_timer(deadline.since(host.now()), 0);
-            self.timer
-                .replace((deadline, timer))
-                .into_iter()
-                .for_each(|old| host.cancel_timer(old.1));
+            if let Some(old) = self.timer.replace((deadline, timer)) {
+                host.cancel_timer(old.1);
+            }
         }
     }
 
@@ -229,7 +230,9 @@ impl Replica {
                 if step.cluster.isolated.is_none_or(|isolated| isolated != id && isolated != to) {
                     host.send(NodeId::new(to.0, 0), message);
                 }
-                point.into_iter().for_each(|point| self.pass(point, host));
+                if let Some(point) = point {
+                    self.pass(point, host);
+                }
             }
             RaftOutput::Apply(entry) => {
                 checker.on_apply(id, &entry)?;
@@ -320,7 +323,9 @@ impl Handler<RaftMessage> for Replica {
     }
 
     fn on_timer(&mut self, _: u64, host: &mut Host<RaftMessage>) {
-        self.timer.take().into_iter().for_each(|old| host.cancel_timer(old.1));
+        if let Some(old) = self.timer.take() {
+            host.cancel_timer(old.1);
+        }
         self.drive(host, |own, step| {
             own.raft().tick(step.now, &mut step.out);
             if step.cluster.awaited == Some(None) {

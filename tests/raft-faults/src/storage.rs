@@ -1,5 +1,5 @@
-//! A replica's file. Its format allows one frame in flight, so writes that arrive meanwhile are
-//! batched into the next.
+//! A replica's Raft log file. Its format allows only one frame in flight, so writes that arrive
+//! meanwhile are batched into the next frame.
 
 use stormglass_api::planted::BugSwitches;
 use stormglass_cluster::model::frame::FrameEncoder;

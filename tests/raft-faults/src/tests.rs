@@ -1,3 +1,5 @@
+//! Tests that the correct Raft passes under each profile, and that the profiles exercise enough.
+
 use std::collections::BTreeMap;
 
 use stormglass_harness::prelude::{Harness, Next};
@@ -12,7 +14,7 @@ fn with_profile(harness: Harness, profile: Profile) -> Harness {
     harness.set("profile", &format!("{profile:?}"))
 }
 
-/// Returns the minimum of activities per 100 seeds.
+/// Returns how often each situation must occur per 100 seeds, at least.
 fn min_activity(profile: Profile) -> &'static [(&'static str, u64)] {
     match profile {
         Profile::Swarm | Profile::Drawn => {
@@ -35,7 +37,7 @@ fn the_invariants_hold() {
         let (harness, mut at_points) = (with_profile(harness(CheckScope::All), profile), 0);
         let mut counts = BTreeMap::<&str, u64>::new();
         harness.for_each_run(0..400, &mut |run| {
-            assert!(run.holds(), "{}", harness.explain(&harness.run(run.case.seed)));
+            assert!(run.has_passed(), "{}", harness.explain(&harness.run(run.case.seed)));
             at_points += run.effects.iter().filter(|effect| effect.event.is_some()).count() as u64;
             for (name, count) in run.counts.sometimes {
                 *counts.entry(name).or_default() += count;

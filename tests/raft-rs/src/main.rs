@@ -1,4 +1,5 @@
-//! A register on the unchanged crate `raft`, with its log on the simulated disk.
+//! A linearizable register built on TiKV's unmodified `raft` crate, with its log on the simulated
+//! disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,10 +26,11 @@ struct Server {
     peers: Vec<NodeId>,
     forwards_reads: bool,
     value: u64,
-    /// The ids of all applied writes, and the clients that wait for one.
+    /// The ids of all applied writes.
     written: BTreeSet<u64>,
     writers: BTreeMap<u64, NodeId>,
-    /// By context: client and id of a read, and its index once the leader has confirmed it.
+    /// Pending reads by request context: the client, the read's id, and the read index once the
+    /// leader has confirmed it.
     reads: BTreeMap<Vec<u8>, (NodeId, u64, Option<u64>)>,
     read_count: u64,
     election_timeout: usize,
@@ -88,7 +90,7 @@ impl Server {
         }
     }
 
-    /// The loop that the crate's documentation prescribes.
+    /// Processes Raft's ready state, in the order that the crate's documentation prescribes.
     fn drive(&mut self, host: &mut Host<Message>) {
         while self.node.has_ready() {
             let mut ready = self.node.ready();
@@ -100,7 +102,9 @@ impl Server {
             }
             ready.entries().iter().for_each(|entry| self.save(ENTRY, entry));
             self.node.store().wl().append(ready.entries()).unwrap();
-            ready.hs().into_iter().for_each(|state| self.save(HARD_STATE, state));
+            if let Some(state) = ready.hs() {
+                self.save(HARD_STATE, state);
+            }
             if ready.must_sync() {
                 self.log.sync().unwrap();
             }
@@ -122,14 +126,14 @@ impl Handler<Message> for Server {
     fn on_message(&mut self, from: NodeId, message: Message, host: &mut Host<Message>) {
         let may_read = self.forwards_reads || self.node.raft.state == StateRole::Leader;
         match message {
-            // A message that is refused counts as lost.
+            // A message that Raft rejects counts as lost.
             Message::Raft(message) => _ = self.node.step(message),
             Message::Request(id, RegisterAccess::Write(value)) => {
                 self.writers.insert(id, from);
                 _ = self.node.propose(Vec::new(), [id, value].map(u64::to_le_bytes).concat());
             }
             Message::Request(id, RegisterAccess::Read) if may_read => {
-                // Each context is unique, as the crate demands.
+                // The crate requires a unique context for each read.
                 self.read_count += 1;
                 let context =
                     format!("{}.{}.{}", self.node.raft.id, host.incarnation(), self.read_count);
@@ -143,7 +147,8 @@ impl Handler<Message> for Server {
 
     fn on_timer(&mut self, _: u64, host: &mut Host<Message>) {
         host.set_timer(TICK, 0);
-        // The crate draws this from the thread's generator, which the seed does not control.
+        // The crate draws the election timeout from the thread-local generator, which the seed does
+        // not control.
         if self.node.raft.election_elapsed == 0 {
             self.election_timeout = 20 + host.below(20) as usize;
         }

@@ -1,4 +1,4 @@
-//! The alternatives and pairs that drawn jobs have shown, and the seeds that cover them.
+//! Tracks the alternatives and pairs that drawn jobs have had, and the seeds that cover them.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ pub(super) struct KnownAlternative {
     pub(super) dimension: String,
     pub(super) name: String,
     pub(super) is_part: bool,
-    /// The alternatives that the job had each time that this one was offered.
+    /// The alternatives that were already chosen every time that this one was offered.
     pub(super) needs: Vec<usize>,
     pub(super) jobs: Vec<usize>,
     pub(super) pairs: Vec<usize>,
@@ -70,11 +70,11 @@ struct Step {
     offered: Vec<usize>,
     favourite: usize,
     chosen: usize,
-    /// `None` if a free draw makes this choice at once.
+    /// `None` if a draw by weight alone makes this choice anyway.
     mark: Option<Mark>,
 }
 
-/// Returns the index of a candidate. The slice has the known alternative of each.
+/// Returns the index of a candidate. The slice maps each candidate to its index in the coverage.
 pub(super) type Strategy<'a> = dyn Fn(&Coverage, &Offer<'_>, &[usize]) -> usize + 'a;
 
 impl Coverage {
@@ -94,7 +94,7 @@ impl Coverage {
         at
     }
 
-    /// Takes back all but the first choices of the current job.
+    /// Undoes all but the first `count` choices of the current job.
     pub(super) fn keep_steps(&mut self, count: usize) {
         for step in self.steps.split_off(count.min(self.steps.len())) {
             self.alternatives[step.chosen].times_in_job -= 1;
@@ -185,7 +185,7 @@ impl Coverage {
         ArrayRow::new(self.steps.iter().filter_map(|step| step.mark).collect())
     }
 
-    /// Starts an empty array, with all that is known about the alternatives.
+    /// Starts an empty array, but keeps what is known about the alternatives.
     pub(super) fn forget_seeds(&mut self) {
         self.alternatives.iter_mut().for_each(|known| known.usage = Usage::default());
         self.pairs.iter_mut().for_each(|pair| pair.first_seed = None);

@@ -17,14 +17,15 @@ const WANTED_SEEDS: i64 = 3;
 const COMPLETED_PAIR_FACTOR: i64 = 10;
 const MISSING_ALTERNATIVE: i64 = 10_000;
 const RARE_ALTERNATIVE: i64 = 20;
-/// Per missing alternative that needs this one, for at most three.
+/// Score per missing alternative that needs this one, counted for at most three.
 const NEEDED_ALTERNATIVE: i64 = 100;
 /// Cost of a surplus of three choices plus 2.5 % of the offers.
 const SURPLUS_COST: i64 = 80;
 /// Per point of [`Aim::rank`]. It outweighs all other scores.
 const AIMED: i64 = 1 << 40;
 
-/// Leads a job to some alternatives, through choices that are known to go with each of them.
+/// Steers a job towards some target alternatives, through choices that are known to be compatible
+/// with each of them.
 pub(super) struct Aim {
     targets: Vec<usize>,
     needs: Vec<usize>,
@@ -111,8 +112,8 @@ fn pair_score(coverage: &Coverage, at: usize) -> i64 {
     score
 }
 
-/// Grows steeply, so that each alternative keeps about the share that its weight gives it. The
-/// weights favour the jobs that are cheap and have the strongest oracle.
+/// Returns the penalty for steering to an alternative more often than its weight suggests. It grows
+/// steeply, because the weights favour jobs that are cheap and have the strongest oracle.
 fn surplus_cost(usage: &Usage) -> i64 {
     SURPLUS_COST * usage.surplus.pow(3) / (3 + usage.offers / 40).pow(3)
 }

@@ -1,7 +1,8 @@
-//! A script with its inputs and Flink's outputs, in the form of `tests/golden/flink-jobs`.
+//! A test case: a script with its inputs and Flink's outputs, in the format of
+//! `tests/golden/flink-jobs`.
 //!
-//! A case is fed in steps. The watermark follows the records of a step, and a checkpoint ends it.
-//! The partition of an output is not compared, and neither are the texts of `EXPLAIN`.
+//! Input is fed in steps. The records of a step are followed by the watermark, and then by a
+//! checkpoint. The partitions of outputs and the texts of `EXPLAIN` are not compared.
 
 use std::collections::BTreeMap;
 
@@ -24,15 +25,17 @@ pub(super) const START_MS: i64 = 1_767_225_600_000;
 
 /// A record of a source, with its step and its position.
 type Input = (u64, Root, Record);
-/// Records by place, in the form of the recordings.
+/// Records by topic, table or folder, in the format of the recordings.
 pub type Outputs = BTreeMap<String, Vec<Json>>;
 /// The outputs of a script, and its error or null.
 pub type JobResult = (Outputs, Json);
 
+/// Returns the elements of a JSON array, or an empty slice for any other value.
 pub fn list(json: &Json) -> &[Json] {
     json.as_array().map_or(&[], Vec::as_slice)
 }
 
+/// Returns the step to which a record belongs; 0 if it names none.
 pub fn step_of(record: &Json) -> u64 {
     record["step"].as_u64().unwrap_or(0)
 }
@@ -170,7 +173,9 @@ pub(super) fn steps_for(case: &Json, mut sources: Vec<CaseTable>) -> Vec<InputSt
                 input.records.push(StepRecord { table: table.name.clone(), position, record });
             }
             let has_ended = step == last && case["bounded"] == true;
-            input.ended.extend(has_ended.then(|| table.name.clone()));
+            if has_ended {
+                input.ended.push(table.name.clone());
+            }
         }
         input
     };
@@ -251,7 +256,9 @@ fn write_to_database(rows: &mut Vec<Json>, key: &[String], row: Json, adds: bool
     let old = rows.iter().position(is_same).filter(|_| !key.is_empty());
     let mut new = old.map_or(Json::Null, |at| parsed(&rows.remove(at)["value"]));
     row.as_object().into_iter().flatten().for_each(|(name, value)| new[name] = value.clone());
-    rows.extend(adds.then(|| json!({ "value": new.to_string() })));
+    if adds {
+        rows.push(json!({ "value": new.to_string() }));
+    }
 }
 
 /// Returns a row of a database without its nulls, and with one notation for numbers and times.
@@ -265,7 +272,7 @@ fn database_row(row: &Json) -> String {
     Json::Object(columns.map(|(name, json)| (name.clone(), value(json))).collect()).to_string()
 }
 
-/// Returns one line per record, in an order that does not depend on chance.
+/// Returns one line per record, in a deterministic order.
 pub fn lines(case: &Json, place: &str, records: &[Json], end: u64) -> Vec<String> {
     let (script, recorded) = (case["script"].as_str().unwrap_or(""), &case["outputs"][place]);
     // The keys of a map come in the order of Java's hash table.
@@ -297,7 +304,10 @@ pub fn lines(case: &Json, place: &str, records: &[Json], end: u64) -> Vec<String
     lines.into_iter().map(|(step, key, value)| format!("step {step}: {key} {value}")).collect()
 }
 
-/// Plans the script for the release of Flink that has recorded the case.
+/// Plans the script for the Flink release that recorded the case.
+///
+/// # Errors
+/// If the planner rejects the script.
 pub fn parse(case: &Json) -> Result<Script, Vec<ScriptError>> {
     let is_old = case["version"].as_str().is_some_and(|version| version.starts_with("1."));
     let version = if is_old { FlinkVersion::V1_20 } else { FlinkVersion::V2_3 };
@@ -326,7 +336,8 @@ pub fn run_script(case: &Json) -> JobResult {
         return (Outputs::new(), Json::Null);
     }
     let topology = script.plan("case").expect("it is planned").build().expect("it is valid");
-    let targets = script.outputs().into_iter().filter_map(|it| Some((it.sink, it.target?)));
+    let targets =
+        script.outputs().into_iter().filter_map(|output| Some((output.sink, output.target?)));
     let targets = BTreeMap::from_iter(targets);
     let mut outputs = initial_outputs(case, targets.values().copied().map(CaseTable::from));
     let mut driver = ScheduleDriver::new(&script.job, &topology);

@@ -29,7 +29,8 @@ const SHRINK_RUNS: u64 = 80;
 /// difference concerns acceptance or the final table.
 #[derive(clap::Args)]
 pub struct DiffFlinkArgs {
-    /// Saved cases, in place of generated ones. Without --flink, their recorded outputs count.
+    /// Saved cases to use instead of generated ones. Without --flink, their recorded outputs are
+    /// used.
     #[arg(conflicts_with_all = ["seeds", "grammar"])]
     cases: Vec<PathBuf>,
     /// Folder of Flink, or `auto`.
@@ -41,7 +42,7 @@ pub struct DiffFlinkArgs {
     /// File with rules that extend or replace those of the grammar.
     #[arg(long)]
     grammar: Option<PathBuf>,
-    /// Compare only which scripts are accepted: give them no records, and shrink nothing.
+    /// Compare only which scripts are accepted: feed no records, and shrink nothing.
     #[arg(long, conflicts_with = "cases")]
     plans: bool,
     /// Number of JVMs, by default one per core.
@@ -52,6 +53,10 @@ pub struct DiffFlinkArgs {
     out: Option<PathBuf>,
 }
 
+/// Runs the command `diff-flink`.
+///
+/// # Errors
+/// If Flink cannot be started, or some script differs unexpectedly or is inconclusive.
 pub fn diff_flink(args: &DiffFlinkArgs) -> Fallible<()> {
     let mut recorder = None;
     if args.flink.is_some() {
@@ -94,7 +99,7 @@ pub fn diff_flink(args: &DiffFlinkArgs) -> Fallible<()> {
     match total - explained.count() {
         0 => Ok(()),
         rest => {
-            Err(format!("{rest} of {total} scripts differ unexpectedly or are not judged").into())
+            Err(format!("{rest} of {total} scripts differ unexpectedly or are inconclusive").into())
         }
     }
 }
@@ -126,7 +131,7 @@ fn run_case(
         match recorder.record(&case) {
             Ok(recorded) => case = recorded,
             Err(failure) => {
-                println!("{name}: not judged, because the host has failed: {failure}\n");
+                println!("{name}: inconclusive, because the host has failed: {failure}\n");
                 save("json", &case)?;
                 return Ok(None);
             }
@@ -137,7 +142,9 @@ fn run_case(
     if !comparison.is_unexplained() {
         return Ok(Some(comparison));
     }
-    if let Some(recorder) = recorder.filter(|_| !args.plans) {
+    if let Some(recorder) = recorder
+        && !args.plans
+    {
         match recorder.record(&shrink(recorder, &case, comparison.agreement, SHRINK_RUNS)) {
             Ok(small) => case = small,
             Err(failure) => println!("{name}: not shrunk, because the host has failed: {failure}"),
@@ -166,8 +173,8 @@ fn words(agreement: Agreement) -> &'static str {
         Agreement::EqualRecords => "same records in each step",
         Agreement::BothRefuse => "both refuse",
         Agreement::BothFail => "both fail",
-        Agreement::EqualTable => "same final table, other records",
-        Agreement::OtherTable => "another final table",
+        Agreement::EqualTable => "same final table, different records",
+        Agreement::OtherTable => "different final table",
         Agreement::OnlyFlinkRefuses => "only Flink refuses",
         Agreement::OnlyWeRefuse => "only Stormglass refuses",
         Agreement::FlinkFailsFirst => "Flink fails first",

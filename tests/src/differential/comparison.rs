@@ -1,4 +1,4 @@
-//! Compares our engine with the outputs that a case has recorded.
+//! Compares the built-in engine's result with the Flink outputs that a case has recorded.
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
@@ -9,23 +9,31 @@ use stormglass_reference_sql::flink_defects::defects_on;
 
 use super::case::{JobResult, difference, is_compared, list, parse, parsed, run_script, steps};
 
+/// How closely the two engines agree on a case.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Agreement {
     /// Each step has the same records, as strictly ordered as the case demands.
     EqualRecords,
+    /// Both engines reject the script.
     BothRefuse,
     /// The jobs fail in the same step, after equal records.
     BothFail,
+    /// The final tables are equal, but the records that lead to them differ.
     EqualTable,
+    /// The final tables differ.
     OtherTable,
+    /// Flink rejects a script that our engine accepts.
     OnlyFlinkRefuses,
+    /// Our engine rejects a script that Flink accepts.
     OnlyWeRefuse,
+    /// Flink's job fails while ours is still running.
     FlinkFailsFirst,
     /// Our job fails first, or our engine panics.
     WeFailFirst,
 }
 
 impl Agreement {
+    /// Whether the engines behave identically.
     pub fn is_equal(self) -> bool {
         matches!(self, Self::EqualRecords | Self::BothRefuse | Self::BothFail)
     }
@@ -36,18 +44,21 @@ impl Agreement {
     }
 }
 
+/// The result of comparing one case.
 #[derive(Clone, Debug)]
 pub struct CaseComparison {
+    /// How closely the engines agree.
     pub agreement: Agreement,
     /// The first difference, or the errors.
     pub difference: String,
-    /// Names of the defects of Flink that `run` warns of.
+    /// Names of the Flink defects that `run` warns about.
     pub warnings: Vec<&'static str>,
     /// Whether a warning predicts this kind of disagreement.
     pub is_predicted: bool,
 }
 
 impl CaseComparison {
+    /// Runs a case on our engine and compares it with its recording. A panic counts as a failure.
     pub fn new(case: &Json) -> CaseComparison {
         catch_unwind(|| compare(case)).unwrap_or_else(|panic| {
             let text = panic.downcast_ref::<String>().map(String::as_str);
@@ -58,6 +69,7 @@ impl CaseComparison {
         })
     }
 
+    /// Whether the engines differ in a way that no warning predicts.
     pub fn is_unexplained(&self) -> bool {
         !self.agreement.is_equal() && !self.is_predicted
     }

@@ -1,4 +1,5 @@
-//! Records the outputs of a case on a hosted Flink. Only tables of files need our parser.
+//! Records the outputs of a case on a hosted Flink. Our own parser is needed only for filesystem
+//! tables.
 
 use std::sync::Arc;
 
@@ -22,8 +23,10 @@ const TIMEOUT: Span = Span::secs(60);
 /// Maximum number of rows of `VALUES`.
 const MAX_RECORDS: u64 = 10_000;
 
+/// Runs cases on a Flink installation to record their outputs.
 #[derive(Debug)]
 pub struct CaseRecorder {
+    /// The installation to use.
     pub flink: Arc<FlinkInstallation>,
     /// Absolute path of the folder against which relative paths are read.
     pub folder: String,

@@ -11,7 +11,7 @@ use crate::random_sql::pick;
 /// Event time of the last row of a table with a watermark. It closes all other windows.
 const LAST_TIME_MS: u64 = 50 * 60_000;
 
-/// A table of the grammar. Our planner does not read its declaration, because it may refuse it.
+/// A source table from the grammar. It is not parsed with our planner, which might reject it.
 pub(super) struct SourceTable {
     pub(super) name: String,
     pub(super) declaration: String,

@@ -13,8 +13,8 @@ pub(super) fn dialect(release: &str, rules: &str) -> String {
     format!("\n{of_release}\n{rules}")
 }
 
-/// Draws a script of two to four operators in a row, with its inputs. Each third seed crashes.
-/// Fails if a rule is missing or does not end.
+/// Draws a script with a chain of two to four operators, and its inputs. Every third seed has a
+/// crash. Fails if a grammar rule is missing or does not terminate.
 pub(super) fn draw_case(grammar: &Grammar<'_>, seed: u64) -> Result<Json, String> {
     let mut random = RandomStream::new(seed, &[]);
     let depth = random.between(2, 4);
@@ -23,7 +23,7 @@ pub(super) fn draw_case(grammar: &Grammar<'_>, seed: u64) -> Result<Json, String
     script.add("settings", "", 0)?;
     script.add("sink", "out_t", depth)?;
     for rest in script.text.split('{').skip(1) {
-        // The quantifier of a pattern is no reference.
+        // The quantifier of a pattern is not a reference to a rule.
         if let Some((rule, _)) = rest.trim_start_matches('~').split_once('}')
             && rule.contains(char::is_alphabetic)
         {
@@ -92,7 +92,7 @@ impl ScriptDraft<'_> {
         Ok(name)
     }
 
-    /// As `input`, but one in ten is a table or view that is read already.
+    /// As `input`, but one time in ten reuses a table or view that is already read.
     fn second_input(&mut self, rule: &str, depth: u64) -> Result<String, String> {
         let known = Vec::from_iter(self.relations.iter().filter(|(other, _)| other == rule));
         match self.random.below(10) {

@@ -1,4 +1,5 @@
-//! Reduces a case to fewer statements and records on which the engines differ in the same way.
+//! Shrinks a case to fewer statements and records on which the engines still differ in the same
+//! way.
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
@@ -12,7 +13,7 @@ use super::case::{list, parse, parsed};
 use super::comparison::{Agreement, CaseComparison};
 use super::recorder::CaseRecorder;
 
-/// Number of words by which two errors of Flink count as the same.
+/// Number of leading words that must match for two Flink errors to count as the same.
 const ERROR_WORDS: usize = 3;
 
 struct EngineDifference<'a> {
@@ -108,7 +109,7 @@ fn declared(statement: &str) -> Option<&str> {
     table.or(statement.strip_prefix("CREATE VIEW "))?.split(is_separator).next()
 }
 
-/// Returns the cases that print a view, that read an input in place of its view, or that lack a
+/// Returns smaller variants of a case: ones that output a view directly, bypass a view, or omit a
 /// setting.
 fn with_fewer_statements(case: &Json) -> Vec<Json> {
     let text = case["script"].as_str().unwrap_or_default();
@@ -116,7 +117,9 @@ fn with_fewer_statements(case: &Json) -> Vec<Json> {
     let (mut printing, mut others) = (Vec::new(), Vec::new());
     for (at, statement) in statements.iter().enumerate() {
         let (before, after) = (statements[..at].concat(), statements[at + 1..].concat());
-        others.extend(statement.starts_with("SET ").then(|| format!("{before}{after}")));
+        if statement.starts_with("SET ") {
+            others.push(format!("{before}{after}"));
+        }
         let Some(view) = declared(statement).filter(|_| mentions(statement, "VIEW")) else {
             continue;
         };

@@ -1,3 +1,5 @@
+//! Tests of the tools for differential testing.
+
 use serde_json::{Value as Json, json};
 use stormglass_flink_rules::{DefectEffect, DefectKind};
 use stormglass_generators::grammar::Grammar;

@@ -31,7 +31,7 @@ pub(crate) fn run(case: &Value) -> Outcome {
     run_with(case, BugSwitches::NONE)
 }
 
-/// The recordings and the jobs use one model, so both notice its defect.
+/// The recordings and the simulated jobs use the same model, so both detect a bug in it.
 #[test]
 fn a_bug_in_the_model_of_rabbitmq_fails_a_recorded_case_and_a_campaign() {
     let bug = bugs::RETURNED_BEHIND_OTHERS;
@@ -40,11 +40,11 @@ fn a_bug_in_the_model_of_rabbitmq_fails_a_recorded_case_and_a_campaign() {
     assert!(crate::cases(&file).iter().any(differs));
 
     let scenario = scenario("queue", &["input.words.count=300", "input.rate=50/s"]);
-    let is_broken = |seed| {
+    let fails = |seed| {
         let outcome = Setup { bugs: vec![bug], ..setup(&scenario, seed) }.run();
         outcome.violations().iter().any(|violation| violation.invariant() == Invariant::QueueOrder)
     };
-    assert!((0..10).any(is_broken));
+    assert!((0..10).any(fails));
 }
 
 fn run_with(case: &Value, switches: BugSwitches) -> Outcome {

@@ -59,7 +59,9 @@ impl Bolt for TimerBolt {
     }
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         cx.emit(&[timer.key[0].clone(), timer.at.into(), cx.watermark().into()]);
-        if let Some(next) = self.repeat_after.filter(|_| timer.at < 100) {
+        if let Some(next) = self.repeat_after
+            && timer.at < 100
+        {
             cx.set_timer(timer.at + next);
         }
         Ok(())

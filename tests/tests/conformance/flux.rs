@@ -1,4 +1,5 @@
-//! Flux: the topologies that it builds from its files, and one that it has run.
+//! Compares Flux support with Storm's Flux: the topologies that it builds from YAML files, and one
+//! recorded run.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use stormglass_format::scenario::{Scenario, StormGrouping};
 use stormglass_multilang::Programs;
 use stormglass_multilang_jobs::flux::{FluxComponent, FluxFiles, FluxTopology};
 use stormglass_multilang_jobs::storm_job;
-use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_tests::runs::{assert_passes, setup_with};
 use stormglass_topologies::Registry;
 
 use crate::Outcome;
@@ -33,14 +34,15 @@ fn describe(component: &FluxComponent) -> Value {
         "class": component.class, "parallelism": component.parallelism, "conf": component.conf,
         "streams": Value::from_iter(streams), "inputs": Value::from_iter(inputs),
     });
-    if component.kind.is_program() {
+    if component.kind.is_subprocess() {
         json["command"] = json!(component.command);
         json["env"] = json!(component.env);
     }
     json
 }
 
-/// Replaces each wrapper of Storm by the class in it, which is the one that the file names.
+/// Replaces each Storm wrapper class with the class inside it, which is the one that the file
+/// names.
 fn unwrapped(mut built: Value) -> Value {
     for bolt in built["bolts"].as_object_mut().into_iter().flat_map(|bolts| bolts.values_mut()) {
         if let Some(class) = bolt.as_object_mut().and_then(|fields| fields.remove("wraps")) {
@@ -88,7 +90,7 @@ fn compare(recorded: &Value, got: &Value) -> Outcome {
     }
 }
 
-/// Runs the topology, and compares the logs of its children in any order.
+/// Runs the topology, and compares the logs of its subprocesses in any order.
 fn execute(case: &Value) -> Result<Outcome, &'static str> {
     let folder = crate::multilang::folder(case, "resources")?;
     let file = folder.path().join(case["arguments"][0].as_str().unwrap());
@@ -97,9 +99,9 @@ fn execute(case: &Value) -> Result<Outcome, &'static str> {
     let setup =
         setup_with(&Arc::new(scenario), &Registry::default().with_programs(Programs::allowed()), 0);
     let (topology, outcome) = (Arc::clone(&setup.topology), setup.run());
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     let logs = outcome
-        .children
+        .subprocesses
         .logs()
         .into_iter()
         .map(|(_, task, text)| json!([&*topology.component_of(task).name, text]));

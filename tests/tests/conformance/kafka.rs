@@ -41,7 +41,7 @@ fn run_with(case: &Value, planted: BugSwitches) -> Outcome {
     }
 }
 
-/// The brokers of a run host the model that is compared with the recordings.
+/// Simulated brokers run the same model that is compared with the recordings.
 #[test]
 fn a_bug_in_the_model_fails_a_recorded_case_and_a_run() {
     let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/kafka/retention.json");

@@ -1,8 +1,9 @@
-//! Storm's multilang protocol: the recorded children run in a simulated cluster.
+//! Compares the multilang protocol with Storm's, by running the recorded subprocesses in a
+//! simulated cluster.
 //!
-//! Compared are the handshake, the tuples and commands that a child receives, the tuples at the
-//! sinks with their Java classes and tasks, the acks and failures at the source, and whether the
-//! worker ends.
+//! The comparison covers the handshake, the tuples and commands that a subprocess receives, the
+//! tuples at the sinks with their Java classes and tasks, the acks and failures at the source, and
+//! whether the worker exits.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -72,7 +73,8 @@ pub(crate) fn folder(case: &Json, resources: &str) -> Result<TempDir, &'static s
     Ok(folder)
 }
 
-/// Converts a value of the Java source; `None` if no value of a tuple is like its class.
+/// Converts a value that the recorded Java source emitted; `None` if tuples have no type for its
+/// class.
 fn java_value(json: &Json) -> Option<Value> {
     match json.as_object().and_then(|object| object.iter().next()) {
         Some((class, digits)) if class == "Double" => text(digits).parse().ok().map(Value::Float),
@@ -84,7 +86,7 @@ fn java_value(json: &Json) -> Option<Value> {
     }
 }
 
-/// Emits each input once, and reports its fate.
+/// Emits each input once, and reports whether it was acked or failed.
 #[derive(Clone, Debug)]
 struct Source {
     streams: Json,
@@ -210,7 +212,7 @@ fn scenario(case: &Json, is_old: bool) -> String {
     for component in
         items(&case["components"]).iter().filter(|component| component["command"].is_array())
     {
-        // The input of each child is copied to a file.
+        // The input of each subprocess is copied to a file.
         let tee = [
             "bash",
             "-c",
@@ -258,7 +260,7 @@ fn scenario(case: &Json, is_old: bool) -> String {
         .collect()
 }
 
-/// Returns the events that do not depend on chance, sorted.
+/// Returns the deterministic events, sorted.
 fn comparable_events(case: &Json, events: &[Json]) -> Vec<String> {
     let line = |entry: &Json| match text(&entry["event"]) {
         "received" => {
@@ -291,7 +293,7 @@ fn comparable_events(case: &Json, events: &[Json]) -> Vec<String> {
     lines
 }
 
-/// Returns the distinct messages to a child, without the parts that depend on chance.
+/// Returns the distinct messages to a subprocess, without their nondeterministic parts.
 fn comparable_input(case: &Json, input: &str) -> BTreeSet<String> {
     let own = items(&case["components"])
         .iter()
@@ -315,7 +317,7 @@ fn comparable_input(case: &Json, input: &str) -> BTreeSet<String> {
     input.split("\nend\n").filter_map(|json| Some(line(json.parse().ok()?)?.to_string())).collect()
 }
 
-/// Returns the highest number of ticks that a child has received.
+/// Returns the highest number of ticks that a subprocess has received.
 fn recorded_ticks(case: &Json) -> Option<u64> {
     let ticks = |rows: &Json| {
         let sent = items(rows).iter().filter(|row| row[1] == "storm");
@@ -349,18 +351,22 @@ pub(crate) fn run(case: &Json) -> Outcome {
     let mut events = EVENTS.take();
     // Ticks never end, so the run counts only as far as the recording goes.
     events.retain(|event| event["tick"].as_u64() <= recorded_ticks(case));
-    match outcome.unjudged() {
-        _ if outcome.program_failure().is_some() => events.push(json!({ "event": "workerExit" })),
-        Some(unjudged) if matches!(unjudged.why, Why::NotRepeatable { .. }) => {
-            return Outcome::DiffersByDesign("a child with a timer is named as not repeatable");
+    match outcome.inconclusive_reason() {
+        _ if outcome.subprocess_failure().is_some() => {
+            events.push(json!({ "event": "workerExit" }))
         }
-        _ if outcome.verdict == Verdict::Holds => {}
+        Some(reason) if matches!(reason.why, Why::NotRepeatable { .. }) => {
+            return Outcome::DiffersByDesign(
+                "a subprocess with a timer is named as not repeatable",
+            );
+        }
+        _ if outcome.verdict == Verdict::Passed => {}
         _ => return Outcome::Differs(format!("  {:?}", outcome.findings)),
     }
     let [mut recorded, mut got] =
         [items(&case["events"]), &events].map(|events| comparable_events(case, events));
-    // The real Storm writes ahead, so a child that ends has received more there.
-    if outcome.program_failure().is_none() {
+    // Real Storm writes ahead, so a subprocess that exits has received more input in the recording.
+    if outcome.subprocess_failure().is_none() {
         let rows = case["dialogue"].as_object().unwrap().values().flat_map(items);
         recorded.extend(comparable_input(
             case,

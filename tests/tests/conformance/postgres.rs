@@ -212,11 +212,11 @@ fn a_bug_in_the_model_fails_a_recorded_case_and_a_campaign() {
     assert!(crate::cases(file.as_ref()).iter().any(differs_only_with_the_bug));
 
     let scenario = scenario("database", &["input.rate=40/s", "input.generator.limit=600"]);
-    let is_broken = |seed| {
+    let fails = |seed| {
         let mut setup = setup(&scenario, seed);
         setup.bugs.push(COMMIT_PREPARED_DISCARDS);
         !setup.run().violations().is_empty()
     };
-    let seed = (0..20).find(|seed| is_broken(*seed)).expect("the campaign finds the bug");
-    stormglass_tests::runs::assert_holds(&setup(&scenario, seed).run());
+    let seed = (0..20).find(|seed| fails(*seed)).expect("the campaign finds the bug");
+    stormglass_tests::runs::assert_passes(&setup(&scenario, seed).run());
 }

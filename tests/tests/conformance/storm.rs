@@ -253,7 +253,9 @@ impl Replayer {
                     let held = self.held.entry(bolt.to_string()).or_default();
                     let at = held.iter().position(|held| held.value == value);
                     let released = at.map(|at| held.remove(at));
-                    released.iter().for_each(|tuple| self.ack(tuple));
+                    if let Some(tuple) = &released {
+                        self.ack(tuple);
+                    }
                 }
                 "resetHeld" => self.has_timeout_reset = true,
                 other => return Err(format!("unknown act {other}")),

@@ -66,13 +66,13 @@ fn run_in_cluster(case: &Json) -> Outcome {
     if failure.is_some_and(|at| difference(case, rows, at).is_none())
         && without(recorded, &["window"]) == without(rows, &["window"])
     {
-        let mut calm = case.clone();
-        calm["parameters"]["fails"] = Json::Null;
+        let mut fault_free = case.clone();
+        fault_free["parameters"]["fails"] = Json::Null;
         let windows = |rows: &[Json]| {
             let fired = rows.iter().filter(|row| row.get("window").is_some());
             BTreeSet::from_iter(fired.map(|row| format!("{} {}", row["batch"], row["window"])))
         };
-        if windows(rows) == windows(rows_in(&cluster::replay(&calm), "output")) {
+        if windows(rows) == windows(rows_in(&cluster::replay(&fault_free), "output")) {
             return Outcome::DiffersByDesign(WINDOW_RULE);
         }
     }

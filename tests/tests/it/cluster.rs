@@ -1,4 +1,4 @@
-//! Whole clusters: their control plane, data plane and size.
+//! Tests of whole clusters: their control plane, their data plane and their scale.
 
 pub(crate) mod control_plane;
 pub(crate) mod data_plane;

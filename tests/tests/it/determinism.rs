@@ -12,7 +12,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
 use stormglass_tests::divergence::describe_divergence;
-use stormglass_tests::runs::{assert_holds, scenario, setup, short};
+use stormglass_tests::runs::{assert_passes, scenario, setup, short};
 
 const NAMES: [&str; 5] =
     ["flight-delays", "word-count", "reference", "coordinator-storm", "elastic"];
@@ -31,7 +31,7 @@ fn assert_repeats(first: &Setup, second: &Setup) {
         );
     }
     assert_eq!(left, right, "equal histories give equal outcomes");
-    assert_holds(&left);
+    assert_passes(&left);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn medium_a_run_repeats_in_two_processes() {
 }
 
 #[test]
-fn pinned_digests_hold() {
+fn pinned_digests_match() {
     if let Err(difference) = crate::stored::check("digests", PINNED.as_ref(), &pinned_runs()) {
         panic!("{difference}Otherwise debug and release, or two machines, run differently.");
     }
@@ -161,10 +161,10 @@ fn a_scenario_built_in_rust_runs_as_its_text_does() {
 fn medium_the_divergence_of_two_runs_is_reported() {
     let scenario = scenario("word-count", short("word-count"));
     let same = Run::new(setup(&scenario, 1));
-    assert_eq!(describe_divergence(&same, &same.clone()), "the two never part");
+    assert_eq!(describe_divergence(&same, &same.clone()), "the runs never diverge");
     let mut other = same.clone();
     other.advance(Instant(3_000_000_000));
     let divergence = describe_divergence(&same, &other.fork(1));
-    assert!(divergence.contains("the same until 3"), "{divergence}");
+    assert!(divergence.contains("identical until 3"), "{divergence}");
     assert!(divergence.contains("event"), "{divergence}");
 }

@@ -7,7 +7,7 @@ use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{Cause, RunOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
-use stormglass_tests::runs::{assert_holds, scenario, setup, short};
+use stormglass_tests::runs::{assert_passes, scenario, setup, short};
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::{Finding, Invariant, Subject};
 
@@ -15,7 +15,7 @@ const NAMES: [&str; 3] = ["flight-delays", "word-count", "reference"];
 
 /// Asserts the verdict and the other properties that every exactly-once outcome must have.
 fn assert_sound(outcome: &RunOutcome) {
-    assert_holds(outcome);
+    assert_passes(outcome);
     assert!(outcome.effective_faults() * 2 > outcome.faults.len(), "{:#?}", outcome.faults);
     assert!(!outcome.restarts.is_empty(), "seed {} recovered from nothing", outcome.seed);
     assert!(outcome.checkpoints.completed > 0);
@@ -35,7 +35,7 @@ fn assert_restarts_disjoint(outcome: &RunOutcome) {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_short_runs_hold() {
+fn medium_short_runs_pass() {
     for name in NAMES {
         let scenario = scenario(name, short(name));
         for seed in 0..8 {
@@ -46,7 +46,7 @@ fn medium_short_runs_hold() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_whole_runs_hold() {
+fn medium_whole_runs_pass() {
     for name in NAMES {
         let scenario = scenario(name, &[]);
         let mut effective: Vec<usize> = (100..103)
@@ -63,12 +63,12 @@ fn medium_whole_runs_hold() {
 }
 
 #[test]
-fn a_calm_run_publishes_what_the_input_calls_for() {
+fn a_fault_free_run_publishes_what_the_input_calls_for() {
     for (name, outputs) in [("flight-delays", 2), ("word-count", 1), ("reference", 1)] {
-        let mut calm = (*scenario(name, short(name))).clone();
-        calm.faults.clear();
-        let outcome = setup(&calm.into(), 0).run();
-        assert_holds(&outcome);
+        let mut fault_free = (*scenario(name, short(name))).clone();
+        fault_free.faults.clear();
+        let outcome = setup(&fault_free.into(), 0).run();
+        assert_passes(&outcome);
         assert_eq!(outcome.restarts, []);
         assert_eq!(outcome.flow.replayed, 0);
         assert_eq!(outcome.published["publish"], outputs * outcome.input.records);
@@ -78,18 +78,18 @@ fn a_calm_run_publishes_what_the_input_calls_for() {
 #[test]
 fn faults_change_when_things_are_published_and_not_what() {
     for name in NAMES {
-        let stormy = scenario(name, short(name));
-        let calm = Scenario { faults: vec![], ..(*stormy).clone() };
-        let (stormy, calm) = (setup(&stormy, 9).run(), setup(&calm.into(), 9).run());
-        assert_eq!(stormy.published, calm.published);
-        assert_ne!(stormy.digest, calm.digest);
+        let faulty = scenario(name, short(name));
+        let fault_free = Scenario { faults: vec![], ..(*faulty).clone() };
+        let (faulty, fault_free) = (setup(&faulty, 9).run(), setup(&fault_free.into(), 9).run());
+        assert_eq!(faulty.published, fault_free.published);
+        assert_ne!(faulty.digest, fault_free.digest);
     }
 }
 
 #[test]
 fn a_plan_keeps_its_operations_in_a_scenario_that_draws_settings() {
     let with_operation = scenario("word-count", &["operation=[{ at = '50%', savepoint = {} }]"]);
-    let with_draws = scenario("word-count", &["unusual-settings=20%"]);
+    let with_draws = scenario("word-count", &["random-knobs=20%"]);
     let plan = setup(&with_operation, 0).plan;
     let again = Setup::with_plan(&with_draws, &Registry::default(), &catalog::file, plan).unwrap();
     assert_eq!(again.scenario.operations.len(), 1);
@@ -115,7 +115,7 @@ fn a_trigger_is_exact_and_a_case_repeats_it() {
         scenario.faults = vec![fault(&toml)];
         let scenario = std::sync::Arc::new(scenario);
         let first = setup(&scenario, 2).run();
-        assert_holds(&first);
+        assert_passes(&first);
         let resolved = first.plan.faults[0].resolved.clone().expect("its trigger fired");
         assert_eq!(Some(resolved.at), first.faults[0].at);
         assert!(resolved.observation.is_some() && resolved.target.starts_with("worker-"));
@@ -129,7 +129,7 @@ fn a_trigger_is_exact_and_a_case_repeats_it() {
 }
 
 #[test]
-fn a_plan_of_a_whole_storm_repeats_it() {
+fn a_plan_with_many_faults_repeats_it() {
     for name in NAMES {
         let scenario = scenario(name, short(name));
         let first = setup(&scenario, 12).run();
@@ -164,7 +164,7 @@ fn a_trigger_strikes_at_its_observation_and_not_later() {
         scenario.faults = vec![fault(&toml)];
         let recorded = setup(&scenario.into(), 3).recording(|record| record.control_events = true);
         let outcome = recorded.run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let fired_at = outcome.faults[0].at.expect("its trigger fired");
         let mut seen = outcome.control_events.iter().enumerate().filter(|(_, (_, observation))| {
             matches!(observation, Observation::CheckpointCompleted { .. })
@@ -193,11 +193,11 @@ mod own {
 
     use super::*;
 
-    /// Forwards words, and fails or panics at the `patience`th one.
+    /// Forwards words, and fails or panics when `remaining` reaches zero.
     #[derive(Clone, Debug)]
     struct FailingBolt {
         panics: bool,
-        patience: u32,
+        remaining: u32,
     }
 
     impl Bolt for FailingBolt {
@@ -205,20 +205,20 @@ mod own {
             declarer.stream(&["word"]);
         }
         fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-            self.patience = self.patience.saturating_sub(1);
-            assert!(!self.panics || self.patience > 0, "cannot stand {}", tuple.values[0]);
-            if self.patience == 0 {
-                return Err(ComponentError("out of patience".to_string()));
+            self.remaining = self.remaining.saturating_sub(1);
+            assert!(!self.panics || self.remaining > 0, "cannot stand {}", tuple.values[0]);
+            if self.remaining == 0 {
+                return Err(ComponentError("too many words".to_string()));
             }
             cx.emit(tuple.values);
             Ok(())
         }
     }
 
-    fn picky(panics: bool, patience: u32) -> TopologyBuilder {
+    fn picky(panics: bool, remaining: u32) -> TopologyBuilder {
         let mut builder = TopologyBuilder::new("picky");
         builder.spout("words", Words, 2);
-        builder.bolt("picky", FailingBolt { panics, patience }, 2).shuffle("words");
+        builder.bolt("picky", FailingBolt { panics, remaining }, 2).shuffle("words");
         builder.sink("publish", 1).shuffle("picky");
         builder
     }
@@ -233,7 +233,7 @@ mod own {
     fn a_bolt_that_gives_up_now_and_then_only_costs_time() {
         // Each attempt fails at its 1,500th tuple. Checkpoints are more frequent than that.
         let outcome = run_picky(|| picky(false, 1_500));
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(outcome.published["publish"], 4_000);
         assert!(!outcome.restarts.is_empty());
         let first = &outcome.restarts[0];
@@ -247,12 +247,10 @@ mod own {
     #[test]
     fn a_bolt_that_always_gives_up_makes_no_progress() {
         let outcome = run_picky(|| picky(false, 1));
-        let Some(unjudged) = outcome.unjudged() else { panic!("{:#?}", outcome.findings) };
+        let Some(reason) = outcome.inconclusive_reason() else { panic!("{:#?}", outcome.findings) };
         // No engine can get past a record that always fails, so the verdict names the record.
-        assert_eq!(unjudged.cause, Cause::JobFailed);
-        let Some((root, _)) = outcome.code_failure().unwrap().record else {
-            panic!("{unjudged:?}")
-        };
+        assert_eq!(reason.cause, Cause::JobFailed);
+        let Some((root, _)) = outcome.code_failure().unwrap().record else { panic!("{reason:?}") };
         assert_eq!(outcome.errors[0].record, root.to_string());
         assert_eq!(outcome.errors.len(), 1, "the first failure ends the run");
         assert_eq!(outcome.published["publish"], 0);
@@ -282,8 +280,8 @@ fn micro_batches_take_effect_once() {
     };
     for seed in 0..4 {
         let batches = outcome("micro-batches", seed);
-        assert_holds(&batches);
+        assert_passes(&batches);
         let continuous = outcome("checkpoints", seed);
-        assert!(batches.flow.calm_lag > 2 * continuous.flow.calm_lag, "{:?}", batches.flow);
+        assert!(batches.flow.warm_up_lag > 2 * continuous.flow.warm_up_lag, "{:?}", batches.flow);
     }
 }

@@ -2,7 +2,7 @@
 
 pub(crate) mod combinations;
 pub(crate) mod forks;
-pub(crate) mod lives;
+pub(crate) mod lineage;
 pub(crate) mod pinned;
 mod planted_bugs;
 pub(crate) mod regressions;

@@ -2,8 +2,8 @@
 
 pub(crate) mod actions;
 pub(crate) mod budget;
+pub(crate) mod buggify;
 mod engine;
-mod lasting;
 pub(crate) mod machines;
-pub(crate) mod rare_events;
+mod permanent;
 pub(crate) mod targeting;

@@ -1,4 +1,4 @@
-//! Generated jobs hold. `GENERATED_JOBS=1000..6000` runs those of other seeds.
+//! Tests that generated jobs pass. `GENERATED_JOBS=1000..6000` runs those of other seeds.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,33 +19,33 @@ use stormglass_topologies::Registry;
 mod census;
 mod tiny;
 
-/// Default seeds, which have the first 300 large jobs. Later ones run for the few alternatives that
-/// they do not judge, and the hard cases and inputs that they miss.
+/// Default seeds, which include the first 300 large jobs. Later seeds run only for the few
+/// alternatives and edge cases that these miss.
 const DEFAULT_SEEDS: Range<u64> = 0..FIRST_SEEDS * 50 / 15 + 50;
 /// Number of jobs at which any range of seeds must cover every alternative.
 const FULL_COVERAGE_JOBS: u64 = 3_000;
 
 #[test]
 #[ignore = "slow: many seeds"]
-fn generated_jobs_hold() {
+fn generated_jobs_pass() {
     let seeds = range_from_env(SEEDS, DEFAULT_SEEDS);
     let mut counts = generated::run(seeds.clone());
     if seeds == DEFAULT_SEEDS {
         counts.complete(seeds.end..FULL_COVERAGE_JOBS);
     }
-    let [broken, not_judged, internal] = counts.verdicts();
-    let never_judged = counts.never_judged();
-    assert_eq!((broken, internal), (0, 0), "{counts}; never judged: {never_judged:?}");
-    assert!(not_judged * 50 <= counts.jobs, "more than 2% are not judged: {counts}");
+    let [failed, inconclusive, internal] = counts.verdicts();
+    let never_checked = counts.never_checked();
+    assert_eq!((failed, internal), (0, 0), "{counts}; never checked: {never_checked:?}");
+    assert!(inconclusive * 50 <= counts.jobs, "more than 2% are inconclusive: {counts}");
     let audit = counts.audit;
     assert!(audit.unaudited_sinks * 50 <= audit.sinks, "more than 2% are not audited: {audit:?}");
     assert!(audit.open_cells * 3 <= audit.cells, "over a third of the cells are open: {audit:?}");
     if seeds == DEFAULT_SEEDS || counts.jobs >= FULL_COVERAGE_JOBS {
         assert_eq!(
-            (never_judged, counts.silent_probes(), counts.missing_hard_inputs()),
+            (never_checked, counts.silent_probes(), counts.missing_edge_cases()),
             (vec![], vec![], vec![]),
-            "no job with these alternatives was judged, or reached their hard case, \
-             or brought these hard inputs to their operator"
+            "no job with these alternatives was checked, or reached their probe, \
+             or brought these edge cases to their operator"
         );
         assert!(audit.sinks >= counts.jobs, "too few sinks are audited: {audit:?}");
         assert!(counts.published * 10 >= counts.jobs * 9, "too few have output: {counts}");
@@ -67,7 +67,7 @@ fn the_array_is_current() {
     assert!(missing.is_empty(), "no job has {missing:?}: cargo xtask refresh alternatives");
 }
 
-/// In `check`, operators and oracle differ only where a hazard explains it.
+/// In `check`, the operators and the oracle may differ only where a hazard explains it.
 #[test]
 #[ignore = "slow: many seeds"]
 fn wrong_rows_of_generated_scripts_have_causes() {
@@ -79,7 +79,7 @@ fn wrong_rows_of_generated_scripts_have_causes() {
         let scenario = job.scenario(&[""; 0]).unwrap();
         let (parsed, asked) = (scenario.origin.script().unwrap(), HazardKind::ALL);
         let asked = if seed % 5 == 0 { asked } else { &[] };
-        // Statements with expected rows are fixed texts, which other tests judge.
+        // Statements with expected rows are fixed texts, which other tests check.
         let mut script = parsed.script().clone();
         script.job.inserts.retain(|insert| !scenario.expected_rows.contains_key(&insert.sink));
         let sinks =
@@ -92,19 +92,19 @@ fn wrong_rows_of_generated_scripts_have_causes() {
     assert!(unexplained.is_empty(), "{}", unexplained.join("\n"));
 }
 
-/// Runs a job of `tests/cases/generated`. It must hold, unless there is a reason not to judge it.
+/// Runs a job of `tests/cases/generated`. It must pass, or be inconclusive for the given reason.
 fn run_saved(name: &str, seed: u64, reason: Option<&str>) -> RunOutcome {
     let path = format!("{}/cases/generated/{name}.toml", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(path).unwrap();
     let scenario = Arc::new(Scenario::parse(&text, "general.toml").unwrap());
     let outcome = Setup::new(&scenario, &Registry::default(), &catalog::file, seed).unwrap().run();
-    let found = outcome.unjudged().map(|unjudged| unjudged.why.name());
+    let found = outcome.inconclusive_reason().map(|reason| reason.why.name());
     assert!(outcome.violations().is_empty() && found == reason, "{name}: {:?}", outcome.findings);
     outcome
 }
 
 #[test]
-fn rows_that_have_another_fate_are_not_demanded() {
+fn rows_with_another_outcome_are_not_required() {
     run_saved("stop-before-values", 0, None);
     run_saved("expected-rows-expire", 0, None);
 }
@@ -125,7 +125,7 @@ fn a_barrier_does_not_wait_behind_a_large_fetch() {
 
 #[test]
 #[ignore = "slow: long jobs"]
-fn saved_jobs_that_were_false_alarms_hold() {
+fn saved_jobs_that_were_false_alarms_pass() {
     run_saved("audited-script", 414, None);
     run_saved("error-of-a-replay", 953, None);
     run_saved("timers-after-the-last-checkpoint", 276, None);
@@ -134,10 +134,10 @@ fn saved_jobs_that_were_false_alarms_hold() {
 
 #[test]
 #[ignore = "slow: jobs that do not finish"]
-fn saved_jobs_that_their_settings_starve_are_not_judged() {
+fn saved_jobs_that_their_settings_starve_are_inconclusive() {
     run_saved("slow-object-store", 843, Some("overloaded"));
     let outcome = run_saved("uploads-removed-in-back-off", 9_831_898, Some("overloaded"));
-    assert!(outcome.upgrades.iter().any(|facts| facts.verdict == "not judged (overloaded)"));
+    assert!(outcome.upgrades.iter().any(|facts| facts.verdict == "inconclusive (overloaded)"));
     run_saved("timeouts-too-short", 9_100_056, Some("overloaded"));
     run_saved("merge-over-thin-links", 9_810_139, Some("overloaded"));
 }
@@ -228,7 +228,7 @@ fn medium_aggregating_sinks_get_only_integers() {
         let job = GeneratedJob::draw_among(0, &|(dimension, name)| match dimension {
             "job" => name == "shipped",
             "shipped topology" => name == topology,
-            "run" => name == "long and calm",
+            "run" => name == "long and fault-free",
             "recovery" => name == "micro-batches",
             "sink" => name == "aggregating",
             _ => true,
@@ -240,11 +240,11 @@ fn medium_aggregating_sinks_get_only_integers() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_a_calm_job_may_fail_if_a_rebalance_repeats_a_key() {
+fn medium_a_fault_free_job_may_fail_if_a_rebalance_repeats_a_key() {
     for group in ["eager", "cooperative"] {
         let is_allowed = |(dimension, name): Feature| match dimension {
             "job" => name == "script",
-            "run" => name == "long and calm",
+            "run" => name == "long and fault-free",
             "recovery" => name == "stateful bolts",
             // Only a job without event time gets a group.
             "clause" | "clause on changes" => matches!(name, "filter" | "last row" | "group"),
@@ -268,7 +268,7 @@ fn large_state_crosses_a_slow_network_in_large_packets() {
 }
 
 #[test]
-fn a_calm_job_outlasts_a_file_in_one_micro_batch() {
+fn a_fault_free_job_outlasts_a_file_in_one_micro_batch() {
     let outcome = run_saved("file-in-one-batch", 9_851_429, None);
     assert!(outcome.checkpoints.duration.max.as_millis() > 10_000);
 }

@@ -7,7 +7,7 @@ pub(crate) mod changelog;
 pub(crate) mod checkpoint_storm;
 pub(crate) mod interval;
 mod keys;
-mod life;
+mod lifecycle;
 pub(crate) mod manual_acks;
 pub(crate) mod micro_batches;
 pub(crate) mod properties;

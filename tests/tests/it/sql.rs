@@ -15,7 +15,7 @@ use stormglass_reference_sql::with_reference;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sql_plan::SqlPlan;
-use stormglass_tests::runs::{assert_holds, scenario};
+use stormglass_tests::runs::{assert_passes, scenario};
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::Warning;
 
@@ -64,7 +64,7 @@ fn to_json(value: &Value) -> Json {
 /// Injects 21 faults within 18 s into NEXMark queries: a join with an average of maxima, nested
 /// rankings, and windows. The final tables must equal Flink's recorded ones.
 #[test]
-fn nexmark_survives_a_storm() {
+fn nexmark_survives_many_faults() {
     let recorded = golden(include_str!("../../golden/flink/sql.json"));
     let file = events();
     for (seed, name) in (1..).zip(["nexmark-q04", "nexmark-q06", "nexmark-q08"]) {
@@ -87,7 +87,7 @@ fn nexmark_survives_a_storm() {
         let mut rows: Vec<Json> =
             table.iter().map(|row| row.values.iter().map(to_json).collect()).collect();
         rows.sort_by_cached_key(Json::to_string);
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(json!(rows), case["result"], "{query}");
     }
 }
@@ -127,7 +127,7 @@ fn a_keyed_sink_holds_the_result_of_a_query() {
         checkpoint.interval = "300ms"
         fault = [
             { at = "50%", crash = { who = "worker-of:group" } },
-            { at = "80%", crash = { who = "receiver", down = "200ms" } },
+            { at = "80%", crash = { who = "sink-system", down = "200ms" } },
         ]
     "#;
     let table = |query: &str, target: &str| {
@@ -136,7 +136,7 @@ fn a_keyed_sink_holds_the_result_of_a_query() {
         let scenario = Scenario::parse_with(JOB, "odd.toml", &settings).unwrap();
         let setup = stormglass_tests::runs::setup(&scenario.into(), 1);
         let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         outcome.rows[0].table()
     };
     for query in [GROUPS, &format!("SELECT n % 4 FROM ({GROUPS})"), "SELECT COUNT(*) FROM t"] {
@@ -144,8 +144,8 @@ fn a_keyed_sink_holds_the_result_of_a_query() {
         expected.dedup();
         assert!((1..12).contains(&expected.len()));
         for target in [
-            "services.receiver.kind=kafka",
-            "services.receiver.kind=postgres",
+            "services.sink-system.kind=kafka",
+            "services.sink-system.kind=postgres",
             "services.table={kind='cassandra',nodes=3}",
         ] {
             let keyed = table(query, &format!("topology.sinks.publish=idempotent {target}"));

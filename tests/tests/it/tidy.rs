@@ -12,6 +12,7 @@ pub(crate) mod bug_declarations;
 mod build;
 mod import_cycles;
 mod reference;
+mod terms;
 
 /// A rule, its rationale, and example files that violate it.
 struct Rule {
@@ -24,7 +25,8 @@ struct Rule {
 const RULES: &[Rule] = &[
     Rule {
         name: "layers",
-        why: "each room knows only what stands to its left: sim, engine, scenarios, reports, tests",
+        why: "each layer knows only what stands to its left: sim, engine, scenarios, reports, \
+              tests",
         check: layers,
         counterexamples: &[
             &[("sim/Cargo.toml", "[dev-dependencies]\nupper.workspace = true"), UPPER_PACKAGE],
@@ -197,7 +199,21 @@ fn f() { m::b::f() }",
         name: "names",
         why: "a parameter or a local is named for what it holds",
         check: named_bindings,
-        counterexamples: &[&[("sim/src/a.rs", "fn f() { rows.map(|of| 1); }")]],
+        counterexamples: &[
+            &[("sim/src/a.rs", concat!("fn f() { rows.map(|o", "f| 1); }"))],
+            &[("sim/src/a.rs", concat!("fn f() { rows.map(|&i", "t| 1); }"))],
+        ],
+    },
+    Rule {
+        name: "terms",
+        why: "a reader who knows Flink, Kafka or Jepsen never has to guess a word",
+        check: terms::find_private_terms,
+        counterexamples: &[
+            &[("sim/src/a.rs", concat!("struct RecordFa", "te;"))],
+            &[("README.md", concat!("A stand", "-in"))],
+            &[("a/A.java", concat!("int MAX_PATI", "ENCE;"))],
+            &[(concat!("a/tw", "ins.py"), "")],
+        ],
     },
     Rule {
         name: "finished",
@@ -360,7 +376,7 @@ fn dependencies(tree: &[Source], is_forbidden: impl Fn(&Source, &Source) -> bool
 }
 
 fn layers(tree: &[Source]) -> Vec<String> {
-    let layer = |source: &Source| LAYERS.iter().position(|room| *room == source.top_folder());
+    let layer = |source: &Source| LAYERS.iter().position(|layer| *layer == source.top_folder());
     dependencies(tree, |lower, upper| layer(lower) < layer(upper))
 }
 
@@ -501,7 +517,7 @@ const TYPED: [&str; 6] = [
     "scenarios/studies/src/failure/regression.rs",
 ];
 /// Outcome types that may not have a plain text field, in addition to those defined by `named!`.
-const TYPED_OUTCOMES: [&str; 3] = ["FaultOutcome", "Unjudged", "Verdict"];
+const TYPED_OUTCOMES: [&str; 3] = ["FaultOutcome", "InconclusiveReason", "Verdict"];
 
 fn no_text_fields(tree: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
@@ -513,7 +529,9 @@ fn no_text_fields(tree: &[Source]) -> Vec<String> {
         let mut inside = false;
         for (number, line) in (1..).zip(source.text.lines()) {
             let words: Vec<&str> = line.split(|c: char| !c.is_alphanumeric()).collect();
-            if let Some(head) = line.strip_suffix(" {").filter(|_| !line.starts_with(' ')) {
+            if let Some(head) = line.strip_suffix(" {")
+                && !line.starts_with(' ')
+            {
                 let is_type = words.contains(&"struct") || words.contains(&"enum");
                 let chosen = !outcome || TYPED_OUTCOMES.iter().any(|name| head.ends_with(name));
                 inside = is_type && chosen || head == "named!";
@@ -522,7 +540,9 @@ fn no_text_fields(tree: &[Source]) -> Vec<String> {
             } else if inside && !line.trim_start().starts_with("//") {
                 let text = ["String", "str", "SmolStr"].iter().any(|text| words.contains(text));
                 let place = format!("{}:{number}: {}", source.path, line.trim());
-                complaints.extend(text.then_some(place));
+                if text {
+                    complaints.push(place);
+                }
             }
         }
     }
@@ -545,14 +565,16 @@ fn modules_documented(tree: &[Source]) -> Vec<String> {
 fn reachable(tree: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in tree.iter().filter(|source| source.is_rust()) {
-        let Some((room, inner)) = source.path.split_once("/src/") else { continue };
+        let Some((package, inner)) = source.path.split_once("/src/") else { continue };
         if matches!(inner, "lib.rs" | "main.rs") {
             continue;
         }
         let inner = inner.strip_suffix(".rs").expect("it is Rust");
         let (parents, name) = match inner.rsplit_once('/') {
-            Some((parent, name)) => (vec![format!("{room}/src/{parent}.rs")], name),
-            None => (vec![format!("{room}/src/lib.rs"), format!("{room}/src/main.rs")], inner),
+            Some((parent, name)) => (vec![format!("{package}/src/{parent}.rs")], name),
+            None => {
+                (vec![format!("{package}/src/lib.rs"), format!("{package}/src/main.rs")], inner)
+            }
         };
         let parent =
             |path: &Source| parents.contains(&path.path) && declared_modules(path).contains(name);
@@ -624,9 +646,13 @@ fn short_folders(tree: &[Source]) -> Vec<String> {
 }
 
 fn named_bindings(tree: &[Source]) -> Vec<String> {
-    let forms = ["|of|", "|of:", "|of,", ", of|", "|(of,", ", of)|", "let of ="];
-    let is_vague = |line: &str| forms.iter().any(|form| line.contains(form));
-    let check = |line: &str| is_vague(line).then(|| "`of` names nothing".to_string());
+    let forms = ["|_|", "|&_|", "|_:", "|_,", ", _|", "|(_,", ", _)|", "let _ ="];
+    let vague = ["it", "of"].map(|name| (name, forms.map(|form| form.replace('_', name))));
+    let check = |line: &str| {
+        let (name, _) =
+            vague.iter().find(|(_, forms)| forms.iter().any(|form| line.contains(form)))?;
+        Some(format!("`{name}` names nothing"))
+    };
     let code = tree.iter().filter(|source| source.path.ends_with(".rs"));
     code.flat_map(|source| check_lines(source, check)).collect()
 }
@@ -732,9 +758,9 @@ fn find_text(tree: &[Source], texts: &[&str], what: &str) -> Vec<String> {
 }
 
 fn lints(tree: &[Source]) -> Vec<String> {
-    let rooms = tree.iter().filter(|source| {
+    let manifests = tree.iter().filter(|source| {
         source.path.ends_with("/Cargo.toml") && source.path.matches('/').count() == 1
     });
-    let bare = rooms.filter(|source| !source.text.contains("[lints]\nworkspace = true"));
+    let bare = manifests.filter(|source| !source.text.contains("[lints]\nworkspace = true"));
     bare.map(|source| format!("{}: says nothing of `[lints]`", source.path)).collect()
 }

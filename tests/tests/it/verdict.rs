@@ -19,7 +19,7 @@ use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_sql_operators::bugs::{FIRST_ROW_BY_ARRIVAL, RANK_FORGETS_OTHERS};
 use stormglass_studies::planted_bugs::find_engine_bug;
-use stormglass_tests::runs::{self, assert_holds, draw, range_from_env};
+use stormglass_tests::runs::{self, assert_passes, draw, range_from_env};
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::Finding;
@@ -30,10 +30,10 @@ pub(crate) mod bad_input;
 pub(crate) mod decision;
 pub(crate) mod fuzz;
 mod limits;
+pub(crate) mod reference_runs;
 pub(crate) mod repeatable;
 pub(crate) mod reported;
 pub(crate) mod rows;
-pub(crate) mod twins;
 
 const EXACTLY_ONCE: [&[&str]; 5] = [
     &[],
@@ -81,8 +81,8 @@ fn job(topology: fn() -> TopologyBuilder, records: &str, settings: &[&str]) -> R
     setup(text, &format!("header\n{records}"), settings, &registry, 0).run()
 }
 
-fn unjudged_reason(outcome: &RunOutcome) -> &Why {
-    &outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.findings)).why
+fn why_inconclusive(outcome: &RunOutcome) -> &Why {
+    &outcome.inconclusive_reason().unwrap_or_else(|| panic!("{:?}", outcome.findings)).why
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_minimum_forgets_the_rows_that_a_stateless_step_deletes() {
             CREATE VIEW g AS SELECT k, COUNT(*) AS c FROM t GROUP BY k;
             SELECT MIN(k) FROM ({rows})"
         );
-        assert_holds(&query(&sql, "2,0\n1,0\n1,1", &[], "", 0).run());
+        assert_passes(&query(&sql, "2,0\n1,0\n1,1", &[], "", 0).run());
     }
 }
 
@@ -108,11 +108,12 @@ fn a_wrong_table_is_found_under_every_mechanism() {
     for settings in mechanisms() {
         let mut setup = query(sql, "1\n2\n3\n1\n", settings, "", 0);
         let clean = setup.clone().run();
-        assert_holds(&clean);
+        assert_passes(&clean);
         assert!(clean.checked(CheckKind::WholeInput), "{settings:?}: {:?}", clean.checks);
         setup.bugs.push(RANK_FORGETS_OTHERS);
         let outcome = setup.run();
-        let found = Vec::from_iter(outcome.violations().iter().map(|it| it.finding.name()));
+        let found =
+            Vec::from_iter(outcome.violations().iter().map(|violation| violation.finding.name()));
         let differs = found.contains(&"operator-differs") && found.contains(&"table-differs");
         assert!(differs, "{settings:?}: {:?}", outcome.findings);
     }
@@ -126,7 +127,7 @@ fn after_repeated_records_the_control_run_checks_the_plan() {
             let sql = format!("CREATE TABLE t (k INT); {select}");
             let settings = [settings, &["allow-hazards=['lost-state']"]].concat();
             let outcome = query(&sql, &records, &settings, CRASH, 1).run();
-            assert_holds(&outcome);
+            assert_passes(&outcome);
             outcome
         };
         assert!(run("SELECT k + 1 FROM t").checked(CheckKind::WholeInput), "{settings:?}");
@@ -138,14 +139,14 @@ fn after_repeated_records_the_control_run_checks_the_plan() {
     }
 }
 
-/// The bug leaves records out of a replay. Each step of the operators is right.
+/// The bug omits records from a replay, although every operator step is correct.
 #[test]
 fn replays_excuse_no_row_that_a_bug_has_lost() {
     let sql = "CREATE TABLE t (k INT); SELECT k, COUNT(*) FROM t GROUP BY k";
     let records: String = (0..400).map(|n| format!("{}\n", n / 2)).collect();
     let settings = ["guarantee=at-least-once", "recovery=stateful-bolts"];
     let mut setup = query(sql, &records, &settings, CRASH, 0);
-    assert_holds(&setup.clone().run());
+    assert_passes(&setup.clone().run());
     setup.bugs.push(find_engine_bug("offsets-ahead-of-acks").unwrap());
     let outcome = setup.run();
     let causes = Vec::from_iter(outcome.results[0].deviations.iter().map(|rows| &rows.cause));
@@ -169,17 +170,17 @@ fn timed_rows_beside_removed_records_are_required() {
     ];
     let settings = [queue, &["recovery=acking", "guarantee=at-least-once"]].concat();
     let outcome = query(sql, &records, &settings, "", 0).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!((outcome.results[0].cells, outcome.results[0].open_cells), (200, 120));
 }
 
 #[test]
-fn a_query_without_a_reference_answer_is_not_judged() {
+fn a_query_without_a_reference_answer_is_inconclusive() {
     let sql = "CREATE TABLE t (k INT);
         SELECT k, part FROM t, UNNEST(SPLIT(UUID(), '-')) AS u (part)";
     for settings in mechanisms() {
         let outcome = query(sql, "1\n", settings, "", 0).run();
-        assert!(matches!(unjudged_reason(&outcome), Why::Unaudited { .. }), "{settings:?}");
+        assert!(matches!(why_inconclusive(&outcome), Why::Unaudited { .. }), "{settings:?}");
     }
 }
 
@@ -202,7 +203,7 @@ fn changes_from_a_shared_queue_are_compared() {
         """
     "#;
     let outcome = setup(text, "", &[], &Registry::default(), 0).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.checked(CheckKind::WholeInput), "{:?}", outcome.checks);
 }
 
@@ -210,7 +211,7 @@ fn changes_from_a_shared_queue_are_compared() {
 fn a_result_that_depends_on_the_order_of_arrival_is_compared() {
     let sql = "CREATE TABLE t (k INT, v INT); SELECT k, LAST_VALUE(v) FROM t GROUP BY k";
     let outcome = query(sql, "1,1\n1,2\n", &[], "", 0).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!((outcome.results[0].cells, &outcome.results[0].deviations[..]), (2, &[][..]));
 }
 
@@ -220,7 +221,7 @@ fn a_late_row_is_listed_under_every_mechanism() {
     let file = include_str!("../../cases/sql-late-rows.csv");
     for settings in mechanisms() {
         let outcome = setup(text, file, settings, &Registry::default(), 0).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.checked(CheckKind::WholeInput), "{settings:?}: {:?}", outcome.checks);
         let late: Vec<_> = outcome.late.iter().map(|late| (&*late.record, late.dropped)).collect();
         assert_eq!((outcome.flow.late, &late[..]), (1, &[("p0@2", true)][..]), "{settings:?}");
@@ -293,7 +294,7 @@ fn sessions_with_retractions_are_compared() {
         let kept = [10, 12, 20].map(|at| format!("+I,1,1,2026-01-01 00:00:{at}\n")).concat();
         let row = format!("{key},{value},2026-01-01 00:00:{second}");
         let outcome = query(SQL, &format!("{kept}+I,{row}\n-D,{row}\n"), &[], "", 1).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.checked(CheckKind::WholeInput), "{row}");
     }
 }
@@ -332,7 +333,8 @@ fn a_late_row_hides_no_wrong_result() {
     setup.bugs.push(FIRST_ROW_BY_ARRIVAL);
     let outcome = setup.run();
     assert_eq!(outcome.flow.late, 1);
-    let found = Vec::from_iter(outcome.violations().iter().map(|it| it.finding.name()));
+    let found =
+        Vec::from_iter(outcome.violations().iter().map(|violation| violation.finding.name()));
     assert_eq!(found, ["operator-differs", "table-differs"]);
 }
 
@@ -342,7 +344,7 @@ fn a_watermark_that_stands_still_is_named() {
     let file = include_str!("../../cases/stuck-watermark.csv");
     for settings in mechanisms() {
         let outcome = setup(text, file, settings, &Registry::default(), 0).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.results[0].open_cells > 0);
         let [Warning::NothingPublished { .. }, Warning::WatermarkStands { spout, newest, .. }] =
             &outcome.warnings[..]
@@ -353,7 +355,7 @@ fn a_watermark_that_stands_still_is_named() {
     }
 }
 
-/// Emits the number in a record as its event time, or null if the record is no number.
+/// Emits the number in a record as its event time, or null if the record is not a number.
 #[derive(Clone, Debug)]
 struct Times;
 
@@ -427,7 +429,10 @@ fn an_error_that_needs_state_is_reported_as_it_is() {
             panic!("{:?}", outcome.findings)
         };
         assert!(error.0.contains("zero"), "{error}");
-        assert_eq!(outcome.unjudged().map(|unjudged| unjudged.cause), Some(Cause::JobFailed));
+        assert_eq!(
+            outcome.inconclusive_reason().map(|reason| reason.cause),
+            Some(Cause::JobFailed)
+        );
         assert!(outcome.errors.iter().map(|error| error.times).sum::<u64>() <= 4, "{settings:?}");
     }
 }
@@ -478,11 +483,11 @@ fn a_check_of_the_user_passes_differs_abstains_or_panics() {
     for settings in mechanisms().chain([idempotent]) {
         let [passes, differs, abstains, panics] =
             ["1", "2", "3", "4"].map(|record| job(audited, record, settings));
-        assert_holds(&passes);
+        assert_passes(&passes);
         assert!(passes.checked(CheckKind::WholeInput), "{settings:?}");
         assert_eq!(passes.skipped(CheckKind::WholeInput), Some(&Skipped::NoReference));
         assert_eq!(differs.violations()[0].finding.name(), "table-differs");
-        assert_holds(&abstains);
+        assert_passes(&abstains);
         assert!(!abstains.checked(CheckKind::WholeInput));
         let Finding::CheckPanicked { message, .. } = &panics.violations()[0].finding else {
             panic!("{:?}", panics.findings)
@@ -492,7 +497,7 @@ fn a_check_of_the_user_passes_differs_abstains_or_panics() {
 }
 
 #[test]
-fn a_run_that_holds_says_whether_its_planted_bug_was_reached() {
+fn a_run_that_passes_says_whether_its_planted_bug_was_reached() {
     let mut setup = query("CREATE TABLE t (k INT); SELECT k FROM t", "1\n", &[], "", 0);
     setup.bugs.push(RANK_FORGETS_OTHERS);
     let bug = Name("rank-forgets-others".into());
@@ -510,7 +515,7 @@ fn expected_rows_are_among_the_checks() {
     let differs = run("", &[]);
     assert!(differs.checked(CheckKind::ExpectedRows) && !differs.violations().is_empty());
     let repeats = run(CRASH, AT_LEAST_ONCE[2]);
-    assert_holds(&repeats);
+    assert_passes(&repeats);
     assert!(matches!(repeats.uncompared(), Some(Skipped::EffectsRepeated { .. })));
 }
 
@@ -522,7 +527,7 @@ fn without_event_time_in_checkpoints_only_late_rows_change_the_result() {
     };
     let in_order: String = (10..60).map(|n| format!("a,1,{n},2026-01-01 00:00:{n}\n")).collect();
     let (ordered, late) = (run(&in_order), run(&disordered(0)));
-    [&ordered, &late].into_iter().for_each(assert_holds);
+    [&ordered, &late].into_iter().for_each(assert_passes);
     assert_eq!(ordered.results[0].deviations, []);
     assert_eq!(late.results[0].deviations[0].cause, DeviationCause::LateRows);
 }
@@ -553,7 +558,7 @@ fn a_submitted_topology_has_its_warnings_and_results_listed() {
 }
 
 #[test]
-fn a_standstill_is_found_in_the_calm_before_a_later_fault() {
+fn a_stall_is_found_in_the_quiet_time_before_a_later_fault() {
     let settings = [
         "input.words.count=400",
         "input.rate=2/s",
@@ -578,6 +583,6 @@ fn the_definition_of_a_query_resolves_names_and_fits_strings_as_the_job_does() {
         "CREATE TABLE o (s VARCHAR(1)); INSERT INTO o SELECT s FROM t",
     ] {
         let sql = format!("CREATE TABLE t (id INT, k INT, s STRING); {sql}");
-        assert_holds(&query(&sql, "1,10,ab\n2,20,c\n", &[], "", 0).run());
+        assert_passes(&query(&sql, "1,10,ab\n2,20,c\n", &[], "", 0).run());
     }
 }

@@ -1,7 +1,7 @@
-//! Records of comma-separated values: their fields, and the columns that a spout expects.
+//! CSV records: splitting them into fields, and describing the columns that a spout expects.
 //!
-//! `csv-core` finds the records of a file, but cannot serve here: it builds an automaton for each
-//! reader, which takes longer than processing a record, and it does not tell `""` from no value.
+//! `csv-core` splits files into records, but is not used here: it builds an automaton for each
+//! reader, which takes longer than processing a record, and it cannot distinguish `""` from null.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -34,11 +34,12 @@ pub struct CsvFields<'a> {
 }
 
 impl<'a> CsvFields<'a> {
+    /// Creates an iterator over the comma-separated fields of one record.
     pub fn new(record: &'a str) -> CsvFields<'a> {
         CsvFields::with_delimiter(record, b',')
     }
 
-    /// Splits the text at another character.
+    /// Creates an iterator that splits at `delimiter` instead of a comma.
     ///
     /// # Panics
     /// If the character is not ASCII.
@@ -61,8 +62,8 @@ impl<'a> CsvFields<'a> {
             bytes @ [b'"', ..] => find_outside_quotes(bytes, self.delimiter),
             bytes => find(bytes, self.delimiter),
         };
-        self.rest = field_end.map(|at| &rest[at + 1..]);
-        Some(field_end.map_or(rest, |at| &rest[..at]))
+        self.rest = field_end.map(|end| &rest[end + 1..]);
+        Some(field_end.map_or(rest, |end| &rest[..end]))
     }
 }
 
@@ -80,14 +81,16 @@ impl<'a> Iterator for CsvFields<'a> {
     }
 }
 
-/// Searches eight bytes at once. Most fields are too short for `memchr`.
+/// Returns the position of the first `delimiter`. Searches eight bytes at once, because most fields
+/// are too short for `memchr` to pay off.
 #[inline(always)]
 fn find(bytes: &[u8], delimiter: u8) -> Option<usize> {
     const ONES: u64 = u64::from_le_bytes([1; 8]);
     let mut start = 0;
     while let Some(word) = bytes[start..].first_chunk() {
         let word = u64::from_le_bytes(*word) ^ (ONES * u64::from(delimiter));
-        // The lowest mark is in the first byte that is zero.
+        // The XOR has turned each delimiter into a zero byte. The lowest set bit of this expression
+        // marks the first one.
         match word.wrapping_sub(ONES) & !word & (ONES << 7) {
             0 => start += 8,
             marks => return Some(start + marks.trailing_zeros() as usize / 8),

@@ -1,4 +1,7 @@
-//! The bolt that applies the answers of its [host](super::hosted).
+//! The proxy bolt that represents a [hosted](super::hosted) operator in a topology.
+//!
+//! A hosted operator runs in another process, its *host*, such as a JVM with a Flink operator
+//! chain.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,10 +13,12 @@ use crate::component::{Bolt, BoltContext, Outcome};
 use crate::topology::stream::Declarer;
 use crate::tuple::Tuple;
 
+/// A bolt that forwards each input to its host, and applies the effects that the host returns.
 #[derive(Clone, Debug)]
 pub struct HostedBolt {
     /// Direct streams by name, with their fields.
     pub streams: Vec<(SmolStr, &'static [&'static str])>,
+    /// Tells the host which operator this bolt represents.
     pub binding: HostBinding,
 }
 

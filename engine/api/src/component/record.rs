@@ -1,4 +1,4 @@
-//! A record of the input.
+//! Input records, modeled on Kafka's, and their encoding in stored segments.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -10,7 +10,7 @@ use super::record_text::RecordText;
 use crate::codec::{Decode, Encode, Reader};
 use crate::component::csv::CsvFields;
 
-/// A record of the input. As in Kafka it has a value, and can have a key, a timestamp and headers.
+/// An input record. As in Kafka, it has a value and optionally a key, a timestamp and headers.
 ///
 /// ```
 /// # use stormglass_api::component::Record;
@@ -25,10 +25,11 @@ pub struct Record {
     pub arrival: Instant,
     /// The value as text, such as a line of a CSV file. Empty if the value is null or not UTF-8.
     pub text: RecordText,
-    /// Absent in most records, which then own no memory besides a long text.
+    /// `None` for most records, which avoids an allocation.
     extras: Option<Arc<RecordExtras>>,
 }
 
+/// The parts of a record other than its arrival time and its text.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 struct RecordExtras {
     key: Option<Vec<u8>>,
@@ -44,7 +45,7 @@ struct RecordExtras {
 pub(crate) struct RecordEncoder {
     lengths: Vec<[u8; 4]>,
     texts: Vec<u8>,
-    /// Index and other parts of the records that have any.
+    /// The `RecordExtras` of the records that have them, each preceded by the record's index.
     extras: Vec<u8>,
 }
 
@@ -64,7 +65,7 @@ impl RecordEncoder {
         extras.put(&mut self.extras);
     }
 
-    /// Returns the consecutive parts of the encoding.
+    /// Returns the consecutive parts of the encoding: text lengths, texts and extras.
     pub(crate) fn parts(&self) -> [&[u8]; 3] {
         [self.lengths.as_flattened(), &self.texts, &self.extras]
     }
@@ -77,12 +78,12 @@ impl RecordEncoder {
 }
 
 impl Record {
-    /// Creates a record that has only a text.
+    /// Creates a record with a text value, and without key, timestamp or headers.
     #[inline]
     pub fn new(arrival: Instant, text: impl Into<RecordText>) -> Record {
         Record { arrival, text: text.into(), extras: None }
     }
-    /// Creates a record with any bytes, or a tombstone.
+    /// Creates a record with an arbitrary binary value, or a tombstone if `value` is `None`.
     pub fn from_value(arrival: Instant, value: Option<&[u8]>) -> Record {
         match value.map(str::from_utf8) {
             Some(Ok(text)) => Record::new(arrival, text),
@@ -95,11 +96,13 @@ impl Record {
         change(Arc::make_mut(self.extras.get_or_insert_default()));
         self
     }
+    /// Returns a copy of the record with a different arrival time.
     #[must_use]
     #[inline]
     pub fn arriving_at(&self, arrival: Instant) -> Record {
         Record { arrival, ..self.clone() }
     }
+    /// Sets the record key.
     #[must_use]
     pub fn with_key(self, key: &[u8]) -> Record {
         self.with_extras(|extras| extras.key = Some(key.into()))
@@ -115,6 +118,7 @@ impl Record {
         self.with_extras(|extras| extras.headers.push((name.into(), value.into())))
     }
 
+    /// Returns the record key, or `None` if the producer set none.
     #[inline]
     pub fn key(&self) -> Option<&[u8]> {
         self.extras.as_ref()?.key.as_deref()
@@ -132,10 +136,12 @@ impl Record {
     pub fn timestamp(&self) -> i64 {
         self.producer_timestamp().unwrap_or((self.arrival.nanos() / 1_000_000) as i64)
     }
+    /// Returns the producer's timestamp in milliseconds, or `None` if it set none.
     #[inline]
     pub fn producer_timestamp(&self) -> Option<i64> {
         self.extras.as_ref()?.timestamp
     }
+    /// Returns the headers as name-value pairs, in the order in which they were added.
     #[inline]
     pub fn headers(&self) -> &[(String, Vec<u8>)] {
         self.extras.as_ref().map_or(&[], |extras| &extras.headers)
@@ -155,7 +161,8 @@ impl Record {
         CsvFields::new(&self.text)
     }
 
-    /// Decodes the records of a stored segment. Returns `None` for other bytes.
+    /// Decodes the records of a stored segment, one per arrival time. Returns `None` if the bytes
+    /// are malformed.
     pub fn decode_all(bytes: &[u8], arrivals: &[Instant]) -> Option<Vec<Record>> {
         let mut reader = Reader(bytes);
         let (lengths, _) = reader.take(4 * arrivals.len())?.as_chunks();
@@ -166,8 +173,8 @@ impl Record {
             end += length;
             Record::new(*arrival, RecordText::part_of(&texts, end - length..end))
         }));
-        while let Some(at) = reader.u32() {
-            records.get_mut(at as usize)?.extras = Some(Decode::take(&mut reader)?);
+        while let Some(index) = reader.u32() {
+            records.get_mut(index as usize)?.extras = Some(Decode::take(&mut reader)?);
         }
         Some(records)
     }

@@ -1,4 +1,4 @@
-//! The text of a record.
+//! A cheaply cloneable string for the text of a record.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -20,14 +20,19 @@ enum Text {
 }
 
 impl RecordText {
-    /// Shares some bytes of a block, which must be whole characters in its first 4 GB.
+    /// Creates a text that shares a byte range of `block`. The range must start and end on
+    /// character boundaries.
+    ///
+    /// # Panics
+    /// If the range ends beyond the first 4 GB of the block.
     #[inline(always)]
     pub fn part_of(block: &Arc<String>, bytes: Range<usize>) -> RecordText {
         let end = u32::try_from(bytes.end).expect("a block has less than 4 GB");
         RecordText(Text::Part(Arc::clone(block), bytes.start as u32..end))
     }
 
-    /// Unlike [`RecordText::as_str`], this does not read the text to check its borders.
+    /// Returns the UTF-8 bytes. Faster than [`RecordText::as_str`], which checks character
+    /// boundaries.
     #[inline(always)]
     pub fn as_bytes(&self) -> &[u8] {
         match &self.0 {
@@ -36,6 +41,7 @@ impl RecordText {
         }
     }
 
+    /// Returns the text as a string slice.
     #[inline]
     pub fn as_str(&self) -> &str {
         match &self.0 {

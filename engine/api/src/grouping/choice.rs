@@ -13,7 +13,8 @@ use crate::ids::TaskId;
 use crate::topology::{Component, Input, Topology};
 use crate::value::Value;
 
-/// Storm's partial key: each key has two targets, and the emitter balances between them.
+/// Partial key grouping, as in Storm 2.8's `PartialKeyGrouping`: each key has two candidate
+/// targets, and the emitter balances the load between them.
 #[derive(Clone, Debug)]
 pub(super) struct PartialKey {
     /// Positions of the fields.
@@ -39,7 +40,7 @@ impl PartialKey {
     /// Returns the two candidate targets of a key. They are drawn from a generator seeded with the
     /// hash of the key's bytes: each field's hash code as four big-endian bytes.
     fn candidates(&self, values: &[Value]) -> [u16; 2] {
-        let hashes = self.fields.iter().map(|at| java::hash_code(&values[usize::from(*at)]));
+        let hashes = self.fields.iter().map(|field| java::hash_code(&values[usize::from(*field)]));
         let seed = java::bytes(hashes.flat_map(i32::to_be_bytes));
         let mut random = java::Random::new(i64::from(seed));
         let tasks = self.sent.len() as i32;
@@ -109,14 +110,14 @@ impl Custom {
             !chosen.is_empty(),
             "the custom grouping of `{name}` chose no task; its tasks are {first} to {last}"
         );
-        for (at, TaskId(task)) in chosen.iter().enumerate() {
+        for (index, TaskId(task)) in chosen.iter().enumerate() {
             assert!(
                 (first..end).contains(task),
-                "the custom grouping of `{name}` chose task {task}, which is no task of `{name}`; \
-                 its tasks are {first} to {last}"
+                "the custom grouping of `{name}` chose task {task}, which is not a task of \
+                 `{name}`; its tasks are {first} to {last}"
             );
             assert!(
-                !chosen[..at].contains(&TaskId(*task)),
+                !chosen[..index].contains(&TaskId(*task)),
                 "the custom grouping of `{name}` chose task {task} twice"
             );
         }

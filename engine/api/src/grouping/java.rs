@@ -8,6 +8,8 @@
 
 use crate::value::Value;
 
+/// Returns the `hashCode()` of the Java object that corresponds to a value; 0 for null. Byte
+/// strings and lists are hashed by their contents.
 #[inline(always)]
 pub fn hash_code(value: &Value) -> i32 {
     match value {
@@ -104,7 +106,7 @@ pub fn murmur_hash(code: i32) -> i32 {
     (murmur_words(0, [code as u32]) as i32).wrapping_abs() & i32::MAX
 }
 
-/// The 32-bit Murmur3 hash of whole words.
+/// Returns the 32-bit Murmur3 hash of a sequence of 32-bit words.
 #[inline]
 pub fn murmur_words(seed: u32, words: impl IntoIterator<Item = u32>) -> u32 {
     let (mut h, mut bytes) = (seed, 0);
@@ -154,7 +156,8 @@ impl Random {
         loop {
             let word = self.next(31) as i32;
             let remainder = word % bound;
-            // The last, incomplete run of `bound` numbers below 2^31 overflows and is drawn again.
+            // A value in the last, incomplete block of `bound` numbers below 2^31 would bias the
+            // result. Java detects it by overflow and draws again.
             if (word - remainder).checked_add(bound - 1).is_some() {
                 return remainder;
             }

@@ -1,9 +1,10 @@
-//! The ring of slots of a load-aware shuffle, after Storm's `LoadAwareShuffleGrouping`.
+//! Load-aware shuffle grouping, as in Storm 2.8's `LoadAwareShuffleGrouping`.
 //!
-//! Every target in scope has a weight. Slots are allocated by weight and shuffled, and tuples cycle
-//! through the ring. On each refresh, a target whose load is close to the lowest gains a little
-//! weight, and any other loses much. The scope starts as the emitter's worker and widens under load
-//! to the machine, the rack, and the whole cluster.
+//! A *target* is a receiving task, and the *scope* limits how far away a target may be. Every
+//! target in scope has a weight. The slots of a *ring* are allocated by weight and shuffled, and
+//! tuples cycle through the ring. On each refresh, a target whose load is close to the lowest gains
+//! a little weight, and any other loses much. The scope starts as the emitter's worker and widens
+//! under load to the machine, the rack, and the whole cluster.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -89,6 +90,8 @@ impl Ring {
         }
     }
 
+    /// Returns the next wider scope if the average load is above `HIGHER_BOUND`, the next narrower
+    /// one if the average load there is below `LOWER_BOUND`, and otherwise the current scope.
     fn next_scope(&self, load: &impl Fn(u16) -> u32) -> Locality {
         let (narrow, wide) = (narrower(self.scope), wider(self.scope));
         let sum_and_count = |scope: Locality| {

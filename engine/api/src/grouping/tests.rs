@@ -1,3 +1,5 @@
+//! Tests of tuple routing: fields, shuffle and the other basic groupings.
+
 mod rules;
 
 use alloc::vec;

@@ -1,4 +1,5 @@
-//! Segments of a partition. As in Kafka, an index is in memory, and the records need not be.
+//! Segments of a partition. As in Kafka, the index stays in memory while the records can be on
+//! disk.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -12,24 +13,27 @@ use super::PartitionLog;
 use crate::component::record::{Record, RecordEncoder};
 use crate::value::prefetch_values;
 
+/// Number of records in a full segment.
 pub const SEGMENT_RECORDS: usize = 256;
 
-/// Holds the records of a large input. It is no part of the simulation: no run can observe it.
+/// Storage for the records of a large input. It is outside the simulation, and does not affect a
+/// run.
 pub trait SegmentStore: fmt::Debug + Send + Sync {
-    /// Stores a segment and returns its number. With `None` the segment stays in memory. The
-    /// concatenated parts are the input of [`Record::decode_all`].
+    /// Stores a segment and returns its number, or `None` to keep the segment in memory. The
+    /// concatenation of `parts` is the input of [`Record::decode_all`].
     fn put(&self, parts: &[&[u8]]) -> Option<usize>;
     /// Returns the records of a segment, given their arrival times.
     fn get(&self, segment: usize, arrivals: &[Instant]) -> Arc<Vec<Record>>;
 }
 
+/// Up to `SEGMENT_RECORDS` consecutive records, with an index of their arrival times and sizes.
 #[derive(Debug)]
 pub(super) struct Segment {
-    /// By record; never empty.
+    /// Arrival time of each record; never empty.
     pub(super) arrivals: Box<[Instant]>,
     /// Size of all earlier segments.
     bytes_before: u64,
-    /// By record: the size of the segment up to and including it.
+    /// For each record, the size of the segment up to and including it.
     ends: Box<[u32]>,
     records: SegmentRecords,
 }
@@ -42,8 +46,8 @@ enum SegmentRecords {
 
 impl Segment {
     /// Size of the partition up to and including the record with this index.
-    pub(super) fn bytes_through(&self, at: usize) -> u64 {
-        self.bytes_before + u64::from(self.ends[at])
+    pub(super) fn bytes_through(&self, index: usize) -> u64 {
+        self.bytes_before + u64::from(self.ends[index])
     }
 
     pub(super) fn prefetch_index(&self) {
@@ -51,13 +55,13 @@ impl Segment {
         prefetch_values(&self.ends);
     }
 
-    /// Returns the records from index `at` on, which has this offset.
-    pub(super) fn read_from(&self, at: usize, offset: u64) -> RecordRange {
+    /// Returns the records from `index` on. `offset` is the partition offset of that record.
+    pub(super) fn read_from(&self, index: usize, offset: u64) -> RecordRange {
         let segment = match &self.records {
             SegmentRecords::Resident(records) => Arc::clone(records),
             SegmentRecords::Stored(store, number) => store.get(*number, &self.arrivals),
         };
-        RecordRange { indices: at..segment.len(), segment, base_offset: offset - at as u64 }
+        RecordRange { indices: index..segment.len(), segment, base_offset: offset - index as u64 }
     }
 }
 
@@ -70,6 +74,7 @@ pub struct RecordRange {
 }
 
 impl RecordRange {
+    /// Returns the partition offsets of the records in this range.
     #[inline]
     pub fn offsets(&self) -> Range<u64> {
         self.base_offset + self.indices.start as u64..self.base_offset + self.indices.end as u64
@@ -114,12 +119,13 @@ pub struct PartitionWriter {
 }
 
 impl PartitionWriter {
-    /// Without a store, all records stay in memory.
+    /// Creates a writer that moves full segments to `store`. Without one, all records stay in
+    /// memory.
     pub fn new(store: Option<Arc<dyn SegmentStore>>) -> Self {
         PartitionWriter { store, ..PartitionWriter::default() }
     }
 
-    /// Creates a writer that keeps its records where `log` does.
+    /// Creates a writer that uses the same segment store as `log`.
     pub fn beside(log: &PartitionLog) -> Self {
         Self::new(log.segments.iter().find_map(|segment| match &segment.records {
             SegmentRecords::Stored(store, _) => Some(Arc::clone(store)),
@@ -130,7 +136,8 @@ impl PartitionWriter {
     /// Appends a copy of a record, with this time of arrival.
     ///
     /// # Panics
-    /// Here or in `finish`, if arrival times decrease or a segment has 4 GB.
+    /// If arrival times decrease or a segment reaches 4 GB. The panic may be deferred until
+    /// `finish`.
     #[inline(always)]
     pub fn push(&mut self, record: &Record, arrival: Instant) {
         let end = self.open_bytes() + record.size();
@@ -145,6 +152,10 @@ impl PartitionWriter {
         }
     }
 
+    /// Closes the last segment and returns the partition.
+    ///
+    /// # Panics
+    /// If arrival times decrease.
     pub fn finish(mut self) -> PartitionLog {
         let len = (self.segments.len() * SEGMENT_RECORDS + self.arrivals.len()) as u64;
         if !self.arrivals.is_empty() {
@@ -158,10 +169,14 @@ impl PartitionWriter {
         self.ends.last().map_or(0, |end| u64::from(*end))
     }
 
+    /// Turns the pending records into a segment. They stay in memory unless the store accepts them.
     fn close_segment(&mut self) {
         let arrivals: Box<[Instant]> = self.arrivals[..].into();
-        let before = self.segments.last().and_then(|segment| segment.arrivals.last());
-        assert!(before <= arrivals.first() && arrivals.is_sorted(), "arrivals never fall");
+        let previous_arrival = self.segments.last().and_then(|segment| segment.arrivals.last());
+        assert!(
+            previous_arrival <= arrivals.first() && arrivals.is_sorted(),
+            "arrivals never fall"
+        );
         let parts = self.encoded.parts();
         let records = match self.store.as_ref().map(|store| (store, store.put(&parts))) {
             Some((store, Some(number))) => SegmentRecords::Stored(Arc::clone(store), number),

@@ -68,14 +68,18 @@ type TupleFn<T> = Arc<dyn Fn(&Tuple<'_>) -> T + Send + Sync>;
 /// The user's function in a [`Transform`].
 #[derive(Clone)]
 pub enum TransformFn {
+    /// Returns whether to keep the tuple.
     Filter(TupleFn<bool>),
+    /// Returns the rows to emit for the tuple.
     FlatMap(TupleFn<Vec<Vec<Value>>>),
 }
 
 /// Stateless filter, map or flat-map bolt. The input can have any grouping.
 #[derive(Clone)]
 pub struct Transform {
+    /// Names of the output fields.
     pub fields: Vec<SmolStr>,
+    /// The function that is applied to each tuple.
     pub function: TransformFn,
 }
 
@@ -132,14 +136,17 @@ impl Bolt for Transform {
 /// Emits the first tuple of each key, and drops the later ones.
 #[derive(Clone, Debug)]
 pub struct Deduplicate {
+    /// Fields that identify duplicates. They are emitted first.
     pub keys: Vec<SmolStr>,
+    /// Fields that are emitted after the key.
     pub fields: Vec<SmolStr>,
+    /// The state that marks a key as seen, with its time-to-live.
     pub seen: ValueState,
 }
 
 impl Deduplicate {
-    /// `keys` are the fields that identify a tuple, and by which the input is grouped. The bolt
-    /// emits them, and then `fields`.
+    /// Creates the bolt. `keys` are the fields that identify a tuple, and by which the input is
+    /// grouped. The output has `keys` followed by `fields`.
     pub fn new(keys: &[&str], fields: &[&str]) -> Deduplicate {
         Deduplicate {
             keys: owned_names(keys),
@@ -175,8 +182,11 @@ impl Bolt for Deduplicate {
 /// request, see [`RunningAggregate::on_request`].
 #[derive(Clone, Debug)]
 pub struct RunningAggregate {
+    /// Fields by which the input is grouped.
     pub keys: Vec<SmolStr>,
+    /// The field to aggregate; also the name of the result field.
     pub field: SmolStr,
+    /// The aggregate function.
     pub aggregate: &'static dyn Aggregate,
     /// Field that identifies a request; `None` if every tuple emits a result.
     pub request_field: Option<SmolStr>,
@@ -186,8 +196,9 @@ pub struct RunningAggregate {
 const ACCUMULATOR: Cell = Cell::new(0, "aggregated", CellKind::Aggregating);
 
 impl RunningAggregate {
-    /// `keys` are the fields by which the input is grouped. The result is named after `field`.
-    /// [`COUNT`](crate::operators::window::COUNT) reads no field and accepts any name.
+    /// Creates the bolt. `keys` are the fields by which the input is grouped. The result is named
+    /// after `field`. [`COUNT`](crate::operators::window::COUNT) reads no field and accepts any
+    /// name.
     pub fn new(keys: &[&str], (field, aggregate): (&str, &'static dyn Aggregate)) -> Self {
         RunningAggregate {
             keys: owned_names(keys),
@@ -254,8 +265,11 @@ impl Bolt for RunningAggregate {
 /// the rows over all tasks.
 #[derive(Clone, Debug)]
 pub struct Enrich {
+    /// Fields of the first input that are copied to the output.
     pub fields: Vec<SmolStr>,
+    /// The join field, present in both inputs.
     pub key: SmolStr,
+    /// Columns of the table that are appended to the output.
     pub columns: Vec<SmolStr>,
 }
 

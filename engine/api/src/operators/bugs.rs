@@ -2,17 +2,17 @@
 
 crate::planted_bugs! {
     PARTNER_NOT_NOTED = "partner-not-noted" from "an outer join that forgets its matches":
-        "an interval join does not note that a tuple has found a partner, and also emits it alone",
+        "an interval join does not mark a tuple as matched, and also emits it as unmatched",
     PARTNER_DROPPED_EARLY = "partner-dropped-early" from "a cleanup without the interval":
-        "an interval join drops a tuple when the watermark reaches it, not its last partner",
+        "an interval join drops a tuple when the watermark reaches it, although it can still match",
     NEWEST_VERSION_JOINED = "newest-version-joined" from "a look-up by processing time":
         "a temporal join takes the newest version of a row, not the one at the tuple's time",
     PATTERN_BY_ARRIVAL = "pattern-by-arrival" from "a pattern without event time":
         "events go through a pattern in the order of their arrival",
     PATTERN_OUTLIVES_ITS_TIME = "pattern-outlives-its-time" from "a timeout by timers alone":
-        "a partial match takes events that come after its time",
+        "a partial match accepts events after its time limit",
     TOMBSTONE_IGNORED = "tombstone-ignored" from "a consumer that skips records without a value":
-        "a view of an upsert stream keeps rows that are gone",
+        "a view of an upsert stream keeps deleted rows",
     EVENTS_APPLIED_TWICE = "events-applied-twice"
         from "a snapshot without its place in the journal":
         "with event sourcing, the events of a snapshot are applied again after it",

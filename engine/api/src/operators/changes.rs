@@ -97,7 +97,9 @@ impl RowKind {
 /// emits nothing.
 #[derive(Clone, Debug)]
 pub struct ToRetract {
+    /// Key fields of the table, by which the input is grouped.
     pub keys: Vec<SmolStr>,
+    /// The remaining fields of a row.
     pub fields: Vec<SmolStr>,
 }
 
@@ -105,7 +107,8 @@ pub struct ToRetract {
 const ROW: ValueState = ValueState::new(0, "row");
 
 impl ToRetract {
-    /// `keys` are the fields by which the input is grouped, `fields` the remaining fields of a row.
+    /// Creates the bolt. `keys` are the fields by which the input is grouped, and `fields` are the
+    /// remaining fields of a row.
     pub fn new(keys: &[&str], fields: &[&str]) -> ToRetract {
         ToRetract { keys: owned_names(keys), fields: owned_names(fields) }
     }
@@ -131,6 +134,7 @@ impl Bolt for ToRetract {
             return Ok(());
         }
         cx.put(ROW, new.clone());
+        // A side that is null has no row and emits nothing, so only an update emits two tuples.
         let kinds = match (&old, &new) {
             (Value::List(_), Value::List(_)) => [RowKind::UpdateBefore, RowKind::UpdateAfter],
             _ => [RowKind::Delete, RowKind::Insert],
@@ -145,13 +149,15 @@ impl Bolt for ToRetract {
 }
 
 /// Turns a retract stream into an upsert stream. If several rows have the same key, the one added
-/// last wins. The state therefore holds all rows, as in Flink's `SinkUpsertMaterializer`.
+/// last wins. The state therefore holds all rows, as in Flink 1.20's `SinkUpsertMaterializer`.
 ///
 /// The bolt cannot know whether an updated row keeps its key, so an update may be emitted as a
 /// deletion followed by the new row.
 #[derive(Clone, Debug)]
 pub struct ToUpsert {
+    /// Fields of the upsert key, by which the input is grouped.
     pub keys: Vec<SmolStr>,
+    /// The remaining fields of a row; must not be empty.
     pub fields: Vec<SmolStr>,
 }
 
@@ -159,7 +165,8 @@ pub struct ToUpsert {
 const ROWS: ListState = ListState::new(0, "rows");
 
 impl ToUpsert {
-    /// `keys` are the fields by which the input is grouped, `fields` the remaining fields of a row.
+    /// Creates the bolt. `keys` are the fields by which the input is grouped, and `fields` are the
+    /// remaining fields of a row.
     pub fn new(keys: &[&str], fields: &[&str]) -> ToUpsert {
         ToUpsert { keys: owned_names(keys), fields: owned_names(fields) }
     }
@@ -175,7 +182,8 @@ impl Bolt for ToUpsert {
         declarer.input_fields(.., &[RowKind::FIELD]).input_fields(.., &self.fields);
         if self.fields.is_empty() {
             declarer.refuse(
-                "its rows have only a key, so a deletion would look like a row: name a field",
+                "its rows have only a key, so a deletion would look like a row: add a non-key \
+                 field",
             );
         }
     }
@@ -191,9 +199,10 @@ impl Bolt for ToUpsert {
         let previous_last = rows.last().cloned();
         if kind.adds() {
             rows.push(row);
-        } else if let Some(at) = rows.iter().rposition(|other| *other == row) {
-            rows.remove(at);
+        } else if let Some(index) = rows.iter().rposition(|other| *other == row) {
+            rows.remove(index);
         }
+        // Emit only if the winning row has changed. If no row is left, emit a deletion.
         if rows.last() != previous_last.as_ref() {
             let mut latest = project(tuple, &self.keys)?;
             match rows.last() {

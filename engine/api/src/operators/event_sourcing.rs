@@ -62,9 +62,13 @@ pub type Apply = fn(&Value, &Value) -> Value;
 /// row, see [`changes`](crate::operators::changes).
 #[derive(Clone, Debug)]
 pub struct EventSourced {
+    /// Fields by which the input is grouped.
     pub keys: Vec<SmolStr>,
+    /// Name of the output field that holds the state.
     pub field: SmolStr,
+    /// Validates a command and returns its events.
     pub decide: Decide,
+    /// Applies an event to the state.
     pub apply: Apply,
     snapshot_every: usize,
 }
@@ -75,12 +79,13 @@ const SNAPSHOT: ValueState = ValueState::new(0, "snapshot");
 const JOURNAL: ListState = ListState::new(1, "events");
 
 impl EventSourced {
-    /// `keys` are the fields by which the input is grouped, `field` is the name of the emitted
-    /// state. By default a snapshot is taken every 100 events.
+    /// Creates the bolt. `keys` are the fields by which the input is grouped, and `field` names the
+    /// emitted state. By default a snapshot is taken every 100 events.
     pub fn new(keys: &[&str], field: &str, decide: Decide, apply: Apply) -> EventSourced {
         let (keys, field) = (owned_names(keys), field.into());
         EventSourced { keys, field, decide, apply, snapshot_every: 100 }
     }
+    /// Sets the number of events after which a key's journal is replaced by a snapshot.
     #[must_use]
     pub fn snapshot_every(self, events: u32) -> EventSourced {
         EventSourced { snapshot_every: events as usize, ..self }
@@ -98,6 +103,7 @@ impl Bolt for EventSourced {
         declarer.state(SNAPSHOT).state(JOURNAL).input_key(.., &self.keys);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
+        // Rebuild the state from the snapshot and the events after it.
         let (mut sequence, mut state) = match cx.get(SNAPSHOT) {
             Some(Value::List(pair)) => (pair[0].as_int().unwrap_or(0), pair[1].clone()),
             _ => (0, Value::Null),

@@ -59,14 +59,17 @@ pub use window::WindowJoin;
 /// Fields that a join reads from one input.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JoinInput {
+    /// Fields of the join key, by which the input is grouped.
     pub keys: Vec<SmolStr>,
+    /// The event-time field, in milliseconds since 1970.
     pub time: SmolStr,
+    /// Fields that are copied to the output row.
     pub fields: Vec<SmolStr>,
 }
 
 impl JoinInput {
-    /// `keys` are the fields by which the input is grouped, `time` is the event-time field, and
-    /// `fields` are copied to the output row.
+    /// Describes an input. `keys` are the fields by which it is grouped, `time` is the event-time
+    /// field, and `fields` are copied to the output row.
     pub fn new(keys: &[&str], time: &str, fields: &[&str]) -> JoinInput {
         let names = |names: &[&str]| names.iter().map(SmolStr::new).collect();
         JoinInput { keys: names(keys), time: SmolStr::new(time), fields: names(fields) }
@@ -94,10 +97,15 @@ impl JoinKind {
     }
 }
 
+/// Builder of a join. A method such as [`Join::between`] or [`Join::in_window`] turns it into a
+/// bolt.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Join {
+    /// The left and the right input.
     pub inputs: [JoinInput; 2],
+    /// The join type; inner by default.
     pub kind: JoinKind,
+    /// Whether the bolt has a single subscription that serves as both inputs.
     pub is_self_join: bool,
 }
 
@@ -110,6 +118,7 @@ impl Join {
     pub fn with_itself(input: JoinInput) -> Join {
         Join { is_self_join: true, ..Join::new(input.clone(), input) }
     }
+    /// Sets the join type.
     #[must_use]
     pub fn kind(self, kind: JoinKind) -> Join {
         Join { kind, ..self }
@@ -148,6 +157,7 @@ impl Join {
         VersionJoin { join: self }
     }
 
+    /// Extracts key, event time and fields from a tuple on `side` (0 is left, 1 is right).
     fn read(&self, tuple: &Tuple<'_>, side: usize) -> Result<JoinTuple, ComponentError> {
         let JoinInput { keys, time, fields } = &self.inputs[side];
         let fields = Value::List(Arc::new(project(tuple, fields)?));
@@ -162,6 +172,7 @@ impl Join {
         self.declare_inputs(declarer);
     }
 
+    /// Declares the number of inputs, and the key and fields that each must have.
     fn declare_inputs(&self, declarer: &mut Declarer) {
         let (count, description) = match self.is_self_join {
             true => (1, "1, which it joins with itself"),
@@ -171,8 +182,8 @@ impl Join {
         let [left, right] = self.inputs.each_ref().map(|input| input.keys.len());
         if left != right {
             declarer.refuse(format!(
-                "the keys of its inputs have {left} and {right} fields, so no tuple has a partner: \
-                 give both the same number"
+                "the keys of its inputs have {left} and {right} fields, so nothing can match: use \
+                 the same number of key fields"
             ));
         }
         for (side, JoinInput { keys, time, fields }) in self.inputs.iter().enumerate() {
@@ -236,9 +247,10 @@ fn insert_sorted<const N: usize>(cell: &mut Value, entry: [Value; N]) {
     }
     let Value::List(entries) = cell else { return };
     let time_and_fields = &entry[..2];
-    let later = entries.chunks(N).rev().take_while(|other| other[..2] > *time_and_fields).count();
-    let at = entries.len() - N * later;
-    Arc::make_mut(entries).splice(at..at, entry);
+    let later_entries =
+        entries.chunks(N).rev().take_while(|other| other[..2] > *time_and_fields).count();
+    let index = entries.len() - N * later_entries;
+    Arc::make_mut(entries).splice(index..index, entry);
 }
 
 /// Removes and returns the leading entries, of `N` values each, for which `is_due` holds.

@@ -86,11 +86,12 @@ pub enum Skip {
     ToLast(SmolStr),
 }
 
-/// The user's test of an event.
+/// A user-defined predicate on an event.
 #[derive(Clone)]
 pub struct Condition(Arc<dyn Fn(&Candidate<'_>) -> bool + Send + Sync>);
 
 impl Condition {
+    /// Evaluates the predicate.
     pub fn holds(&self, candidate: &Candidate<'_>) -> bool {
         (self.0)(candidate)
     }
@@ -102,19 +103,28 @@ impl fmt::Debug for Condition {
     }
 }
 
+/// One stage of a [`Pattern`], with the options that the builder methods have set.
 #[derive(Clone, Debug)]
 pub struct PatternStage {
+    /// Name of the stage, unique within the pattern; also the name of its output field.
     pub name: SmolStr,
+    /// Contiguity with the previous stage.
     pub contiguity: Contiguity,
+    /// Condition that the stage's events must satisfy.
     pub condition: Condition,
     /// Minimum and optional maximum number of events. `None` for a stage that takes a single event.
     pub times: Option<(usize, Option<usize>)>,
+    /// Whether a match may skip the stage.
     pub optional: bool,
+    /// Whether a repeated stage takes as many events as possible.
     pub greedy: bool,
     /// Contiguity between the events of a repeated stage.
     pub inner_contiguity: Contiguity,
+    /// Stop condition of an unbounded repetition.
     pub until: Option<Condition>,
+    /// Time limit for the whole match in milliseconds, see [`Pattern::within`].
     pub within: Option<i64>,
+    /// Time limit since the previous event in milliseconds, see [`Pattern::within_step`].
     pub within_step: Option<i64>,
 }
 
@@ -124,7 +134,7 @@ pub trait TakenEvents: fmt::Debug {
     fn rows(&self, stage: usize) -> Vec<&[Value]>;
 }
 
-/// An event, and the partial match that may take it.
+/// The argument of a condition: the event to test, and the partial match that it may extend.
 #[derive(Clone, Copy, Debug)]
 pub struct Candidate<'a> {
     plan: &'a CompiledPattern,
@@ -146,13 +156,14 @@ impl<'a> Candidate<'a> {
     ) -> Self {
         Candidate { plan, time, row, taken, error }
     }
-    /// A field of the event. The bolt fails if [`Pattern::detect`] does not name it.
+    /// Returns a field of the event. The bolt fails unless the field was passed to
+    /// [`Pattern::detect`].
     pub fn get(&self, field: &str) -> &Value {
         self.value(self.row, field)
     }
     /// An integer field of the event; 0 if it is null. The bolt fails on other values.
     pub fn int(&self, field: &str) -> i64 {
-        let rule = "a condition of the pattern reads it with `int` (there are `float` and `get`)";
+        let rule = "a condition of the pattern reads it with `int` (see also `float` and `get`)";
         self.number(field, rule, Value::as_int)
     }
     /// An integer or float field of the event; 0 if it is null. The bolt fails on other values.
@@ -160,6 +171,7 @@ impl<'a> Candidate<'a> {
         let read = |value: &Value| value.as_float().or(value.as_int().map(|number| number as f64));
         self.number(field, "a condition of the pattern reads it with `float`", read)
     }
+    /// Returns the event's time in milliseconds since 1970.
     pub fn time(&self) -> i64 {
         self.time
     }
@@ -176,9 +188,10 @@ impl<'a> Candidate<'a> {
         rows.into_iter().map(move |row| self.value(row, field))
     }
 
+    /// Returns a field of a stored event. For an unknown field, fails the bolt and returns null.
     fn value<'v>(&self, row: &'v [Value], field: &str) -> &'v Value {
-        let at = self.plan.fields.iter().position(|name| name == field);
-        at.and_then(|at| row.get(at)).unwrap_or_else(|| {
+        let index = self.plan.fields.iter().position(|name| name == field);
+        index.and_then(|index| row.get(index)).unwrap_or_else(|| {
             self.fail(format!(
                 "a condition of the pattern reads field `{field}`, but events have only the fields \
                  that `detect` names ({}): add it there",
@@ -188,6 +201,8 @@ impl<'a> Candidate<'a> {
         })
     }
 
+    /// Converts a field with `read`. Returns zero if that is impossible, and fails the bolt with
+    /// `rule` unless the value is null.
     fn number<T: Default>(&self, field: &str, rule: &str, read: impl Fn(&Value) -> Option<T>) -> T {
         let value = self.get(field);
         read(value).unwrap_or_else(|| {
@@ -204,9 +219,12 @@ impl<'a> Candidate<'a> {
     }
 }
 
+/// A pattern together with its automaton, as [`Pattern::detect`] builds it.
 #[derive(Clone, Debug)]
 pub struct CompiledPattern {
+    /// The stages, in order.
     pub stages: Vec<PatternStage>,
+    /// The after-match skip strategy.
     pub skip: Skip,
     automaton: Automaton,
     /// Fields that are stored for each event.
@@ -224,49 +242,49 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// A pattern that begins with an event for which `test` holds.
+    /// A pattern that begins with an event for which `condition` holds.
     pub fn begin(
         name: &str,
-        test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
         let empty = Pattern { stages: Vec::new(), skip: Skip::None, sorted: false };
-        empty.push_stage(name, Contiguity::Next, test)
+        empty.push_stage(name, Contiguity::Next, condition)
     }
     /// Appends a stage that the very next event of the key must match (strict contiguity).
     #[must_use]
     pub fn next(
         self,
         name: &str,
-        test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.push_stage(name, Contiguity::Next, test)
+        self.push_stage(name, Contiguity::Next, condition)
     }
     /// Appends a stage that takes the first later event that matches (relaxed contiguity).
     #[must_use]
     pub fn followed_by(
         self,
         name: &str,
-        test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.push_stage(name, Contiguity::FollowedBy, test)
+        self.push_stage(name, Contiguity::FollowedBy, condition)
     }
     /// Appends a stage that takes any later event that matches; each one yields a separate match.
     #[must_use]
     pub fn followed_by_any(
         self,
         name: &str,
-        test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.push_stage(name, Contiguity::FollowedByAny, test)
+        self.push_stage(name, Contiguity::FollowedByAny, condition)
     }
     /// Appends a stage that the very next event of the key must not match.
     #[must_use]
     pub fn not_next(
         self,
         name: &str,
-        test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.push_stage(name, Contiguity::NotNext, test)
+        self.push_stage(name, Contiguity::NotNext, condition)
     }
     /// Forbids a matching event before the next stage or, at the end of a pattern, before the time
     /// limit expires.
@@ -274,21 +292,21 @@ impl Pattern {
     pub fn not_followed_by(
         self,
         name: &str,
-        test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.push_stage(name, Contiguity::NotFollowedBy, test)
+        self.push_stage(name, Contiguity::NotFollowedBy, condition)
     }
 
     fn push_stage(
         mut self,
         name: &str,
         contiguity: Contiguity,
-        test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
+        predicate: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
         self.stages.push(PatternStage {
             name: SmolStr::new(name),
             contiguity,
-            condition: Condition(Arc::new(test)),
+            condition: Condition(Arc::new(predicate)),
             times: None,
             optional: false,
             greedy: false,
@@ -351,8 +369,11 @@ impl Pattern {
     }
     /// Sets a stop condition for the last stage, which must take an unbounded number of events.
     #[must_use]
-    pub fn until(self, test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static) -> Pattern {
-        self.modify_last(|stage| stage.until = Some(Condition(Arc::new(test))))
+    pub fn until(
+        self,
+        condition: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
+    ) -> Pattern {
+        self.modify_last(|stage| stage.until = Some(Condition(Arc::new(condition))))
     }
     /// Requires less than `time` between the first and the last event of a match. The limit applies
     /// to the whole pattern, at whichever stage it is set; the shortest limit wins.
@@ -383,6 +404,8 @@ impl Pattern {
     pub fn detect(self, keys: &[&str], time: &str, fields: &[&str]) -> PatternBolt {
         let error = self.validation_error();
         let Pattern { stages, skip, sorted } = self;
+        // An invalid pattern gets a placeholder automaton. The bolt reports the error when the
+        // topology is built.
         let automaton = Automaton::new(if error.is_none() { &stages } else { &stages[..1] });
         let fields = fields.iter().map(SmolStr::new).collect();
         let plan = CompiledPattern { stages, skip, automaton, fields, sorted };
@@ -396,39 +419,42 @@ impl Pattern {
         };
         let has_time_limit = self.stages.iter().any(|stage| stage.within.is_some());
         let mut previous: Option<&PatternStage> = None;
-        for (at, stage) in self.stages.iter().enumerate() {
+        for (index, stage) in self.stages.iter().enumerate() {
             let (name, is_unbounded) = (&stage.name, matches!(stage.times, Some((_, None))));
             let stage_error =
                 |problem: &str| Some(format!("stage `{name}` of its pattern {problem}"));
-            if self.stages[..at].iter().any(|other| other.name == *name) {
-                return stage_error("has the name of another one: give each its own");
+            if self.stages[..index].iter().any(|other| other.name == *name) {
+                return stage_error("is defined twice: stage names must be unique");
             }
             if is_negation(stage) && (stage.times.is_some() || stage.optional) {
-                return stage_error("stands for no event: it cannot be optional or repeated");
+                return stage_error("is a negation, so it cannot be optional or repeated");
             }
             if is_negation(stage) && previous.is_some_and(|before| before.optional) {
                 return stage_error("forbids an event after an optional stage: use two patterns");
             }
             if stage.optional && previous.is_some_and(|before| before.greedy) {
-                return stage_error("is optional after a greedy one: make one of them neither");
+                return stage_error(
+                    "is optional after a greedy stage: remove `.optional()` or `.greedy()`",
+                );
             }
             if let Some((min, max)) = stage.times
                 && (min == 0 || max.is_some_and(|most| most < min))
             {
-                return stage_error("takes no event: it needs at least 1, and at most no fewer");
+                return stage_error(
+                    "matches no event: its minimum count must be between 1 and its maximum",
+                );
             }
             let needs_repetition = stage.greedy || stage.inner_contiguity != Contiguity::FollowedBy;
             if stage.until.is_some() && !is_unbounded || needs_repetition && stage.times.is_none() {
-                return stage_error(
-                    "takes one event: only a repeated one can be greedy or have an end",
-                );
+                return stage_error("has an option that needs repetition: use `.one_or_more()`");
             }
             previous = Some(stage);
         }
         let last = previous.filter(|stage| stage.contiguity == Contiguity::NotFollowedBy);
         if let Some(last) = last.filter(|last| !has_time_limit && last.within_step.is_none()) {
             return Some(format!(
-                "its pattern ends with the absence of `{}`, which has no end: add `.within(..)`",
+                "its pattern ends with the absence of `{}`, which needs a time limit: add \
+                 `.within(..)`",
                 last.name
             ));
         }

@@ -1,4 +1,9 @@
 //! Records the calls of a built-in operator for the [`audit`](crate::operators::audit).
+//!
+//! The audit checks built-in operators against their specification. For a sample of keys, the
+//! recorder wraps the operator's context and reports the input, emitted tuples and *readings*
+//! (clock values, random numbers, look-ups) of each call. At each *save*, a snapshot or changelog
+//! commit, it reports fingerprints of the state, with which restored state is compared.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -27,29 +32,34 @@ use crate::topology::{Component, Grouping};
 use crate::tuple::{MessageId, Tuple};
 use crate::value::{Value, fingerprint, rows_equal};
 
-/// The state of a task.
+/// Read-only view of a task's state, from which the recorder computes fingerprints.
 #[derive(Clone, Copy, Debug)]
 pub struct TaskState<'a> {
+    /// The component that the task executes.
     pub component: &'a Component,
+    /// Keyed state; `None` if the component declares none.
     pub keyed: Option<&'a KeyedState>,
+    /// Operator and broadcast state; `None` if the component declares none.
     pub operator: Option<&'a OperatorState>,
 }
 
 impl<'a> TaskState<'a> {
-    /// Returns the cells of a key, unless all are empty. Without keyed state these are the cells of
-    /// the task, but not its watermark, which is the last.
+    /// Returns the cells of a key, or `None` if all are empty. Without keyed state, returns the
+    /// task's operator cells except the last, which holds the watermark.
     #[inline]
     fn cells(self, key: &[Value]) -> Option<&'a [Value]> {
         let cells = match self.keyed {
             Some(keyed) => keyed.row(key)?,
             None => {
-                let all = self.operator?.values();
-                &all[..self.component.timing.watermark_slot.map_or(all.len(), usize::from)]
+                let values = self.operator?.values();
+                &values[..self.component.timing.watermark_slot.map_or(values.len(), usize::from)]
             }
         };
         cells.iter().any(|cell| *cell != Value::Null).then_some(cells)
     }
 
+    /// Summarises a key's cells: whether it has state and timers, and how many list items it
+    /// stores.
     #[inline(always)]
     fn facts(self, cells: Option<&[Value]>) -> KeyFacts {
         let mut facts = KeyFacts::default();
@@ -67,7 +77,8 @@ impl<'a> TaskState<'a> {
         facts
     }
 
-    /// Returns the fingerprint that a key's state had before a call, whose timer is removed by now.
+    /// Returns the fingerprint of a key's state before a call. A firing timer has already been
+    /// removed from the state, so it is added back first.
     fn fingerprint_before(self, key: &[Value], timer: Option<&Timer<'_>>) -> Option<u64> {
         match timer {
             Some(timer) => self.keyed?.row_before(timer).as_deref().map(fingerprint),
@@ -78,9 +89,11 @@ impl<'a> TaskState<'a> {
 
 /// The context of a bolt whose calls are recorded.
 pub trait RecordingHost: BoltContext {
+    /// Returns the task's current state.
     fn task_state(&self) -> TaskState<'_>;
     /// Returns the wall clock in nanoseconds, without any effect on the run.
     fn peek_clock(&self) -> i64;
+    /// Passes an event to the audit.
     fn report_audit(&mut self, event: &AuditEvent);
 }
 
@@ -94,8 +107,9 @@ pub struct Recorder {
     first_hash: Option<i32>,
     /// Number of tuples so far, by which a bolt without keys is sampled.
     tuples: i32,
+    /// Whether an event has been reported since the task was started or restored.
     has_reported: bool,
-    /// The keys with state that were called since the state was last saved, and the earlier ones.
+    /// The keys with state that were accessed since the last save, and those accessed before it.
     unsaved: HashTable<AuditedKey>,
     saved: HashTable<AuditedKey>,
     /// The event of the last call, whose buffers are used again.
@@ -110,6 +124,7 @@ fn call_of(event: &mut AuditEvent) -> &mut Call {
     call
 }
 
+/// Replaces the contents of `buffer` with copies of `values`, reusing its memory.
 #[inline]
 fn overwrite<'a>(buffer: &mut Vec<Value>, values: impl ExactSizeIterator<Item = &'a Value>) {
     if buffer.len() != values.len() {
@@ -150,7 +165,7 @@ impl Recorder {
         }))
     }
 
-    /// Starts anew, because the task's state has been replaced.
+    /// Resets the recorder after the task's state has been restored.
     pub fn on_restored(&mut self) {
         self.has_reported = false;
         self.is_last_unsaved = false;
@@ -166,10 +181,10 @@ impl Recorder {
         self.sample.contains(hash) | (*self.first_hash.get_or_insert(hash) == hash)
     }
 
-    /// Executes a tuple that it [wants](Recorder::wants).
+    /// Executes and records a tuple that [`Recorder::wants`] has selected.
     ///
     /// # Errors
-    /// The bolt's. The call is then not reported, because the task fails.
+    /// If the bolt returns an error. The call is then not reported, because the task fails.
     #[inline(never)]
     pub fn execute(
         &mut self,
@@ -193,7 +208,7 @@ impl Recorder {
         Ok(())
     }
 
-    /// Fires a timer of any key.
+    /// Fires a timer, and records the call if its key is audited.
     ///
     /// # Errors
     /// As [`Recorder::execute`].
@@ -217,7 +232,7 @@ impl Recorder {
         Ok(())
     }
 
-    /// Reports that all timers up to `until` have fired, also if there were none.
+    /// Reports that all timers up to `until` have fired, even if there were none.
     pub fn on_timers_fired(
         &mut self,
         domain: TimeDomain,
@@ -227,7 +242,7 @@ impl Recorder {
         report(&mut self.event(AuditEventKind::TimersFired { domain, until }), host);
     }
 
-    /// Returns the event which says that the state has been saved.
+    /// Returns the [`AuditEventKind::Saved`] event for a snapshot or changelog commit.
     pub fn on_saved(
         &mut self,
         checkpoint: Option<CheckpointId>,
@@ -247,6 +262,7 @@ impl Recorder {
         self.event(AuditEventKind::Saved { checkpoint, keys })
     }
 
+    /// Prepares `last_call` for a new call with this key.
     #[inline(always)]
     fn begin_call<'a>(&mut self, key: impl ExactSizeIterator<Item = &'a Value> + Clone) {
         let call = call_of(&mut self.last_call);
@@ -258,16 +274,17 @@ impl Recorder {
         call.effects.clear();
     }
 
-    /// Finds out whether the state of the call's key is unsaved, saved or restored.
+    /// Moves the call's key to `unsaved` if it is in `saved`. If it is in neither set, any state
+    /// that it has was restored, and the call records the fingerprint of that state.
     fn look_up_key(&mut self, host: &mut dyn RecordingHost, timer: Option<&Timer<'_>>) {
         if !self.has_state || self.is_last_unsaved {
             return;
         }
         let call = call_of(&mut self.last_call);
         let hash = fingerprint(&call.key);
-        let is_own = |known: &AuditedKey| rows_equal(known.values(), &call.key);
-        if self.unsaved.find(hash, is_own).is_none() {
-            let Ok(saved) = self.saved.find_entry(hash, is_own) else {
+        let is_call_key = |known: &AuditedKey| rows_equal(known.values(), &call.key);
+        if self.unsaved.find(hash, is_call_key).is_none() {
+            let Ok(saved) = self.saved.find_entry(hash, is_call_key) else {
                 call.restored = host.task_state().fingerprint_before(&call.key, timer);
                 return;
             };
@@ -287,6 +304,7 @@ impl Recorder {
         if let Some(tuple) = tuple {
             overwrite(&mut call.values, tuple.values.iter());
         }
+        // After the call, the key must be in `unsaved` exactly if it has state.
         if call.state.has_state && !self.is_last_unsaved {
             let key = AuditedKey::new(&call.key);
             self.unsaved.insert_unique(key.fingerprint(), key, AuditedKey::fingerprint);
@@ -305,6 +323,7 @@ impl Recorder {
     }
 }
 
+/// Adds the current watermark and clock to an event, and passes it to the audit.
 fn report(event: &mut AuditEvent, host: &mut dyn RecordingHost) {
     (event.watermark, event.clock) = (host.watermark(), host.peek_clock());
     host.report_audit(event);
@@ -326,7 +345,7 @@ impl SpoutRecorder {
         Some(Box::new(SpoutRecorder { sample, event: blank_event(component, task, kind) }))
     }
 
-    /// Whether a record is audited. The first of each partition is.
+    /// Whether a record is audited. The first record of each partition always is.
     #[inline]
     pub fn wants(&self, root: Root) -> bool {
         root.offset() == 0 || self.sample.contains(root.offset() as i32)
@@ -335,7 +354,7 @@ impl SpoutRecorder {
     /// Passes a record to the spout, and returns the event to report. `clock` is in nanoseconds.
     ///
     /// # Errors
-    /// The spout's.
+    /// If the spout returns an error.
     pub fn read(
         &mut self,
         spout: &mut dyn Spout,
@@ -470,7 +489,9 @@ impl<C: BoltContext + ?Sized> BoltContext for RecordingContext<'_, C> {
         self.inner.watermark()
     }
     fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
-        self.effects.late.extend(kind.is_late_tuple().then_some(kind));
+        if kind.is_late_tuple() {
+            self.effects.late.push(kind);
+        }
         self.inner.late(kind, time, values);
     }
     fn ack(&mut self, tuple: MessageId) {

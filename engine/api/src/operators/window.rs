@@ -1,4 +1,4 @@
-//! Event-time windows, implemented as an ordinary bolt with timers. Modeled on Flink's
+//! Event-time windows, implemented as an ordinary bolt with timers. Modeled on Flink 1.20's
 //! `WindowOperator` and its assigners, triggers and evictors.
 //!
 //! ```
@@ -59,25 +59,42 @@ mod tests;
 
 pub use aggregates::{AVERAGE, COLLECT, COUNT, DISTINCT, SUM};
 
+/// Name of the stream on which built-in operators emit late tuples.
 pub const LATE: &str = "late";
 
 /// Window definition: assigns tuples to windows, and determines when they fire. Times are in
 /// milliseconds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Window {
+    /// Determines the windows to which a tuple belongs.
     pub assigner: Assigner,
+    /// Determines when a window fires.
     pub trigger: WindowTrigger,
+    /// Whether a window's contents are cleared each time it fires.
     pub is_purging: bool,
+    /// Removes tuples before a window fires; `None` keeps all.
     pub evictor: Option<Evictor>,
+    /// Allowed lateness in milliseconds, see [`Window::lateness()`].
     pub lateness: i64,
+    /// Time in milliseconds for which closed windows are kept, see [`Window::retention()`].
     pub retention: i64,
+    /// Whether windows use event time (the default) or processing time.
     pub domain: TimeDomain,
 }
 
+/// Assigns tuples to windows (Flink's `WindowAssigner`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Assigner {
-    /// A window begins at each multiple of `slide`, shifted by `offset`.
-    Sliding { size: i64, slide: i64, offset: i64 },
+    /// A window begins at each multiple of `slide`, shifted by `offset`, as in Flink 1.20's
+    /// `SlidingEventTimeWindows`. Tumbling windows have `slide == size`.
+    Sliding {
+        /// Length of a window in milliseconds.
+        size: i64,
+        /// Milliseconds between the starts of consecutive windows.
+        slide: i64,
+        /// Shift of the window starts in milliseconds.
+        offset: i64,
+    },
     /// One window with all tuples of a key.
     Global,
     /// A window extends until no tuple has arrived for the gap.
@@ -87,6 +104,7 @@ pub enum Assigner {
 /// Time for which a session stays open after each of its tuples.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SessionGap {
+    /// The same gap for every tuple.
     Fixed(Span),
     /// The gap is this span multiplied by the integer in the named field of the tuple.
     Field(SmolStr, Span),
@@ -95,13 +113,14 @@ pub enum SessionGap {
 /// Condition under which a window fires, that is, emits its result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WindowTrigger {
-    /// Fires when the watermark reaches the window's end, and again for each late tuple. The
-    /// default.
+    /// Fires when the watermark reaches the window's end, and again for each late tuple, as Flink
+    /// 1.20's `EventTimeTrigger` does. This is the default.
     EventTime,
-    /// Fires each time this number of tuples has arrived. The end of the window does not fire, so
-    /// tuples since the last firing are lost.
+    /// Fires each time this number of tuples has arrived, as Flink 1.20's `CountTrigger` does. It
+    /// does not fire at the end of the window, so tuples since the last firing are lost.
     Count(i64),
-    /// Fires at each multiple of this interval, and at the window's end.
+    /// Fires at each multiple of this interval and at the window's end, as Flink 1.20's
+    /// `ContinuousEventTimeTrigger` does.
     Continuous(Span),
     /// Fires when the input has ended, or at the window's end if it has one.
     EndOfStream,
@@ -149,9 +168,9 @@ impl Window {
     }
     /// Shifts the start of windows by this many milliseconds, for example for time zones.
     #[must_use]
-    pub fn offset(mut self, by: i64) -> Self {
+    pub fn offset(mut self, millis: i64) -> Self {
         if let Assigner::Sliding { offset, .. } = &mut self.assigner {
-            *offset = by;
+            *offset = millis;
         }
         self
     }
@@ -178,6 +197,7 @@ impl Window {
         self.domain = TimeDomain::Processing;
         self
     }
+    /// Replaces the trigger.
     #[must_use]
     pub const fn trigger(mut self, trigger: WindowTrigger) -> Self {
         self.trigger = trigger;
@@ -215,6 +235,8 @@ impl Window {
             Assigner::Session(_) => ((time, time.wrapping_add(gap)), 1, 0),
             Assigner::Sliding { size, slide, offset } => {
                 let slide = slide.max(1);
+                // Find the newest window that starts at or before `time`, then count the windows
+                // that contain `time`.
                 let start = time.wrapping_sub(time.wrapping_sub(offset).rem_euclid(slide));
                 let count = (size - time.wrapping_sub(start) + slide - 1) / slide;
                 ((start, start.wrapping_add(size)), count, slide)
@@ -230,7 +252,7 @@ impl Window {
             Assigner::Session(SessionGap::Fixed(gap)) => gap.as_millis(),
             Assigner::Session(SessionGap::Field(name, unit)) => {
                 let value = field(tuple, name)?;
-                let type_error = || wrong_value(name, value, "the gap of a session is an integer");
+                let type_error = || wrong_value(name, value, "a session gap must be an integer");
                 value.as_int().ok_or_else(type_error)?.saturating_mul(unit.as_millis())
             }
             _ => 0,
@@ -271,9 +293,13 @@ impl Window {
 /// A bolt that aggregates tuples in windows, see [`Window::aggregate`].
 #[derive(Clone, Debug)]
 pub struct WindowBolt {
+    /// The window definition and the aggregate function.
     pub windows: WindowOperator,
+    /// Fields by which the input is grouped.
     pub keys: Vec<SmolStr>,
+    /// The event-time field; ignored in processing time.
     pub time: SmolStr,
+    /// The field to aggregate; also the name of the result field.
     pub field: SmolStr,
 }
 
@@ -287,9 +313,14 @@ const SESSION_END: usize = 2;
 const SESSION_TRIGGER: usize = 3;
 
 /// Window logic for the current key, shared by the window bolt and the window join.
+///
+/// In its methods, `open` is the flat list of the key's open windows, a `window` slice holds the
+/// values of one of them, and `now` is the watermark.
 #[derive(Clone, Debug)]
 pub struct WindowOperator {
+    /// The window definition.
     pub window: Window,
+    /// The function that aggregates the tuples of each window.
     pub aggregate: &'static dyn Aggregate,
 }
 
@@ -319,6 +350,7 @@ impl WindowOperator {
     fn stride(&self) -> usize {
         2 + usize::from(self.is_session()) + usize::from(self.has_trigger_state())
     }
+    /// Returns the start and the exclusive end of a stored window.
     #[inline]
     fn bounds(&self, window: &[Value]) -> (i64, i64) {
         let start = window[START].as_int().unwrap_or(BEGINNING);
@@ -364,6 +396,7 @@ impl WindowOperator {
                 is_full
             }
             WindowTrigger::Continuous(every) => {
+                // Schedule the first early firing, at the next multiple of the interval.
                 if max_timestamp > now && *trigger_state == Value::Null {
                     let every = every.as_millis().max(1);
                     let next = max_timestamp.min((time - time % every).saturating_add(every));
@@ -443,10 +476,13 @@ impl WindowOperator {
             let existing =
                 open.chunks(stride).position(|window| self.bounds(window) == (start, end));
             let offset = stride * existing.unwrap_or(open.len() / stride);
+            // Open the window, and set the timers that fire and delete it.
             if existing.is_none() {
                 open.reserve_exact(stride);
                 open.extend([Value::Int(start), Value::Null]);
-                open.extend(Some(Value::Int(end)).filter(|_| self.is_session()));
+                if self.is_session() {
+                    open.push(Value::Int(end));
+                }
                 open.resize(offset + stride, Value::Null);
                 let max_timestamp = Window::max_timestamp(end);
                 let fires_at_end = !matches!(self.window.trigger, WindowTrigger::Count(_));
@@ -481,25 +517,28 @@ impl WindowOperator {
             let (start, end) = bounds(window);
             start <= new_end && end >= new_start
         };
-        let mut old: Vec<Vec<Value>> =
+        let mut touched: Vec<Vec<Value>> =
             open.chunks(stride).filter(touches).map(<[Value]>::to_vec).collect();
-        old.sort_by_key(|window| bounds(window));
-        let all_bounds = old.iter().map(|window| bounds(window)).chain([new]);
+        touched.sort_by_key(|window| bounds(window));
+        let all_bounds = touched.iter().map(|window| bounds(window)).chain([new]);
         let (start, end) = all_bounds.fold(new, |a, b| (a.0.min(b.0), a.1.max(b.1)));
-        let Some((first, others)) = old.split_first() else { return new };
+        let Some((first, others)) = touched.split_first() else { return new };
         if others.is_empty() && bounds(first) == (start, end) {
             return (start, end);
         }
         let mut merged = first.clone();
         (merged[START], merged[SESSION_END]) = (Value::Int(start), Value::Int(end));
+        // Merge trigger states and contents. Counts add up; of two firing times, the earlier one
+        // stays.
         for other in others {
             if self.has_trigger_state() {
-                let (own, added) = (&merged[SESSION_TRIGGER], &other[SESSION_TRIGGER]);
-                merged[SESSION_TRIGGER] = match (own.as_int(), added.as_int(), self.window.trigger)
-                {
-                    (Some(a), Some(b), WindowTrigger::Count(_)) => Value::Int(a + b),
-                    (a, b, _) => a.into_iter().chain(b).min().map_or(Value::Null, Value::Int),
-                };
+                let (merged_trigger, other_trigger) =
+                    (&merged[SESSION_TRIGGER], &other[SESSION_TRIGGER]);
+                merged[SESSION_TRIGGER] =
+                    match (merged_trigger.as_int(), other_trigger.as_int(), self.window.trigger) {
+                        (Some(a), Some(b), WindowTrigger::Count(_)) => Value::Int(a + b),
+                        (a, b, _) => a.into_iter().chain(b).min().map_or(Value::Null, Value::Int),
+                    };
             }
             match (&self.window.evictor, &mut merged[CONTENTS], &other[CONTENTS]) {
                 (Some(_), Value::List(contents), Value::List(more)) => {
@@ -513,6 +552,7 @@ impl WindowOperator {
         let next_firing = self.next_early_firing(&merged);
         let untouched = open.chunks(stride).filter(|window| !touches(window)).flatten().cloned();
         *open = untouched.chain(merged).collect();
+        // Replace the timers of the old sessions, but keep those that an open window still needs.
         let timers = |end: i64| [Window::max_timestamp(end), self.window.close_time(end)];
         let is_needed = |at: &i64| {
             open.chunks(stride).any(|window| {
@@ -520,7 +560,7 @@ impl WindowOperator {
             })
         };
         effects.timers_to_delete.extend(
-            old.iter().flat_map(|window| timers(bounds(window).1)).filter(|at| !is_needed(at)),
+            touched.iter().flat_map(|window| timers(bounds(window).1)).filter(|at| !is_needed(at)),
         );
         effects.timers_to_set.extend(timers(end).into_iter().filter(|at| *at > now));
         effects.timers_to_set.extend(next_firing);
@@ -539,8 +579,8 @@ impl WindowOperator {
         if !matches!(self.window.assigner, Assigner::Global) {
             declarer.clears_by_timer();
         }
-        if let Some(mistake) = self.window.validation_error() {
-            declarer.refuse(mistake);
+        if let Some(error) = self.window.validation_error() {
+            declarer.refuse(error);
         }
         if let Assigner::Session(SessionGap::Field(name, _)) = &self.window.assigner {
             declarer.input_fields(.., &[name]);
@@ -588,6 +628,7 @@ impl WindowOperator {
             && self.window.domain == TimeDomain::Event
             && self.window.trigger == WindowTrigger::EventTime
         {
+            // Tell the lineage which timers will emit results that include this tuple.
             cx.feeds_timers(&|| {
                 let ends =
                     || self.window.assign(time, gap).map(|(_, end)| Window::max_timestamp(end));

@@ -1,4 +1,7 @@
 //! Declared states: name, kind, version, time-to-live and migrations.
+//!
+//! A *cell* is the storage of one declared state: a single `Value` per key or per task, in which
+//! lists and maps are flat lists.
 
 use core::fmt;
 use core::ops::Deref;
@@ -58,7 +61,9 @@ impl fmt::Display for CellKind {
 /// Which accesses renew a time-to-live (Flink's `StateTtlConfig.UpdateType`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum UpdateType {
+    /// Only writes renew the time-to-live.
     OnCreateAndWrite,
+    /// Reads renew it too.
     OnReadAndWrite,
 }
 
@@ -89,14 +94,17 @@ impl Ttl {
 /// element of a list, or to the value of each entry of a map.
 #[derive(Clone, Copy, Debug)]
 pub struct Migration {
+    /// The stored version that this migration converts.
     pub from: u16,
+    /// Converts a value directly from that version to the declared one.
     pub change: Change,
 }
 
 /// Converts a value of an older version.
 pub type Change = fn(Value) -> Value;
 
-/// Description of a state, common to all kinds.
+/// Untyped description of a state. Every state descriptor, such as `ValueState`, dereferences to
+/// it.
 #[derive(Clone, Copy, Debug)]
 pub struct Cell {
     /// Position in the order of declaration, from 0. Keyed states are counted separately from
@@ -104,6 +112,7 @@ pub struct Cell {
     pub slot: u16,
     /// Name, which identifies the state in checkpoints.
     pub name: &'static str,
+    /// Kind of the state, which determines its scope and its stored form.
     pub kind: CellKind,
     /// Version of the contents. Default 1.
     pub version: u16,

@@ -1,4 +1,8 @@
-//! Lists and maps, per key or per task.
+//! List and map state, either keyed or per task (operator list state and broadcast state).
+//!
+//! A collection is stored in one *cell* as a flat list, with `Cell::stride` values per element: the
+//! key (maps only), the write timestamp (only with a time-to-live) and the value. A cell's *slot*
+//! is its position among the bolt's keyed states, or among its per-task states.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -155,6 +159,7 @@ fn apply_ttl(cell: &Cell, cx: &mut dyn BoltContext) {
     let is_expired = |element: &[Value]| write_time(&element[offset]) <= cutoff;
     if stored_items(cell, cx).chunks_exact(stride).any(is_expired) {
         update_items(cell, cx, &mut |items| {
+            // Move the live elements to the front, in order, and drop the rest.
             let mut live_len = 0;
             for from in (0..items.len()).step_by(stride) {
                 if !is_expired(&items[from..from + stride]) {
@@ -213,22 +218,24 @@ fn binary_search(cell: &Cell, items: &[Value], key: &Value) -> Result<usize, usi
     Err(low * stride)
 }
 
+/// Returns the value of a map entry. Deletes the entry if it has expired, and otherwise renews its
+/// time-to-live if reads do so.
 fn entry<'a>(cell: &Cell, cx: &'a mut dyn BoltContext, key: &Value) -> Option<&'a Value> {
     let (stride, cutoff) = (cell.stride(), expiry_cutoff(cell, cx));
-    let at = binary_search(cell, stored_items(cell, cx), key).ok()?;
+    let start = binary_search(cell, stored_items(cell, cx), key).ok()?;
     if let Some(cutoff) = cutoff {
-        if write_time(&stored_items(cell, cx)[at + timestamp_offset(cell)]) <= cutoff {
+        if write_time(&stored_items(cell, cx)[start + timestamp_offset(cell)]) <= cutoff {
             remove(cell, cx, key);
             return None;
         }
         if renews_on_read(cell) {
             let now = cx.stamp();
             update_items(cell, cx, &mut |items| {
-                items[at + timestamp_offset(cell)] = Value::Int(now)
+                items[start + timestamp_offset(cell)] = Value::Int(now)
             });
         }
     }
-    stored_items(cell, cx).get(at + stride - 1)
+    stored_items(cell, cx).get(start + stride - 1)
 }
 
 fn entries<'a>(
@@ -246,22 +253,22 @@ fn insert(cell: &Cell, cx: &mut dyn BoltContext, key: Value, value: Value) {
     update_items(cell, cx, &mut |items| {
         let Some((key, value)) = new.take() else { return };
         match binary_search(cell, items, &key) {
-            Ok(at) => {
-                items[at + stride - 1] = value;
+            Ok(start) => {
+                items[start + stride - 1] = value;
                 if let Some(now) = now {
-                    items[at + timestamp_offset(cell)] = Value::Int(now);
+                    items[start + timestamp_offset(cell)] = Value::Int(now);
                 }
             }
-            Err(at) => {
+            Err(start) => {
                 let stamp = now.map(Value::Int);
-                items.splice(at..at, [key].into_iter().chain(stamp).chain([value]));
+                items.splice(start..start, [key].into_iter().chain(stamp).chain([value]));
             }
         }
     });
 }
 
 fn remove(cell: &Cell, cx: &mut dyn BoltContext, key: &Value) {
-    let Ok(at) = binary_search(cell, stored_items(cell, cx), key) else { return };
+    let Ok(start) = binary_search(cell, stored_items(cell, cx), key) else { return };
     let stride = cell.stride();
-    update_items(cell, cx, &mut |items| drop(items.drain(at..at + stride)));
+    update_items(cell, cx, &mut |items| drop(items.drain(start..start + stride)));
 }

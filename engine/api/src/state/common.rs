@@ -1,4 +1,4 @@
-//! Code shared by all kinds of state.
+//! The macro that defines state descriptors, and time-to-live helpers for all kinds of state.
 
 use crate::component::BoltContext;
 use crate::state::cell::{Cell, UpdateType};
@@ -70,6 +70,7 @@ pub(super) fn renews_on_read(cell: &Cell) -> bool {
     cell.ttl.is_some_and(|ttl| ttl.since == UpdateType::OnReadAndWrite)
 }
 
+/// Reads a stored write timestamp. Anything but an integer counts as the earliest time.
 pub(super) fn write_time(stamp: &Value) -> i64 {
     stamp.as_int().unwrap_or(i64::MIN)
 }

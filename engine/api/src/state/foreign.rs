@@ -71,7 +71,7 @@ impl Bolt for StateWriteAdapter {
         match slot.and_then(|slot| self.states.get(slot)) {
             Some(state) => self.bolt.on_write(&StateWrite { key, state, value }, cx),
             None => Err(ComponentError(format!(
-                "another component wrote a state that this one has not declared: it has {}",
+                "another component wrote an undeclared state (declared states: {})",
                 self.states.len()
             ))),
         }

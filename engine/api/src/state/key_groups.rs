@@ -2,8 +2,10 @@
 
 use crate::grouping::java;
 
+/// The mapping from key hashes to key groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KeyGroups {
+    /// Number of key groups: the topology's maximum parallelism.
     pub count: u16,
     /// Whether the group is the hash modulo `count`; with as many groups as tasks, that is Storm's
     /// rule. Otherwise the hash is murmur-mixed first, as in Flink, which scatters adjacent keys.
@@ -17,7 +19,8 @@ impl KeyGroups {
     }
 
     /// Returns the group of a key, given the [hash](java::deep_hash_code) of its fields. Unless
-    /// `plain` is set, a single-field key gets the same group as in Flink.
+    /// `plain` is set, a single-field key gets the same group as in Flink 1.20's
+    /// `KeyGroupRangeAssignment`.
     #[inline]
     pub fn group_of(self, hash: i32) -> u16 {
         // `deepHashCode` of a single field is 31 plus the field's hash, which Flink uses directly.

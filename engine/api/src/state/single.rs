@@ -1,4 +1,8 @@
-//! States that are stored as a single value.
+//! Keyed state that is stored as a single value: value, reducing, aggregating and user-defined
+//! state.
+//!
+//! Each state is stored in a *cell*. Its *slot* is its position among the bolt's keyed states. With
+//! a time-to-live, the cell holds the pair `[write timestamp, value]`.
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -34,10 +38,13 @@ descriptor! {
 
 /// Computes an aggregate (Flink's `AggregateFunction`).
 pub trait Aggregate: fmt::Debug + Sync {
+    /// Returns an empty accumulator.
     fn create(&self) -> Value;
+    /// Adds one input value to the accumulator.
     fn add(&self, accumulator: &mut Value, item: &Value);
     /// Adds another accumulator. Must be associative; merging an empty accumulator changes nothing.
     fn merge(&self, accumulator: &mut Value, other: &Value);
+    /// Computes the result from an accumulator.
     fn result(&self, accumulator: &Value) -> Value;
     /// Whether the aggregate reads the values. If not, as with a count, tuples need not have its
     /// field.
@@ -47,11 +54,13 @@ pub trait Aggregate: fmt::Debug + Sync {
     /// Checks a value before a ready-made bolt adds it.
     ///
     /// # Errors
-    /// The rule that the value breaks, such as "SUM adds numbers".
+    /// The rule that the value violates, such as "SUM adds numbers". It becomes part of the bolt's
+    /// error.
     fn check(&self, _item: &Value) -> Result<(), &'static str> {
         Ok(())
     }
-    /// Identifies a built-in aggregate, whose results the audit computes with code of its own.
+    /// Identifies a built-in aggregate, which the audit verifies with an independent
+    /// implementation. User-defined aggregates return `None`.
     fn built_in(&self) -> Option<BuiltInAggregate> {
         None
     }
@@ -60,10 +69,15 @@ pub trait Aggregate: fmt::Debug + Sync {
 /// The aggregates of [`window`](crate::operators::window).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BuiltInAggregate {
+    /// [`COUNT`](crate::operators::window::COUNT).
     Count,
+    /// [`SUM`](crate::operators::window::SUM).
     Sum,
+    /// [`AVERAGE`](crate::operators::window::AVERAGE).
     Average,
+    /// [`COLLECT`](crate::operators::window::COLLECT).
     Collect,
+    /// [`DISTINCT`](crate::operators::window::DISTINCT).
     Distinct,
 }
 
@@ -72,11 +86,13 @@ pub enum BuiltInAggregate {
 /// The state is stored as a [`Value`]. Equal contents should give equal values: checkers compare
 /// the values in checkpoints with those of the oracle.
 pub trait StateFactory: fmt::Debug + Sync {
+    /// Returns the empty state. Called before the first change of a key's state.
     fn create(&self) -> Value;
     /// Returns the value stored under the lookup key `about`.
     fn get(&self, state: &Value, about: &Value) -> Option<Value>;
     /// Stores a value under the lookup key `about`.
     fn put(&self, state: &mut Value, about: &Value, value: Value);
+    /// Adds one item to the state.
     fn add(&self, state: &mut Value, item: &Value);
     /// Adds the contents of another state.
     fn merge(&self, state: &mut Value, other: &Value);
@@ -85,6 +101,8 @@ pub trait StateFactory: fmt::Debug + Sync {
 }
 
 impl ValueState {
+    /// Describes a state. `slot` is its position among the bolt's keyed states in declaration
+    /// order, from 0. `name` identifies it in checkpoints.
     pub const fn new(slot: u16, name: &'static str) -> Self {
         ValueState { cell: Cell::new(slot, name, CellKind::Value) }
     }
@@ -97,6 +115,7 @@ impl ValueState {
         let mut value = Some(value);
         update_value(self, cx, &mut |old| *old = value.take().unwrap_or(Value::Null));
     }
+    /// Deletes the current key's value.
     pub fn clear(&self, cx: &mut dyn BoltContext) {
         clear(self, cx);
     }
@@ -111,6 +130,7 @@ impl ReducingState {
     pub fn get<'a>(&self, cx: &'a mut dyn BoltContext) -> Option<&'a Value> {
         read_value(self, cx)
     }
+    /// Combines `item` with the current key's value, or stores it if there is none.
     pub fn add(&self, cx: &mut dyn BoltContext, item: Value) {
         let mut item = Some(item);
         update_value(self, cx, &mut |old| {
@@ -121,12 +141,14 @@ impl ReducingState {
             };
         });
     }
+    /// Deletes the current key's value.
     pub fn clear(&self, cx: &mut dyn BoltContext) {
         clear(self, cx);
     }
 }
 
 impl AggregatingState {
+    /// Describes the state `name` at `slot`, which accumulates items with `aggregate`.
     pub const fn new(slot: u16, name: &'static str, aggregate: &'static dyn Aggregate) -> Self {
         AggregatingState { cell: Cell::new(slot, name, CellKind::Aggregating), aggregate }
     }
@@ -134,6 +156,7 @@ impl AggregatingState {
     pub fn get(&self, cx: &mut dyn BoltContext) -> Option<Value> {
         read_value(self, cx).map(|accumulator| self.aggregate.result(accumulator))
     }
+    /// Adds an item to the current key's accumulator, which is created if necessary.
     pub fn add(&self, cx: &mut dyn BoltContext, item: &Value) {
         self.update(cx, |accumulator| self.aggregate.add(accumulator, item));
     }
@@ -141,6 +164,7 @@ impl AggregatingState {
     pub fn merge(&self, cx: &mut dyn BoltContext, other: &Value) {
         self.update(cx, |accumulator| self.aggregate.merge(accumulator, other));
     }
+    /// Deletes the current key's accumulator.
     pub fn clear(&self, cx: &mut dyn BoltContext) {
         clear(self, cx);
     }
@@ -156,6 +180,7 @@ impl AggregatingState {
 }
 
 impl UserState {
+    /// Describes the state `name` at `slot`, whose operations `factory` implements.
     pub const fn new(slot: u16, name: &'static str, factory: &'static dyn StateFactory) -> Self {
         UserState { cell: Cell::new(slot, name, CellKind::User), factory }
     }
@@ -172,12 +197,15 @@ impl UserState {
             }
         });
     }
+    /// Adds an item to the current key's state with [`StateFactory::add`].
     pub fn add(&self, cx: &mut dyn BoltContext, item: &Value) {
         self.update(cx, &mut |state| self.factory.add(state, item));
     }
+    /// Merges another state into the current key's with [`StateFactory::merge`].
     pub fn merge(&self, cx: &mut dyn BoltContext, other: &Value) {
         self.update(cx, &mut |state| self.factory.merge(state, other));
     }
+    /// Clears the current key's state with [`StateFactory::clear`].
     pub fn clear(&self, cx: &mut dyn BoltContext) {
         self.update(cx, &mut |state| self.factory.clear(state));
     }
@@ -201,6 +229,7 @@ fn read_value<'a>(cell: &Cell, cx: &'a mut dyn BoltContext) -> Option<&'a Value>
         return None;
     }
     if renews_on_read(cell) {
+        // An update that changes nothing still renews the timestamp.
         update_value(cell, cx, &mut |_| {});
     }
     match cx.cell(cell) {

@@ -1,3 +1,5 @@
+//! Tests of each kind of state, with and without a time-to-live.
+
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec;
@@ -286,8 +288,8 @@ fn ttls() -> impl Strategy<Value = Option<Ttl>> {
 }
 
 /// Drops the expired elements of a model, and renews the rest if it was read.
-fn expire<T>(model: &mut Vec<(i64, T)>, life: Option<Ttl>, now: i64, read: bool) {
-    let Some(ttl) = life else { return };
+fn expire<T>(model: &mut Vec<(i64, T)>, ttl: Option<Ttl>, now: i64, read: bool) {
+    let Some(ttl) = ttl else { return };
     model.retain(|(written, _)| written + ttl.after.as_nanos() as i64 > now);
     if read && ttl == SINCE_READ {
         model.iter_mut().for_each(|(written, _)| *written = now);
@@ -297,9 +299,9 @@ fn expire<T>(model: &mut Vec<(i64, T)>, life: Option<Ttl>, now: i64, read: bool)
 proptest! {
     /// A list behaves like a vector of the added elements, minus the expired ones.
     #[test]
-    fn a_list_is_a_vector(steps in steps(), life in ttls()) {
+    fn a_list_is_a_vector(steps in steps(), ttl in ttls()) {
         let list = ListState::new(3, "list");
-        let list = life.map_or(list, |life| list.ttl(life));
+        let list = ttl.map_or(list, |ttl| list.ttl(ttl));
         let (mut bed, mut model) = (TestContext::default(), Vec::<(i64, i64)>::new());
         for step in steps {
             match step {
@@ -317,7 +319,7 @@ proptest! {
                 }
                 Step::AdvanceTime(time) => bed.now += time,
                 Step::Read | Step::Get(_) | Step::Remove(_) => {
-                    expire(&mut model, life, bed.now, true);
+                    expire(&mut model, ttl, bed.now, true);
                     let read: Vec<i64> = list.get(&mut bed).filter_map(Value::as_int).collect();
                     let expected: Vec<i64> = model.iter().map(|(_, value)| *value).collect();
                     prop_assert_eq!(read, expected);
@@ -330,11 +332,11 @@ proptest! {
     /// A map behaves like an ordered map of the inserted entries, minus the expired ones. Equal
     /// contents have the same stored form, regardless of history.
     #[test]
-    fn a_map_is_an_ordered_map(steps in steps(), life in ttls()) {
+    fn a_map_is_an_ordered_map(steps in steps(), ttl in ttls()) {
         let map = MapState::new(3, "map");
-        let map = life.map_or(map, |life| map.ttl(life));
+        let map = ttl.map_or(map, |ttl| map.ttl(ttl));
         let (mut bed, mut model) = (TestContext::default(), BTreeMap::<i64, (i64, i64)>::new());
-        let after = |life: Option<Ttl>| life.map_or(i64::MAX / 2, |l| l.after.as_nanos() as i64);
+        let after = |ttl: Option<Ttl>| ttl.map_or(i64::MAX / 2, |l| l.after.as_nanos() as i64);
         for step in steps {
             match step {
                 Step::Add(key, value) => {
@@ -346,9 +348,9 @@ proptest! {
                     model.remove(&key);
                 }
                 Step::Get(key) => {
-                    let alive = |(written, _): &&mut (i64, i64)| *written + after(life) > bed.now;
+                    let alive = |(written, _): &&mut (i64, i64)| *written + after(ttl) > bed.now;
                     let expected = model.get_mut(&key).filter(alive).map(|(written, value)| {
-                        if life == Some(SINCE_READ) {
+                        if ttl == Some(SINCE_READ) {
                             *written = bed.now;
                         }
                         *value
@@ -362,8 +364,8 @@ proptest! {
                 }
                 Step::AdvanceTime(time) => bed.now += time,
                 Step::Read | Step::PutAll(_) => {
-                    model.retain(|_, (written, _)| *written + after(life) > bed.now);
-                    if life == Some(SINCE_READ) {
+                    model.retain(|_, (written, _)| *written + after(ttl) > bed.now);
+                    if ttl == Some(SINCE_READ) {
                         model.values_mut().for_each(|(written, _)| *written = bed.now);
                     }
                     let int = |value: &Value| value.as_int().expect("an integer");
@@ -374,7 +376,7 @@ proptest! {
                     prop_assert_eq!(read, expected);
                 }
             }
-            if life.is_none() {
+            if ttl.is_none() {
                 let flat = model.iter().flat_map(|(key, (_, value))| [*key, *value]);
                 let expected = (!model.is_empty()).then(|| ints(flat));
                 prop_assert_eq!(bed.row.get(&3), expected.as_ref());

@@ -4,6 +4,10 @@
 //! key order, as in the canonical encoding. A deleted row is encoded as the count `0xffff`. In a
 //! local store, an entry's key is the key group (`u16`, big-endian, so that a group is a range)
 //! followed by the key's values. The entry's value is the row.
+//!
+//! A *delta* holds only the rows that have changed. A *local store* is the key-value storage engine
+//! of an embedded state backend. The *logical size*, or weight, of a row is its simulated size,
+//! which may differ from the size of its encoding.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -82,6 +86,7 @@ impl GroupMerger {
     }
 }
 
+/// Applies an encoded key group or delta to `rows`. Returns `None` if it is malformed.
 fn merge_rows(rows: &mut BTreeMap<Key, Vec<u8>>, data: &Payload) -> Option<()> {
     for_each_row(data, |key, row| match row {
         Some(row) => drop(rows.insert(key, row.to_vec())),
@@ -150,7 +155,9 @@ impl KeyedState {
 
     /// Returns all rows with their groups and keys, in no particular order.
     pub fn all_rows(&self) -> impl Iterator<Item = (KeyGroup, &[Value], &[Value])> {
-        self.rows.entries().map(|(at, key, row)| (KeyGroup(self.first_group + at), key, row))
+        self.rows
+            .entries()
+            .map(|(local_group, key, row)| (KeyGroup(self.first_group + local_group), key, row))
     }
 
     /// Encodes the current rows of `keys` as one delta per key group. The logical size of a delta
@@ -192,6 +199,7 @@ impl KeyedState {
         is_valid
     }
 
+    /// Writes the rows of one encoded delta to the state. Returns `None` if it is malformed.
     fn apply_rows(&mut self, data: &[u8]) -> Option<()> {
         let (count, mut bytes) = data.split_first_chunk::<4>()?;
         for _ in 0..u32::from_le_bytes(*count) {

@@ -4,6 +4,10 @@
 //! open-addressing index, which is never iterated, maps hashes to entries. Each group lists its
 //! members in the order of its last encoding, and then the new ones. The next encoding sorts only
 //! those, and copies the bytes of unchanged rows. If few have changed, it hashes only those.
+//!
+//! An *entry* is a key with its row, identified by its *position* in that vector. A *member* is the
+//! record of an entry in its group's list. A *link* is the value of a bucket of the index. The
+//! *weight* of a row is its simulated size in bytes.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -25,9 +29,11 @@ const EMPTY: u32 = 0;
 const REMOVED: u32 = u32::MAX;
 /// Marks a row that has changed since the last encoding.
 const UNENCODED: u8 = 1;
-/// Marks the cells that have changed or moved since weights were cached: see [`unweighed_mark`].
+/// Marks the cells that have changed or moved since their simulated sizes were cached: see
+/// [`unweighed_mark`].
 const UNWEIGHED: u8 = !UNENCODED;
-/// Number of rows for each changed one from which a [`Splice`] is cheaper than hashing all.
+/// A [`Splice`] is cheaper than rehashing a group if it has at least this many rows per changed
+/// row.
 const ROWS_PER_SPLICE: usize = 8;
 
 /// Returns the bit of a cell in [`UNWEIGHED`]. Cells from the seventh on share a bit.
@@ -56,14 +62,15 @@ pub(super) struct Table {
     groups: Vec<GroupEntries>,
     /// Buffer for merging the members of a group.
     spare: Vec<Member>,
-    /// Runs ahead of the tuples of a batch, or of a snapshot.
+    /// Prefetches rows ahead of the tuples of a batch, or ahead of a snapshot.
     prefetcher: RowPrefetcher,
 }
 
+/// The members of one key group.
 #[derive(Clone, Debug, Default)]
 struct GroupEntries {
     keys: u32,
-    /// The first `sorted` of them are in key order.
+    /// The first `sorted` members are in key order.
     members: Vec<Member>,
     sorted: usize,
     /// Fingerprint of the last encoding, if this table wrote it and has kept some of its rows.
@@ -78,7 +85,7 @@ struct Member {
     subrank: u64,
     /// Position of the entry, or [`REMOVED`].
     position: u32,
-    /// Place in the last encoding. Valid unless the row has changed.
+    /// Byte offset in the last encoding. Valid unless the row has changed.
     offset: u32,
     len: u32,
 }
@@ -119,6 +126,7 @@ impl Table {
         if self.parse_group(group, data, mapping, &mut entries, &mut values).is_none() {
             return false;
         }
+        // Remove the group's old rows. Go backwards, because a removal moves the last entry.
         for position in (0..self.len()).rev() {
             if self.key_count(group) == 0 {
                 break;
@@ -128,8 +136,8 @@ impl Table {
         }
         let first = self.len();
         // The other groups will probably be restored next and have a similar size.
-        let others = if first == 0 { entries.len() * self.groups.len() } else { 0 };
-        self.reserve(entries.len() + others.min(1 << 16));
+        let expected_entries = if first == 0 { entries.len() * self.groups.len() } else { 0 };
+        self.reserve(entries.len() + expected_entries.min(1 << 16));
         let mut values = values.into_iter();
         for (entry, encoded) in entries {
             self.values.extend(values.by_ref().take(usize::from(entry.key_len) + self.cells));
@@ -149,17 +157,17 @@ impl Table {
         entries: &mut Vec<(Entry, Member)>,
         values: &mut Vec<Value>,
     ) -> Option<()> {
-        let stored = mapping.map_or(self.cells, Mapping::stored_cells);
+        let stored_cells = mapping.map_or(self.cells, Mapping::stored_cells);
         let (count, mut bytes) = data.split_first_chunk::<4>()?;
         let count = u32::from_le_bytes(*count) as usize;
         // A row takes at least 4 bytes and a value at least 1, which bounds a corrupted count.
         entries.reserve(count.min(bytes.len() / 4));
-        values.reserve((count * (1 + stored)).min(bytes.len()));
+        values.reserve((count * (1 + stored_cells)).min(bytes.len()));
         let mut previous_key = None;
         for _ in 0..count {
             let (from, start) = (data.len() - bytes.len(), values.len());
             let key_len = decode_onto(values, &mut bytes)?;
-            if decode_onto(values, &mut bytes)? != stored {
+            if decode_onto(values, &mut bytes)? != stored_cells {
                 return None;
             }
             let mut len = data.len() - bytes.len() - from;
@@ -171,9 +179,11 @@ impl Table {
                 }
                 values.truncate(start + key_len);
                 values.extend(row);
+                // The converted row differs from its encoding; length 0 marks it as changed.
                 len = 0;
             }
             let current_key = &values[start..start + key_len];
+            // Keys must be strictly ascending.
             if let Some(last) = previous_key.replace(start..start + key_len) {
                 compare_keys(&values[last], current_key).is_lt().then_some(())?;
             }
@@ -209,9 +219,9 @@ impl Table {
     pub(super) fn find(&self, hash: i32, key: &[Value]) -> Option<usize> {
         let mask = self.index.len().checked_sub(1)?;
         let spread = spread(hash);
-        let mut at = spread & mask;
+        let mut bucket = spread & mask;
         loop {
-            let link = self.index[at] as usize;
+            let link = self.index[bucket] as usize;
             if link == EMPTY as usize {
                 return None;
             }
@@ -230,7 +240,7 @@ impl Table {
                     return Some(position);
                 }
             }
-            at = (at + 1) & mask;
+            bucket = (bucket + 1) & mask;
         }
     }
 
@@ -239,7 +249,7 @@ impl Table {
         (&self.values, self.width)
     }
 
-    /// Announces the key hashes of a batch.
+    /// Starts prefetching the rows for the key hashes of a batch.
     #[inline]
     pub(super) fn prefetch(&mut self, hashes: impl Iterator<Item = i32>) {
         let mut prefetcher = core::mem::take(&mut self.prefetcher);
@@ -261,7 +271,9 @@ impl Table {
         hashes: impl Iterator<Item = i32>,
     ) {
         let Some(mask) = self.index.len().checked_sub(1) else { return };
-        // Only a match cancels the high bits.
+        // Returns the position in the bucket `step` places after a hash's first. The XOR clears the
+        // high bits only if the hashes match, so any other bucket yields a position beyond the
+        // table.
         let candidate = |hash: i32, step: usize| {
             let link = self.index[spread(hash).wrapping_add(step) & mask] as usize;
             (link ^ spread(hash) & !mask).wrapping_sub(1)
@@ -280,6 +292,8 @@ impl Table {
                 Some(position)
             });
         }
+        // Here `position` is one past the likely entry: prefetch that entry and both ends of its
+        // values.
         for position in hashes.map(|hash| candidate(hash, 0).wrapping_add(1) & mask) {
             let end = self.values.as_ptr().wrapping_add(position.wrapping_mul(self.width));
             prefetch(self.entries.as_ptr().wrapping_add(position).wrapping_sub(1));
@@ -288,14 +302,15 @@ impl Table {
         }
     }
 
-    /// Announces the groups that are encoded next.
+    /// Starts prefetching the changed rows of the groups that will be encoded next.
     pub(super) fn prefetch_changes(&mut self, groups: impl Iterator<Item = u16> + Clone) {
         if has_many_lists(self.flat(), self.len()) {
             groups.clone().for_each(|group| self.sort_group(group));
             let members = groups.flat_map(|group| &self.groups[usize::from(group)].members);
             let positions = members.map(|member| member.position as usize);
-            let changed = positions.filter(|at| self.changed[*at] & UNENCODED != 0);
-            let changed = changed.inspect(|at| prefetch(self.entries.as_ptr().wrapping_add(*at)));
+            let changed = positions.filter(|position| self.changed[*position] & UNENCODED != 0);
+            let changed =
+                changed.inspect(|position| prefetch(self.entries.as_ptr().wrapping_add(*position)));
             self.prefetcher.start((&self.values, self.width), ListPart::All, changed);
         }
     }
@@ -315,11 +330,11 @@ impl Table {
     #[inline]
     pub(super) fn with_hash(&self, hash: i32) -> impl Iterator<Item = usize> {
         let (mask, spread) = (self.index.len().wrapping_sub(1), spread(hash));
-        let mut at = spread;
+        let mut bucket = spread;
         core::iter::from_fn(move || {
             loop {
-                let link = *self.index.get(at & mask).filter(|link| **link != EMPTY)?;
-                at = at.wrapping_add(1);
+                let link = *self.index.get(bucket & mask).filter(|link| **link != EMPTY)?;
+                bucket = bucket.wrapping_add(1);
                 let position = self.position_in(link);
                 if link as usize ^ spread <= mask && self.entries[position].hash == hash {
                     return Some(position);
@@ -351,23 +366,25 @@ impl Table {
     /// Returns a cell for writing, and marks its row as changed.
     #[inline(always)]
     pub(super) fn cell_mut(&mut self, position: usize, slot: u16) -> &mut Value {
-        let at = self.row_start(position) + usize::from(slot);
+        let index = self.row_start(position) + usize::from(slot);
         self.changed[position] |= UNENCODED | unweighed_mark(slot.into());
-        &mut self.values[at]
+        &mut self.values[index]
     }
 
     /// All keys and rows with their groups, in no particular order.
     pub(super) fn entries(&self) -> impl Iterator<Item = (u16, &[Value], &[Value])> {
-        (0..self.len()).map(|at| (self.group(at), self.key(at), self.row(at)))
+        (0..self.len())
+            .map(|position| (self.group(position), self.key(position), self.row(position)))
     }
 
+    /// Returns the cells whose cached weights are out of date.
     fn unweighed_cells(&self) -> impl Iterator<Item = UnweighedCell<'_>> {
         let rows = self.changed.iter().enumerate().filter(|(_, marks)| **marks & UNWEIGHED != 0);
-        rows.flat_map(move |(at, marks)| {
-            let cells = self.row(at).iter().enumerate();
+        rows.flat_map(move |(position, marks)| {
+            let cells = self.row(position).iter().enumerate();
             let cells = cells.filter(move |(slot, _)| marks & unweighed_mark(*slot) != 0);
             cells.map(move |(slot, value)| UnweighedCell {
-                index: at * self.cells + slot,
+                index: position * self.cells + slot,
                 slot,
                 value,
             })
@@ -382,6 +399,7 @@ impl Table {
         }
     }
 
+    /// Updates the cached weights of the cells that have changed or moved.
     pub(super) fn cache_weights(&mut self, sizes: &RowSizes) {
         if !matches!(sizes, RowSizes::Key(_)) {
             let mut weights = core::mem::take(&mut self.weights);
@@ -398,7 +416,9 @@ impl Table {
     pub(super) fn rows_of(&self, group: u16) -> impl Iterator<Item = &[Value]> {
         let positions =
             self.groups[usize::from(group)].members.iter().map(|member| member.position);
-        positions.filter(|at| *at != REMOVED).map(|at| self.row(at as usize))
+        positions
+            .filter(|position| *position != REMOVED)
+            .map(|position| self.row(position as usize))
     }
 
     /// Inserts a new key with a row of nulls, and returns its position.
@@ -410,7 +430,7 @@ impl Table {
     }
 
     /// Adds the entry for the values just appended, padding them or widening the table as needed.
-    /// `encoded` has its place in the last encoding, or no length.
+    /// `encoded` is its position in the last encoding, and has length 0 if there is none.
     #[inline(always)]
     fn push(&mut self, entry: Entry, encoded: Member) {
         let (position, needed) = (self.len(), usize::from(entry.key_len) + self.cells);
@@ -452,11 +472,11 @@ impl Table {
 
     fn insert_bucket(&mut self, hash: i32, position: usize) {
         let mask = self.index.len() - 1;
-        let mut at = spread(hash) & mask;
-        while self.index[at] != EMPTY {
-            at = (at + 1) & mask;
+        let mut bucket = spread(hash) & mask;
+        while self.index[bucket] != EMPTY {
+            bucket = (bucket + 1) & mask;
         }
-        self.index[at] = self.bucket_value(hash, position);
+        self.index[bucket] = self.bucket_value(hash, position);
     }
 
     /// Reserves capacity for `more` entries, rebuilding the index if necessary.
@@ -496,45 +516,50 @@ impl Table {
         }
     }
 
+    /// Removes an entry from its group. A sorted member is only marked as removed, which preserves
+    /// the order.
     fn remove_member(&mut self, position: usize) {
         let Entry { group, member, .. } = self.entries[position];
-        let (group, at) = (&mut self.groups[usize::from(group)], member as usize);
+        let (group, index) = (&mut self.groups[usize::from(group)], member as usize);
         group.keys -= 1;
         if group.keys == 0 {
             (group.sorted, group.fingerprint) = (0, None);
             group.members.clear();
             group.members.shrink_to(8);
-        } else if at < group.sorted {
-            group.members[at].position = REMOVED;
+        } else if index < group.sorted {
+            group.members[index].position = REMOVED;
         } else {
-            group.members.swap_remove(at);
-            if let Some(moved) = group.members.get(at) {
+            group.members.swap_remove(index);
+            if let Some(moved) = group.members.get(index) {
                 self.entries[moved.position as usize].member = member;
             }
         }
     }
 
+    /// Returns the index of the bucket that refers to the entry at `position`.
     fn bucket_of(&self, position: usize) -> usize {
         let mask = self.index.len() - 1;
-        let mut at = spread(self.entries[position].hash) & mask;
-        while self.position_in(self.index[at]) != position {
-            at = (at + 1) & mask;
+        let mut bucket = spread(self.entries[position].hash) & mask;
+        while self.position_in(self.index[bucket]) != position {
+            bucket = (bucket + 1) & mask;
         }
-        at
+        bucket
     }
 
     /// Removes an entry from the index by backward-shift deletion.
     fn remove_bucket(&mut self, position: usize) {
         let mask = self.index.len() - 1;
         let mut hole = self.bucket_of(position);
-        let mut at = (hole + 1) & mask;
-        while self.index[at] != EMPTY {
-            let home = spread(self.entries[self.position_in(self.index[at])].hash) & mask;
-            if at.wrapping_sub(home) & mask >= at.wrapping_sub(hole) & mask {
-                self.index[hole] = self.index[at];
-                hole = at;
+        let mut bucket = (hole + 1) & mask;
+        while self.index[bucket] != EMPTY {
+            let home = spread(self.entries[self.position_in(self.index[bucket])].hash) & mask;
+            // The entry may move back only if the hole lies between its home bucket and its current
+            // one.
+            if bucket.wrapping_sub(home) & mask >= bucket.wrapping_sub(hole) & mask {
+                self.index[hole] = self.index[bucket];
+                hole = bucket;
             }
-            at = (at + 1) & mask;
+            bucket = (bucket + 1) & mask;
         }
         self.index[hole] = EMPTY;
     }
@@ -548,6 +573,7 @@ impl Table {
         };
         new.extend_from_slice(&members[sorted..]);
         new.sort_unstable_by(compare);
+        // Merge from the highest key down, so that each old member moves only once.
         while let Some(member) = new.pop() {
             let place = members[..sorted].partition_point(|old| compare(old, &member).is_lt());
             members.copy_within(place..sorted, place + new.len() + 1);
@@ -562,13 +588,13 @@ impl Table {
     fn sort_group(&mut self, group: u16) {
         let GroupEntries { keys, mut members, sorted, fingerprint } =
             core::mem::take(&mut self.groups[usize::from(group)]);
-        let new = members.len() - sorted;
-        if new > 0 || sorted != keys as usize {
+        let unsorted = members.len() - sorted;
+        if unsorted > 0 || sorted != keys as usize {
             members.retain(|member| member.position != REMOVED);
             members.shrink_to(4 * members.len());
-            self.sort(&mut members, keys as usize - new);
-            for (at, member) in members.iter().enumerate() {
-                self.entries[member.position as usize].member = at as u32;
+            self.sort(&mut members, keys as usize - unsorted);
+            for (index, member) in members.iter().enumerate() {
+                self.entries[member.position as usize].member = index as u32;
             }
         }
         self.groups[usize::from(group)] =
@@ -581,14 +607,14 @@ impl Table {
         self.sort_group(group);
         let GroupEntries { keys, mut members, fingerprint, .. } =
             core::mem::take(&mut self.groups[usize::from(group)]);
-        let (mut out, sum) = match fingerprint.filter(|_| self.has_few_changes(&members)) {
-            Some(sum) => self.splice(&mut members, Splice::new(previous, sum)),
+        let (mut out, digest) = match fingerprint.filter(|_| self.has_few_changes(&members)) {
+            Some(digest) => self.splice(&mut members, Splice::new(previous, digest)),
             None => self.rewrite(&mut members, previous),
         };
         out.shrink_to(out.len() + out.len() / 2 + 256);
         self.groups[usize::from(group)] =
-            GroupEntries { keys, sorted: members.len(), members, fingerprint: Some(sum) };
-        Payload::with_fingerprint(out, sum)
+            GroupEntries { keys, sorted: members.len(), members, fingerprint: Some(digest) };
+        Payload::with_fingerprint(out, digest)
     }
 
     #[inline]
@@ -613,6 +639,8 @@ impl Table {
                 splice.insert(self.key(position), self.row(position));
                 first.len = splice.len() as u32 - start;
             } else {
+                // Keep a run of unchanged rows that were adjacent in the last encoding, and update
+                // their offsets.
                 let mut end = first.offset + first.len;
                 while let Some(next) =
                     members.next_if(|next| next.offset == end && !self.is_unencoded(next))

@@ -2,6 +2,8 @@
 //!
 //! Canonical encoding: the number of cells as `u16`, then each cell's value; a cell never set is
 //! null. Its fingerprint is `hash::checksum` of that encoding.
+//!
+//! A *cell* stores one declared state, and its *slot* is its position in the order of declaration.
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -18,6 +20,7 @@ use crate::value::Value;
 #[cfg(test)]
 mod tests;
 
+/// The operator and broadcast state of one task, with one value per declared cell.
 #[derive(Clone, Debug)]
 pub struct OperatorState {
     cells: Arc<[Cell]>,
@@ -27,6 +30,7 @@ pub struct OperatorState {
 }
 
 impl OperatorState {
+    /// Creates a state in which all `cells` are unset.
     pub fn new(cells: &[Cell]) -> Self {
         let row = vec![Value::Null; cells.len()];
         OperatorState { cells: cells.into(), row, encoded: None }
@@ -38,6 +42,7 @@ impl OperatorState {
         self.row.get(usize::from(slot)).filter(|value| !matches!(value, Value::Null))
     }
 
+    /// Returns the values of all cells by slot, with null for unset cells.
     pub fn values(&self) -> &[Value] {
         &self.row
     }
@@ -87,7 +92,7 @@ impl OperatorState {
 }
 
 /// Returns the operator state for task `index` of `tasks`, given the snapshots of the previous
-/// tasks in order (Flink's `RoundRobinOperatorStateRepartitioner`).
+/// tasks in order (Flink 1.20's `RoundRobinOperatorStateRepartitioner`).
 ///
 /// With unchanged parallelism each task keeps its state. Otherwise list elements are distributed
 /// round-robin, starting with those of the first task, and a list that gets no element is unset.

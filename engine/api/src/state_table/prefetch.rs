@@ -1,9 +1,12 @@
-//! Loads rows of state and their lists into the CPU cache shortly before they are used.
+//! Software prefetching of state rows and their lists into the CPU cache.
 //!
 //! The items of a list are several dependent cache misses away from its key. A software pipeline
-//! (Chen et al., 2004) follows one pointer in each stage, while the caller works on earlier rows.
-//! A frequent row is loaded once for many visits. No result is affected, so positions may be out of
-//! date.
+//! (Chen et al., 2004) follows one pointer per stage while the caller works on earlier rows. A
+//! frequently used row is loaded only once. Prefetching never affects results, so stale positions
+//! are harmless.
+//!
+//! A *visit* is one access to a row by the caller. Visits are counted in *rounds*, within which a
+//! row is loaded only once, and in shorter *bursts*.
 
 use alloc::vec::Vec;
 
@@ -21,21 +24,25 @@ const BURST: usize = 32;
 /// The part of each list that will be used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ListPart {
+    /// Only the first and the last items.
     #[default]
     Ends,
+    /// All items.
     All,
 }
 
-/// The keys and cells of a table, and their number in each row.
+/// A table's keys and cells as one slice, and the number of values per row.
 pub type FlatRows<'a> = (&'a [Value], usize);
 
 /// Whether a table has enough values in lists for a [`RowPrefetcher`] to save time.
 pub fn has_many_lists((values, width): FlatRows<'_>, rows: usize) -> bool {
+    // A heuristic: estimate the number of values in lists from four sample rows.
     let nested = |cell: &Value| if let Value::List(items) = cell { 4 + items.len() } else { 0 };
     let mut samples = (1..5).map(|nth| &values[rows * nth / 5 * width..][..width]);
     rows >= 64 && samples.any(|row| rows * row.iter().map(nested).sum::<usize>() >= 1_024)
 }
 
+/// A row that the caller will visit.
 #[derive(Clone, Copy, Debug)]
 struct UpcomingRow {
     /// Index of its first value.
@@ -78,7 +85,7 @@ impl UpcomingRow {
     }
 }
 
-/// Runs ahead of a caller that visits rows in a known order.
+/// Prefetches rows ahead of a caller that visits them in a known order.
 #[derive(Clone, Debug, Default)]
 pub struct RowPrefetcher {
     upcoming: Vec<UpcomingRow>,
@@ -86,7 +93,8 @@ pub struct RowPrefetcher {
     visits: u32,
     /// Number of upcoming rows that have left the pipeline.
     loaded: usize,
-    /// By position modulo [`ROUND`]: a hash of the last announced position and its round.
+    /// Detects rows that repeat within a round. Indexed by position modulo [`ROUND`], it holds a
+    /// hash of the last announced position and its round.
     recent: Vec<u16>,
     rounds: usize,
     has_nested_lists: bool,
@@ -101,11 +109,14 @@ impl RowPrefetcher {
         part: ListPart,
         positions: impl Iterator<Item = usize>,
     ) {
-        self.start_with(rows, part, positions.map(|at| at as u32), |at| Some(at as usize));
+        self.start_with(rows, part, positions.map(|position| position as u32), |position| {
+            Some(position as usize)
+        });
     }
 
-    /// Announces the next rows by their hashes. All of them are taken before the first call of
-    /// `locate`, so the iterator can prefetch an index. `None` stands for a row that needs no load.
+    /// Announces the next rows by their hashes. `hashes` is consumed before `locate` is first
+    /// called, so the iterator can prefetch an index. `locate` returns a row's position, or `None`
+    /// to skip it.
     #[inline]
     pub fn start_with(
         &mut self,
@@ -116,20 +127,22 @@ impl RowPrefetcher {
     ) {
         self.upcoming.clear();
         self.recent.resize(ROUND, 0);
-        // A short loop of its own, so that the cache misses of many positions overlap.
+        // `start` holds the hash until the row is located below. This is a separate short loop, so
+        // that the cache misses of many positions overlap.
         hashes.for_each(|start| self.upcoming.push(UpcomingRow { start, lists: 0, due: 0 }));
         let (upcoming, recent) = (&mut self.upcoming[..], &mut self.recent[..ROUND]);
-        let (visits, round, mut kept) = (upcoming.len(), self.rounds + 1, 0);
+        let (visits, round, mut distinct_rows) = (upcoming.len(), self.rounds + 1, 0);
         for visit in 0..visits {
-            let Some(at) = locate(upcoming[visit].start) else { continue };
-            let mark = ((round + visit / ROUND).wrapping_mul(0x9e37) ^ (at / ROUND)) as u16;
-            let is_repeated = core::mem::replace(&mut recent[at % ROUND], mark) == mark;
-            let (start, due) = (at.wrapping_mul(rows.1) as u32, (visit - visit % BURST) as u32);
+            let Some(position) = locate(upcoming[visit].start) else { continue };
+            let mark = ((round + visit / ROUND).wrapping_mul(0x9e37) ^ (position / ROUND)) as u16;
+            let is_repeated = core::mem::replace(&mut recent[position % ROUND], mark) == mark;
+            let (start, due) =
+                (position.wrapping_mul(rows.1) as u32, (visit - visit % BURST) as u32);
             // Without a branch, because the CPU cannot predict which rows repeat.
-            upcoming[kept] = UpcomingRow { start, lists: 0, due };
-            kept += usize::from(!is_repeated);
+            upcoming[distinct_rows] = UpcomingRow { start, lists: 0, due };
+            distinct_rows += usize::from(!is_repeated);
         }
-        self.upcoming.truncate(kept);
+        self.upcoming.truncate(distinct_rows);
         (self.part, self.visits, self.loaded, self.rounds) = (part, 0, 0, round + visits / ROUND);
         self.fill(rows);
     }
@@ -164,6 +177,7 @@ impl RowPrefetcher {
         }
     }
 
+    /// Advances the pipeline by one row. Earlier stages work further ahead.
     #[inline(never)]
     fn step(&mut self, rows: FlatRows<'_>) {
         let loaded = self.loaded;
@@ -178,6 +192,7 @@ impl RowPrefetcher {
         }
     }
 
+    /// Runs one of the `STAGES` for the upcoming row at `index`, if there is one.
     #[inline(always)]
     fn load(&mut self, rows: FlatRows<'_>, stage: usize, index: usize) {
         let (Some(row), part) = (self.upcoming.get_mut(index), self.part) else { return };
@@ -199,6 +214,8 @@ impl RowPrefetcher {
     }
 }
 
+/// Prefetches three 64-byte cache lines at each end of a list, or the list from its start if it is
+/// long and all items will be used.
 #[inline(always)]
 fn prefetch_items(items: &[Value], part: ListPart) {
     let last = size_of_val(items).saturating_sub(1);

@@ -1,4 +1,7 @@
-//! The simulated size of rows.
+//! Simulated sizes ("weights") of state rows, and a cache of them.
+//!
+//! A row is the state of one key, with one *cell* per declared state. A declared weight lets a
+//! small value count as a large one in snapshots.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -6,12 +9,14 @@ use alloc::vec::Vec;
 use crate::state::cell::Cell;
 use crate::value::{Value, prefetch, prefetch_header, prefetch_values};
 
-/// Number of cells between the loads of a cell, of the header of its list, and of the items.
+/// Distance, in cells, between the three prefetch stages: the cell, the header of its list, and the
+/// list's items.
 const PREFETCH_GAP: usize = 3;
 
 /// Rule for the simulated size of rows in snapshots.
 #[derive(Clone, Debug)]
 pub(super) enum RowSizes {
+    /// The size of the row's encoding.
     Encoded,
     /// The sizes given by the declared cells, at least one of which has a weight.
     Cells(Arc<[Cell]>),
@@ -62,6 +67,7 @@ pub(super) struct WeightCache {
 }
 
 impl WeightCache {
+    /// Returns the cached weight of the first `len` cells.
     fn sum_of_first(&self, len: usize) -> u64 {
         self.sum - self.weights.iter().skip(len).sum::<u64>()
     }
@@ -78,12 +84,16 @@ impl WeightCache {
         })
     }
 
+    /// Resizes the cache to `len` cells, and recomputes the weights of the `changed` ones.
     #[expect(clippy::disallowed_methods, reason = "the address is only a hint for the cache")]
     pub(super) fn update(&mut self, sizes: &RowSizes, len: usize, changed: &[UnweighedCell<'_>]) {
         self.sum = self.sum_of_first(len);
         self.weights.resize(len, 0);
-        for (at, cell) in changed.iter().enumerate() {
-            let ahead = |gaps: usize| changed.get(at + gaps * PREFETCH_GAP).unwrap_or(cell).value;
+        for (position, cell) in changed.iter().enumerate() {
+            // Prefetch later cells in three stages, because each stage needs the pointer that the
+            // previous one has loaded.
+            let ahead =
+                |gaps: usize| changed.get(position + gaps * PREFETCH_GAP).unwrap_or(cell).value;
             prefetch(core::ptr::from_ref(ahead(3)));
             prefetch_header(ahead(2));
             if let Value::List(items) = ahead(1) {

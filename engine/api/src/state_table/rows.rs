@@ -8,6 +8,7 @@ use crate::ids::KeyGroup;
 use crate::state_table::values::decode_values;
 use crate::value::Value;
 
+/// A key together with its key group.
 pub type GroupedKey = (KeyGroup, Key);
 
 /// Decodes a row. Returns `None` if it is malformed.
@@ -38,10 +39,12 @@ impl KeyedState {
         true
     }
 
+    /// Returns the key group for a key's hash, whichever task owns it.
     pub fn group_of(&self, hash: i32) -> KeyGroup {
         KeyGroup(self.key_groups.group_of(hash))
     }
 
+    /// Returns all keys that have a row in memory, in unspecified order.
     pub fn grouped_keys(&self) -> impl Iterator<Item = GroupedKey> {
         self.all_rows().map(|(group, key, _)| (group, key.to_vec()))
     }

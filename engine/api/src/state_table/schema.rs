@@ -5,6 +5,9 @@
 //! that is not in the snapshot starts empty. Any other mismatch is an error, because silently
 //! dropping or misreading state loses data. Flink also rejects incompatible serializers and, by
 //! default, savepoints with unclaimed state.
+//!
+//! A *cell* stores one state, and its *slot* is its position in a row. There are two *scopes*, each
+//! with its own slots: keyed state, and the operator and broadcast state of a task.
 
 use alloc::format;
 use alloc::string::String;
@@ -22,14 +25,18 @@ mod tests;
 /// Schema of one state in a snapshot. The states of each scope are listed in slot order.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct StateSchema {
+    /// Name by which the state is matched on restore.
     pub name: SmolStr,
+    /// Kind of the state; a restore requires the same kind.
     pub kind: CellKind,
+    /// Version of the stored contents.
     pub version: u16,
     /// Whether the state has a time-to-live, so that its contents include write times.
     pub has_ttl: bool,
 }
 
 impl StateSchema {
+    /// Returns the schema of a declared state.
     pub fn of(cell: &Cell) -> Self {
         let (name, has_ttl) = (SmolStr::new_static(cell.name), cell.ttl.is_some());
         StateSchema { name, kind: cell.kind, version: cell.version, has_ttl }
@@ -54,14 +61,17 @@ impl Mapping {
         Mapping::matching(declared, stored, false)
     }
 
-    /// Like [`Mapping::new`], but may drop the states that are not declared.
+    /// Like [`Mapping::new`], but ignores undeclared states if `drops_unclaimed` is set.
+    ///
+    /// # Errors
+    /// For the first stored state that is incompatible, or undeclared and not dropped.
     pub fn matching(
         declared: &[Cell],
         stored: &[StateSchema],
         drops_unclaimed: bool,
     ) -> Result<Self, String> {
         let mut sources = alloc::vec![None; declared.len()];
-        for (at, state) in stored.iter().enumerate() {
+        for (stored_slot, state) in stored.iter().enumerate() {
             let Some(slot) = declared.iter().position(|cell| cell.name == state.name) else {
                 if drops_unclaimed {
                     continue;
@@ -69,21 +79,24 @@ impl Mapping {
                 let (name, version) = (&state.name, state.version);
                 return Err(format!(
                     "the checkpoint holds state `{name}` (version {version}), which the bolt does \
-                     not declare: declare it, or migrate it away before"
+                     not declare: declare it, or drop it before the upgrade"
                 ));
             };
-            sources[slot] = Some((at, check_compatible(&declared[slot], state)?));
+            sources[slot] = Some((stored_slot, check_compatible(&declared[slot], state)?));
         }
         Ok(Mapping { sources, cells: declared.to_vec(), stored_cells: stored.len() })
     }
 
     /// Whether stored rows need no conversion.
     pub fn is_identity(&self) -> bool {
-        let same =
-            |(slot, from): (usize, &Option<_>)| matches!(from, Some((at, None)) if *at == slot);
-        self.stored_cells == self.sources.len() && self.sources.iter().enumerate().all(same)
+        let is_unchanged = |(slot, from): (usize, &Option<_>)| match from {
+            Some((stored_slot, None)) => *stored_slot == slot,
+            _ => false,
+        };
+        self.stored_cells == self.sources.len() && self.sources.iter().enumerate().all(is_unchanged)
     }
 
+    /// Returns the number of cells in a stored row.
     pub fn stored_cells(&self) -> usize {
         self.stored_cells
     }
@@ -91,8 +104,8 @@ impl Mapping {
     /// Converts a stored row to the declared layout and versions.
     pub fn apply(&self, stored: &[Value]) -> Vec<Value> {
         let cells = self.sources.iter().zip(&self.cells).map(|(from, cell)| {
-            let Some((at, change)) = from else { return Value::Null };
-            let contents = stored.get(*at).cloned().unwrap_or(Value::Null);
+            let Some((stored_slot, change)) = from else { return Value::Null };
+            let contents = stored.get(*stored_slot).cloned().unwrap_or(Value::Null);
             match change {
                 Some(change) => cell.migrate(contents, *change),
                 None => contents,
@@ -107,8 +120,8 @@ fn check_compatible(cell: &Cell, state: &StateSchema) -> Result<Option<Change>, 
     let StateSchema { name, kind, version, has_ttl } = state;
     if cell.kind != *kind {
         return Err(format!(
-            "state `{name}` is {kind} state in the checkpoint and {} state in the bolt: give the \
-             new one another name",
+            "state `{name}` is {kind} state in the checkpoint and {} state in the bolt: rename the \
+             new state",
             cell.kind
         ));
     }
@@ -116,7 +129,7 @@ fn check_compatible(cell: &Cell, state: &StateSchema) -> Result<Option<Change>, 
         let (checkpoint, bolt) = if *has_ttl { ("a", "no") } else { ("no", "a") };
         return Err(format!(
             "state `{name}` has {checkpoint} time-to-live in the checkpoint and {bolt} \
-             time-to-live in the bolt: give the new one another name"
+             time-to-live in the bolt: rename the new state"
         ));
     }
     if cell.version == *version {

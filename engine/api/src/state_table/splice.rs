@@ -1,8 +1,11 @@
-//! Edits the encoding of a key group, and hashes only the bytes that leave it or enter it.
+//! Incremental update of a key group's encoding, which hashes only the added and removed bytes.
 //!
-//! No checksum of a row is stored. Each old byte is either copied or subtracted from the
-//! fingerprint, and each new byte is added. So if a stale row is kept, or a wrong one is dropped,
-//! the fingerprint differs from the oracle's, as it does if all rows are hashed.
+//! Per-row checksums are not stored. Each old byte is either copied or subtracted from the
+//! fingerprint, and each new byte is added. If a stale row is kept or the wrong one is dropped, the
+//! fingerprint therefore differs from the oracle's, just as if all rows had been rehashed.
+//!
+//! An encoding is the number of keys as `u32`, followed by each key with its row. Its *fingerprint*
+//! is the wrapping sum of the checksums of these rows.
 
 use alloc::vec::Vec;
 
@@ -11,6 +14,8 @@ use stormglass_sim::hash::checksum;
 use super::values::{count_and_sum, encode_values};
 use crate::value::Value;
 
+/// Builds a new encoding from the `previous` one, front to back, by keeping, dropping and inserting
+/// rows.
 pub(super) struct Splice<'a> {
     previous: &'a [u8],
     /// Number of bytes in `previous` that were copied or dropped.
@@ -38,7 +43,8 @@ impl<'a> Splice<'a> {
     /// Copies a range of rows, the first of which has this key. Drops the old rows before it.
     pub(super) fn keep(&mut self, rows: core::ops::Range<usize>, key: &[Value]) {
         let (bytes, start) = (&self.previous[rows.clone()], self.out.len());
-        // Otherwise the checksums of the dropped rows prove that a row starts here.
+        // Check that the range starts at the expected row. If rows are dropped before it,
+        // `drop_until` parses them, which proves that a row starts here.
         if rows.start == self.read {
             encode_values(key, &mut self.out);
             assert!(bytes.starts_with(&self.out[start..]), "a row starts with its key");
@@ -57,6 +63,8 @@ impl<'a> Splice<'a> {
         self.sum = self.sum.wrapping_add(checksum(&self.out[start..]));
     }
 
+    /// Subtracts the unread old rows before the byte offset `end` from the count and the
+    /// fingerprint.
     fn drop_until(&mut self, end: usize) {
         let (rows, sum) = count_and_sum(&self.previous[self.read..end]).expect("rows are whole");
         (self.rows, self.sum) = (self.rows - rows, self.sum.wrapping_sub(sum));

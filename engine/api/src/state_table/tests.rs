@@ -1,3 +1,5 @@
+//! Tests of the keyed state table: snapshots, restores, simulated sizes and timers.
+
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec;
@@ -535,7 +537,9 @@ proptest! {
                 }
                 TimerStep::Next(until) => {
                     let due = model.first().filter(|(at, _)| *at <= until).cloned();
-                    due.iter().for_each(|first| _ = model.remove(first));
+                    if let Some(first) = &due {
+                        _ = model.remove(first);
+                    }
                     let due = due.map(|(at, (_, key))| (at, vec![Value::from(key)]));
                     let mut key = Vec::new();
                     let popped = state.pop_timer(TimeDomain::Event, until, &mut key);

@@ -1,6 +1,7 @@
-//! The order in which Flink fires timers of equal time: that of its `HeapPriorityQueue`.
+//! A timer heap that reproduces the firing order of Flink 1.20's `HeapPriorityQueue`.
 //!
-//! The order follows from each move in the heap, so no other heap gives it.
+//! The order of timers with equal timestamps depends on every sift operation, so the standard
+//! library's heap cannot be used.
 
 use alloc::vec::Vec;
 
@@ -18,7 +19,8 @@ pub(crate) struct TimerHeap {
 }
 
 impl TimerHeap {
-    /// Buffers the following timers if they belong to a row with a deadline.
+    /// With a `deadline`, holds back the timers that are inserted from now on until the next flush.
+    /// With `None`, they go straight into the heap.
     pub(crate) fn buffer(&mut self, deadline: Option<i64>) {
         self.is_buffering = deadline.is_some();
         self.flush_at = self.flush_at.into_iter().chain(deadline).min();
@@ -53,22 +55,25 @@ impl TimerHeap {
     }
 
     pub(super) fn remove(&mut self, timer: (i64, i32)) {
-        let Some(mut at) = self.heap.iter().position(|other| *other == timer) else { return };
-        self.heap.swap_remove(at);
-        while let Some(child) =
-            (2 * at + 1..self.heap.len().min(2 * at + 3)).min_by_key(|child| self.heap[*child].0)
-            && self.heap[child].0 < self.heap[at].0
+        let Some(mut index) = self.heap.iter().position(|other| *other == timer) else { return };
+        self.heap.swap_remove(index);
+        // The last timer has moved into the gap. Sift it down while its earlier child precedes it.
+        while let Some(child) = (2 * index + 1..self.heap.len().min(2 * index + 3))
+            .min_by_key(|child| self.heap[*child].0)
+            && self.heap[child].0 < self.heap[index].0
         {
-            self.heap.swap(at, child);
-            at = child;
+            self.heap.swap(index, child);
+            index = child;
         }
-        self.sift_up(at);
+        self.sift_up(index);
     }
 
-    fn sift_up(&mut self, mut at: usize) {
-        while (1..self.heap.len()).contains(&at) && self.heap[at].0 < self.heap[(at - 1) / 2].0 {
-            self.heap.swap(at, (at - 1) / 2);
-            at = (at - 1) / 2;
+    fn sift_up(&mut self, mut index: usize) {
+        while (1..self.heap.len()).contains(&index)
+            && self.heap[index].0 < self.heap[(index - 1) / 2].0
+        {
+            self.heap.swap(index, (index - 1) / 2);
+            index = (index - 1) / 2;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Time and key hash of timers, in that order: a calendar queue (Brown, 1988).
+//! A calendar queue (Brown, 1988) that orders timers by timestamp and then by key hash.
 //!
 //! A timer is appended to the list of its period, which is sorted once, when the period is due.
 //! That costs a fraction of the moves in a binary heap.
@@ -18,7 +18,7 @@ pub(super) struct TimerQueue {
     period: i64,
     /// Packed timers of that period, the earliest last.
     current: Vec<u64>,
-    /// Number of leading timers in `current` that were not upcoming yet.
+    /// Number of leading timers in `current` that `take_upcoming` has not returned yet.
     distant: usize,
     /// The packed timers of each later period, unsorted.
     later: BTreeMap<i64, Vec<u64>>,
@@ -27,7 +27,9 @@ pub(super) struct TimerQueue {
     len: usize,
 }
 
-/// Returns a number that is higher for an earlier timer of the same period.
+/// Packs a timer's offset within its period and its key hash into one number. The bits are
+/// inverted, so that the earliest timer sorts last and can be popped. Flipping the sign bit keeps
+/// the order of signed hashes.
 #[inline]
 fn pack(at: i64, hash: i32) -> u64 {
     !((at as u64 % (1 << PERIOD_BITS)) << 32 | u64::from((hash ^ i32::MIN) as u32))
@@ -55,7 +57,7 @@ impl TimerQueue {
         match at >> PERIOD_BITS {
             period if period <= self.period => self.stragglers.push(Reverse((at, hash))),
             period => {
-                // Twice the mean length spares most periods from growing.
+                // Reserve twice the mean length of a list, so that most lists never have to grow.
                 let (len, periods) = (self.len, self.later.len() + 1);
                 let new = || Vec::with_capacity((2 * len / periods).min(512));
                 self.later.entry(period).or_insert_with(new).push(pack(at, hash));
@@ -82,8 +84,8 @@ impl TimerQueue {
         }
     }
 
-    /// Returns the key hashes of the next timers up to `until`, once those that it has returned
-    /// before are removed.
+    /// Returns the key hashes of the next timers up to `until`, for prefetching. Returns `None`
+    /// until the previously returned timers have been removed.
     #[inline]
     pub(super) fn take_upcoming(&mut self, until: i64) -> Option<impl Iterator<Item = i32>> {
         let (period, len) = (self.period, self.current.len());
@@ -97,6 +99,7 @@ impl TimerQueue {
             .then(|| upcoming.iter().rev().map(move |timer| unpack(period, *timer).1))
     }
 
+    /// Makes the earliest later period the current one, if it begins by `until`.
     #[inline(never)]
     fn advance(&mut self, until: i64) {
         if let Some(next) = self.later.first_entry()
@@ -113,6 +116,7 @@ impl TimerQueue {
         self.current.last().map(|timer| unpack(self.period, *timer))
     }
 
+    /// Returns the earliest straggler if it precedes all timers in `current`.
     #[inline]
     fn leading_straggler(&self) -> Option<(i64, i32)> {
         let Reverse(first) = *self.stragglers.peek()?;

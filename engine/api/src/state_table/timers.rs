@@ -16,15 +16,16 @@ use super::{Key, KeyedState};
 use crate::time::{TimeDomain, Timer};
 use crate::value::{ListPool, Value, clear_row, push_row};
 
+/// The timer index of a task, and the slot of the cell in which each row stores its times.
 #[derive(Clone, Debug)]
 pub(super) struct Timers {
     slot: u16,
-    /// By time domain; `None` until the rows have been scanned. A deleted timer stays until it is
-    /// the first.
+    /// One queue per time domain; `None` until the rows have been scanned. A deleted timer is
+    /// removed lazily, when it reaches the front.
     index: Option<[TimerQueue; 2]>,
     /// Number of timers that were deleted since the scan.
     deleted: usize,
-    /// The event-time timers again, if those of equal time fire in Flink's order.
+    /// A second index of the event-time timers, if ties must fire in Flink's order.
     heap: Option<TimerHeap>,
     pool: ListPool,
     prefetcher: RowPrefetcher,
@@ -45,6 +46,7 @@ fn decode_time(value: &Value) -> Option<(TimeDomain, i64)> {
     }
 }
 
+/// Returns the times in a timer cell, in ascending order.
 fn times(cell: &Value) -> &[Value] {
     match cell {
         Value::List(times) => times,
@@ -53,7 +55,8 @@ fn times(cell: &Value) -> &[Value] {
     }
 }
 
-/// Searches a time like `binary_search`. The first time fires next, and most new ones are last.
+/// Searches for a time like `binary_search`. Both ends are checked first, because a firing timer is
+/// usually the first and a new one is usually the last.
 #[inline(always)]
 fn find_time(cell: &Value, domain: TimeDomain, at: i64) -> Result<usize, usize> {
     let sorted = times(cell);
@@ -95,6 +98,7 @@ fn update_times(
             sorted.insert(place, Value::Null);
             sorted[place].set(encode_time(domain, at));
         }
+        // A single remaining time is stored without a list.
         Value::List(sorted) if sorted.len() == 2 => {
             let (domain, at) = decode_time(&sorted[1 - place]).expect("the list has times");
             pool.release(cell);
@@ -102,6 +106,7 @@ fn update_times(
         }
         Value::List(sorted) => drop(Arc::make_mut(sorted).remove(place)),
         Value::Null => cell.set(encode_time(domain, at)),
+        // A second time needs a list: copy the old time twice, then overwrite one copy.
         _ if is_set => {
             let mut list = pool.take();
             let sorted = Arc::make_mut(&mut list);
@@ -118,7 +123,9 @@ impl KeyedState {
     /// Stores timers in the cell at `slot`, if given.
     #[must_use]
     pub fn with_timers(mut self, slot: Option<u16>) -> Self {
-        slot.into_iter().for_each(|slot| self.check_slot(slot));
+        if let Some(slot) = slot {
+            self.check_slot(slot);
+        }
         self.timers = slot.map(|slot| Timers {
             slot,
             index: None,
@@ -133,7 +140,9 @@ impl KeyedState {
     /// Lets event-time timers of equal time fire in the order of one task of Flink. That order
     /// depends on history, so only a harness uses it.
     pub(crate) fn with_timer_heap(mut self) -> Self {
-        self.timers.iter_mut().for_each(|timers| timers.heap = Some(TimerHeap::default()));
+        if let Some(timers) = &mut self.timers {
+            timers.heap = Some(TimerHeap::default());
+        }
         self
     }
 
@@ -141,7 +150,8 @@ impl KeyedState {
         self.timers.as_mut()?.heap.as_mut().filter(|_| domain == TimeDomain::Event)
     }
 
-    /// Removes the heap's first timer at the earliest time. Returns the position of its row.
+    /// Removes the heap's first timer that is due by `earliest` and still exists. Returns the
+    /// position of its row.
     fn pop_heap(&mut self, domain: TimeDomain, earliest: i64) -> Option<usize> {
         loop {
             let heap = self.timer_heap(domain)?;
@@ -164,6 +174,7 @@ impl KeyedState {
         }
     }
 
+    /// Whether any key has a pending timer in either time domain.
     #[inline]
     pub fn has_timers(&mut self) -> bool {
         self.first_timer(TimeDomain::Event).is_some()
@@ -227,7 +238,7 @@ impl KeyedState {
                 true => index[domain as usize].push(at, hash),
                 false => *deleted += 1,
             }
-            // A new scan drops the deleted timers, at a constant cost for each.
+            // Rebuilding the index drops the deleted timers, at amortized constant cost.
             if *deleted > 1_000 + self.rows.len() + (index[0].len() + index[1].len()) / 2 {
                 self.invalidate_timer_index();
             }
@@ -235,6 +246,7 @@ impl KeyedState {
         true
     }
 
+    /// Returns the time of the earliest pending timer in milliseconds, or `None` if there is none.
     #[inline]
     pub fn first_timer(&mut self, domain: TimeDomain) -> Option<i64> {
         self.due_timer(domain, i64::MAX).map(|(at, _)| at)
@@ -243,19 +255,23 @@ impl KeyedState {
     /// Returns the earliest processing-time timer of the first 200 rows, without the index.
     pub fn sample_processing_timer(&self) -> Option<i64> {
         let slot = self.timers_cell()?;
-        let all = (0..self.rows.len().min(200)).flat_map(|at| times(self.rows.cell(at, slot)));
-        let own = all.filter_map(decode_time).filter(|time| time.0 == TimeDomain::Processing);
-        own.map(|(_, at)| at).min()
+        let sampled = (0..self.rows.len().min(200)).flat_map(|at| times(self.rows.cell(at, slot)));
+        let processing =
+            sampled.filter_map(decode_time).filter(|time| time.0 == TimeDomain::Processing);
+        processing.map(|(_, at)| at).min()
     }
 
     /// Removes the earliest timer in a time domain if it is due by `until`, and makes its key
     /// current. Returns its time, and writes its key to `key`.
     pub fn pop_timer(&mut self, domain: TimeDomain, until: i64, key: &mut Key) -> Option<i64> {
         let (at, mut position) = self.due_timer(domain, until)?;
-        self.timer_heap(domain).into_iter().for_each(|heap| heap.flush(until));
+        if let Some(heap) = self.timer_heap(domain) {
+            heap.flush(until);
+        }
         let first_in_heap = self.pop_heap(domain, at);
         let Timers { index, prefetcher, .. } = self.timers.as_mut()?;
         let queue = &mut index.as_mut()?[domain as usize];
+        // If the heap chooses the timer, its queue entry becomes stale and is dropped later.
         match first_in_heap {
             Some(first) => position = first,
             None => queue.pop(),
@@ -288,6 +304,7 @@ impl KeyedState {
             if let Some(position) = self.timer_owner(domain, at, hash) {
                 return Some((at, position));
             }
+            // No row has this timer any more, so drop the stale index entry.
             self.timer_queue(domain)?.pop();
             self.timers.as_mut()?.prefetcher.advance(self.rows.flat());
         }
@@ -301,6 +318,7 @@ impl KeyedState {
         Some(&mut self.timers.as_mut()?.index.as_mut()?[domain as usize])
     }
 
+    /// Rebuilds the index from the rows.
     #[cold]
     fn scan_timers(&mut self) {
         let (Some(timers), rows) = (&mut self.timers, &self.rows) else { return };

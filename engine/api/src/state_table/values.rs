@@ -7,8 +7,8 @@ use stormglass_sim::payload::Payload;
 
 use crate::value::{Value, append_encoded, encode_at, skip_encoded};
 
-/// Wraps the encoding of a key group or of a delta with its fingerprint. That is the sum of the
-/// checksums of its rows, or one checksum if it has anything else.
+/// Wraps the encoding of a key group or delta together with its fingerprint: the sum of the row
+/// checksums or, if the bytes are not just complete rows, one checksum over all of them.
 pub(super) fn group_payload(bytes: Vec<u8>) -> Payload {
     match sum_of_rows(&bytes) {
         Some(sum) => Payload::with_fingerprint(bytes, sum),
@@ -16,6 +16,8 @@ pub(super) fn group_payload(bytes: Vec<u8>) -> Payload {
     }
 }
 
+/// Returns the sum of the row checksums if the bytes are a non-zero count followed by exactly that
+/// many rows.
 fn sum_of_rows(bytes: &[u8]) -> Option<u64> {
     let (keys, rows) = bytes.split_first_chunk::<4>()?;
     let (count, sum) = count_and_sum(rows)?;
@@ -28,7 +30,7 @@ pub(super) fn count_and_sum(mut rest: &[u8]) -> Option<(u32, u64)> {
     while !rest.is_empty() {
         rows += 1;
         let row = rest;
-        // The key, and its cells.
+        // Skip two lists of values: the key, and its cells.
         for _ in 0..2 {
             let (count, values) = rest.split_first_chunk::<2>()?;
             rest = values;
@@ -45,12 +47,13 @@ pub fn encode_values(values: &[Value], out: &mut Vec<u8>) {
     append_encoded((values.len() as u16).to_le_bytes(), values, out);
 }
 
-/// As [`encode_values`], in the manner of [`encode_at`].
+/// Like [`encode_values`], but writes at `start` and returns the end, as [`encode_at`] does.
 #[inline(always)]
 pub(super) fn encode_values_at(values: &[Value], buffer: &mut Vec<u8>, start: usize) -> usize {
     encode_at((values.len() as u16).to_le_bytes(), values, buffer, start)
 }
 
+/// Decodes a row from the front of `bytes` and advances past it. Returns `None` if it is malformed.
 pub fn decode_values(bytes: &mut &[u8]) -> Option<Vec<Value>> {
     let mut values = Vec::new();
     decode_onto(&mut values, bytes)?;

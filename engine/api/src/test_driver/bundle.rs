@@ -1,4 +1,5 @@
-//! The mini-batch of a whole task, for a bolt that buffers the tuples of each key until a timer.
+//! Mini-batch bundles in the test harness: a bolt buffers tuples per key, and the task flushes all
+//! keys together, as in Flink's mini-batch mode.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -12,7 +13,8 @@ use crate::value::{Value, fingerprint};
 pub trait BundlePolicy: Debug {
     /// Whether a bundle ends after the tuples with these keys.
     fn is_full(&self, keys: &[Vec<Value>]) -> bool;
-    /// Sort key of one of a number of `keys`. Equal ones are flushed in the order of arrival.
+    /// Returns the flush position of `key` in a bundle with `keys` distinct keys. Keys with equal
+    /// ranks are flushed in arrival order.
     fn rank(&self, key: &[Value], keys: usize) -> usize;
 }
 
@@ -30,8 +32,10 @@ impl Bundle {
         self.policy.is_full(&self.keys)
     }
 
-    /// Ends the bundle, and sorts the tuples that the bolt's timers have emitted by their keys.
+    /// Ends the bundle. Returns the tuples that the bolt's timers have emitted, in the order in
+    /// which the policy flushes their keys.
     pub(super) fn finish(&mut self, bolt: &mut BoltHarness) -> Vec<Emitted> {
+        // The distinct keys with their fingerprints, in arrival order.
         let mut keys = Vec::<(u64, Key)>::new();
         for key in self.keys.drain(..) {
             let hash = fingerprint(&key);
@@ -40,8 +44,8 @@ impl Bundle {
             }
         }
         let rank = |hash: u64| {
-            let at = keys.iter().position(|(other, _)| *other == hash)?;
-            Some((self.policy.rank(&keys[at].1, keys.len()), at))
+            let arrival = keys.iter().position(|(other, _)| *other == hash)?;
+            Some((self.policy.rank(&keys[arrival].1, keys.len()), arrival))
         };
         let ranks = core::mem::take(&mut bolt.output.timer_keys).into_iter().map(rank);
         let mut ranked = Vec::from_iter(ranks.zip(bolt.take_emitted()));

@@ -1,4 +1,7 @@
-//! All bolts of a topology, each as one task, without a cluster.
+//! A test harness that runs a whole topology without a cluster, with one task per component.
+//!
+//! Each bolt runs in a `BoltHarness`. A *bundle* is a set of keys whose buffered output a bolt
+//! flushes together, like a mini-batch in Flink.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -76,8 +79,8 @@ pub struct TopologyHarness {
     /// State of the random order of tasks, see [`TopologyHarness::race`].
     race: Option<i64>,
     listener: Option<Rc<dyn AuditListener>>,
-    /// Returns the time until which Flink would buffer a tuple, and set no timer for it. That
-    /// affects only the order of equal timers.
+    /// Returns the event time until which Flink would buffer a tuple before it registers the
+    /// tuple's timers. This affects only the firing order of timers with equal timestamps.
     pub buffered_until: fn(&Component, &[Value]) -> Option<i64>,
 }
 
@@ -90,6 +93,7 @@ struct SpoutState {
     max_event_time: Option<i64>,
 }
 
+/// The state of all components of a [`TopologyHarness`], for [`TopologyHarness::restore`].
 #[derive(Clone, Debug)]
 pub struct TopologySnapshot {
     bolts: Vec<Option<HarnessSnapshot>>,
@@ -135,6 +139,7 @@ impl TopologyHarness {
         }
     }
 
+    /// Returns the topology under test, with a parallelism of 1 for every component.
     pub fn topology(&self) -> &Topology {
         &self.topology
     }
@@ -158,7 +163,10 @@ impl TopologyHarness {
     /// As [`TopologyHarness::take_published`], for one sink.
     pub fn take_published_by(&mut self, sink: &str) -> Vec<Vec<Value>> {
         let sink = self.topology.find(sink).map(|sink| sink.id);
-        self.published.extract_if(.., |(by, _)| Some(*by) == sink).map(|(_, row)| row).collect()
+        self.published
+            .extract_if(.., |(publisher, _)| Some(*publisher) == sink)
+            .map(|(_, row)| row)
+            .collect()
     }
 
     /// Takes a snapshot of all state, as a checkpoint does.
@@ -172,9 +180,9 @@ impl TopologyHarness {
     pub fn restore(&mut self, snapshot: &TopologySnapshot, event_time: bool) {
         self.spouts.clone_from(&snapshot.spouts);
         self.sent_watermarks.fill(i64::MIN);
-        for (at, spout) in self.spouts.iter_mut().enumerate() {
+        for (index, spout) in self.spouts.iter_mut().enumerate() {
             spout.max_event_time.take_if(|_| !event_time);
-            if let (Some(bolt), Some(state)) = (&mut self.bolts[at], &snapshot.bolts[at]) {
+            if let (Some(bolt), Some(state)) = (&mut self.bolts[index], &snapshot.bolts[index]) {
                 bolt.restore(state, event_time);
             }
         }
@@ -185,6 +193,7 @@ impl TopologyHarness {
         let bolt = self.bolts[usize::from(bolt.0)].as_mut();
         let Some(state) = bolt.and_then(|bolt| bolt.keyed.as_mut()) else { return };
         let mut groups = BTreeMap::new();
+        // The iterator alternates between keys and rows.
         for key in state.values().step_by(2) {
             groups.insert(java::deep_hash_code(key.iter()), key_group(key));
         }
@@ -207,16 +216,16 @@ impl TopologyHarness {
     /// If a row has more cells than the bolt declares.
     pub fn import_state(&mut self, id: ComponentId, watermark: i64, rows: &[(Key, Vec<Value>)]) {
         let Some(bolt) = &mut self.bolts[usize::from(id.0)] else { return };
-        for (at, input) in self.topology.component(id).inputs.iter().enumerate() {
+        for (index, input) in self.topology.component(id).inputs.iter().enumerate() {
             if watermark > i64::MIN && self.topology.is_watermark_input(input) {
-                bolt.watermark((at, 0), watermark).expect("the bolt has no timers yet");
+                bolt.watermark((index, 0), watermark).expect("the bolt has no timers yet");
             }
         }
         let Some(state) = &mut bolt.keyed else { return };
         for (key, cells) in rows {
             state.select(java::deep_hash_code(key.iter()), key);
-            let set = (0..).zip(cells).filter(|(_, value)| **value != Value::Null);
-            set.for_each(|(slot, value)| state.put(slot, value.clone()));
+            let filled = (0..).zip(cells).filter(|(_, value)| **value != Value::Null);
+            filled.for_each(|(slot, value)| state.put(slot, value.clone()));
         }
         state.invalidate_timer_index();
     }
@@ -244,8 +253,10 @@ impl TopologyHarness {
         Ok(())
     }
 
-    fn fire_processing_timers(&mut self, until: i64, chosen: fn(&Timing) -> bool) -> Outcome {
-        let timed = self.topology.in_order().filter(|component| chosen(&component.timing));
+    /// Fires the processing-time timers up to `until` in the bolts that `is_selected` accepts,
+    /// upstream first, and delivers their output.
+    fn fire_processing_timers(&mut self, until: i64, is_selected: fn(&Timing) -> bool) -> Outcome {
+        let timed = self.topology.in_order().filter(|component| is_selected(&component.timing));
         for id in timed.map(|component| component.id).collect::<Vec<_>>() {
             let Some(bolt) = &mut self.bolts[usize::from(id.0)] else { continue };
             bolt.fire_timers(TimeDomain::Processing, until)?;
@@ -259,8 +270,9 @@ impl TopologyHarness {
         Ok(())
     }
 
-    /// Lets the tuples that a bolt emits for different keys overtake each other from now on, as if
-    /// each key had a task of its own. They overtake neither watermarks nor later records.
+    /// Enables seeded random interleaving: tuples that a bolt emits for different keys may overtake
+    /// each other, as if each key had its own task. They never overtake watermarks or later
+    /// records.
     pub fn race(&mut self, seed: u64) {
         self.race = Some(i64::from(seed as u32) << 16);
     }
@@ -307,7 +319,9 @@ impl TopologyHarness {
     /// If there is no such spout.
     pub fn record_at(&mut self, spout: &str, position: Root, record: &Record) -> Outcome {
         let component = self.topology.find(spout).expect("the topology has this spout");
-        let ComponentKind::Spout(spout) = &component.kind else { panic!("`{spout}` is no spout") };
+        let ComponentKind::Spout(spout) = &component.kind else {
+            panic!("`{spout}` is not a spout")
+        };
         let state = &mut self.spouts[usize::from(component.id.0)];
         state.offset = position.offset() + 1;
         let mut collector = SpoutCollector {
@@ -359,8 +373,10 @@ impl TopologyHarness {
         values: &[Value],
     ) -> Vec<Vec<Value>> {
         let row = |read: &ForeignRead| {
-            let key: Key =
-                read.keys[input].iter().map(|at| values[usize::from(*at)].clone()).collect();
+            let key: Key = read.keys[input]
+                .iter()
+                .map(|position| values[usize::from(*position)].clone())
+                .collect();
             let owner = self.bolts[usize::from(read.component.0)].as_ref()?;
             Some(owner.keyed.as_ref()?.peek(java::deep_hash_code(key.iter()), &key)?.to_vec())
         };
@@ -382,8 +398,8 @@ impl TopologyHarness {
         queue.remove(queue.iter().position(|(other, _)| other == sender)?)
     }
 
-    /// Delivers elements to their subscribers, breadth first, until nothing more is emitted. A bolt
-    /// without keys adds no hop, as an operator in a chain of Flink.
+    /// Delivers elements to their subscribers, breadth first, until nothing more is emitted. The
+    /// output of a bolt without keyed state is delivered first, as in a Flink operator chain.
     fn propagate(&mut self, from: ComponentId, elements: Vec<StreamElement>) -> Outcome {
         let mut queue = elements.into_iter().map(|sent| ((from, 0), sent)).collect();
         while let Some(((from, _), element)) = self.take_next(&mut queue) {
@@ -393,7 +409,7 @@ impl TopologyHarness {
             };
             let (streams, mut chained) = (&self.topology.component(from).streams, VecDeque::new());
             for component in &self.topology.components {
-                for (at, input) in component.inputs.iter().enumerate() {
+                for (index, input) in component.inputs.iter().enumerate() {
                     let is_subscribed = input.from == from
                         && match tuple {
                             Some(tuple) => {
@@ -404,14 +420,19 @@ impl TopologyHarness {
                     if !is_subscribed {
                         continue;
                     }
-                    let rows = tuple.map(|it| self.read_foreign_rows(component, at, &it.values));
+                    let rows =
+                        tuple.map(|tuple| self.read_foreign_rows(component, index, &tuple.values));
+                    // A subscriber without a bolt is a sink.
                     let Some(bolt) = &mut self.bolts[usize::from(component.id.0)] else {
-                        self.published.extend(tuple.map(|it| (component.id, it.values.clone())));
+                        self.published
+                            .extend(tuple.map(|tuple| (component.id, tuple.values.clone())));
                         continue;
                     };
                     bolt.foreign_rows = rows.unwrap_or_default();
+                    // If Flink would still buffer this tuple, its timers enter the heap only at the
+                    // deadline.
                     let deadline =
-                        tuple.and_then(|it| (self.buffered_until)(component, &it.values));
+                        tuple.and_then(|tuple| (self.buffered_until)(component, &tuple.values));
                     let deadline = deadline.filter(|time| *time > bolt.current_watermark());
                     if let Some(state) = &mut bolt.keyed
                         && let Some(heap) = state.timer_heap(TimeDomain::Event)
@@ -419,17 +440,20 @@ impl TopologyHarness {
                         heap.buffer(deadline);
                     }
                     match &element {
-                        StreamElement::Tuple(tuple) => bolt.execute(at, &tuple.values)?,
-                        StreamElement::Watermark(time) => bolt.watermark((at, 0), *time)?,
+                        StreamElement::Tuple(tuple) => bolt.execute(index, &tuple.values)?,
+                        StreamElement::Watermark(time) => bolt.watermark((index, 0), *time)?,
                     }
                     let timer_keys = core::mem::take(&mut bolt.output.timer_keys);
                     let emitted = bolt.take_emitted().into_iter().map(StreamElement::Tuple);
                     let key: Key = match (tuple, &input.grouping) {
-                        (Some(tuple), Grouping::Fields(keys)) => {
-                            keys.iter().map(|at| tuple.values[usize::from(*at)].clone()).collect()
-                        }
+                        (Some(tuple), Grouping::Fields(keys)) => keys
+                            .iter()
+                            .map(|index| tuple.values[usize::from(*index)].clone())
+                            .collect(),
                         _ => Key::default(),
                     };
+                    // Tag each output with the key of the tuple or timer that caused it. A race
+                    // preserves the order only within such a sender.
                     let sender = (component.id, fingerprint(&key));
                     let timers = timer_keys
                         .into_iter()
@@ -438,6 +462,7 @@ impl TopologyHarness {
                     let is_chained = bolt.keyed.is_none() && self.race.is_none();
                     let queue = if is_chained { &mut chained } else { &mut queue };
                     queue.extend(timers.chain(core::iter::repeat(sender)).zip(emitted));
+                    // Flush the bundle if this tuple completes it.
                     if let Some(bundle) = &mut self.bundles[usize::from(component.id.0)]
                         && tuple.is_some()
                         && self.race.is_none()
@@ -447,6 +472,7 @@ impl TopologyHarness {
                         let flushed = bundle.finish(bolt).into_iter().map(StreamElement::Tuple);
                         queue.extend(core::iter::repeat(sender).zip(flushed));
                     }
+                    // Forward the bolt's watermark after its output, if it has advanced.
                     let watermark = bolt.current_watermark();
                     let sent = &mut self.sent_watermarks[usize::from(component.id.0)];
                     if tuple.is_none() && watermark > core::mem::replace(sent, watermark) {

@@ -1,7 +1,7 @@
 //! Planted bugs of watermarks.
 
 crate::planted_bugs! {
-    WATERMARK_OF_FASTEST = "watermark-of-fastest" from "a minimum that is a maximum":
+    WATERMARK_OF_FASTEST = "watermark-of-fastest" from "a maximum instead of a minimum":
         "a bolt with two inputs takes the watermark of the fastest one",
     IDLE_HOLDS_BACK = "idle-holds-back" from "FLINK-18934":
         "an idle input holds event time back",

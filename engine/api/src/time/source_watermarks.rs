@@ -1,10 +1,13 @@
-//! The watermarks of a source task. A partition's watermark is its highest event time minus the
-//! allowed disorder, and the task's watermark is the minimum of these (Flink's
-//! `BoundedOutOfOrdernessWatermarks` and `WatermarkOutputMultiplexer`).
+//! Watermark generation in a source task. A partition's watermark lags its highest event time by
+//! the out-of-orderness bound plus 1 ms, and the task's watermark is the minimum over its
+//! partitions (Flink 1.20's `BoundedOutOfOrdernessWatermarks` and `WatermarkOutputMultiplexer`).
 //!
 //! Watermarks depend only on the records, so a replay repeats them. The exception is idleness,
 //! which depends on the clock. To report idleness, or anything before its first record, the task
 //! runs an execution without a record, called a *tick*.
+//!
+//! `disorder` is the out-of-orderness bound in milliseconds. A `Root` is the position of a record:
+//! its partition and offset.
 
 use alloc::vec::Vec;
 
@@ -28,13 +31,16 @@ pub struct SourceProgress {
     pub partitions: Vec<PartitionTime>,
     /// Last watermark that was sent; `None` at first and after a start from a savepoint.
     pub last_watermark: Option<i64>,
+    /// Whether the task has told its subscribers that it is idle.
     pub is_idle: bool,
+    /// Number of ticks so far, which gives each tick a unique id.
     pub ticks: u32,
 }
 
 /// Event time in one partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct PartitionTime {
+    /// The input partition.
     pub partition: Partition,
     /// Highest event time so far; `None` before the first.
     pub highest: Option<i64>,
@@ -49,12 +55,15 @@ pub struct PartitionTime {
 pub struct AlignedPartition {
     /// The record that is read next.
     pub next: Root,
+    /// The partition's watermark in milliseconds.
     pub watermark: i64,
     /// Maximum lead over the slowest partition.
     pub drift: Span,
 }
 
 impl PartitionTime {
+    /// Returns the partition's watermark: the highest event time minus `disorder` minus 1, in
+    /// milliseconds. It is [`BEGINNING`] before the first record, and [`END`] after the last.
     #[inline]
     pub fn watermark(&self, disorder: i64) -> i64 {
         match self.highest {
@@ -122,6 +131,7 @@ impl SourceProgress {
         }
     }
 
+    /// Whether the task has read the last record of a partition.
     #[inline]
     pub fn has_ended(&self, partition: Partition) -> bool {
         self.partitions.iter().any(|progress| progress.partition == partition && progress.has_ended)
@@ -167,13 +177,16 @@ impl SourceProgress {
         // After most records, an active partition is still short of the next watermark.
         let sent = self.last_watermark.unwrap_or(BEGINNING);
         let due = sent.saturating_add(strategy.every.as_millis().max(1));
-        let holds_back = |time: &PartitionTime| !time.is_idle && time.watermark(disorder) < due;
+        let holds_back =
+            |progress: &PartitionTime| !progress.is_idle && progress.watermark(disorder) < due;
         if !self.is_idle && self.partitions.iter().any(holds_back) {
             return [None; 2];
         }
         self.combine_partitions(strategy, disorder)
     }
 
+    /// The slow path of `poll_events`: computes the task's watermark and idleness, and records what
+    /// is sent.
     #[inline(never)]
     fn combine_partitions(
         &mut self,
@@ -184,6 +197,8 @@ impl SourceProgress {
             self.partitions.iter().map(|progress| (progress.watermark(disorder), progress.is_idle));
         let (watermark, is_idle) = (combined_watermark(statuses.clone()), all_idle(statuses));
         let sent = self.last_watermark.unwrap_or(BEGINNING);
+        // A watermark must advance by `strategy.every`, unless it is the final one or the task is
+        // idle.
         let is_due = watermark > sent
             && !strategy.is_in_batch(sent, watermark)
             && (watermark >= sent.saturating_add(strategy.every.as_millis())

@@ -1,13 +1,13 @@
-//! The event time of a task: the lowest watermark of its inputs.
+//! The watermark of a bolt's task, which is the minimum over its input channels.
 //!
-//! Follows Flink's `StatusWatermarkValve` for the channels of one input, and its
+//! Follows Flink 1.20's `StatusWatermarkValve` for the channels of one input, and its
 //! `IndexedCombinedWatermarkStatus` for several inputs. An idle channel does not hold event time
 //! back. A channel that becomes active behind the others of its input is ignored until it has
 //! caught up. An input that becomes active behind other inputs holds event time back at once. When
 //! all are idle, event time moves to the highest watermark.
 //!
-//! A watermark never falls, also across restarts: it is part of a checkpoint, unless
-//! `checkpoint.event-time` is off, as in Flink: see [`WatermarkValve::reset`].
+//! The watermark is checkpointed, so it never decreases, even across restarts. With
+//! `checkpoint.event-time = false`, a restart resets it as in Flink: see [`WatermarkValve::reset`].
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -34,6 +34,7 @@ pub enum WatermarkEvent {
 }
 
 impl WatermarkEvent {
+    /// Encodes the event: an integer for a watermark, `false` for idle and `true` for active.
     pub fn to_value(self) -> Value {
         match self {
             WatermarkEvent::Watermark(time) => Value::Int(time),
@@ -41,6 +42,7 @@ impl WatermarkEvent {
             WatermarkEvent::Active => Value::Bool(true),
         }
     }
+    /// Decodes the result of [`WatermarkEvent::to_value`]. Any unknown value counts as idle.
     pub fn from_value(value: &Value) -> Self {
         match value {
             Value::Int(time) => WatermarkEvent::Watermark(*time),
@@ -50,11 +52,12 @@ impl WatermarkEvent {
     }
 }
 
-/// The event time of one task.
+/// Combines the watermarks of a task's input channels into the task's watermark.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatermarkValve {
     watermark: i64,
-    /// Whether the watermark outlives a reset. It is then sent again when the inputs have one.
+    /// Whether the watermark survives a reset. It is then sent again as soon as the inputs have a
+    /// watermark.
     is_saved: bool,
     /// Inputs, sorted by the first task of the emitting component.
     inputs: Vec<Input>,
@@ -64,7 +67,7 @@ pub struct WatermarkValve {
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Input {
     first_task: TaskId,
-    /// Milliseconds that are subtracted from each watermark but the last.
+    /// Milliseconds that are subtracted from each watermark except the final one.
     delay: i64,
     /// Combined watermark of the channels. Never decreases.
     watermark: i64,
@@ -110,8 +113,9 @@ impl Input {
         all_idle(self.statuses())
     }
 
-    /// Raises the input's watermark to the minimum of its aligned channels. It reaches the end
-    /// only when all channels have, because no later watermark could fire the timers of their rows.
+    /// Raises the input's watermark to the minimum of its aligned channels. It reaches `END` only
+    /// when all channels have ended: after `END`, no watermark could fire the timers set by a
+    /// channel that is still open.
     fn advance(&mut self) {
         let is_behind = |channel: &Channel| channel.state == ChannelState::Behind;
         let combined = match self.channels.iter().any(is_behind) {
@@ -178,6 +182,7 @@ impl WatermarkValve {
         WatermarkValve { watermark: BEGINNING, is_saved: component.timing.saves_watermark, inputs }
     }
 
+    /// Returns the task's watermark in milliseconds; [`BEGINNING`] before the first.
     pub fn watermark(&self) -> i64 {
         self.watermark
     }
@@ -196,6 +201,8 @@ impl WatermarkValve {
         mut bug: impl FnMut(PlantedBug) -> bool,
     ) -> (Option<i64>, Option<WatermarkEvent>) {
         let (before, was_idle) = (self.watermark, all_idle(self.statuses()));
+        // A watermark that survived a reset is sent again once the inputs have one, even if it has
+        // not risen.
         let awaits_inputs = self.is_saved && combined_watermark(self.statuses()) == BEGINNING;
         let has_sender = |input: &&mut Input| {
             (input.first_task.0..).take(input.channels.len()).any(|task| task == from.0)
@@ -281,7 +288,7 @@ impl WatermarkValve {
         *state = valve.to_value();
     }
 
-    /// Reduces an encoded state to the part that a checkpoint of Flink has: nothing, or only the
+    /// Reduces an encoded state to what a Flink checkpoint would contain: nothing, or only the
     /// task's own watermark.
     pub fn reset(&self, state: &mut Value) {
         let saved = state.items().first().filter(|_| self.is_saved).cloned();

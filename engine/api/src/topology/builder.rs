@@ -1,4 +1,7 @@
 //! Topology builder, and validation of the whole graph.
+//!
+//! `build` sorts the components by name, adds the internal subscriptions that carry watermarks and
+//! writes to other components' state, and resolves names to ids and field positions.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -29,6 +32,7 @@ mod foreign;
 mod requirements;
 mod timing;
 
+/// The reason why [`TopologyBuilder::build`] rejected a topology.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopologyError {
     /// Component at fault; `None` if the error concerns the whole topology.
@@ -118,6 +122,7 @@ enum GroupingSpec {
 }
 
 impl TopologyBuilder {
+    /// Creates an empty builder for a topology called `name`, with 128 key groups.
     pub fn new(name: &str) -> Self {
         TopologyBuilder {
             name: SmolStr::new(name),
@@ -210,7 +215,8 @@ impl TopologyBuilder {
     pub fn set_snapshot_cpu(&mut self, component: &str, per_snapshot: Span) -> bool {
         self.component_mut(component).map(|c| c.snapshot_cpu = per_snapshot).is_some()
     }
-    /// Changes the calls of a spout or bolt. Returns false if it does not exist.
+    /// Changes the external call that a spout or bolt makes per tuple. Returns false if the
+    /// component does not exist.
     pub fn set_calls(&mut self, component: &str, calls: Option<Calls>) -> bool {
         self.component_mut(component).map(|c| c.calls = calls).is_some()
     }
@@ -219,7 +225,8 @@ impl TopologyBuilder {
     pub fn set_tuple_size(&mut self, component: &str, size: Option<Size>) -> bool {
         self.component_mut(component).map(|c| c.tuple_size = size).is_some()
     }
-    /// Describes the states of the components that were added since the last call.
+    /// Sets the state types of all components that have none yet, that is, those added since the
+    /// last call.
     pub fn describe_states(&mut self, types: impl Fn() -> StateTypes) {
         for component in &mut self.components {
             component.state_types.get_or_insert_with(&types);
@@ -240,8 +247,9 @@ impl TopologyBuilder {
     /// declared with.
     pub fn set_delivery(&mut self, sink: &str, delivery: Delivery) -> bool {
         let mut components = self.components.iter_mut();
-        let found = components.find(|c| c.name == sink && matches!(c.kind, ComponentKind::Sink(_)));
-        found.map(|c| c.kind = ComponentKind::Sink(delivery)).is_some()
+        let builder =
+            components.find(|c| c.name == sink && matches!(c.kind, ComponentKind::Sink(_)));
+        builder.map(|c| c.kind = ComponentKind::Sink(delivery)).is_some()
     }
     /// Makes a sink [upsert](ComponentBuilder::upserts). Returns false if it does not exist.
     pub fn set_upserts(&mut self, sink: &str) -> bool {
@@ -268,6 +276,7 @@ impl TopologyBuilder {
             (&*input.stream, matches!(input.grouping, GroupingSpec::Other(Grouping::Direct)))
         })
     }
+    /// Returns the output streams that a component declares; empty if it does not exist.
     pub fn streams_of(&self, component: &str) -> Vec<Stream> {
         self.components
             .iter()
@@ -316,9 +325,9 @@ impl TopologyBuilder {
     pub fn build(&self) -> Result<Topology, TopologyError> {
         let mut sorted: Vec<ComponentBuilder> = Vec::new();
         for component in &self.components {
-            let at = sorted.partition_point(|other| other.name <= component.name);
+            let index = sorted.partition_point(|other| other.name <= component.name);
             let declared = component.declarations();
-            sorted.insert(at, ComponentBuilder { declared, ..component.clone() });
+            sorted.insert(index, ComponentBuilder { declared, ..component.clone() });
         }
         let refuse = |message: String| Err(TopologyError { component: None, message });
         if sorted.is_empty() {
@@ -336,9 +345,10 @@ impl TopologyBuilder {
         foreign::subscribe_to_writes(&mut sorted)?;
         timing::wire_timers(&mut sorted)?;
         let (mut components, mut task_components) = (Vec::new(), Vec::new());
-        for (at, builder) in sorted.iter().enumerate() {
+        for (index, builder) in sorted.iter().enumerate() {
             let first_task = task_components.len() as u16 + 1;
-            let mut component = builder.validate(at, first_task, &sorted, self.max_parallelism)?;
+            let mut component =
+                builder.validate(index, first_task, &sorted, self.max_parallelism)?;
             component.partitions = builder.partitions(&self.topics)?;
             task_components.extend(component.tasks().map(|_| component.id));
             components.push(component);
@@ -349,9 +359,9 @@ impl TopologyBuilder {
         if self.commutative && has_event_timers || self.commutative_outputs && has_processing_timers
         {
             return refuse(
-                "it is declared commutative, but a bolt sets timers: the state at the end depends \
-                 on what was late, and processing time on the clock. Declare \
-                 `.commutative_outputs()` alone, and only in event time"
+                "it is declared commutative, but a bolt sets timers, so results depend on late \
+                 records or on the clock: declare only `.commutative_outputs()`, and only with \
+                 event-time timers"
                     .into(),
             );
         }
@@ -378,7 +388,7 @@ impl ComponentBuilder {
         self.service = Some(SmolStr::new(name));
         self
     }
-    /// Takes no watermarks from the input `from`, for example a table that is only looked up. That
+    /// Ignores the watermarks of the input `from`, for example a table that is only looked up. That
     /// input needs no event time, and does not hold back the watermark of this bolt.
     pub fn without_watermarks_from(&mut self, from: &str) -> &mut Self {
         self.untimed_inputs.push(SmolStr::new(from));
@@ -415,12 +425,12 @@ impl ComponentBuilder {
     pub fn local_or_shuffle_grouping(&mut self, from: &str, stream: &str) -> &mut Self {
         self.subscribe(from, stream, GroupingSpec::Other(Grouping::LocalOrShuffle))
     }
-    /// Subscribes to a stream: tuples with equal values of the fields `by` go to one of two tasks.
-    pub fn partial_key_grouping(&mut self, from: &str, stream: &str, by: &[&str]) -> &mut Self {
+    /// Subscribes to a stream: tuples with equal values of `fields` go to one of two tasks.
+    pub fn partial_key_grouping(&mut self, from: &str, stream: &str, fields: &[&str]) -> &mut Self {
         self.subscribe(
             from,
             stream,
-            GroupingSpec::PartialKey(by.iter().map(SmolStr::new).collect()),
+            GroupingSpec::PartialKey(fields.iter().map(SmolStr::new).collect()),
         )
     }
     /// Subscribes to a stream without a preference: each tuple goes to a random task.
@@ -446,8 +456,8 @@ impl ComponentBuilder {
         field: &str,
         boundaries: impl IntoIterator<Item = Value>,
     ) -> &mut Self {
-        let by = GroupingSpec::Range(SmolStr::new(field), boundaries.into_iter().collect());
-        self.subscribe(from, stream, by)
+        let grouping = GroupingSpec::Range(SmolStr::new(field), boundaries.into_iter().collect());
+        self.subscribe(from, stream, grouping)
     }
     /// Subscribes to a stream: each tuple goes to a random task.
     pub fn random_partition(&mut self, from: &str, stream: &str) -> &mut Self {
@@ -518,7 +528,9 @@ impl ComponentBuilder {
         self.watermarks = Some((SmolStr::new(field), strategy));
         match self.kind {
             ComponentKind::Spout(_) => self,
-            _ => self.reject_call("only a spout makes watermarks: move `.watermarks(..)` there"),
+            _ => {
+                self.reject_call("only a spout generates watermarks: move `.watermarks(..)` there")
+            }
         }
     }
     /// Makes a spout read one of the scenario's `topics` instead of its `input`.
@@ -591,6 +603,7 @@ impl ComponentBuilder {
                 let known = names.join(", ");
                 Err(self.error(format!("it reads topic `{topic}`; the scenario has {known}")))
             }
+            // Without topics, the spout reads the whole input.
             _ => Ok(0..u16::MAX),
         }
     }
@@ -599,10 +612,10 @@ impl ComponentBuilder {
         TopologyError { component: Some(self.name.clone()), message: message.into() }
     }
 
-    /// Validates the component at index `at` of `components`, and resolves its subscriptions.
+    /// Validates the component at `index` in `components`, and resolves its subscriptions.
     fn validate(
         &self,
-        at: usize,
+        index: usize,
         first_task: u16,
         components: &[ComponentBuilder],
         max_parallelism: u16,
@@ -633,11 +646,11 @@ impl ComponentBuilder {
         self.check_states(&cells, &operator_cells)?;
         let is_spout = matches!(self.kind, ComponentKind::Spout(_));
         if is_spout && !(cells.is_empty() && operator_cells.is_empty()) {
-            let help = "declare it in a bolt, or one of each partition with `.partition_state()`";
-            return Err(self.error(format!("a spout cannot have such state: {help}")));
+            let help = "declare it in a bolt, or use `.partition_state()`";
+            return Err(self.error(format!("a spout cannot have keyed or operator state: {help}")));
         }
         if has_partition_state && !is_spout {
-            return Err(self.error("only a spout has a state of partitions: use `.state(..)`"));
+            return Err(self.error("only a spout can have partition state: use `.state(..)`"));
         }
         if manual_ack && is_spout {
             return Err(self.error("a spout has no tuples to ack: remove `.manual_ack()`"));
@@ -658,26 +671,26 @@ impl ComponentBuilder {
         let is_keyless = |input: &Input| !matches!(input.grouping, Grouping::Fields(_));
         if let ComponentKind::Sink(how) = self.kind
             && (how.is_keyed() || self.commits_upserts())
-            && let Some(at) = inputs.iter().position(is_keyless)
+            && let Some(index) = inputs.iter().position(is_keyless)
         {
             let how = if how.is_keyed() { how.name() } else { "upsert" };
             return Err(self.error(format!(
                 "it is an {how} sink, so its input from `{}` needs a key: add \
                  `.key(&[\"FIELD\"])` after the subscription",
-                self.inputs[at].from
+                self.inputs[index].from
             )));
         }
         let default_stream = streams.iter().position(|stream| stream.name == DEFAULT_STREAM);
         Ok(Component {
             planted_bugs: Vec::new(),
-            id: ComponentId(at as u16),
+            id: ComponentId(index as u16),
             name: self.name.clone(),
             kind: self.kind.clone(),
             declared_idempotent: self.declared_idempotent,
             upserts: self.commits_upserts(),
             parallelism: self.parallelism,
             first_task: TaskId(first_task),
-            default_stream: default_stream.map(|at| StreamId(at as u16)),
+            default_stream: default_stream.map(|index| StreamId(index as u16)),
             streams,
             cells,
             operator_cells,
@@ -712,8 +725,8 @@ impl ComponentBuilder {
         let is_duplicate = |(n, input): (usize, &Input)| {
             inputs[..n].iter().any(|i| (i.from, i.stream) == (input.from, input.stream))
         };
-        if let Some(at) = inputs.iter().enumerate().position(is_duplicate) {
-            let Subscription { from, stream, .. } = &self.inputs[at];
+        if let Some(index) = inputs.iter().enumerate().position(is_duplicate) {
+            let Subscription { from, stream, .. } = &self.inputs[index];
             return Err(self.error(format!(
                 "it subscribes twice to stream `{stream}` of `{from}`: remove one subscription"
             )));
@@ -744,11 +757,11 @@ impl ComponentBuilder {
             Grouping::All => has_broadcast_state,
             _ => false,
         };
-        if let Some(at) = inputs.iter().position(|input| !is_allowed(&input.grouping)) {
+        if let Some(index) = inputs.iter().position(|input| !is_allowed(&input.grouping)) {
             return Err(self.error(format!(
                 "it has keyed state, so its input from `{}` needs a key: subscribe with \
                  `.fields(..)` instead of {}",
-                self.inputs[at].from, inputs[at].grouping
+                self.inputs[index].from, inputs[index].grouping
             )));
         }
         if self.parallelism > max_parallelism {
@@ -762,6 +775,8 @@ impl ComponentBuilder {
         Ok(())
     }
 
+    /// Checks that the slots of the states are numbered in declaration order, and that their names
+    /// are unique.
     fn check_states(&self, cells: &[Cell], operator: &[Cell]) -> Result<(), TopologyError> {
         for (kind, cells) in [("keyed", cells), ("operator and broadcast", operator)] {
             let misplaced = cells.iter().enumerate().find(|(n, cell)| cell.slot as usize != *n);
@@ -773,9 +788,9 @@ impl ComponentBuilder {
                 )));
             }
         }
-        let all = || cells.iter().chain(operator);
-        let duplicate =
-            all().find(|cell| all().filter(|other| other.name == cell.name).count() > 1);
+        let all_cells = || cells.iter().chain(operator);
+        let duplicate = all_cells()
+            .find(|cell| all_cells().filter(|other| other.name == cell.name).count() > 1);
         if let Some(cell) = duplicate {
             return Err(self.error(format!(
                 "it declares two states called `{}`: names must be unique, because they identify \
@@ -802,15 +817,17 @@ impl ComponentBuilder {
         })
     }
 
+    /// Checks a subscription, and converts its component, stream and field names to ids and
+    /// positions.
     fn resolve(
         &self,
         subscription: &Subscription,
         components: &[ComponentBuilder],
     ) -> Result<Input, TopologyError> {
-        let Subscription { from, stream, grouping: by, key } = subscription;
+        let Subscription { from, stream, grouping: spec, key } = subscription;
         let id = self.find(from, "subscribes to", components)?;
         let streams = &components[id].declared.streams;
-        let Some(at) = streams.iter().position(|s| s.name == *stream) else {
+        let Some(stream_index) = streams.iter().position(|s| s.name == *stream) else {
             let names: Vec<&str> = streams.iter().map(|s| s.name.as_str()).collect();
             return Err(self.error(format!(
                 "it subscribes to stream `{stream}` of `{from}`, which does not exist; {}",
@@ -820,13 +837,17 @@ impl ComponentBuilder {
                 }
             )));
         };
-        let declared = &streams[at];
+        let declared = &streams[stream_index];
+        // A sink that writes by key is grouped by that key, so that one task writes each row.
         let is_keyed_sink = self.commits_upserts()
-            || matches!(self.kind, ComponentKind::Sink(how) if how.is_keyed());
-        let by =
-            if is_keyed_sink && !key.is_empty() { &GroupingSpec::Fields(key.clone()) } else { by };
+            || matches!(self.kind, ComponentKind::Sink(delivery) if delivery.is_keyed());
+        let spec = if is_keyed_sink && !key.is_empty() {
+            &GroupingSpec::Fields(key.clone())
+        } else {
+            spec
+        };
         let positions = |names| self.positions(names, &declared.fields);
-        let grouping = match by {
+        let grouping = match spec {
             GroupingSpec::Fields(names) if names.is_empty() => {
                 return Err(self.error("`.fields(..)` needs at least one field"));
             }
@@ -858,7 +879,12 @@ impl ComponentBuilder {
             Grouping::Fields(fields) if key.is_empty() => fields.clone(),
             _ => positions(key)?,
         };
-        Ok(Input { from: ComponentId(id as u16), stream: StreamId(at as u16), grouping, key })
+        Ok(Input {
+            from: ComponentId(id as u16),
+            stream: StreamId(stream_index as u16),
+            grouping,
+            key,
+        })
     }
 
     fn positions(&self, names: &[SmolStr], fields: &Fields) -> Result<Vec<u16>, TopologyError> {
@@ -867,7 +893,7 @@ impl ComponentBuilder {
 
     fn position(&self, name: &SmolStr, fields: &Fields) -> Result<u16, TopologyError> {
         match fields.index_of(name) {
-            Some(at) => Ok(at as u16),
+            Some(index) => Ok(index as u16),
             None => Err(self.error(format!(
                 "it groups by field `{name}`, but the stream has the fields {}",
                 fields.0.iter().map(SmolStr::as_str).collect::<Vec<_>>().join(", ")
@@ -907,8 +933,8 @@ fn sort_topologically(components: &[Component]) -> Result<Vec<ComponentId>, Topo
             let has_subscriber = |cycle: &[&Component], id| {
                 cycle.iter().any(|c| c.inputs.iter().any(|input| input.from == id))
             };
-            while let Some(at) = cycle.iter().position(|c| !has_subscriber(&cycle, c.id)) {
-                cycle.remove(at);
+            while let Some(index) = cycle.iter().position(|c| !has_subscriber(&cycle, c.id)) {
+                cycle.remove(index);
             }
             let names: Vec<&str> = cycle.iter().map(|c| c.name.as_str()).collect();
             let message = format!("a topology cannot have a cycle: {}", names.join(", "));

@@ -1,4 +1,4 @@
-//! Calls for which a task waits without using a core.
+//! Simulated external calls, such as RPCs, for which a task waits without using CPU time.
 
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Between;
@@ -10,7 +10,8 @@ pub struct Calls {
     pub time: Between<Span>,
     /// Mean duration, within `time`.
     pub mean: Span,
-    /// Maximum number of asynchronous calls of a task; at least 1. `None` if a call blocks it.
+    /// Maximum number of concurrent asynchronous calls per task; at least 1. `None` for blocking
+    /// calls.
     pub in_flight: Option<u32>,
 }
 

@@ -1,4 +1,5 @@
-//! Streams and their fields, as components declare them.
+//! The [`Declarer`], through which a component declares its streams, state, timers and required
+//! inputs.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,11 +12,13 @@ use stormglass_sim::time::Span;
 use crate::state::cell::{Cell, Descriptor};
 use crate::time::Timing;
 
+/// Name of the field that holds the kind of change in a stream of table changes.
 pub(crate) const CHANGE_FIELD: &str = "change";
 
 /// Name prefix of the streams that carry writes to another component's state.
 pub(crate) const WRITE_STREAM_PREFIX: &str = "writes-to-";
 
+/// Returns the name of the internal stream that carries writes to the state of `component`.
 pub fn write_stream_name(component: &str) -> SmolStr {
     format_smolstr!("{WRITE_STREAM_PREFIX}{component}")
 }
@@ -28,6 +31,7 @@ pub const DEFAULT_STREAM: &str = "default";
 pub struct Fields(pub Vec<SmolStr>);
 
 impl Fields {
+    /// Returns the position of the field with this name, or `None` if there is none.
     pub fn index_of(&self, field: &str) -> Option<usize> {
         self.0.iter().position(|name| name == field)
     }
@@ -38,10 +42,12 @@ impl Fields {
     }
 }
 
+/// An output stream of a component.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stream {
     /// Name, unique within the component.
     pub name: SmolStr,
+    /// Names of the tuples' fields.
     pub fields: Fields,
     /// Whether the emitter chooses the task that receives a tuple.
     pub direct: bool,
@@ -60,6 +66,7 @@ pub(crate) struct Requirement {
 /// Access of a bolt to the tables of its service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TableAccess {
+    /// The bolt makes no look-ups.
     #[default]
     None,
     /// Reads rows: see [`Bolt::request`](crate::component::Bolt::request).
@@ -72,7 +79,9 @@ pub enum TableAccess {
 #[derive(Clone, Debug, Default)]
 pub struct Declarer {
     pub(crate) streams: Vec<Stream>,
+    /// Keyed states, by slot.
     pub(crate) cells: Vec<Cell>,
+    /// Operator and broadcast states, by slot.
     pub(crate) operator_cells: Vec<Cell>,
     pub(crate) has_event_timers: bool,
     pub(crate) timing: Timing,
@@ -81,6 +90,7 @@ pub struct Declarer {
     pub(crate) tick: Option<Span>,
     pub(crate) is_external: bool,
     pub(crate) sometimes: Vec<&'static str>,
+    /// For a bolt that runs in another process: that process's description of it.
     pub(crate) host: Option<alloc::sync::Arc<dyn core::any::Any + Send + Sync>>,
     /// Components whose state is read, each with its key fields.
     pub(crate) reads: Vec<(SmolStr, Vec<SmolStr>)>,
@@ -99,6 +109,8 @@ impl Declarer {
     pub fn stream(&mut self, fields: &[&str]) -> &mut Self {
         self.named_stream(DEFAULT_STREAM, fields)
     }
+    /// Declares an additional stream with its field names; see
+    /// [`Collector::emit_to`](crate::component::Collector::emit_to).
     pub fn named_stream(&mut self, name: &str, fields: &[&str]) -> &mut Self {
         self.push_stream(name, fields, false)
     }
@@ -117,7 +129,8 @@ impl Declarer {
         cells.push(*state);
         self
     }
-    /// Declares a situation that a campaign must reach, even if no run calls its `sometimes`.
+    /// Declares a [`sometimes`](crate::component::Collector::sometimes) assertion, so that a
+    /// campaign also fails if the call never runs.
     ///
     /// Not drawn: the demand is for many seeds of one job, but each seed draws another job.
     pub fn sometimes(&mut self, name: &'static str) -> &mut Self {
@@ -152,7 +165,7 @@ impl Declarer {
         self.processing_timers()
     }
     /// Declares that timers clear all keyed state of the bolt, as those of windows do. A key that
-    /// has state but no timer at the end of a run is then a leak, and breaks `memory-released`.
+    /// has state but no timer at the end of a run is then a leak, and violates `memory-released`.
     pub fn clears_by_timer(&mut self) -> &mut Self {
         self.timing.clears_by_timer = true;
         self
@@ -162,8 +175,8 @@ impl Declarer {
     pub fn save_watermark(&mut self) {
         self.timing.saves_watermark = true;
     }
-    /// Holds the watermarks that the bolt passes on back by these milliseconds, because it emits
-    /// tuples that are older than its own watermark.
+    /// Delays the watermarks that the bolt forwards by `millis` milliseconds. Use this if the bolt
+    /// emits tuples that are older than its own watermark.
     pub fn delay_watermarks(&mut self, millis: i64) {
         self.timing.watermark_delay = millis;
     }
@@ -187,16 +200,16 @@ impl Declarer {
         self.tick = Some(period);
         if period.is_zero() { self.refuse("its ticks have a period of 0") } else { self }
     }
-    /// Declares that the component's code runs outside of the simulation, so that no checker
-    /// executes it. Its first error ends the run. Such a spout has its position only in memory: a
-    /// new one reads all records again. Requires acking.
+    /// Declares that the component's code runs outside the simulation, so checkers cannot execute
+    /// it again. Its first error ends the run. An external spout keeps its position only in memory,
+    /// and reads all records again after a restart. Requires acking.
     ///
-    /// Not drawn: a generated job starts no program.
+    /// Not drawn: a generated job starts no subprocess.
     pub fn external(&mut self) -> &mut Self {
         self.is_external = true;
         self
     }
-    /// Declares that the bolt makes look-ups. A scenario must then give it a service.
+    /// Declares that the bolt makes look-ups. The scenario must then bind it to a service.
     pub fn table(&mut self, access: TableAccess) -> &mut Self {
         self.table = self.table.max(access);
         self
@@ -205,7 +218,7 @@ impl Declarer {
     pub fn lookup_capacity(&mut self, capacity: u32) -> &mut Self {
         self.lookup_capacity = NonZeroU32::new(capacity);
         match capacity {
-            0 => self.refuse("its look-up capacity is 0: a task needs room for at least 1"),
+            0 => self.refuse("its look-up capacity is 0: the minimum is 1"),
             _ => self,
         }
     }

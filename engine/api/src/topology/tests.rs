@@ -1,3 +1,5 @@
+//! Tests of topology building and its validation errors.
+
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
@@ -422,7 +424,7 @@ fn watermarks_go_where_timers_are_and_nowhere_else() {
     const TIMED: StubComponent = StubComponent(|declarer| {
         declarer.stream(&["x"]).timers();
     });
-    let error = "component `source`: `timed` or a bolt behind it sets timers, which need \
+    let error = "component `source`: `timed` or a downstream bolt sets timers, which need \
                  watermarks: add `.watermarks(\"FIELD\", WatermarkStrategy::bounded(..))`";
     assert_rejected(|b| _ = b.bolt("timed", TIMED, 1).fields("source", &["x"]), error);
     let mut builder = TopologyBuilder::new("trial");
@@ -468,7 +470,8 @@ fn the_state_of_others_is_used_by_their_keys() {
             builder.bolt("owner", KEYED, 2).fields("source", &["x", "y"]);
             builder.bolt("user", READS, 1).shuffle("source");
         },
-        "component `user`: it writes state of `owner` by 1 fields, but the keys there have 2",
+        "component `user`: it writes state of `owner` with a key of length 1, but its keys have \
+         length 2",
     );
     let other = StubComponent(|declarer| _ = declarer.reads("owner", &["z"]));
     assert_rejected(

@@ -1,4 +1,5 @@
-//! References that compute the table of a sink from the whole input.
+//! Batch reference implementations, which compute the expected table of a sink from the whole
+//! input.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -16,9 +17,10 @@ use crate::value::Value;
 /// Independent reference implementation of a topology: computes the published result from the whole
 /// input at once, without the bolts. The sink's outputs are treated as changes to a table.
 ///
-/// A run is broken if the tables differ, or if one of these methods panics.
+/// A run fails if the tables differ, or if one of these methods panics.
 pub trait WholeInput: Any + fmt::Debug + Send + Sync {
-    /// Returns the change of a row's count that an output of the sink causes, and that row.
+    /// Interprets a sink output as a change to the table: returns the change in the row's count
+    /// (such as +1 or -1), and the row.
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]);
     /// Returns the key columns of the table if outputs are upserts: each then replaces or deletes
     /// the row of its key.
@@ -43,8 +45,8 @@ pub trait WholeInput: Any + fmt::Debug + Send + Sync {
         run.with_records(|input| self.rows(input))
             .ok_or_else(|| "the topology's check returned no rows".to_string())
     }
-    /// Whether a [`TableChecksum`] can stand for the table, because there is no upsert key. A large
-    /// run then does not keep its rows.
+    /// Whether the table can be compared by its [`TableChecksum`], which requires that it has no
+    /// upsert key. A large run then does not have to keep its rows.
     fn has_checksum(&self) -> bool {
         false
     }
@@ -52,7 +54,8 @@ pub trait WholeInput: Any + fmt::Debug + Send + Sync {
     fn reads_watermarks(&self) -> bool {
         true
     }
-    /// Returns a field of a component's tuples as people know it: its name, and `value` formatted.
+    /// Returns the display name and the formatted value of a field of a component's tuples, for
+    /// explanations. `None` keeps the default.
     fn label(&self, _component: &str, _field: usize, _value: &Value) -> Option<(&str, Value)> {
         None
     }
@@ -81,12 +84,16 @@ pub struct WholeRun<'a> {
     pub late: &'a [&'a LateTuple],
 }
 
+/// An input record, with the spout that read it.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRecord<'a> {
+    /// Name of the spout.
     pub spout: &'a str,
+    /// The partition, numbered over all topics of the input.
     pub partition: Partition,
     /// See [`SpoutContext::position`](crate::component::SpoutContext::position).
     pub position: Root,
+    /// The record's contents.
     pub record: &'a Record,
     /// Highest watermark of any bolt that received a tuple of the record. Without exactly-once
     /// checkpoints it is known only for records that a bolt has reported as late.
@@ -96,10 +103,13 @@ pub struct ReadRecord<'a> {
 /// A partition of the input, with the spout that reads it.
 #[derive(Clone, Debug)]
 pub struct ReadPartition<'a> {
+    /// Name of the spout.
     pub spout: &'a str,
+    /// The partition, numbered over all topics of the input.
     pub partition: Partition,
     /// Number of the partition within its topic.
     pub in_topic: Partition,
+    /// The partition's records.
     pub log: PartitionLog,
     /// [`ReadRecord::watermark`] by offset, as far as it is known.
     pub watermarks: Vec<i64>,

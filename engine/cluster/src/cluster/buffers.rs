@@ -1,12 +1,12 @@
-//! Flink's network buffers, which limit a channel by bytes.
+//! Settings of Flink-style network buffers, which limit the bytes in flight on a channel.
 
 use stormglass_api::topology::Component;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
-/// Network buffers as in Flink. Both ends of a channel have their own, and a share of the floating
-/// ones.
+/// Network buffers as in Flink. Each end of a channel has exclusive buffers and a share of the
+/// floating ones.
 #[settings]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BufferSettings {
@@ -22,11 +22,11 @@ pub struct BufferSettings {
     /// Mean size of a serialized record, unless its vertex has a `record-size`.
     #[setting(default = Size(100), range = Size(1)..=Size(1 << 30))]
     pub record_size: Size,
-    /// Whether buffers shrink until a channel holds only the records that its receiver takes in
-    /// `debloat-target`. They keep at least 256B.
+    /// Whether buffers shrink, to no less than 256B, until a channel holds only the records that
+    /// its receiver consumes within `debloat-target`.
     #[setting(default = false)]
     pub debloat: bool,
-    /// Time for which the records in debloated buffers last.
+    /// Target time for consuming the records in debloated buffers.
     #[setting(default = Span::secs(1))]
     pub debloat_target: Span,
 }

@@ -1,5 +1,5 @@
-//! Settings of the coordinator's decisions: scheduling, failure detection, rebalancing, the
-//! checkpoint interval, restarts and Raft.
+//! Coordinator settings: scheduling, failure detection, rebalancing, the checkpoint interval,
+//! restart strategies and Raft.
 
 use core::ops::RangeInclusive;
 
@@ -28,7 +28,7 @@ pub enum Scheduler {
     SlotSharing,
 }
 
-/// Rule for the times of periodic checkpoints.
+/// Rule for when periodic checkpoints are triggered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 #[names(what = "a checkpoint timer", plural = "timers")]
 pub enum CheckpointTimer {
@@ -36,9 +36,9 @@ pub enum CheckpointTimer {
     FullInterval,
     /// Flink 2.3 with its default scheduler.
     Flink,
-    /// Flink 2.3 with its adaptive scheduler, for which each restart is a start.
+    /// As in Flink 2.3 with the adaptive scheduler, which treats each restart as a new start.
     FlinkAdaptive,
-    /// Flink 1.20, which draws the delay after each start and restart.
+    /// As in Flink 1.20, which chooses a random initial delay after each start and restart.
     FlinkRandom,
 }
 
@@ -46,8 +46,12 @@ pub enum CheckpointTimer {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Detector {
     /// Suspects a process after a fixed time without a heartbeat.
-    Fixed { timeout: Span },
-    /// Suspects a process when its silence is improbably long.
+    Fixed {
+        /// Time without a heartbeat after which the process is suspected.
+        timeout: Span,
+    },
+    /// A phi accrual detector (Hayashibara et al., 2004): suspects a process when its silence is
+    /// improbably long, given the past heartbeat intervals.
     Phi {
         /// Phi at which a process is suspected, in thousandths. Must exceed 301: half of all
         /// intervals are longer than the mean, and `log10(2)` is 0.301.
@@ -104,10 +108,10 @@ pub struct Adaptive {
     pub hysteresis: Share,
 }
 
-/// The delays of a restart. After a longer one, a run would not see its job again.
+/// Allowed restart delays. With a longer delay, the job would not restart before the run ends.
 const DELAYS: RangeInclusive<Span> = Span::ZERO..=Span::secs(3_600);
 
-/// A restart strategy of Flink: how often a failed job restarts, and after which delay. Set exactly
+/// A Flink restart strategy: how often a failed job restarts, and after which delay. Set exactly
 /// one of these keys.
 #[settings]
 #[derive(Clone, Copy, PartialEq, Debug)]

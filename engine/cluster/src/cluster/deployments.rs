@@ -1,7 +1,8 @@
-//! The deployments of a job: its versions, which run one after the other against the same services.
+//! Deployments: the successive versions of a job, which run against the same services.
 //!
-//! A real request names its topic, table or transaction. A simulated one has only a task and a
-//! generation, so each deployment has its own range of generations, and services look the names up.
+//! A real request names its topic, table or transaction. A simulated request carries only a task
+//! and a generation, so each deployment has its own range of generations, from which services
+//! derive the names.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -19,15 +20,20 @@ pub const fn deployment_of(generation: Generation) -> usize {
     (generation.0 / GENERATIONS_PER_DEPLOYMENT) as usize
 }
 
+/// Returns the first generation of the deployment with this index, from 0.
 pub const fn first_generation(deployment: usize) -> Generation {
     Generation(deployment as u32 * GENERATIONS_PER_DEPLOYMENT + 1)
 }
 
+/// One version of a job.
 #[derive(Clone, Debug)]
 pub struct DeployedJob {
+    /// The topology of this version.
     pub topology: Arc<Topology>,
+    /// Models Flink's job id: 0 at first, and incremented by each upgrade that starts under a new
+    /// id.
     pub job_id: u16,
-    /// Whether a stop with a savepoint first ends event time.
+    /// Whether a stop with a savepoint first drains the job by emitting the final watermark.
     pub drains: bool,
 }
 
@@ -47,19 +53,24 @@ pub struct InheritedMetadata {
 }
 
 impl Deployments {
+    /// Returns the deployments of a job that is never upgraded.
     pub fn single(topology: &Arc<Topology>) -> Self {
         let job = DeployedJob { topology: Arc::clone(topology), job_id: 0, drains: false };
         Deployments(Arc::new([job]))
     }
 
+    /// Returns the deployment to which a generation belongs, or the last one if the generation is
+    /// beyond it.
     pub fn of(&self, generation: Generation) -> &DeployedJob {
         &self.0[deployment_of(generation).min(self.0.len() - 1)]
     }
 
+    /// Returns a task's component in the deployment of `generation`.
     pub fn component_of(&self, task: TaskId, generation: Generation) -> &Component {
         self.of(generation).topology.component_of(task)
     }
 
+    /// Returns the topology of each deployment, oldest first.
     pub fn topologies(&self) -> impl Iterator<Item = &Topology> {
         self.0.iter().map(|job| &*job.topology)
     }
@@ -75,15 +86,17 @@ impl Deployments {
         sinks
     }
 
-    /// Returns an id that all versions of a component share. In the first deployment it is its own.
-    pub fn lasting_id(&self, component: &Component) -> ComponentId {
-        let mut all = self.topologies().flat_map(|topology| topology.components());
-        let first = all.position(|other| other.name == component.name);
+    /// Returns an id that is the same for all versions of a component. For a component of the first
+    /// deployment, it equals the component's id.
+    pub fn stable_id(&self, component: &Component) -> ComponentId {
+        let mut components = self.topologies().flat_map(|topology| topology.components());
+        let first = components.position(|other| other.name == component.name);
         first.map_or(component.id, |index| ComponentId(index as u16))
     }
 
-    /// Returns the id of a component's own queue or table. It lasts until an upgrade removes the
-    /// component, and is its first position among the components of all deployments.
+    /// Returns the id of a component's queue or table, which is stable until an upgrade removes the
+    /// component. It is the component's first position in the concatenated components of all
+    /// deployments.
     pub fn storage_id(&self, deployment: usize, component: ComponentId) -> ComponentId {
         let earlier = &self.0[..deployment];
         let name = &self.0[deployment].topology.component(component).name;
@@ -94,7 +107,8 @@ impl Deployments {
         ComponentId(before as u16 + component.0)
     }
 
-    /// Whether a sink task settles the transactions that `writer` has left.
+    /// Whether the sink task `task` is responsible for committing or aborting the transactions that
+    /// the earlier task `writer` left open.
     pub fn succeeds(&self, task: (TaskId, Generation), writer: (TaskId, Generation)) -> bool {
         let [(new, new_index), (old, old_index)] = [task, writer].map(|(task, generation)| {
             let sink = self.component_of(task, generation);
@@ -109,11 +123,14 @@ pub const fn heir(old_index: u16, sink: &Component) -> u16 {
     old_index % sink.parallelism
 }
 
-/// Returns the component of the last of `topologies` that has this [`Deployments::storage_id`].
+/// Returns the component that has this [`Deployments::storage_id`] in the last of `topologies`, or
+/// `None` if there is none.
 pub fn storage_owner<'a>(
     topologies: impl Iterator<Item = &'a Topology>,
     storage: ComponentId,
 ) -> Option<ComponentId> {
+    // The id indexes the concatenated components. Once its component is found, follow it by name
+    // through the later topologies.
     let (mut index, mut owner) = (usize::from(storage.0), None::<&Component>);
     for topology in topologies {
         owner = match owner {

@@ -1,9 +1,10 @@
-//! Failover regions: the sets of tasks that restart together (Flink's
+//! Failover regions: the sets of tasks that restart together (Flink 1.20's
 //! `RestartPipelinedRegionFailoverStrategy`).
 //!
-//! A new generation *spares* the regions that a failure has not touched. Their tasks continue under
-//! the generation that deployed them, and the fences of services let them pass. Only the leading
-//! coordinator knows of them, so a new leader restarts all tasks, as a new JobManager does.
+//! A new generation *spares* the regions that a failure has not affected. Their tasks keep running
+//! under the generation that deployed them, and services do not fence them. Only the leading
+//! coordinator knows which tasks are spared, so a new leader restarts all tasks, as a new
+//! JobManager does.
 
 use alloc::vec::Vec;
 
@@ -28,13 +29,15 @@ impl FailoverRegions {
             !component.reads.is_empty()
                 || component.timing.source.is_some_and(|source| source.strategy.drift.is_some())
         };
+        // Start with one region per task, and merge the regions at the two ends of each channel.
         let mut lowest: Vec<TaskId> = (1..=topology.tasks()).map(TaskId).collect();
         for to in (1..=topology.tasks()).map(TaskId) {
             let inputs = topology.component_of(to).inputs.iter();
             for from in inputs.flat_map(|input| topology.senders(to, input)) {
-                let [first, other] = [from, to].map(|task| lowest[task.index()]);
-                if first != other {
-                    let (kept, absorbed) = (first.min(other), first.max(other));
+                let [sender_region, receiver_region] = [from, to].map(|task| lowest[task.index()]);
+                if sender_region != receiver_region {
+                    let (kept, absorbed) =
+                        (sender_region.min(receiver_region), sender_region.max(receiver_region));
                     for region in lowest.iter_mut().filter(|region| **region == absorbed) {
                         *region = kept;
                     }

@@ -13,8 +13,10 @@ use stormglass_sim::units::Names;
 use crate::message::Data;
 use crate::model::sink_output::TextRecord;
 
+/// The topics through which a job is connected to other jobs.
 #[derive(Clone, Debug, Default)]
 pub struct SharedTopics {
+    /// The topic that this job publishes for another job, if any.
     pub published: Option<PublishedTopic>,
     /// The service of another job that holds the first topic of the input.
     pub publisher: Option<ServiceBinding>,
@@ -35,12 +37,15 @@ pub enum Isolation {
 /// The output of a sink, as another job reads it.
 #[derive(Clone, Copy, Debug)]
 pub struct PublishedTopic {
+    /// The sink that writes the topic.
     pub sink: ComponentId,
+    /// Number of partitions.
     pub partitions: u16,
+    /// Isolation level of the reading job.
     pub isolation: Isolation,
     /// Number of records after which the topic ends.
     pub limit: Option<u64>,
-    /// Time until which the topic is compacted, and nobody reads it.
+    /// If set, the topic is compacted until this time, and read only afterwards.
     pub compacted_until: Option<Instant>,
     /// Whether readers never learn of an end.
     pub is_endless: bool,
@@ -51,10 +56,12 @@ pub struct PublishedTopic {
 }
 
 impl PublishedTopic {
-    /// Returns the records for a batch that a task receives; none unless it is one of the sink.
+    /// Converts a batch that a sink task receives to topic records. Returns none for tasks of other
+    /// components.
     ///
-    /// The key of the sink selects the partition, or else the task does. For compaction, the first
-    /// value is the key, and a record with other values, all null, is a tombstone.
+    /// The sink's key selects the partition; without a key, the task index does. In a compacted
+    /// topic the first value is the record key, and a record whose other values are all null is a
+    /// tombstone.
     pub fn records(&self, topology: &Topology, data: &Data) -> Vec<TextRecord> {
         let sink = topology.component_of(data.to);
         if sink.id != self.sink {
@@ -63,8 +70,8 @@ impl PublishedTopic {
         let (from, partitions) = (topology.component_of(data.from).id, self.partitions.into());
         let records = data.batch.iter().map(|(head, values)| {
             let input = sink.input(from, head.stream);
-            let key = input.into_iter().flat_map(|at| &sink.inputs[at].key);
-            let key: Vec<Value> = key.map(|at| values[usize::from(*at)].clone()).collect();
+            let key = input.into_iter().flat_map(|index| &sink.inputs[index].key);
+            let key: Vec<Value> = key.map(|index| values[usize::from(*index)].clone()).collect();
             let partition = match key.is_empty() {
                 true => u32::from(data.to.0 - sink.first_task.0) % partitions,
                 false => (self.partitioner)((self.format)(&key).as_bytes(), partitions),

@@ -1,13 +1,13 @@
-//! Wire settings, and the reasons for rejecting a frame.
+//! Settings of the wire format between workers, and the reasons for rejecting a frame.
 
 use stormglass_api::codec::Encode;
 use stormglass_derive::IsFact;
 use stormglass_sim::settings::settings;
 use stormglass_sim::units::Names;
 
-/// A protocol of Thrift.
+/// An Apache Thrift protocol.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
-#[names(what = "a protocol of Thrift", plural = "protocols of Thrift")]
+#[names(what = "a Thrift protocol", plural = "Thrift protocols")]
 pub enum WireProtocol {
     /// Thrift's compact protocol: small numbers take one byte.
     Compact,
@@ -31,9 +31,8 @@ pub enum Compression {
 #[settings]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WireSettings {
-    /// The protocol of Apache Thrift in which workers write messages to each other: "compact"
-    /// or "binary". If absent, the size of messages is estimated, and writing them takes no CPU
-    /// time.
+    /// The Apache Thrift protocol for messages between workers: "compact" or "binary". If absent,
+    /// message sizes are estimated, and serialization takes no CPU time.
     #[setting(default)]
     pub thrift: Option<WireProtocol>,
     /// Compression of messages: "none", "lz4" or "zstd". Needs `thrift`.

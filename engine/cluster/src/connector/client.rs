@@ -1,7 +1,8 @@
-//! The client of a service inside a task.
+//! The network client through which a task's reader, writer or look-up reaches its service.
 //!
-//! Each client owns its connections. A connection opens with the first message, again after a loss,
-//! and closes with the generation. The client decides whether a loss fails the job.
+//! Each client owns its connections. A connection is opened by the first request, reopened by the
+//! next request after it was lost, and closed when the generation ends. The connector decides
+//! whether a lost connection fails the job.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -17,20 +18,26 @@ use crate::message::service::{ClientId, Envelope, MessageBody};
 use crate::observation::detail::{ClientMessage, Detail};
 use crate::services::link::Link;
 
+/// An event that a task delivers to a source reader or a sink writer.
 #[derive(Clone, Copy, Debug)]
 pub enum ClientEvent<'a> {
+    /// A message from the service has arrived.
     Reply {
+        /// The process that sent the message.
         from: NodeId,
+        /// The message. [`Envelope::body()`] returns its typed contents.
         message: &'a Arc<Envelope>,
     },
     /// A connection was lost or refused. Its unanswered requests may or may not have arrived.
     Disconnected {
+        /// The process at the other end of the connection.
         from: NodeId,
     },
+    /// A timer has fired. Holds the token that was passed to [`ServiceClient::set_timer`].
     Timer(u8),
 }
 
-/// Access of a task to one service.
+/// A task's handle for sending requests to one service and for setting timers.
 pub struct ServiceClient<'a, 'b> {
     #[doc(hidden)]
     pub id: ClientId,
@@ -42,6 +49,7 @@ pub struct ServiceClient<'a, 'b> {
     pub cluster: &'a Arc<Cluster>,
     #[doc(hidden)]
     pub links: &'a mut ClientLinks,
+    /// The worker's connection to the coordinator.
     #[doc(hidden)]
     pub control: &'a mut Option<Link>,
     /// Returns the worker's token for a timer of a client.
@@ -53,7 +61,7 @@ pub struct ServiceClient<'a, 'b> {
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct ClientLinks {
-    /// A lost connection is removed.
+    /// The open connections, each with its client. A lost connection is removed.
     pub open: Vec<(ClientId, Link)>,
     /// Clients that have failed the job.
     pub failed: Vec<ClientId>,
@@ -62,39 +70,50 @@ pub struct ClientLinks {
 }
 
 impl<'a, 'b> ServiceClient<'a, 'b> {
+    /// Returns the client's identity, including its task and generation.
     pub fn id(&self) -> ClientId {
         self.id
     }
 
+    /// Returns the addresses of the service's processes.
     pub fn nodes(&self) -> &'a [NodeId] {
         self.nodes
     }
 
-    /// Returns the process to try after `failures` others. Each round begins at index `first`, and
-    /// has the silent processes last, because a generation can end before their timeout.
+    /// Returns the process to try after `failures` failed attempts, going round robin from index
+    /// `first`. Processes that did not answer the worker's pings come last, because a generation
+    /// can end before a request to them times out.
+    ///
+    /// # Panics
+    /// If `nodes` is empty.
     pub fn choose_node(&self, nodes: &[NodeId], first: usize, failures: usize) -> NodeId {
-        let round = (first..first + nodes.len()).map(|at| nodes[at % nodes.len()]);
+        let round = (first..first + nodes.len()).map(|index| nodes[index % nodes.len()]);
         let silent = round.clone().filter(|node| self.links.silent.contains(node));
         let mut order = round.filter(|node| !self.links.silent.contains(node)).chain(silent);
         order.nth(failures % nodes.len()).expect("a round has each process")
     }
 
+    /// Returns the cluster's addresses, topology and settings.
     pub fn cluster(&self) -> &'a Arc<Cluster> {
         self.cluster
     }
 
-    /// The worker's host: clocks, random numbers, planted bugs and observations.
+    /// Returns the worker's context, for clocks, random numbers, planted bugs and observations.
     pub fn host(&mut self) -> &mut Cx<'b> {
         self.cx
     }
 
-    /// Fails the run unless `condition` is true.
+    /// Asserts an invariant of the connector. `name` identifies it in the report.
+    ///
+    /// # Panics
+    /// If `condition` is false. The run then ends as *failed*.
     #[track_caller]
     pub fn always(&mut self, name: &'static str, condition: bool) {
         always(name, condition);
     }
 
-    /// Reports whether a situation is reached. A campaign fails unless some seed reaches it.
+    /// Asserts that `condition` is true at least once in a campaign, which shows that the tests
+    /// reach the situation called `name`.
     pub fn sometimes(&mut self, name: &'static str, condition: bool) {
         self.cx.detail(&Sometimes { name, condition });
     }
@@ -110,13 +129,13 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
         if self.links.failed.contains(&self.id) {
             return;
         }
-        let (message, clients) = (self.request(body), &mut self.links.open);
-        let known = clients.iter().position(|(id, link)| *id == self.id && link.node == node);
-        let at = known.unwrap_or_else(|| {
-            clients.push((self.id, Link::connect(node, self.cx)));
-            clients.len() - 1
+        let (message, connections) = (self.request(body), &mut self.links.open);
+        let known = connections.iter().position(|(id, link)| *id == self.id && link.node == node);
+        let index = known.unwrap_or_else(|| {
+            connections.push((self.id, Link::connect(node, self.cx)));
+            connections.len() - 1
         });
-        let (_, link) = &mut clients[at];
+        let (_, link) = &mut connections[index];
         link.send(message, self.cx);
     }
 
@@ -136,11 +155,12 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
         Message::Service(envelope)
     }
 
-    /// Closes the connection to `node`. No further event of it arrives.
+    /// Closes the connection to `node`. No further events arrive from it.
     pub fn disconnect(&mut self, node: NodeId) {
         self.close(|peer| peer == node);
     }
 
+    /// Closes this client's connections to all processes for which `is_selected` returns true.
     pub fn close(&mut self, is_selected: impl Fn(NodeId) -> bool) {
         self.links.open.retain_mut(|(id, link)| {
             let closes = *id == self.id && is_selected(link.node);
@@ -156,8 +176,8 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
         self.cx.set_timer(self.id.lane, after, (self.timer_token)(self.id, token))
     }
 
-    /// Makes the coordinator start a new generation. From now on, the client sends nothing and
-    /// receives no event.
+    /// Fails the job, so that the coordinator restarts it in a new generation. From then on, the
+    /// client sends nothing and receives no events.
     pub fn fail_job(&mut self) {
         if self.links.failed.contains(&self.id) {
             return;

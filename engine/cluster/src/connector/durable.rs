@@ -1,10 +1,10 @@
-//! A service of one process around a pure state machine, with a write-ahead log.
+//! A ready-made single-process service that makes a pure state machine durable with a write-ahead
+//! log.
 //!
-//! The process appends each request to a file, syncs it, applies it and replies. After a crash, it
-//! applies the whole file again. The file is never compacted.
+//! The process appends each request to a file, syncs it, applies it and replies. The requests of
+//! one sync form a *frame*. After a crash, it replays the whole file. The file is never compacted.
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::vec::Vec;
 use core::any::Any;
 use core::fmt;
@@ -24,20 +24,25 @@ use crate::message::Message;
 use crate::message::service::{ClientId, Envelope, MessageBody};
 use crate::observation::Observation;
 use crate::services::fence::Fence;
-use crate::services::journal::{Journal, JournalEvent};
+use crate::services::journal::{Journal, JournalEvent, service_log};
 use crate::services::locks::{self, LockQueue};
 use crate::services::replies::Replies;
 
-/// A model of an external system. Its state must follow from its requests alone.
+/// A model of an external system. Its state must depend only on the sequence of requests, because
+/// it is rebuilt by replaying them.
 pub trait ExternalSystem: Clone + fmt::Debug + Send + Sync + 'static {
+    /// The message that clients send. It is also stored in the write-ahead log.
     type Request: MessageBody + Decode + Clone;
+    /// The message that clients receive.
     type Reply: MessageBody;
 
-    /// Executes a request that is durable. Requests of one connection are executed in order.
+    /// Applies a request once it is durable, and returns the reply, if any. Requests of one
+    /// connection are applied in order. Also called for each logged request during recovery.
     fn apply(&mut self, request: Self::Request, cx: &mut SystemContext) -> Option<Self::Reply>;
 
-    /// Answers a request at once, without the log and ahead of requests that are not durable yet.
-    /// `None` leaves it to [`ExternalSystem::apply`].
+    /// Answers a read-only request immediately, without logging it and ahead of requests that are
+    /// not durable yet. Return `None` to have the request logged and passed to
+    /// [`ExternalSystem::apply`].
     fn read(&self, _request: &Self::Request) -> Option<Self::Reply> {
         None
     }
@@ -55,15 +60,16 @@ pub trait ExternalSystem: Clone + fmt::Debug + Send + Sync + 'static {
     /// Drops the state that the real system loses in a crash.
     fn on_restart(&mut self, _cx: &mut SystemContext) {}
 
-    /// Returns the records that readers see, for a comparison with the reported ones. For a
-    /// transactional sink, these are all its committed records that no upsert has replaced.
-    /// `None` skips that check.
+    /// Returns the records that are visible to readers, which the checkers compare with the
+    /// reported outputs. For a transactional sink, these are all committed records that no upsert
+    /// has replaced. `None` skips that check.
     fn rows(&self) -> Option<Vec<SinkRecord>> {
         None
     }
 }
 
-/// Reports of an [`ExternalSystem`] to the checkers.
+/// Context through which an [`ExternalSystem`] reports to the checkers. It suppresses duplicate
+/// reports while the log is replayed after a crash.
 pub struct SystemContext<'a, 'b> {
     cx: &'a mut Cx<'b>,
     counts: &'a mut ReportCounts,
@@ -80,6 +86,7 @@ enum Pass {
     LastFrame,
 }
 
+/// Counters that number the reports to the checkers. A replay rebuilds them.
 #[derive(Clone, Debug, Default)]
 struct ReportCounts {
     commits: u32,
@@ -100,18 +107,20 @@ impl SystemContext<'_, '_> {
             let (newest, count) = self.counts.staged.entry((task, generation)).or_default();
             *count = ids.len() as u32 + if *newest == checkpoint { *count } else { 0 };
             *newest = checkpoint;
-            // Without the first report there was no reply, so no checkpoint covers the records.
+            // A crash before the first report also prevented the reply, so no checkpoint covers the
+            // records.
             if self.pass == Pass::First {
                 output::staged_part(ids, *count, self.cx);
             }
         });
     }
 
-    /// Reports that readers see these records from now on.
+    /// Reports that these records are visible to readers from now on.
     pub fn publish(&mut self, records: &[SinkRecord]) {
         self.counts.commits += 1;
         if self.pass != Pass::Replay {
             let mut ids = ids(records);
+            // When the last frame is replayed, report only transactional records again.
             ids.retain(|id| self.pass == Pass::First || id.delivery.is_transactional());
             output::visible(&ids, self.counts.commits, self.cx);
         }
@@ -191,7 +200,9 @@ pub struct DurableService<S: ExternalSystem> {
     replies: Replies,
     locks: LockQueue,
     journal: Journal,
+    /// Requests that wait for the next sync.
     queued: Entries<S::Request>,
+    /// Requests of the sync in progress.
     syncing: Entries<S::Request>,
 }
 
@@ -205,7 +216,7 @@ impl<S: ExternalSystem> DurableService<S> {
             is_fenced: setup.binding().is_fenced,
             replies: Replies::default(),
             locks: LockQueue::default(),
-            journal: Journal::new(&format!("{}/transactions.log", setup.binding().name)),
+            journal: Journal::new(&service_log(&setup.binding().name)),
             queued: Entries::default(),
             syncing: Entries::default(),
         })
@@ -216,7 +227,7 @@ impl<S: ExternalSystem> DurableService<S> {
         self.journal.is_ready().then_some(&self.system)
     }
 
-    /// Whether the fence lets a request of a client pass, for a process that wraps this one.
+    /// Whether fencing lets a client's request through. For processes that wrap this one.
     pub fn admits(&self, client: ClientId, conn: ConnId, cx: &mut Cx) -> bool {
         !self.is_fenced || self.fence.admits(client.generation, client.task, conn, cx)
     }
@@ -234,6 +245,7 @@ impl<S: ExternalSystem> DurableService<S> {
         self.journal.start(cx);
     }
 
+    /// Rebuilds the system by replaying the frames of the log.
     fn on_loaded(&mut self, frames: Vec<Vec<Option<S::Request>>>, cx: &mut Cx) {
         let count = frames.len() as u64;
         for (number, requests) in (1..).zip(frames) {
@@ -251,6 +263,7 @@ impl<S: ExternalSystem> DurableService<S> {
         }
     }
 
+    /// Returns one observation for each selected visible row, followed by one with their number.
     fn row_reports(&self, is_selected: impl Fn(&OutputId) -> bool) -> Vec<Observation> {
         let Some(rows) = self.system().and_then(S::rows) else { return Vec::new() };
         let ids = rows.iter().map(SinkRecord::checked_id).filter(is_selected);
@@ -259,6 +272,7 @@ impl<S: ExternalSystem> DurableService<S> {
         reports
     }
 
+    /// Applies a logged request, or a restart if `request` is `None`.
     fn apply(&mut self, request: Option<S::Request>, pass: Pass, cx: &mut Cx) -> Option<S::Reply> {
         let cx = &mut SystemContext { cx, counts: &mut self.counts, pass };
         match request {
@@ -283,7 +297,8 @@ impl<S: ExternalSystem> DurableService<S> {
         }
     }
 
-    /// Admits the requests that no other job holds up, and shows the others this job's locks.
+    /// Admits the requests that no longer wait for another job's locks, and publishes this job's
+    /// locks.
     fn update_locks(&mut self, cx: &mut Cx) {
         for (conn, request) in self.locks.take_ready(cx) {
             self.on_request(conn, &request, cx);
@@ -312,6 +327,7 @@ impl<S: ExternalSystem> DurableService<S> {
         self.journal.write(&self.syncing.requests, 0, cx);
     }
 
+    /// Applies the requests that have become durable, replies to them, and starts the next sync.
     fn on_synced(&mut self, cx: &mut Cx) {
         let entries = core::mem::take(&mut self.syncing);
         for (request, client) in entries.requests.into_iter().zip(entries.clients) {

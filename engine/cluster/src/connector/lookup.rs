@@ -1,8 +1,9 @@
-//! Asynchronous look-ups, as Flink's async I/O in ordered mode (FLIP-12).
+//! Asynchronous look-ups, like Flink's async I/O in ordered mode (FLIP-12; `AsyncWaitOperator` in
+//! Flink 1.20).
 //!
-//! A bolt names the row that a tuple needs ([`Bolt::request`]) when the tuple arrives. The task
-//! sends many requests at a time through the [`AsyncLookup`] of the bolt's service, and executes a
-//! batch when all its answers are there. Until then the batch stays in the input queue:
+//! When a tuple arrives, the bolt names the row that it needs ([`Bolt::request`]). The task sends
+//! many requests concurrently through the [`AsyncLookup`] of the bolt's service, and executes a
+//! batch once all its results have arrived. Until then the batch stays in the input queue:
 //!
 //! * Tuples and watermarks keep the order of their channel.
 //! * An aligned barrier waits for all earlier answers. An unaligned one saves the waiting tuples,
@@ -33,7 +34,9 @@ use crate::message::service::Envelope;
 /// The bolt that a look-up client is created for.
 #[derive(Clone, Copy, Debug)]
 pub struct LookupSetup<'a> {
+    /// The topology that contains the bolt.
     pub topology: &'a Topology,
+    /// The bolt that makes the look-ups.
     pub component: &'a Component,
 }
 
@@ -41,7 +44,7 @@ impl LookupSetup<'_> {
     /// Checks that the bolt only reads rows.
     ///
     /// # Errors
-    /// A message, if it declares updates.
+    /// If the bolt declares that it also updates rows.
     pub fn require_read_only(&self) -> Result<(), String> {
         match self.component.table {
             TableAccess::Updates => Err(format!("`{}` also changes rows", self.component.name)),
@@ -72,6 +75,7 @@ stormglass_api::cloneable!(pub AsyncLookup: AsyncLookupClone);
 pub struct PendingLookup {
     /// Number within the task and the generation. A reply should carry it.
     pub id: u32,
+    /// The table, the key and the optional update.
     pub request: Arc<LookupRequest>,
     /// Number of earlier attempts.
     pub attempt: u32,
@@ -87,7 +91,8 @@ pub struct SentLookups {
     pub answers: BTreeMap<u32, Option<Arc<[Value]>>>,
 }
 
-/// Access of a look-up client to its service and its task. Timers belong to the task.
+/// Context of an [`AsyncLookup`]. It dereferences to the [`ServiceClient`], but the task reserves
+/// all timers for itself.
 pub struct LookupContext<'a, 'b> {
     #[doc(hidden)]
     pub client: ServiceClient<'a, 'b>,
@@ -96,7 +101,7 @@ pub struct LookupContext<'a, 'b> {
 }
 
 impl LookupContext<'_, '_> {
-    /// Returns a look-up, unless it is completed.
+    /// Returns the look-up with this id, or `None` if it has been completed.
     pub fn pending(&self, id: u32) -> Option<PendingLookup> {
         self.sent.pending.get(&id).map(|(lookup, _)| lookup.clone())
     }
@@ -105,13 +110,13 @@ impl LookupContext<'_, '_> {
     ///
     /// # Panics
     /// If there is none, or if the request changes the table of a component with another service.
-    /// The run then ends as *broken* and names the bolt.
+    /// The run then ends as *failed* and names the bolt.
     pub fn table(&self, request: &LookupRequest) -> ComponentId {
         let topology = &self.client.cluster().topology;
         let (bolt, table) = (topology.component_of(self.id().task), &request.table);
         let name = &bolt.name;
         let Some(owner) = topology.find(table) else {
-            panic!("component `{name}` uses the table of `{table}`, which is no component");
+            panic!("component `{name}` uses the table of `{table}`, which is not a component");
         };
         assert!(
             request.update.is_none() || owner.service == bolt.service,
@@ -120,7 +125,8 @@ impl LookupContext<'_, '_> {
         owner.id
     }
 
-    /// Answers a look-up with the values of a row, or with none. Only the first answer counts.
+    /// Completes a look-up with the row's values, or with `None` if there is no row. Only the first
+    /// call for an id has an effect.
     pub fn complete(&mut self, id: u32, row: Option<Vec<Value>>) {
         if self.sent.pending.remove(&id).is_some() {
             self.sent.answers.insert(id, row.map(Arc::from));

@@ -1,8 +1,10 @@
-//! Reports of a service about the outputs that it holds.
+//! Reports by which a service tells the checkers that sink output is staged, visible or aborted.
 //!
-//! Each record of a sink carries an [`OutputId`], which the service stores with it. From these
-//! reports, the checkers find lost and duplicate records, and the metrics get their latencies. A
-//! service reports a change when it is durable.
+//! Each sink record carries an [`OutputId`], which the service stores with it. The checkers use the
+//! reports to find lost and duplicate records, and the metrics use them to measure latency. A
+//! service must report a change only once it is durable.
+//!
+//! Output is *staged* when it is durable in a transaction, but still hidden from readers.
 
 use alloc::vec::Vec;
 
@@ -17,12 +19,15 @@ use crate::observation::Observation;
 /// Identity of a record that a sink writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct OutputId {
+    /// The sink task that wrote the record.
     pub task: TaskId,
+    /// Generation in which the task wrote it.
     pub generation: Generation,
     /// First checkpoint that can cover the record.
     pub checkpoint: CheckpointId,
     /// Index among the task's outputs in this generation, from 0.
     pub sequence: u32,
+    /// Delivery mode of the sink, which determines how the record is checked.
     pub delivery: Delivery,
     /// Fingerprint of the key; 0 if the sink has no keys.
     pub key: u64,
@@ -35,6 +40,8 @@ pub struct OutputId {
 }
 
 impl OutputId {
+    /// Whether the record belongs to a keyed row, as for idempotent, aggregating and upserting
+    /// sinks.
     pub const fn has_key(&self) -> bool {
         self.delivery.is_keyed() || self.key != 0
     }
@@ -45,9 +52,12 @@ impl OutputId {
     }
 }
 
+/// A record that a sink writes to its service.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct SinkRecord {
+    /// Identity of the record. The service stores it, and includes it in its reports.
     pub id: OutputId,
+    /// The values of the tuple that the sink received.
     pub values: Vec<Value>,
 }
 
@@ -91,10 +101,13 @@ pub(crate) fn staged_part(ids: &[OutputId], records: u32, cx: &mut Cx) {
     cx.observe(Observation::PreCommitted { task, generation, checkpoint, records });
 }
 
-/// Reports that readers see these outputs, which may be any part of a transaction.
+/// Reports that these outputs are visible to readers. They may be any subset of a transaction.
 ///
 /// `commit` numbers the commits of the service from 1. A restarted service may report transactional
-/// outputs again under the same number. Under another number they are duplicates.
+/// outputs again under the same number; under a different number they count as duplicates.
+///
+/// # Panics
+/// If `commit` is 0.
 pub fn visible(ids: &[OutputId], commit: u32, cx: &mut Cx) {
     assert!(commit > 0, "commits are numbered from 1");
     for id in ids {

@@ -1,7 +1,7 @@
-//! Sinks: a writer, and for transactions a committer, as in Flink's Sink V2 (FLIP-191).
+//! The sink API: a writer and, for transactions, a committer, as in Flink's Sink V2 (FLIP-191).
 //!
-//! No call waits. A sink sends requests, and reports their completion as [`SinkProgress`]. The
-//! task holds back its acknowledgement of a checkpoint or of tuples until then.
+//! No method blocks. A sink sends requests, and later reports their completion as [`SinkProgress`].
+//! Until then, the task does not acknowledge the checkpoint or ack the tuples.
 //!
 //! | event | without transactions | with transactions |
 //! | --- | --- | --- |
@@ -33,11 +33,15 @@ use crate::message::service::MessageBody;
 use crate::message::{Data, Message};
 use crate::model::checkpoint::Barrier;
 
+/// The sink that a writer is created for.
 #[derive(Clone, Copy, Debug)]
 pub struct SinkSetup<'a> {
+    /// The topology that contains the sink.
     pub topology: &'a Topology,
+    /// The sink component.
     pub component: &'a Component,
-    /// Delivery under the job's recovery mechanism.
+    /// The effective delivery mode under the job's recovery mechanism, which can differ from the
+    /// declared one.
     pub delivery: Delivery,
 }
 
@@ -66,13 +70,13 @@ impl SinkSetup<'_> {
     /// Checks that the sink has one of the `supported` deliveries.
     ///
     /// # Errors
-    /// A message that lists them.
+    /// If it does not. The message lists the supported modes.
     pub fn require(&self, supported: &[Delivery]) -> Result<(), String> {
         if supported.contains(&self.delivery) {
             return Ok(());
         }
         let names: Vec<&str> = supported.iter().map(|delivery| delivery.name()).collect();
-        Err(format!("it takes {} sinks, and this one is {}", names.join(" or "), self.delivery))
+        Err(format!("it supports {} sinks, but this one is {}", names.join(" or "), self.delivery))
     }
 }
 
@@ -86,9 +90,9 @@ pub trait SinkWriter: SinkWriterClone + fmt::Debug + Send + Sync {
     /// Sends or buffers records.
     fn write(&mut self, batch: &SinkBatch, cx: &mut SinkContext);
 
-    /// Writes the task's rows of a micro-batch at its commit, with
-    /// `micro-batches.partition-persist`. A flush follows, which is the only call for a task
-    /// without rows. Ids ascend. After a restart only the last can come again.
+    /// Writes the task's rows of a micro-batch when the batch commits, if
+    /// `micro-batches.partition-persist` is set. A flush follows; a task without rows gets only the
+    /// flush. Transaction ids increase, and only the last one can be repeated after a restart.
     fn persist(&mut self, _txid: Txid, rows: &[SinkBatch], cx: &mut SinkContext) {
         for batch in rows {
             self.write(batch, cx);
@@ -107,7 +111,9 @@ pub trait SinkWriter: SinkWriterClone + fmt::Debug + Send + Sync {
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SinkContext) {
         match event {
             ClientEvent::Reply { message, .. } => {
-                message.body().into_iter().for_each(|progress| cx.report(*progress));
+                if let Some(progress) = message.body() {
+                    cx.report(*progress);
+                }
             }
             ClientEvent::Disconnected { .. } => cx.fail(),
             ClientEvent::Timer(_) => {}
@@ -123,8 +129,8 @@ stormglass_api::cloneable!(pub SinkWriter: SinkWriterClone);
 
 /// Commits the transactions of a sink task in two phases.
 pub trait SinkCommitter {
-    /// Ends the current transaction, and makes it durable but not visible. If there are
-    /// committables, [`SinkProgress::Flushed`] must follow.
+    /// Pre-commits the current transaction: ends it, and makes it durable but not visible. If this
+    /// returns any committables, the sink must later report [`SinkProgress::Flushed`].
     fn prepare_commit(
         &mut self,
         checkpoint: CheckpointId,
@@ -157,6 +163,7 @@ pub struct Committable {
 }
 
 impl Committable {
+    /// Serializes `value`, such as a transaction id, as a committable of `checkpoint`.
     pub fn new(checkpoint: CheckpointId, value: &impl Decode) -> Self {
         Committable { checkpoint, bytes: value.encode() }
     }
@@ -170,7 +177,8 @@ impl Committable {
     }
 }
 
-/// The completion of a step. A service may send it as its reply.
+/// Tells the task that an asynchronous sink operation has completed. A service may send it directly
+/// as its reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum SinkProgress {
     /// The sink is ready for records.
@@ -182,7 +190,7 @@ pub enum SinkProgress {
     Flushed(CheckpointId),
     /// All committables up to this checkpoint are visible.
     Committed(CheckpointId),
-    /// A commit has failed for now. The task repeats it after 100 ms.
+    /// A commit has failed temporarily. The task retries it after 100 ms.
     CommitRefused,
 }
 
@@ -195,11 +203,13 @@ pub struct SinkBatch {
     pub data: Arc<Data>,
     /// Fingerprint of each record's key; empty if the sink has no keys.
     pub keys: Vec<u64>,
+    /// Generation in which the sink task runs.
     pub generation: Generation,
     /// First checkpoint that can cover the records.
     pub checkpoint: CheckpointId,
     /// Index of the first record among the task's outputs in this generation.
     pub first_sequence: u32,
+    /// The sink's effective delivery mode.
     pub delivery: Delivery,
     /// Whether the sink upserts, and the first field of the tuples is `change`.
     pub has_changes: bool,
@@ -218,10 +228,12 @@ impl MessageBody for SinkBatch {
 }
 
 impl SinkBatch {
+    /// Returns the number of records.
     pub fn len(&self) -> usize {
         self.data.batch.len()
     }
 
+    /// Whether the batch has no records.
     pub fn is_empty(&self) -> bool {
         self.data.batch.is_empty()
     }
@@ -231,14 +243,15 @@ impl SinkBatch {
         self.data.batch.size() + 8 * self.keys.len() as u64
     }
 
+    /// Returns the identity of each record, in order, without copying its values.
     pub fn ids(&self) -> impl Iterator<Item = OutputId> {
-        self.data.batch.heads().enumerate().map(|(at, (head, fingerprint))| OutputId {
+        self.data.batch.heads().enumerate().map(|(index, (head, fingerprint))| OutputId {
             task: self.data.to,
             generation: self.generation,
             checkpoint: self.checkpoint,
-            sequence: self.first_sequence + at as u32,
+            sequence: self.first_sequence + index as u32,
             delivery: self.delivery,
-            key: self.keys.get(at).copied().unwrap_or(0),
+            key: self.keys.get(index).copied().unwrap_or(0),
             root: head.root,
             child: head.child,
             fingerprint: *fingerprint,
@@ -252,13 +265,15 @@ impl SinkBatch {
         self.has_changes && kind().is_some_and(|kind| !kind.adds())
     }
 
+    /// Returns a copy of each record with its identity, in order.
     pub fn records(&self) -> impl Iterator<Item = SinkRecord> {
         let tuples = self.ids().zip(self.data.batch.iter());
         tuples.map(|(id, (_, values))| SinkRecord { id, values: values.to_vec() })
     }
 }
 
-/// Access of a sink to its service and its task. Timer token 255 belongs to the task.
+/// Context of a [`SinkWriter`]. It dereferences to the [`ServiceClient`]. Timer token 255 is
+/// reserved for the task.
 pub struct SinkContext<'a, 'b> {
     #[doc(hidden)]
     pub client: ServiceClient<'a, 'b>,
@@ -278,18 +293,19 @@ impl SinkContext<'_, '_> {
         self.client.host().post(client.lane, Message::service(client, progress));
     }
 
-    /// Counts records as unacknowledged until [`SinkProgress::Accepted`]. With 4,000 of them, the
-    /// task takes no more input.
+    /// Counts `records` as in flight until [`SinkProgress::Accepted`] is reported. With 4,000 in
+    /// flight, the task stops taking input, which causes back-pressure.
     pub fn await_acceptance(&mut self, records: u32) {
         self.awaited += records;
     }
 
-    /// The barrier, during a flush or a preparation for a checkpoint.
+    /// Returns the checkpoint barrier that caused the current `flush` or `prepare_commit` call, if
+    /// any.
     pub fn barrier(&self) -> Option<Barrier> {
         self.barrier
     }
 
-    /// Fails the job. A sink that is not open yet starts again after 200 ms instead.
+    /// Fails the job. If the sink is not open yet, only the sink is restarted, after 200 ms.
     pub fn fail(&mut self) {
         self.has_failed = true;
     }

@@ -1,7 +1,7 @@
-//! Sources: the reader of a task, as Flink's `SourceReader` (FLIP-27).
+//! The source API: the reader of a source task, like Flink's `SourceReader` (FLIP-27).
 //!
-//! The task keeps the position of each partition, saves it in snapshots, and passes the records to
-//! the spout. The reader gets them from its service. No call waits.
+//! The task tracks the position of each partition, saves it in snapshots, and passes the records to
+//! the spout. The reader only fetches them from its service. No method blocks.
 //!
 //! | event | call |
 //! | --- | --- |
@@ -35,14 +35,17 @@ use crate::quiet::TimerRole;
 /// The spout that a reader is created for.
 #[derive(Clone, Copy, Debug)]
 pub struct SourceSetup<'a> {
+    /// The topology that contains the spout.
     pub topology: &'a Topology,
+    /// The spout component.
     pub component: &'a Component,
+    /// The job's recovery mechanism, which the service may not support.
     pub recovery: &'a Recovery,
 }
 
 /// Reads the records of one source task in one generation.
 pub trait SourceReader: SourceReaderClone + fmt::Debug + Send + Sync {
-    /// The way in which the service hands out records.
+    /// Returns how the service delivers records. The default is a Kafka-like log.
     fn kind(&self) -> SourceKind {
         SourceKind::Log
     }
@@ -55,14 +58,15 @@ pub trait SourceReader: SourceReaderClone + fmt::Debug + Send + Sync {
     /// Sets the positions at which the task starts. No earlier record will be fetched.
     fn restore(&mut self, _positions: &[Root]) {}
 
-    /// Starts a fetch. The task has one at a time. In this call or a later one, the reader ends it
-    /// with [`SourceContext::deliver`] or [`SourceContext::retry`].
+    /// Starts a fetch; a task has at most one in progress. The reader must end it, in this call or
+    /// a later one, with [`SourceContext::deliver`] or [`SourceContext::retry`].
     ///
-    /// Micro-batches and idle partitions need an answer within seconds, even if it is empty.
+    /// Micro-batches and idleness detection need a result within seconds, even if it is empty.
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext);
 
-    /// Starts a fetch of records without which the task cannot continue: failed ones, or those of a
-    /// repeatable batch or a backlog. If the service has removed them, the answer must say so.
+    /// Starts a fetch of records that the task cannot skip: failed records, or those of a replayed
+    /// batch or a backlog. If the service has deleted them, the result must list them in
+    /// [`Records::trimmed`].
     fn fetch_required(&mut self, fetch: Fetch, cx: &mut SourceContext) {
         self.fetch(fetch, cx);
     }
@@ -82,7 +86,8 @@ pub trait SourceReader: SourceReaderClone + fmt::Debug + Send + Sync {
     /// lost: the next one covers it.
     fn on_checkpoint_completed(&mut self, _positions: &[Root], _cx: &mut SourceContext) {}
 
-    /// Returns the committer. With acking, each reader but that of a shared queue must have one.
+    /// Returns the offset committer. With acking, every reader needs one unless it reads a shared
+    /// queue.
     fn committer(&mut self) -> Option<&mut dyn OffsetCommitter> {
         None
     }
@@ -95,18 +100,19 @@ pub trait SourceReader: SourceReaderClone + fmt::Debug + Send + Sync {
 }
 stormglass_api::cloneable!(pub SourceReader: SourceReaderClone);
 
-/// Keeps the positions of a job that has acking instead of checkpoints.
+/// Stores read positions in the service, for jobs that use acking instead of checkpoints.
 pub trait OffsetCommitter {
     /// Reads or commits offsets, and then calls [`SourceContext::deliver_offsets`]. The service
     /// reports each durable offset as [`Kept`](crate::observation::acking::AckingEvent::Kept).
     fn request(&mut self, request: Offsets, cx: &mut SourceContext);
 }
 
-/// The reader in a [`SourceBinding`], whose type the API for jobs does not know.
+/// Typed access to the reader in a [`SourceBinding`], which stores it with its type erased.
 pub trait BoundReader {
     /// Binds a spout to a reader, of which each task gets a copy.
     fn new(reader: Box<dyn SourceReader>) -> Self;
 
+    /// Returns a fresh copy of the reader for a task, or `None` if no reader is bound.
     fn new_reader(&self) -> Option<Box<dyn SourceReader>>;
 }
 
@@ -131,7 +137,8 @@ pub enum FetchEnd {
     Download(Partition, FileRef),
 }
 
-/// Access of a reader to its service and its task.
+/// Context of a [`SourceReader`], through which it ends fetches. It dereferences to the
+/// [`ServiceClient`].
 pub struct SourceContext<'a, 'b> {
     #[doc(hidden)]
     pub client: ServiceClient<'a, 'b>,
@@ -145,7 +152,7 @@ pub struct SourceContext<'a, 'b> {
 }
 
 impl SourceContext<'_, '_> {
-    /// Ends the fetch with records. The task drops those before its positions.
+    /// Ends the fetch with these records. The task skips any that precede its current positions.
     pub fn deliver(&mut self, records: Records) {
         self.end = Some(FetchEnd::Deliver(records));
     }
@@ -170,8 +177,8 @@ impl SourceContext<'_, '_> {
         self.fails_pending = true;
     }
 
-    /// Returns whether the task has downloaded a file of the cluster's stores. If not, the fetch
-    /// ends, and the task repeats it after the download. It keeps one file per partition.
+    /// Returns whether the task has downloaded this file from the durable store. If not, the fetch
+    /// ends, and the task repeats it after the download. The task keeps one file per partition.
     pub fn load_stored_file(&mut self, partition: Partition, file: &FileRef) -> bool {
         let is_loaded = self.downloaded.get(&partition) == Some(&file.id);
         if !is_loaded {

@@ -1,4 +1,4 @@
-//! Input of the console of a broker or database: an operator's request, or injected damage.
+//! Administrative requests and injected faults for a broker or database, sent through its console.
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::time::Span;
@@ -6,10 +6,13 @@ use stormglass_sim::time::Span;
 /// A console request with a number that identifies it in observations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
 pub struct ConsoleMessage {
+    /// Identifies the request in the observations that it causes.
     pub number: u32,
+    /// What the broker or database must do.
     pub request: ConsoleRequest,
 }
 
+/// An administrative operation or an injected fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
 pub enum ConsoleRequest {
     /// Drops all but the newest records of each partition (Kafka's `DeleteRecords`). The new log
@@ -19,27 +22,34 @@ pub enum ConsoleRequest {
         /// Number of records to keep per partition.
         keep: u32,
     },
-    /// Simulates a damaged index: fetch replies start before the requested offset.
+    /// Simulates a corrupt index: fetch replies start before the requested offset.
     Rewind {
         /// Number of records by which replies start too early.
         records: u32,
         /// Duration of the fault. A restart of the broker also ends it.
         duration: Span,
     },
-    /// Has the connector of a database lose changes.
+    /// Makes a database's change data capture (CDC) connector lose changes.
     LoseChanges(CaptureFault),
     /// Ends the topic that another job reads: its readers get no later records.
     Seal,
 }
 
-/// A crash of a connector that captures changes, at a point where it loses changes.
+/// A crash of a change data capture (CDC) connector at a point where it loses changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum CaptureFault {
     /// The connector crashes without saved offsets, and takes another snapshot after `down`.
-    RepeatSnapshot { down: Span },
-    /// The connector saves its offsets after the delete of a key change, and crashes.
+    RepeatSnapshot {
+        /// Time for which the connector is down.
+        down: Span,
+    },
+    /// The connector saves its offsets between the delete and the insert of a primary key change,
+    /// and crashes.
     CutKeyChange,
-    /// The connector confirms changes to its slot for `age`, and then returns to a backup of its
-    /// offsets and its output.
-    RestoreOffsets { age: Span },
+    /// The connector confirms changes to its replication slot for `age`, and is then restored from
+    /// a backup of its offsets and its output.
+    RestoreOffsets {
+        /// Age of the backup when it is restored.
+        age: Span,
+    },
 }

@@ -1,4 +1,4 @@
-//! Messages between sources and the log broker.
+//! Fetch requests of source tasks, and the records that answer them.
 
 use alloc::vec::Vec;
 
@@ -10,7 +10,9 @@ use stormglass_sim::node::Lane;
 /// A source's request for records.
 #[derive(Clone, Debug, Encode)]
 pub struct Fetch {
+    /// The source task.
     pub task: TaskId,
+    /// Generation in which the task runs.
     pub generation: Generation,
     /// Start offset for each partition; empty for a shared queue.
     pub from: Vec<(Partition, u64)>,
@@ -23,8 +25,12 @@ pub struct Fetch {
 /// The broker's reply to a [`Fetch`]: ranges of the log.
 #[derive(Clone, Debug)]
 pub struct Records {
+    /// The source task that sent the fetch.
     pub task: TaskId,
+    /// Generation from the fetch.
     pub generation: Generation,
+    /// The log to which `ranges` refer. It is shared, and only the ranges count towards the message
+    /// size.
     pub log: InputLog,
     /// Partition, start offset and exclusive end offset of each range.
     pub ranges: Vec<(Partition, u64, u64)>,
@@ -35,6 +41,8 @@ pub struct Records {
 }
 
 impl Records {
+    /// Creates the reply to `fetch` with these `(partition, start, end)` ranges of `log`, and no
+    /// deleted records.
     pub fn reply(fetch: &Fetch, log: &InputLog, ranges: Vec<(Partition, u64, u64)>) -> Self {
         let Fetch { task, generation, lane, .. } = *fetch;
         Records { task, generation, log: log.clone(), ranges, trimmed: Vec::new(), lane }

@@ -1,5 +1,4 @@
-//! Messages between a file system's name node, the writers that append to its files, and the
-//! sources that read them.
+//! Messages of the HDFS-like file system, between its name node, file writers and sources.
 
 use alloc::vec::Vec;
 
@@ -13,11 +12,17 @@ use crate::model::files::FileRef;
 #[derive(Clone, Copy, Debug, Encode)]
 pub enum FileRequest {
     /// Opens the newest file of a folder for appending.
-    Open { folder: Partition },
+    Open {
+        /// The partition whose folder contains the file.
+        folder: Partition,
+    },
     /// Appends a block that is already written to the stores.
     Append {
+        /// The partition whose folder contains the file.
         folder: Partition,
+        /// The writer's lease on the file.
         lease: u32,
+        /// Location and offsets of the new block.
         block: FileBlock,
         /// Whether this block fills the file.
         closes: bool,
@@ -25,21 +30,31 @@ pub enum FileRequest {
     /// Renews the writer's leases.
     Renew,
     /// Renames a temporary file to its final name.
-    Complete { folder: Partition, lease: u32 },
+    Complete {
+        /// The partition whose folder contains the file.
+        folder: Partition,
+        /// The writer's lease on the file.
+        lease: u32,
+    },
 }
 
 /// The name node's reply to a writer.
 #[derive(Clone, Copy, Debug, Encode)]
 pub enum FileAnswer {
+    /// The file is open for appending.
     Opened {
+        /// The partition whose folder contains the file.
         folder: Partition,
+        /// Number of the granted lease, which later requests must carry.
         lease: u32,
         /// The offset of the next record.
         next: u64,
     },
     /// The block is durably part of the file.
     Appended {
+        /// The partition whose folder contains the file.
         folder: Partition,
+        /// The lease from the request.
         lease: u32,
         /// Offset of the block's first record.
         from: u64,
@@ -47,10 +62,15 @@ pub enum FileAnswer {
         to: u64,
     },
     /// Another writer holds the file's lease.
-    LeaseHeld { folder: Partition },
+    LeaseHeld {
+        /// The partition whose folder contains the file.
+        folder: Partition,
+    },
     /// The file is durably renamed to its final name.
     Completed {
+        /// The partition whose folder contains the file.
         folder: Partition,
+        /// The lease from the request.
         lease: u32,
         /// Exclusive end offset of the file.
         to: u64,

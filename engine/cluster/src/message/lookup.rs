@@ -13,8 +13,11 @@ use crate::model::files::{FileId, FileReadError};
 /// A task's request for the row of a key.
 #[derive(Debug, Encode)]
 pub struct Lookup {
+    /// The requesting task.
     pub task: TaskId,
+    /// Generation of the requesting task.
     pub generation: Generation,
+    /// The key to look up, with its key group.
     pub key: GroupedKey,
     /// Files that may contain the key, newest first, each with its checksum.
     pub files: Vec<(FileId, u64)>,
@@ -23,11 +26,15 @@ pub struct Lookup {
 /// A store's reply to a [`Lookup`].
 #[derive(Debug, Encode)]
 pub struct LookupResponse {
+    /// The requesting task.
     pub task: TaskId,
+    /// Generation of the requesting task.
     pub generation: Generation,
+    /// The key from the request.
     pub key: GroupedKey,
     /// First file in the request's list.
     pub first_file: FileId,
+    /// The row, or why there is none.
     pub result: LookupOutcome,
 }
 
@@ -36,9 +43,11 @@ pub struct LookupResponse {
 pub enum LookupOutcome {
     /// The encoded row.
     Row(Payload),
+    /// The newest file that contains the key marks its row as deleted.
     Deleted,
     /// None of the files contains the key.
     NotFound,
+    /// The store could not read this file, so the result is unknown.
     Unreadable(FileId, FileReadError),
 }
 

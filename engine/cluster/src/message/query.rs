@@ -14,6 +14,7 @@ pub struct Query {
     pub task: TaskId,
     /// Generation in which the task owns the key.
     pub generation: Generation,
+    /// Values of the key fields.
     pub key: Key,
 }
 

@@ -1,4 +1,4 @@
-//! The one message of all connectors: an envelope around a request or a reply of any type.
+//! The envelope that carries all connector messages, whatever the type of their body.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -12,21 +12,23 @@ use stormglass_sim::node::Lane;
 
 /// A request or a reply of a connector. Its fields are part of the run's digest.
 pub trait MessageBody: Encode + Any + fmt::Debug + Send + Sync {
-    /// Size on the wire in bytes, without headers.
+    /// Returns the simulated size on the wire in bytes, without headers. The default is 24.
     fn size(&self) -> u64 {
         24
     }
 }
 
-/// A datagram from a worker to a silent process, which sends it back.
+/// A liveness probe: a datagram from a worker to an unresponsive process, which echoes it.
 #[derive(Debug, Encode)]
 pub struct Ping;
 
 impl MessageBody for Ping {}
 
-/// The client that sends a request. The reply names it again, and so reaches the task's thread.
+/// Identifies the client that sent a request. The reply carries the same id, which routes it to the
+/// task's thread.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode)]
 pub struct ClientId {
+    /// The task that owns the client.
     pub task: TaskId,
     /// Generation of the task. A worker drops replies for any other generation.
     pub generation: Generation,
@@ -44,6 +46,7 @@ impl ClientId {
 
 /// A [`MessageBody`] with the client that it comes from or goes to.
 pub struct Envelope<B: ?Sized = dyn AnyBody> {
+    /// The sender of a request, or the receiver of a reply.
     pub client: ClientId,
     /// Thread of the receiving process.
     pub(super) lane: Lane,
@@ -75,10 +78,12 @@ impl<T: MessageBody> AnyBody for T {
 }
 
 impl Envelope {
+    /// Wraps `body` for delivery on the thread `lane` of the receiving process.
     pub fn new<T: MessageBody>(client: ClientId, lane: Lane, body: T) -> Arc<Self> {
         Arc::new(Envelope::<T> { client, lane, body_type: TypeId::of::<T>(), body })
     }
 
+    /// Returns the body, or `None` if it is not a `T`.
     pub fn body<T: MessageBody>(&self) -> Option<&T> {
         (self.body_type == TypeId::of::<T>()).then_some(&self.body as &dyn Any)?.downcast_ref()
     }
@@ -88,7 +93,7 @@ impl Envelope {
     }
 }
 
-/// Shows the body, after which explanations name the message.
+/// Prints the body first, because explanations name a message after the start of this text.
 impl fmt::Debug for Envelope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}, {:?}", &self.body, self.client)

@@ -1,4 +1,7 @@
 //! Messages between tasks and the topics that connect them, for `recovery = "changelog"`.
+//!
+//! Each task has an *inbox* topic with the batches that other tasks send it, and a *changelog*
+//! topic with the changes of its state.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,10 +18,13 @@ use crate::model::snapshot::Snapshot;
 /// A task's results for some inputs. All of them become durable and visible atomically.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct TaskTransaction {
+    /// The committing task.
     pub task: TaskId,
+    /// The task's component.
     pub component: ComponentId,
     /// Number of earlier transactions of the task, over all incarnations.
     pub number: u64,
+    /// The committing incarnation, by which the broker fences zombies.
     pub incarnation: TaskIncarnation,
     /// Input consumed so far.
     pub inbox_offset: InboxOffset,
@@ -44,8 +50,9 @@ pub struct TaskIncarnation {
 }
 
 impl TaskIncarnation {
-    /// Whether this incarnation may continue a log of `transactions` transactions, of which `last`
-    /// wrote the last one.
+    /// Whether this incarnation may append to a log of `transactions` transactions. It may if it
+    /// has no `node`, or if no other incarnation has committed since it began. The incarnation
+    /// `last` wrote the last one.
     pub fn can_continue(self, transactions: u64, last: TaskIncarnation) -> bool {
         self.node.is_none() || self == last || self.first_transaction == transactions
     }
@@ -54,13 +61,16 @@ impl TaskIncarnation {
 /// Batches and tuples that a task has consumed from its inbox, over all incarnations.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct InboxOffset {
+    /// Number of batches.
     pub batches: u64,
+    /// Total number of tuples in those batches.
     pub tuples: u64,
 }
 
 /// Position of the state that a task retains when it continues in a new generation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
 pub struct RetainedTaskState {
+    /// The incarnation that holds the state.
     pub incarnation: TaskIncarnation,
     /// Number of transactions that the state reflects.
     pub transactions: u64,
@@ -73,6 +83,7 @@ pub struct RetainedTaskState {
 pub enum ChangelogRequest {
     /// Commits the task's next transaction.
     Commit(Arc<TaskTransaction>),
+    /// Subscribes to the task's inbox and changelog. The broker replies with [`TopicRead`]s.
     Subscribe {
         /// State that the task retains from an earlier generation, if any.
         retained: Option<RetainedTaskState>,
@@ -143,6 +154,7 @@ impl MessageBody for ChangePacket {
 }
 
 impl TaskTransaction {
+    /// Returns the part of the changes that is sent ahead in `ChangePacket`s: all whole chunks.
     fn bytes_in_packets(&self) -> u64 {
         self.changed_bytes - self.changed_bytes % STATE_CHUNK_SIZE
     }

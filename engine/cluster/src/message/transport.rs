@@ -1,4 +1,7 @@
 //! Transport properties of messages: wire size, receiving thread, and digest.
+//!
+//! A *lane* is a thread of the receiving process. Lane 0 is the main thread. The numbers in the
+//! sizes are estimates in bytes.
 
 use stormglass_api::codec::{Encode, Sink};
 use stormglass_api::ids::{Addressee, Generation, Partition, TaskId};
@@ -152,8 +155,8 @@ impl node::Message for Message {
 
     fn truncate(&self, by: u64) -> Option<Self> {
         let Message::Frame { lane, bytes } = self else { return None };
-        let left = bytes.bytes().len() as u64 - 1 - by % bytes.bytes().len() as u64;
-        Some(Message::Frame { lane: *lane, bytes: bytes.slice(0..left as usize) })
+        let remaining = bytes.bytes().len() as u64 - 1 - by % bytes.bytes().len() as u64;
+        Some(Message::Frame { lane: *lane, bytes: bytes.slice(0..remaining as usize) })
     }
 }
 

@@ -3,6 +3,8 @@
 //! While it reads a batch, a source fetches beyond the batch's end. Each checkpoint stores how far
 //! it has fetched, and that is the end of the following batch in every attempt. Records beyond the
 //! end are fetched again when their batch begins.
+//!
+//! A position is a `Root`: a partition and an offset in it.
 
 use alloc::vec::Vec;
 
@@ -44,11 +46,11 @@ impl BatchEnds {
         &self.fetched
     }
 
-    /// Records that partition `at` was fetched up to offset `to`. Returns `to`, capped at the end
-    /// of the batch.
-    pub fn advance_fetched(&mut self, at: usize, to: u64) -> u64 {
-        self.fetched[at] = Root::new(self.fetched[at].partition(), to);
-        to.min(self.current_end[at].offset())
+    /// Records that the partition at `index` was fetched up to offset `to`. Returns `to`, capped at
+    /// the end of the batch.
+    pub fn advance_fetched(&mut self, index: usize, to: u64) -> u64 {
+        self.fetched[index] = Root::new(self.fetched[index].partition(), to);
+        to.min(self.current_end[index].offset())
     }
 
     /// Whether `positions` have reached the end of the batch.
@@ -62,10 +64,13 @@ impl BatchEnds {
         self.last_checkpoint = Some(checkpoint);
     }
 
+    /// Returns the checkpoint of the latest snapshot, or `None` if there was none since the task
+    /// started.
     pub fn last_checkpoint(&self) -> Option<CheckpointId> {
         self.last_checkpoint
     }
 
+    /// Returns the end positions of the next batch, which a snapshot must store.
     pub fn next_end(&self) -> &[Root] {
         &self.next_end
     }

@@ -23,6 +23,7 @@ pub struct OpenSums {
 }
 
 impl OpenSums {
+    /// Adds one record's value to the sum of the key with this fingerprint.
     pub fn add(&mut self, key: u64, value: i64) {
         add(&mut self.unwritten, key, Sum { value, records: 1 });
     }

@@ -1,8 +1,8 @@
 //! External state that outlives the job's tasks: a table that is updated batch by batch.
 //!
-//! Follows Trident's `TransactionalMap`, `OpaqueMap` and `NonTransactionalMap`, with one
-//! difference: [`BatchTable::roll_back`] undoes all writes of a failed attempt. Trident undoes only
-//! the rows that the next attempt also writes, so a record that moves to a later batch counts
+//! Follows `TransactionalMap`, `OpaqueMap` and `NonTransactionalMap` of Trident in Storm 2.8, with
+//! one difference: [`BatchTable::roll_back`] undoes all writes of a failed attempt. Trident undoes
+//! only the rows that the next attempt also writes, so a record that moves to a later batch counts
 //! twice.
 
 use alloc::collections::BTreeMap;
@@ -24,10 +24,12 @@ pub enum TableKind {
     Plain,
 }
 
+/// A row of a [`BatchTable`], with the metadata that makes replays safe.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BatchRow<V> {
     /// Batch that last wrote the row.
     pub txid: Txid,
+    /// The current value.
     pub value: V,
     /// Value before batch `txid`, if the table is opaque and the row existed.
     pub previous: Option<V>,
@@ -50,10 +52,12 @@ pub struct BatchTable<K, V> {
 }
 
 impl<K: Ord, V: Clone> BatchTable<K, V> {
+    /// Creates an empty table.
     pub const fn new(kind: TableKind) -> Self {
         BatchTable { kind, rows: BTreeMap::new(), batch: Txid(0), attempt: 0 }
     }
 
+    /// Returns how the table treats replayed batches.
     pub const fn kind(&self) -> TableKind {
         self.kind
     }
@@ -63,6 +67,7 @@ impl<K: Ord, V: Clone> BatchTable<K, V> {
         self.rows.iter()
     }
 
+    /// Returns the row of a key, if it has one.
     pub fn row(&self, key: &K) -> Option<&BatchRow<V>> {
         self.rows.get(key)
     }
@@ -74,6 +79,7 @@ impl<K: Ord, V: Clone> BatchTable<K, V> {
             return;
         }
         self.rows.retain(|_, row| {
+            // Remove the rows that the batch created, and restore those that it changed.
             let Some(previous) = &row.previous else { return row.txid != batch };
             if row.txid == batch {
                 row.value = previous.clone();

@@ -1,4 +1,4 @@
-//! Trident's kinds of spouts.
+//! Trident's spout types, which differ in the records that a replayed batch contains.
 
 use stormglass_api::ids::Txid;
 use stormglass_sim::units::Names;

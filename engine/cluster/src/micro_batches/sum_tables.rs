@@ -30,12 +30,14 @@ impl SumTables {
         table.begin(update.batch);
         for (key, sum) in &update.sums {
             keys.insert(*key);
-            // Keep a row of a later batch: the job has lost the checkpoint between the two.
+            // The update fails if a later batch wrote the row, which means that the job has lost
+            // the checkpoint between the two batches. The row then stays as it is.
             let _ = table.update(*key, |old| old.copied().unwrap_or_default().plus(*sum));
         }
         keys
     }
 
+    /// Returns a task's row for the key with this fingerprint, if it has one.
     pub fn row(&self, task: TaskId, key: u64) -> Option<&BatchRow<Sum>> {
         self.0.get(&task)?.row(&key)
     }
@@ -58,7 +60,7 @@ impl SumTables {
         self.0.iter().map(report_task).sum()
     }
 
-    /// Returns the fewest batches that produce the same rows.
+    /// Returns the fewest updates that rebuild these tables, for a snapshot.
     pub fn updates(&self) -> Vec<BatchUpdate> {
         let mut updates = Vec::new();
         for (task, table) in self.0.iter() {

@@ -29,6 +29,7 @@ impl Default for Changelog {
 }
 
 impl Changelog {
+    /// Creates a changelog whose base is the full snapshot `state`.
     pub fn new(state: Snapshot, key_weight: Option<u64>) -> Self {
         let base_bytes = state.encoded_size();
         Changelog { snapshots: alloc::vec![state], base_bytes, increment_bytes: 0, key_weight }

@@ -13,6 +13,7 @@ use stormglass_sim::units::Names;
 
 use crate::model::files::{FileId, SnapshotHandle};
 
+/// Whether a snapshot of the job is a periodic checkpoint or a savepoint, and which kind.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Encode, Decode, Names, IsFact,
 )]
@@ -23,7 +24,7 @@ pub enum CheckpointKind {
     #[default]
     #[text = ""]
     Checkpoint,
-    /// Requested by an operator: full, aligned, and with its own files, which the engine never
+    /// Requested by a user: full, aligned, and with its own files, which the engine never
     /// deletes. Sinks are not notified of its completion, so it makes no output visible by itself.
     Savepoint,
     /// A savepoint after which the job ends: sources stop at its barrier, and sinks commit when it
@@ -42,12 +43,13 @@ impl CheckpointKind {
     pub const fn is_savepoint(self) -> bool {
         !matches!(self, CheckpointKind::Checkpoint)
     }
+    /// Whether the job ends when this savepoint is complete.
     #[must_use]
     pub const fn stops_job(self) -> bool {
         matches!(self, CheckpointKind::StopWithSavepoint)
     }
-    /// Whether tasks are notified of its completion. As in Flink, that holds for all but plain
-    /// savepoints.
+    /// Whether tasks are notified of its completion. As in Flink, they are not notified of a
+    /// savepoint unless it stops the job.
     #[must_use]
     pub const fn notifies_tasks(self) -> bool {
         matches!(self, CheckpointKind::Checkpoint | CheckpointKind::StopWithSavepoint)
@@ -65,8 +67,11 @@ pub enum BarrierAlignment {
     /// The barrier stays behind earlier data, without a timeout.
     #[default]
     Aligned,
-    /// The barrier stays behind earlier data until the alignment timeout. Holds the checkpoint's
-    /// age, without time on links. Each process adds its own part, so clocks are never compared.
+    /// The barrier stays behind earlier data until its age reaches the alignment timeout.
+    ///
+    /// The value is that age: the time that the barrier has waited so far, excluding network
+    /// transit. Each process adds the wait that it measures itself, so the clocks of different
+    /// machines are never compared.
     Timed(Span),
     /// The barrier overtakes data, which becomes part of the checkpoint.
     Unaligned,
@@ -89,7 +94,9 @@ impl BarrierAlignment {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[hot]
 pub struct Barrier {
+    /// The checkpoint that the barrier belongs to.
     pub checkpoint: CheckpointId,
+    /// Whether it is a checkpoint or a savepoint.
     pub kind: CheckpointKind,
     /// Checkpoint whose files tasks may reuse: the latest completed one that was not a savepoint
     /// when this one was triggered.
@@ -107,7 +114,7 @@ impl fmt::Debug for Barrier {
         self.base.map_or(Ok(()), |base| write!(f, " on {base}"))?;
         match self.alignment {
             BarrierAlignment::Aligned => Ok(()),
-            BarrierAlignment::Timed(span) => write!(f, " lasting {span}"),
+            BarrierAlignment::Timed(age) => write!(f, " age {age}"),
             BarrierAlignment::Unaligned => write!(f, " overtaking"),
         }
     }
@@ -116,12 +123,12 @@ impl fmt::Debug for Barrier {
 /// Handling of barriers on a task's input channels: Flink's checkpointing mode and alignment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BarrierMode {
-    /// At-least-once: no channel is blocked, and the snapshot is taken when all channels have
-    /// delivered the barrier. Tuples behind the barrier on faster channels are in the snapshot, and
-    /// are also replayed after a restore.
+    /// At-least-once, as in Flink 1.20's `CheckpointBarrierTracker`: no channel is blocked, and the
+    /// snapshot is taken when all channels have delivered the barrier. Tuples behind the barrier on
+    /// faster channels are in the snapshot, and are also replayed after a restore.
     Tracked,
-    /// Exactly-once: a channel is blocked after its barrier until all channels have delivered
-    /// theirs.
+    /// Exactly-once, as in Flink 1.20's `SingleCheckpointBarrierHandler`: a channel is blocked
+    /// after its barrier until all channels have delivered theirs.
     Aligned,
     /// Exactly-once: a barrier that has been in flight for `timeout` overtakes data, which becomes
     /// part of the checkpoint. With 0 it overtakes from the start.
@@ -139,15 +146,21 @@ impl BarrierMode {
     }
 }
 
+/// Metadata of a checkpoint that every task has acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CompletedCheckpoint {
+    /// Id of the checkpoint.
     pub checkpoint: CheckpointId,
+    /// Whether it is a checkpoint or a savepoint.
     pub kind: CheckpointKind,
+    /// Generation (numbered assignment of tasks to workers) that took the checkpoint.
     pub generation: Generation,
+    /// Execution attempt of the tasks that took it.
     pub attempt: Attempt,
     /// Snapshot of each task, starting at task 1.
     pub parts: Vec<Arc<SnapshotHandle>>,
-    /// Running time of the generation that was not yet recorded in the metadata.
+    /// How long the generation has run since its running time was last reported, normally with the
+    /// previous checkpoint. The coordinator sums these to estimate the failure rate.
     pub running_time: Span,
 }
 
@@ -175,7 +188,7 @@ pub struct InitialSavepoint {
     pub component_ranges: Vec<Range<u16>>,
     /// Whether saved states that a bolt does not declare are dropped. Otherwise its restore fails.
     pub drops_unclaimed: bool,
-    /// Time in which all tasks fetch their shares.
+    /// Time that the tasks need to download their state from the savepoint.
     pub download_time: Span,
 }
 

@@ -1,4 +1,4 @@
-//! Commands that change the coordinators' metadata.
+//! Commands of the coordinators' replicated state machine, which change the job's metadata.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -21,7 +21,7 @@ pub struct PlacementGoal {
     pub version: u32,
     /// Number of workers to use; `None` for all but the spares.
     pub workers: Option<u16>,
-    /// Number of executors by component. Other components keep those of their start.
+    /// Number of executors by component. Unlisted components keep their initial number.
     pub executors: SortedMap<ComponentId, u16>,
 }
 
@@ -30,6 +30,7 @@ pub struct PlacementGoal {
 pub enum Command {
     /// Starts a generation. Refused unless it directly follows the current one.
     Grant {
+        /// The new generation.
         generation: Generation,
         /// Version of the goal that the assignment was made for.
         goal_version: u32,
@@ -52,20 +53,32 @@ pub enum Command {
     Complete(CompletedCheckpoint),
     /// Ends the job with a savepoint. Refused unless the savepoint is the latest and the generation
     /// is current.
-    Stop { generation: Generation, checkpoint: CheckpointId },
+    Stop {
+        /// The generation that took the savepoint.
+        generation: Generation,
+        /// The savepoint.
+        checkpoint: CheckpointId,
+    },
     /// Moves the checkpoint spout to a new state. Refused unless the generation is current and the
     /// transition is valid.
     Step {
         /// The generation whose tasks did the step.
         generation: Generation,
+        /// The checkpoint spout's new state.
         to: TxState,
         /// Snapshots of all tasks, if they have just prepared their state.
         parts: Vec<Arc<SnapshotHandle>>,
     },
     /// Adds a supervisor, so that its workers may be used.
-    Join { supervisor: NodeId },
+    Join {
+        /// Address of the supervisor.
+        supervisor: NodeId,
+    },
     /// Removes a supervisor, so that its workers are no longer used.
-    Leave { supervisor: NodeId },
+    Leave {
+        /// Address of the supervisor.
+        supervisor: NodeId,
+    },
     /// Redistributes the topology (Storm's `rebalance`).
     Rebalance {
         /// Number of workers to use; `None` keeps the current setting.
@@ -75,17 +88,28 @@ pub enum Command {
     },
     /// Records the stores that now hold a file. Refused if no retained checkpoint or savepoint
     /// needs the file.
-    SetReplicas { id: FileId, stores: Replicas },
+    SetReplicas {
+        /// The file whose replicas have changed.
+        id: FileId,
+        /// The complete new set of stores.
+        stores: Replicas,
+    },
     /// Marks a checkpoint unreadable, so that the previous one is restored from now on. Refused
     /// unless the checkpoint is the latest and the reporting generation is current. The only
     /// remaining checkpoint is not dropped: see `Metadata::is_state_lost`.
     MarkUnreadable {
+        /// The checkpoint that could not be restored.
         checkpoint: CheckpointId,
         /// Generation that could not restore the checkpoint.
         generation: Generation,
     },
     /// A client's operation on a register.
-    Update { key: u16, call: RegisterOp },
+    Update {
+        /// Number of the register.
+        key: u16,
+        /// The operation to apply.
+        call: RegisterOp,
+    },
     /// Records the failure of the current generation. Refused if the generation is not current or
     /// has already failed, or if the job has ended.
     Fail {
@@ -102,19 +126,21 @@ pub enum Command {
     },
     /// Ends the topology for good, without a savepoint.
     Kill,
-    /// Changes the leadership of a partition of the brokers, if it is still `expected`. The answer
-    /// is the leadership afterwards (Kafka's `AlterPartition`).
+    /// Compare-and-set of a broker partition's leader and in-sync replicas (Kafka's
+    /// `AlterPartition`). The answer is the resulting value.
     AlterPartition {
+        /// The partition to change.
         partition: Partition,
         /// `None` for a partition that has never had a leader.
         expected: Option<LeaderAndIsr>,
+        /// The value to store if the current one equals `expected`.
         new: LeaderAndIsr,
     },
     /// Like [`Command::Kill`], but the retained checkpoints are kept like savepoints.
     Cancel,
 }
 
-/// Leadership of a partition of the brokers.
+/// The leader and the in-sync replicas (ISR) of a broker partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct LeaderAndIsr {
     /// Leader epoch, which increases with each election.
@@ -131,10 +157,12 @@ impl LeaderAndIsr {
         u64::decode(&self.encode()).expect("the fields have eight bytes")
     }
 
+    /// Decodes the result of [`LeaderAndIsr::to_answer`].
     pub fn from_answer(answer: u64) -> Self {
         LeaderAndIsr::decode(&answer.encode()).expect("the fields have eight bytes")
     }
 
+    /// Whether the broker with this index is an in-sync replica.
     pub const fn is_in_sync(self, broker: usize) -> bool {
         self.in_sync >> broker & 1 == 1
     }
@@ -152,15 +180,18 @@ pub struct GenerationEnd {
 /// A command with the client and sequence number that make it idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Request {
+    /// The process that sent the request.
     pub client: NodeId,
     /// Increases with each request of the client, also across restarts.
     pub sequence: u64,
+    /// The change to apply.
     pub command: Command,
 }
 
 /// Replicated state of the checkpoint spout.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct TransactionProgress {
+    /// The current transaction and its phase.
     pub state: TxState,
     /// Checkpoint id under which the latest transaction is or was prepared.
     pub version: CheckpointId,
@@ -176,8 +207,10 @@ impl Default for TransactionProgress {
 /// was refused.
 pub type Answer = Option<u64>;
 
+/// Identifies a client's request, so that a retry is not applied twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ClientRequestId {
+    /// The process that sent the request.
     pub client: NodeId,
     /// Sequence number of the request. The high half holds the client's incarnation.
     pub sequence: u64,

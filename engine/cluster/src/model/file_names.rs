@@ -38,6 +38,7 @@ impl InlinePath {
         path
     }
 
+    /// Returns the path, relative to the root of the disk.
     pub fn as_str(&self) -> &str {
         str::from_utf8(&self.bytes[self.start..]).expect("it consists of texts and digits")
     }
@@ -52,15 +53,17 @@ impl InlinePath {
         self.prepend(folder, checkpoint, 10);
     }
 
+    /// Prepends `text` followed by `number`, padded to `min_digits`. The padding needs no writes,
+    /// because the buffer starts out filled with zeros.
     #[inline(always)]
     fn prepend(&mut self, text: &str, mut number: u32, min_digits: usize) {
-        let mut at = self.start;
+        let mut digits_start = self.start;
         while number > 0 {
-            at -= 1;
-            self.bytes[at] = b'0' + (number % 10) as u8;
+            digits_start -= 1;
+            self.bytes[digits_start] = b'0' + (number % 10) as u8;
             number /= 10;
         }
-        self.start = at.min(self.start - min_digits) - text.len();
+        self.start = digits_start.min(self.start - min_digits) - text.len();
         self.bytes[self.start..][..text.len()].copy_from_slice(text.as_bytes());
     }
 }

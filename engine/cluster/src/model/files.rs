@@ -19,15 +19,20 @@ pub enum FileId {
     Input {
         /// Lease under which a writer appended the block; 0 for a file that predates the run.
         lease: u32,
+        /// The input partition whose records the file holds.
         partition: Partition,
         /// Index among the files or blocks of the partition.
         number: u32,
     },
     /// Part of a task's snapshot.
     Snapshot {
+        /// The checkpoint for which the file was written.
         checkpoint: CheckpointId,
+        /// Generation of the writing task.
         generation: Generation,
+        /// Execution attempt of the writing task.
         attempt: Attempt,
+        /// The task that wrote the file.
         task: TaskId,
         /// Index among the files that the task wrote for the checkpoint, from 0.
         number: u32,
@@ -37,9 +42,11 @@ pub enum FileId {
 /// A file in the durable store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct FileRef {
+    /// Id of the file, which determines its path.
     pub id: FileId,
     /// Logical size in bytes.
     pub bytes: u64,
+    /// Checksum of the contents, by which readers detect corruption.
     pub checksum: u64,
     /// Stores that hold the file.
     pub replicas: Replicas,
@@ -53,6 +60,7 @@ pub struct Replicas(pub u64);
 /// One task's snapshot in a checkpoint: all that is needed to restore the task.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct SnapshotHandle {
+    /// The task that took the snapshot.
     pub task: TaskId,
     /// Logical size of the task's whole state in bytes, including reused files.
     pub state_size: u64,
@@ -112,8 +120,8 @@ impl FileId {
         }
     }
 
-    /// Returns the id's form in bytes, digests and file names. Checkpoints are numbered from 1, so
-    /// the first number also tells the variant.
+    /// Returns the five numbers that represent the id in encodings, digests and file names. The
+    /// first is the checkpoint, or 0 for an input file.
     #[inline(always)]
     pub const fn numbers(self) -> (u32, u32, u32, u16, u32) {
         match self {
@@ -161,24 +169,30 @@ impl fmt::Display for FileId {
 }
 
 impl Replicas {
+    /// Returns the set with only this store. Store indexes must be below 64.
     pub const fn one(store: u16) -> Self {
         Replicas(1 << store)
     }
+    /// Returns the set with `store` added.
     #[must_use]
     pub const fn with(self, store: u16) -> Self {
         Replicas(self.0 | 1 << store)
     }
+    /// Returns the stores that are in either set.
     #[must_use]
     pub const fn union(self, others: Replicas) -> Self {
         Replicas(self.0 | others.0)
     }
+    /// Returns the set with `store` removed.
     #[must_use]
     pub const fn without(self, store: u16) -> Self {
         Replicas(self.0 & !(1 << store))
     }
+    /// Returns the number of stores in the set.
     pub const fn count(self) -> u32 {
         self.0.count_ones()
     }
+    /// Whether `store` is in the set.
     pub const fn contains(self, store: u16) -> bool {
         self.0 >> store & 1 == 1
     }

@@ -68,6 +68,8 @@ pub(crate) fn repair_frame(bytes: &[u8], start: usize) -> Option<Vec<u8>> {
     let mut frame = bytes.get(start..)?.to_vec();
     let ((magic, len), (offset, _)) = <((u32, u32), (u64, u64))>::take(&mut Reader(&frame))?;
     let size = HEADER_SIZE.saturating_add(len as usize);
+    // If the header is implausible, the flipped bit must be in it. Otherwise it can be anywhere in
+    // the frame.
     let header_fits = magic == MAGIC && offset == start as u64 && size <= frame.len();
     let suspect_bytes = if header_fits { size } else { HEADER_SIZE };
     for bit in 0..8 * suspect_bytes {

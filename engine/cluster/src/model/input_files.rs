@@ -1,4 +1,4 @@
-//! Input that lies in finished files.
+//! Input topics that are stored as static files in the durable store.
 //!
 //! A file holds consecutive records of a partition, one per line. It becomes readable when its last
 //! record has arrived, and never changes.
@@ -17,6 +17,7 @@ use crate::model::files::{FileId, FileRef, Replicas};
 /// Number of records in a file; the last one of a partition can have fewer.
 pub const RECORDS_PER_FILE: u64 = 1_000;
 
+/// The input files of all partitions, with their contents. Cloning shares them.
 #[derive(Clone, Debug, Default)]
 pub struct InputFiles {
     /// Files of each partition, in offset order.
@@ -45,6 +46,8 @@ impl InputFiles {
                     lines.push('\n');
                 }
                 let data = Payload::new(lines.into_bytes());
+                // Place the replicas on consecutive stores, starting one store further for each
+                // file and partition.
                 let first_store = partition as u32 + number;
                 let holders =
                     (0..replication).map(|n| (first_store + u32::from(n)) % u32::from(stores));

@@ -1,4 +1,4 @@
-//! The permit to commit: a capability that only a completed checkpoint creates.
+//! The commit permit: proof that a checkpoint has completed, which sinks need in order to commit.
 
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::{Attempt, CheckpointId, Generation};
@@ -18,9 +18,11 @@ impl CommitPermit {
     pub const fn mint(checkpoint: CheckpointId, generation: Generation, attempt: Attempt) -> Self {
         CommitPermit { checkpoint, generation, attempt }
     }
+    /// Returns the completed checkpoint. Transactions up to it may be committed.
     pub const fn checkpoint(self) -> CheckpointId {
         self.checkpoint
     }
+    /// Returns the generation that took the checkpoint.
     pub const fn generation(self) -> Generation {
         self.generation
     }

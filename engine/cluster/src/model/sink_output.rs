@@ -1,4 +1,4 @@
-//! The output of sinks, as messages carry it and the receiver stores it.
+//! The output of sinks, as messages carry it and the sink system stores it.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -19,6 +19,7 @@ pub struct SinkOutput {
 }
 
 impl SinkOutput {
+    /// Creates the identity from a tuple's header and the fingerprint of its values.
     pub fn new(&(head, fingerprint): &(Head, u64)) -> Self {
         SinkOutput { root: head.root, child: head.child, fingerprint }
     }
@@ -39,9 +40,12 @@ pub struct TransactionRecords {
 /// A record of a topic that another job reads.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct TextRecord {
+    /// Partition of the topic, from 0.
     pub partition: u32,
     /// Key for compaction.
     pub key: Option<String>,
+    /// The record's value, formatted as text.
     pub text: String,
+    /// Whether compaction treats the record as a deletion of its key.
     pub is_tombstone: bool,
 }

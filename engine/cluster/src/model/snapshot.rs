@@ -4,6 +4,9 @@
 //! state payloads through the fingerprints computed when they were encoded. A file with a wrong
 //! checksum or structure is rejected. In the size of a file, state counts with its logical size and
 //! everything else with its encoded size.
+//!
+//! The *logical size* is the size that the simulation charges for. It differs from the encoded size
+//! if the job declares sizes for its state.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -1,4 +1,5 @@
-//! Transactions of the checkpoint spout and their phases, as in Storm's `CheckPointState`.
+//! The two-phase commit of Storm's stateful bolts: the checkpoint spout's states and transitions,
+//! as in Storm 2.8's `CheckPointState`.
 //!
 //! | state | normal | recovering | after all acks, normal | recovering |
 //! |---|---|---|---|---|
@@ -29,7 +30,9 @@ pub enum TransactionPhase {
 /// State of the checkpoint spout.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct TxState {
+    /// The latest transaction.
     pub txid: Txid,
+    /// How far that transaction has progressed.
     pub phase: TransactionPhase,
 }
 
@@ -38,6 +41,7 @@ pub struct TxState {
 pub enum CheckpointAction {
     /// Make the changes since the last transaction durable.
     Prepare,
+    /// Commit the prepared state, and ack the tuples that it covers.
     Commit,
     /// Discard the prepared state and all later changes.
     Rollback,
@@ -46,6 +50,7 @@ pub enum CheckpointAction {
 }
 
 impl TxState {
+    /// The state before the first transaction.
     pub const INITIAL: TxState = TxState { txid: Txid(0), phase: TransactionPhase::Committed };
 
     /// Returns the step to emit in this state. In the committed phase, only a recovery emits a
@@ -59,6 +64,8 @@ impl TxState {
         }
     }
 
+    /// Returns the next state if nothing fails. After a commit, the next transaction starts
+    /// preparing.
     pub const fn next(self) -> TxState {
         let (txid, phase) = match self.phase {
             TransactionPhase::Preparing => (self.txid, TransactionPhase::Committing),

@@ -1,4 +1,4 @@
-//! Sums of aggregating sinks.
+//! Per-key sums that aggregating sinks write for each micro-batch.
 
 use alloc::vec::Vec;
 
@@ -10,11 +10,14 @@ use crate::micro_batches::batch_table::TableKind;
 /// A sum or an increment, with its number of records.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct Sum {
+    /// Sum of the records' values; wraps on overflow.
     pub value: i64,
+    /// Number of records that were added.
     pub records: u64,
 }
 
 impl Sum {
+    /// Adds the values and the record counts, wrapping on overflow.
     #[must_use]
     pub const fn plus(self, other: Sum) -> Sum {
         Sum {
@@ -36,6 +39,7 @@ impl Sum {
 /// Increments that one micro-batch makes to the rows of a sink task.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct BatchUpdate {
+    /// The sink task whose rows are updated.
     pub task: TaskId,
     /// Transaction id of the batch.
     pub batch: Txid,

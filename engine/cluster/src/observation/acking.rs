@@ -1,4 +1,4 @@
-//! Observations of recovery by acking and stateful bolts, or by changelogs, which replace barriers.
+//! Observations of recovery without barriers: acking, stateful bolts and changelogs.
 
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId, Txid};
@@ -131,16 +131,16 @@ pub enum AckingEvent {
         #[hex]
         row: u64,
     },
-    /// With changelogs: the state with which a bolt ends a transaction, or begins.
+    /// With changelogs, a bolt reports its state when it commits a transaction or is restored.
     #[text = "{task} {is_restored:restored|logged} its state after {transactions:transaction}"]
     StateHeld {
         /// The task.
         task: TaskId,
         /// Number of transactions, over all incarnations.
         transactions: u64,
-        /// Whether the task begins with it.
+        /// Whether the state was restored rather than committed.
         is_restored: bool,
-        /// Fingerprint of the state. It leaves keyed state of more than 100 keys aside.
+        /// Fingerprint of the state. Keyed state is excluded if it has more than 100 keys.
         #[hex]
         print: u64,
     },

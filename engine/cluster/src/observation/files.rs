@@ -1,4 +1,5 @@
-//! Events about the files of checkpoints.
+//! Observations of checkpoint and input files in the durable store: corruption, cleanup and
+//! throttling.
 
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::{CheckpointId, Generation, Partition, TaskId};
@@ -29,7 +30,7 @@ pub enum FileEvent {
         files: u32,
     },
     /// An object store refuses a request because its rate limit is exceeded.
-    #[text = "refused a request of {task} in {generation}: too many a second"]
+    #[text = "refused a request of {task} in {generation}: rate limit exceeded"]
     SlowedDown {
         /// The requesting task.
         task: TaskId,

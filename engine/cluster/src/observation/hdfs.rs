@@ -1,4 +1,6 @@
-//! Observations of files that grow.
+//! Observations of the HDFS-like name node: leases, appended blocks and completed files.
+//!
+//! Each input partition has its own folder of files, so a `folder` is identified by a partition.
 
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::{Partition, TaskId};

@@ -1,4 +1,4 @@
-//! Observations of the input log: retention, injected damage, replication, and consumer groups.
+//! Observations of the input log: retention, injected corruption, replication, and consumer groups.
 
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::{Generation, Partition, Root, TaskId};
@@ -68,7 +68,7 @@ pub enum InputEvent {
         /// The high watermark: number of committed records.
         end: u64,
     },
-    /// The connector of a database has lost changes, as a fault has asked for. It publishes no
+    /// A database's CDC connector has lost changes because of an injected fault. It publishes no
     /// more events.
     #[text = "lost changes of the database"]
     ChangesLost {
@@ -122,5 +122,12 @@ pub enum InputEvent {
     },
     /// A source without a checkpoint starts at an offset that it has committed automatically.
     #[text = "{task} of {generation} resumes at the auto-committed {next}"]
-    Resumed { task: TaskId, generation: Generation, next: Root },
+    Resumed {
+        /// The source task.
+        task: TaskId,
+        /// Generation in which the task runs.
+        generation: Generation,
+        /// The record that is read next.
+        next: Root,
+    },
 }

@@ -1,4 +1,4 @@
-//! Observations of queues.
+//! Observations of message queue brokers: deliveries, acknowledgements, requeues and dead letters.
 
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::{Child, ComponentId, Generation, Root, TaskId};
@@ -10,7 +10,7 @@ use stormglass_sim::units::Names;
 pub enum QueueBrokerEvent {
     /// A source task receives a record.
     #[name = "queue-delivered"]
-    #[text = "{task} of {generation} receives {root}, which came back {returns:time}"]
+    #[text = "{task} of {generation} receives {root}, requeued {returns:time}"]
     Delivered {
         /// The source task.
         task: TaskId,
@@ -32,7 +32,7 @@ pub enum QueueBrokerEvent {
     },
     /// The acknowledgement of a record is durable: it will not be delivered again.
     #[name = "queue-acknowledged"]
-    #[text = "{root} is done in the queue of {component}"]
+    #[text = "{root} is durably acknowledged in the queue of {component}"]
     Acknowledged {
         /// The component that reads the queue.
         component: ComponentId,
@@ -74,7 +74,7 @@ pub enum QueueBrokerEvent {
     },
     /// A broker that sinks publish to has started, and reported all messages that it has.
     #[name = "messages-recovered"]
-    #[text = "has {messages:message} of sinks"]
+    #[text = "recovered {messages:message} from sinks"]
     Recovered {
         /// Number of messages.
         messages: u64,
@@ -110,6 +110,6 @@ pub enum DeathReason {
     #[text = "the queue is full"]
     MaxLength,
     /// The message was requeued more often than the delivery limit allows.
-    #[text = "it came back too often"]
+    #[text = "delivery limit exceeded"]
     DeliveryLimit,
 }

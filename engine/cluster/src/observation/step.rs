@@ -1,4 +1,8 @@
-//! Steps of tasks with their values and state. Only a traced run reports them, as details.
+//! Step-by-step trace of what tasks execute, with tuple values and state. Only traced runs report
+//! these steps, and record lineage is built from them.
+//!
+//! A `Root` identifies a source record, and a `Child` one of the tuples derived from it. A *cell*
+//! stores one declared state of a component.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -20,35 +24,49 @@ const MAX_SNAPSHOT_KEYS: usize = 1_024;
 /// A key, and a value for each keyed cell.
 pub type KeyAndState = (Vec<Value>, Vec<Value>);
 
+/// The event that a task handles in a [`TaskStep`].
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum StepKind {
+    /// A spout reads a record.
     Read,
     /// A bolt or a sink executes a tuple.
     Tuple {
+        /// The task that emitted the tuple.
         from: TaskId,
+        /// The emitter's stream on which the tuple arrived.
         stream: StreamId,
+        /// The tuple's values.
         values: Vec<Value>,
     },
+    /// A timer fires.
     Timer {
+        /// The clock on which the timer was set.
         domain: TimeDomain,
+        /// The timer's time in milliseconds.
         at: i64,
     },
-    /// The watermark of a bolt advances. `mark` is that of `from`, or whether it is active.
+    /// The watermark of a bolt advances.
     Advance {
+        /// The upstream task whose message advanced the watermark.
         from: TaskId,
+        /// That message: a watermark as an integer, or a Boolean for active (true) or idle (false).
         mark: Value,
     },
-    /// A task sends its watermark downstream, or whether it is active.
+    /// A task sends a watermark downstream, or a Boolean for active (true) or idle (false).
     Mark(Value),
-    /// A bolt saves or restores its state. `rows` are sorted, and `None` if they are many.
+    /// A bolt saves or restores its state.
     Snapshot {
+        /// The checkpoint that is saved or restored.
         checkpoint: CheckpointId,
+        /// Which rows are listed.
         scope: SnapshotScope,
+        /// The keyed rows in key order; `None` if there are more than 1,024 or they are
+        /// unavailable.
         rows: Option<Vec<KeyAndState>>,
     },
 }
 
-/// The rows that the step of a snapshot lists.
+/// Selects the rows that a snapshot step lists.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum SnapshotScope {
     /// All rows, as they are saved.
@@ -59,20 +77,28 @@ pub enum SnapshotScope {
     Restored,
 }
 
+/// One traced step of a task: its input, the state before and after, and its effects.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct TaskStep {
+    /// The task that took the step.
     pub task: TaskId,
+    /// Generation in which the task runs.
     pub generation: Generation,
     /// Id of the tuple or watermark that the task executes; meaningless for a snapshot.
     pub input: (Root, Child),
+    /// The event that the task handled.
     pub kind: StepKind,
+    /// The task's watermark in milliseconds.
     pub watermark: i64,
+    /// The current key; `None` if the step has no key.
     pub key: Option<Vec<Value>>,
     /// The state before the step, as [`copy_state`] returns it.
     pub before: Vec<Value>,
+    /// The state after the step, in the same form.
     pub after: Vec<Value>,
-    /// One bit per cell that the step has written; the last also stands for all further ones.
+    /// One bit per cell that the step has written. Bit 63 also covers all further cells.
     pub written: u64,
+    /// The emitted tuples with their streams, in order.
     pub emitted: Vec<(StreamId, Vec<Value>)>,
     /// The event-time timers whose results include the tuple, if the bolt has said so.
     pub feeds: Option<RangeInclusive<i64>>,
@@ -80,29 +106,35 @@ pub struct TaskStep {
     pub late: Option<(LateKind, i64)>,
     /// The answer to a look-up: a list, or null if there is no row.
     pub looked_up: Option<Value>,
+    /// Whether the bolt failed the input tuple.
     pub is_failed: bool,
     /// Whether the bolt keeps the tuple, to ack it later.
     pub is_held: bool,
-    /// The records of held tuples that the step anchors to, acks or fails.
+    /// The source records of earlier, still unacked tuples that the step anchors to, acks or fails.
     pub held: Vec<(Root, HeldUse)>,
 }
 
-/// Replaces consecutive steps with user code once the trace needs no more values.
+/// Summary that replaces consecutive [`TaskStep`]s once the trace needs no more values.
 #[derive(Clone, Copy, Debug)]
 pub struct CountedSteps {
+    /// The task that took the steps.
     pub task: TaskId,
     /// Number of records or tuples.
     pub received: u64,
+    /// Number of tuples emitted.
     pub emitted: u64,
     /// Generation and input of the last step, if it is a read that has emitted nothing.
     pub filtered: Option<(Generation, (Root, Child))>,
 }
 
-/// An act on a tuple that a bolt has held.
+/// What a bolt does with an earlier tuple that it has not acked yet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum HeldUse {
+    /// It anchors a new tuple to it.
     Anchored,
+    /// It acks the tuple.
     Acked,
+    /// It fails the tuple.
     Failed,
 }
 
@@ -139,15 +171,17 @@ impl TaskStep {
         }
     }
 
-    /// Whether the step has changed a cell. A write counts if the copies are too short to tell.
-    pub fn changes_cell(&self, at: usize) -> bool {
-        let is_cut_short = || count_values(&self.after[at]) >= MAX_CELL_VALUES;
-        let is_written = self.written >> at.min(63) & 1 == 1;
-        self.before[at] != self.after[at] || is_written && is_cut_short()
+    /// Whether the step has changed a cell. If the copies are truncated, any write counts as a
+    /// change.
+    pub fn changes_cell(&self, index: usize) -> bool {
+        let is_cut_short = || count_values(&self.after[index]) >= MAX_CELL_VALUES;
+        let is_written = self.written >> index.min(63) & 1 == 1;
+        self.before[index] != self.after[index] || is_written && is_cut_short()
     }
 
+    /// Whether the step has changed any cell.
     pub fn changes_state(&self) -> bool {
-        (0..self.after.len()).any(|at| self.changes_cell(at))
+        (0..self.after.len()).any(|index| self.changes_cell(index))
     }
 
     /// Creates the step of a snapshot, from the keyed rows and the operator state.
@@ -185,7 +219,7 @@ pub fn tuple_step(
 ) -> (StepKind, Option<Vec<Value>>) {
     let key = match grouping {
         Grouping::Fields(fields) => {
-            Some(fields.iter().map(|at| values[usize::from(*at)].clone()).collect())
+            Some(fields.iter().map(|position| values[usize::from(*position)].clone()).collect())
         }
         _ => None,
     };
@@ -196,7 +230,7 @@ pub fn tuple_step(
 /// watermarks of inputs, and cells that `row` or `operator` lacks, are null.
 pub fn copy_state(component: &Component, row: &[Value], operator: &[Value]) -> Vec<Value> {
     let keyed = component.cells.iter().map(|cell| row.get(usize::from(cell.slot)));
-    let others = component.operator_cells.iter().map(|cell| {
+    let per_task = component.operator_cells.iter().map(|cell| {
         operator
             .get(usize::from(cell.slot))
             .filter(|_| Some(cell.slot) != component.timing.watermark_slot)
@@ -205,7 +239,7 @@ pub fn copy_state(component: &Component, row: &[Value], operator: &[Value]) -> V
         let mut budget = MAX_CELL_VALUES;
         value.map_or(Value::Null, |value| abridged(value, &mut budget))
     };
-    keyed.chain(others).map(copy).collect()
+    keyed.chain(per_task).map(copy).collect()
 }
 
 /// Counts a value and all that are nested in it.
@@ -213,7 +247,8 @@ fn count_values(value: &Value) -> usize {
     1 + value.items().iter().map(count_values).sum::<usize>()
 }
 
-/// Copies lists instead of sharing them: the task would copy a shared list for its next change.
+/// Returns a deep copy with at most `budget` values. Sharing a list instead would force the task to
+/// copy it at its next change.
 fn abridged(value: &Value, budget: &mut usize) -> Value {
     *budget = budget.saturating_sub(1);
     let Value::List(items) = value else { return value.clone() };

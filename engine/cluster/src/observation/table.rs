@@ -20,7 +20,7 @@ pub const fn requester(number: u32) -> TaskId {
 pub enum TableEvent {
     /// A worker begins to write a row.
     #[name = "row-written"]
-    #[text = "writes {print:@|a row} of the table of {table}, with timestamp {timestamp}"]
+    #[text = "writes {print:@|a row} to table {table}, with timestamp {timestamp}"]
     Written {
         /// The writing task.
         task: TaskId,
@@ -49,7 +49,7 @@ pub enum TableEvent {
     },
     /// A worker begins to look a row up.
     #[name = "row-asked"]
-    #[text = "asks for {key:row @|a row} of the table of {table}"]
+    #[text = "asks for {key:row @|a row} of table {table}"]
     Asked {
         /// See [`request_number`].
         number: u32,
@@ -128,7 +128,7 @@ pub enum TableEvent {
     },
     /// A worker asks to write a row if it has the expected value.
     #[name = "conditional-write"]
-    #[text = "asks to write {key:row @|a row} of {table} if it has a value"]
+    #[text = "asks to write {key:row @|a row} of {table} if it has the expected value"]
     ConditionalWrite {
         /// See [`request_number`].
         request: u32,

@@ -1,4 +1,4 @@
-//! Observations of messages between workers that are written as bytes.
+//! Observations of serialized messages between workers: encryption and rejected frames.
 
 use stormglass_api::codec::Encode;
 use stormglass_derive::Facts;
@@ -10,15 +10,15 @@ use crate::cluster::wire::WireFault;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
 pub enum WireEvent {
     /// A worker encrypted a message for another worker.
-    #[text = "encrypted message {count} of life {nonce_life}"]
+    #[text = "encrypted message {count} of incarnation {nonce_incarnation}"]
     Sealed {
         /// The sender's incarnation, as used in the nonce.
-        nonce_life: u32,
+        nonce_incarnation: u32,
         /// The number of the message in the nonce.
         count: u64,
     },
     /// A worker refused a message from another worker, and closed the connection.
-    #[text = "refused a message of {worker}: {fault}"]
+    #[text = "refused a message from {worker}: {fault}"]
     FrameRefused {
         /// The sender.
         #[name = "worker"]

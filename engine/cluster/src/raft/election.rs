@@ -4,6 +4,10 @@
 //! (*pre-vote*), so a partitioned replica causes no disruption when it rejoins. A replica refuses
 //! votes for the minimum election timeout after contact with a leader (*stickiness*). A leader
 //! without replies from a quorum for an election timeout steps down (*check-quorum*).
+//!
+//! Section numbers and quotations refer to Ongaro's Raft dissertation. The *electorate* is the
+//! membership whose votes count in the current election. `self.bug(..)` is false unless that bug is
+//! planted.
 
 use alloc::vec::Vec;
 
@@ -20,6 +24,7 @@ use crate::raft::output::{RaftOutput, RaftPoint};
 use crate::raft::replica::{LeaderState, Raft};
 use crate::raft::types::{Index, RaftRole, ReplicaId, Term};
 
+/// The reason for an election: a timeout, or a leadership transfer, which overrides stickiness.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ElectionCause {
     Timeout,
@@ -127,6 +132,8 @@ impl Raft {
         self.reset_election_timer(now);
         out.push(RaftOutput::Point(RaftPoint::Campaigned { term: self.term }));
         self.electorate = self.membership.clone();
+        // Planted bug: after a transfer, count the votes of the committed membership instead of the
+        // newest one.
         let (committed_index, committed) = self.memberships.at(self.commit);
         let has_pending_change = transfer && *committed_index != self.membership_index;
         if self.bug(bugs::RAFT_TRANSFER_UNCHECKED, has_pending_change, out) {
@@ -157,18 +164,20 @@ impl Raft {
         up_to_date || self.bug(bugs::RAFT_VOTE_UNCHECKED, true, out)
     }
 
+    /// Tells a pre-candidate whether it would get this vote in `proposed_term`. Term and vote stay
+    /// unchanged.
     pub(super) fn on_pre_vote(
         &mut self,
         from: ReplicaId,
-        next: Term,
+        proposed_term: Term,
         last: Index,
         last_term: Term,
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        let willing = next > self.term && !self.has_recent_leader(now);
+        let willing = proposed_term > self.term && !self.has_recent_leader(now);
         let granted = willing && self.is_up_to_date(last, last_term, out);
-        self.reply(from, MessageKind::PreVoteReply { next_term: next, granted }, out);
+        self.reply(from, MessageKind::PreVoteReply { next_term: proposed_term, granted }, out);
     }
 
     /// Whether a vote request is ignored entirely, including its term.
@@ -238,12 +247,12 @@ impl Raft {
         self.leader = Some(self.id);
         self.votes.clear();
         let heartbeat_at = now + self.settings.heartbeat;
-        let blank = self.log.last().next();
+        let blank_index = self.log.last().next();
         let members = self.membership.replicas();
         let others = members.into_iter().filter(|id| *id != self.id);
         self.leader_state = Some(LeaderState {
-            term_start: blank,
-            progress: others.map(|id| (id, Progress::new(blank, now))).collect(),
+            term_start: blank_index,
+            progress: others.map(|id| (id, Progress::new(blank_index, now))).collect(),
             heartbeat_at,
             ..LeaderState::default()
         });

@@ -1,4 +1,6 @@
 //! Log entries, and the snapshot that replaces a prefix of the log.
+//!
+//! Chapter and section numbers refer to Ongaro's dissertation.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,18 +11,23 @@ use stormglass_sim::hash::Mixer;
 use crate::raft::membership::Membership;
 use crate::raft::types::{Index, ReplicaId, Term};
 
+/// An entry of the Raft log.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct Entry {
+    /// Position in the log, from 1.
     pub index: Index,
     /// Term of the leader that created the entry.
     pub term: Term,
+    /// What the entry contains.
     pub body: EntryBody,
 }
 
+/// The payload of a log entry.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum EntryBody {
     /// No-op. A new leader's first entry, which lets it commit in its own term (3.6.2, 6.4).
     Blank,
+    /// An encoded command for the state machine, which Raft does not interpret.
     Command(Arc<[u8]>),
     /// A membership, which takes effect as soon as it is appended to the log (4.3).
     Membership(Arc<Membership>),
@@ -53,6 +60,7 @@ impl Entry {
     }
 }
 
+/// Returns a hash of an entry's body, by which checkers compare the logs of replicas.
 #[must_use]
 pub fn fingerprint(body: &EntryBody) -> u64 {
     let mut mixer = Mixer::new();

@@ -3,6 +3,8 @@
 //! The leader *probes* a follower, one message at a time, until it finds the index at which their
 //! logs match. It then *replicates*: messages are pipelined (10.2.1) up to the size of the
 //! in-flight window. A follower that is behind the leader's snapshot receives the snapshot first.
+//!
+//! Section numbers refer to Ongaro's dissertation.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -111,6 +113,7 @@ impl Progress {
     pub(super) fn has_inflight(&self) -> bool {
         !self.inflight.messages.is_empty()
     }
+    /// Records an append of `bytes` bytes whose last entry has the index `last`.
     pub(super) fn on_sent(&mut self, last: Index, bytes: u64) {
         assert!(last >= self.next, "an append continues where the last one ended");
         self.next = last.next();

@@ -1,7 +1,7 @@
-//! Assertions that hold after each call of a replica.
+//! Invariants that a Raft replica asserts after each call.
 //!
-//! Besides safety, they state that no possible step is left undone. The next heartbeat would make
-//! up for such a step, so no checker could see that it was missed.
+//! Besides safety, they assert that the replica has taken every step that it could. The next
+//! heartbeat would make up for a missed step, so no external checker could detect it.
 
 use crate::raft::follower_progress::{Progress, ProgressState};
 use crate::raft::membership::majority;
@@ -27,6 +27,7 @@ impl Raft {
         if is_leader {
             assert_eq!(self.log.last_term(), self.term, "a leader's log ends in its own term");
         }
+        // A planted bug may violate the remaining invariants.
         if self.has_planted_bug() {
             return;
         }
@@ -74,6 +75,7 @@ impl Raft {
         }
     }
 
+    /// Asserts that the leader has sent a follower everything that flow control allows.
     fn assert_window_is_used(&self, progress: &Progress) {
         let (last, window) = (self.log.last(), self.settings.inflight.0);
         match &progress.state {
@@ -109,6 +111,7 @@ impl Raft {
         }
     }
 
+    /// Asserts that no quorum has the next uncommitted entry of the leader's own term.
     fn assert_all_committed(&self, leading: &LeaderState) {
         let next = self.commit.next().max(leading.term_start);
         let has_next = |id: ReplicaId| {

@@ -49,6 +49,8 @@ impl Log {
         self.entries.iter()
     }
 
+    /// Returns the position of `index` in `entries`, which may be past the end; `None` if the
+    /// snapshot covers it.
     fn offset(&self, index: Index) -> Option<usize> {
         usize::try_from(index.0.checked_sub(self.base.0)?.checked_sub(1)?).ok()
     }
@@ -102,12 +104,14 @@ impl Log {
     /// Returns the last index up to `index` whose term is at most `term`, with its term. The
     /// leader's and the follower's logs cannot match after that index.
     pub(super) fn last_possible_match(&self, index: Index, term: Term) -> (Index, Term) {
-        let mut at = index.min(self.last());
+        let mut candidate = index.min(self.last());
         loop {
-            match self.term_at(at) {
-                Some(found) if found > term && at > self.base => at = Index(at.0 - 1),
-                Some(found) => return (at, found),
-                None => return (at.min(self.base), Term(0)),
+            match self.term_at(candidate) {
+                Some(candidate_term) if candidate_term > term && candidate > self.base => {
+                    candidate = Index(candidate.0 - 1)
+                }
+                Some(candidate_term) => return (candidate, candidate_term),
+                None => return (candidate.min(self.base), Term(0)),
             }
         }
     }

@@ -3,6 +3,8 @@
 //! A change passes through a *joint* membership, in which every decision needs a majority of the
 //! old voters and a majority of the new ones. A membership takes effect as soon as it is in the
 //! log, committed or not, and is reverted if its entry is truncated.
+//!
+//! Chapter and section numbers refer to Ongaro's dissertation.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -53,6 +55,7 @@ impl Membership {
     pub fn is_voter(&self, id: ReplicaId) -> bool {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
+    /// Whether a replica is a voter or a learner.
     #[must_use]
     pub fn contains(&self, id: ReplicaId) -> bool {
         self.is_voter(id) || self.learners.contains(&id)
@@ -113,18 +116,20 @@ impl MembershipHistory {
     /// given that the log is committed up to `commit`.
     pub(super) fn may_vote(&self, id: ReplicaId, commit: Index) -> bool {
         let committed_index = self.at(commit).0;
-        self.0.iter().any(|(at, membership)| *at >= committed_index && membership.is_voter(id))
+        self.0
+            .iter()
+            .any(|(index, membership)| *index >= committed_index && membership.is_voter(id))
     }
     /// Removes the memberships at or after `from`. Returns whether there were any.
     pub(super) fn truncate(&mut self, from: Index) -> bool {
         let before = self.0.len();
-        let keep = self.0.iter().take_while(|(at, _)| *at < from).count();
+        let keep = self.0.iter().take_while(|(index, _)| *index < from).count();
         self.0.truncate(keep.max(1));
         self.0.len() < before
     }
     /// Removes the memberships older than the one that is active at `through`.
     pub(super) fn compact(&mut self, through: Index) {
-        let old = self.0.iter().filter(|(at, _)| *at <= through).count();
+        let old = self.0.iter().filter(|(index, _)| *index <= through).count();
         self.0.drain(..old.saturating_sub(1));
     }
 }

@@ -1,4 +1,6 @@
 //! Messages between Raft replicas.
+//!
+//! Section and figure numbers refer to Ongaro's dissertation.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,7 +17,9 @@ mod tests;
 /// A message, stamped with its sender's term.
 #[derive(Clone, PartialEq, Eq, Debug, Encode)]
 pub struct RaftMessage {
+    /// The sender's current term.
     pub term: Term,
+    /// The type and payload.
     pub kind: MessageKind,
 }
 
@@ -31,6 +35,7 @@ pub enum MessageKind {
         /// Term of the sender's last entry.
         last_term: Term,
     },
+    /// Reply to a [`MessageKind::PreVote`].
     PreVoteReply {
         /// Term from the request.
         next_term: Term,
@@ -47,7 +52,9 @@ pub enum MessageKind {
         /// still in contact with that leader.
         transfer: bool,
     },
+    /// Reply to a [`MessageKind::Vote`].
     VoteReply {
+        /// Whether the sender voted for the candidate.
         granted: bool,
     },
     /// Entries to append after `prev` (AppendEntries, 3.5). Without entries, only checks that the
@@ -55,6 +62,7 @@ pub enum MessageKind {
     Append(AppendRequest),
     /// Confirms that the sender's log is durable and matches the leader's up to `matched`.
     AppendReply {
+        /// Last index that is known to match.
         matched: Index,
     },
     /// Reports that the sender's log does not match the leader's at `prev`.
@@ -68,11 +76,14 @@ pub enum MessageKind {
     },
     /// Asserts leadership (3.4). The reply echoes the round number, which confirms reads (6.4).
     Heartbeat {
+        /// Number of the heartbeat round, which increases within a term.
         round: u64,
         /// Index that the receiver may commit; at most its matched index.
         commit: Index,
     },
+    /// Reply to a [`MessageKind::Heartbeat`].
     HeartbeatReply {
+        /// The round that is acknowledged.
         round: u64,
     },
     /// A chunk of a snapshot (InstallSnapshot).
@@ -96,17 +107,20 @@ pub enum MessageKind {
     },
 }
 
+/// The arguments of AppendEntries (figure 3.1).
 #[derive(Clone, PartialEq, Eq, Debug, Encode)]
 pub struct AppendRequest {
     /// Index of the entry that precedes `entries`.
     pub prev: Index,
     /// Term of the entry at `prev`.
     pub prev_term: Term,
+    /// Consecutive entries after `prev`; may be empty.
     pub entries: Vec<Entry>,
     /// The leader's commit index.
     pub commit: Index,
 }
 
+/// The arguments of InstallSnapshot (figure 5.3): one chunk of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug, Encode)]
 pub struct SnapshotChunk {
     /// The last index that the snapshot covers.
@@ -119,6 +133,7 @@ pub struct SnapshotChunk {
     pub offset: u64,
     /// Size of the whole snapshot in bytes.
     pub total: u64,
+    /// The bytes of the snapshot from `offset` on.
     pub data: Arc<[u8]>,
 }
 

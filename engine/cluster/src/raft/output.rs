@@ -1,4 +1,7 @@
 //! Outputs of a replica: actions for the driver, and the protocol points that it passes.
+//!
+//! The *driver* is the process that embeds the replica and performs its I/O. A *point* is a
+//! protocol event, such as an election, that is reported to the checkers.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -19,8 +22,11 @@ pub struct PersistId(pub u64);
 /// ones.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum RaftWrite {
+    /// The current term and vote.
     HardState {
+        /// Latest term that the replica has seen.
         term: Term,
+        /// Candidate that the replica voted for in that term, if any.
         vote: Option<ReplicaId>,
     },
     /// Entries that replace the log from the first entry's index on.
@@ -163,7 +169,7 @@ pub enum RaftPoint {
         term: Term,
     },
     /// The leader starts a leadership transfer (3.10).
-    #[text = "hands leadership to {to}"]
+    #[text = "transfers leadership to {to}"]
     TransferBegan {
         /// The intended new leader.
         to: ReplicaId,

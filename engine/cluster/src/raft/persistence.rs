@@ -4,6 +4,8 @@
 //! message that promises something is *deferred* until its writes are confirmed. A leader sends
 //! entries while its own write is still in progress (10.2.1), but counts itself towards the quorum
 //! only once they are durable.
+//!
+//! Section and figure numbers refer to Ongaro's dissertation.
 
 use alloc::vec::Vec;
 
@@ -89,6 +91,9 @@ impl Raft {
 
     /// Records that all writes up to `through` are durable, and releases the actions deferred on
     /// them.
+    ///
+    /// # Panics
+    /// If no write with the id `through` has been issued yet.
     pub fn on_persisted(&mut self, through: PersistId, now: Instant, out: &mut Vec<RaftOutput>) {
         assert!(through <= self.disk.issued, "confirmed before it was asked for");
         if through <= self.disk.confirmed {

@@ -5,6 +5,9 @@
 //! a new read. With a configured bound on clock drift, the last round acknowledged by a quorum is a
 //! *lease*: no other leader can be elected for the minimum election timeout after the round was
 //! sent (6.4.1).
+//!
+//! Section numbers and quotations refer to Ongaro's Raft dissertation. `self.bug(..)` is false
+//! unless that bug is planted.
 
 use alloc::vec::Vec;
 
@@ -49,6 +52,7 @@ impl Raft {
         }
         leading.reads.retain(|read| read.request != request);
         let round = leading.round + 1;
+        // Without an index, the read waits until this leader has committed an entry of its term.
         let index = can_serve.then_some(commit);
         leading.reads.push(PendingRead { request, index, round });
         if can_serve {
@@ -73,6 +77,7 @@ impl Raft {
         let Some(start) = leading.lease_start else { return false };
         const MILLION: u64 = 1_000_000;
         let min_timeout = self.settings.election_timeout.min;
+        // The drift bound is in parts per million.
         let lease = min_timeout.scale(MILLION, MILLION + u64::from(self.settings.drift_bound.0));
         let holds = |lease: Span| now.since(start) < lease;
         // After a TimeoutNow, another replica may become leader at any time.
@@ -142,6 +147,7 @@ impl Raft {
             return;
         }
         leading.confirmed_round = round;
+        // The lease starts when the newest confirmed round was sent.
         while let Some((_, sent)) =
             leading.pending_rounds.pop_front_if(|(number, _)| *number <= round)
         {

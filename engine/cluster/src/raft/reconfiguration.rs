@@ -1,4 +1,8 @@
 //! Membership changes (chapter 4).
+//!
+//! Section numbers and quotations refer to Ongaro's Raft dissertation. A *joint* membership has
+//! both the new voters and the outgoing ones, and needs a majority of each. `self.bug(..)` is false
+//! unless that bug is planted.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -31,18 +35,18 @@ impl Raft {
         correct
     }
 
-    /// Returns the highest value that a quorum of the leader, which has `own`, and its followers
-    /// has reached. `None` if this replica does not lead.
+    /// Returns the highest value that a quorum has reached, given the leader's value and a function
+    /// that returns a follower's. `None` if this replica does not lead.
     pub(super) fn quorum_progress<T: Ord + Copy + Default>(
         &self,
-        own: T,
-        of_follower: impl Fn(&Progress) -> T,
+        leader_value: T,
+        follower_value: impl Fn(&Progress) -> T,
         out: &mut Vec<RaftOutput>,
     ) -> Option<T> {
         let leading = self.leader_state.as_ref()?;
         let value_of = |id| match leading.progress.get(&id) {
-            Some(progress) => of_follower(progress),
-            None if id == self.id => own,
+            Some(progress) => follower_value(progress),
+            None if id == self.id => leader_value,
             None => T::default(),
         };
         self.quorum_value(&self.membership, value_of, out)
@@ -84,8 +88,8 @@ impl Raft {
     /// Whether `membership` is the newest membership and is committed.
     #[must_use]
     pub fn is_membership_committed(&self, membership: &Membership) -> bool {
-        let (at, newest) = self.memberships.newest();
-        *at <= self.commit && **newest == *membership
+        let (newest_index, newest) = self.memberships.newest();
+        *newest_index <= self.commit && **newest == *membership
     }
 
     /// Starts a membership change. The leader must have committed an entry of its term, and no
@@ -108,8 +112,8 @@ impl Raft {
         if next.voters.is_empty() || overlaps {
             return Err(RaftRefusal::BadMembership);
         }
-        let (at, newest) = self.memberships.newest().clone();
-        let pending = at > self.commit || newest.is_joint() || !self.is_ready_leader();
+        let (newest_index, newest) = self.memberships.newest().clone();
+        let pending = newest_index > self.commit || newest.is_joint() || !self.is_ready_leader();
         if pending && !self.bug(bugs::RAFT_MEMBERSHIP_UNGUARDED, true, out) {
             return Err(RaftRefusal::ChangePending);
         }
@@ -124,8 +128,8 @@ impl Raft {
     /// Acts on a committed membership as the leader: leaves a joint membership (4.3), or steps down
     /// if it is no longer a voter (4.2.2).
     pub(super) fn advance_membership(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
-        let (at, newest) = self.memberships.newest().clone();
-        if self.leader_state.is_none() || at > self.commit {
+        let (newest_index, newest) = self.memberships.newest().clone();
+        if self.leader_state.is_none() || newest_index > self.commit {
             return;
         }
         if newest.is_joint() {
@@ -144,8 +148,8 @@ impl Raft {
     /// Whether this replica knows of an unfinished membership change, which blocks leadership
     /// transfer.
     pub(super) fn has_pending_change(&self, out: &mut Vec<RaftOutput>) -> bool {
-        let (at, newest) = self.memberships.newest();
-        let is_pending = *at > self.commit || newest.is_joint();
+        let (newest_index, newest) = self.memberships.newest();
+        let is_pending = *newest_index > self.commit || newest.is_joint();
         is_pending && !self.bug(bugs::RAFT_TRANSFER_UNCHECKED, true, out)
     }
 }

@@ -25,7 +25,9 @@ pub struct Raft {
     pub(super) id: ReplicaId,
     pub(super) settings: ConsensusSettings,
     pub(super) switches: BugSwitches,
+    /// Seed of the random election timeouts.
     pub(super) timeout_seed: u64,
+    /// Number of election timeouts chosen so far.
     pub(super) timeout_draws: u64,
 
     pub(super) term: Term,
@@ -130,7 +132,9 @@ pub(super) struct IncomingSnapshot {
 /// Progress of a replica's writes, and the actions that wait for them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DiskState {
+    /// Last write that was requested.
     pub(super) issued: PersistId,
+    /// Last write that is known to be durable.
     pub(super) confirmed: PersistId,
     /// Last write of the term and vote.
     pub(super) hard_state_write: PersistId,
@@ -140,6 +144,7 @@ pub(super) struct DiskState {
     pub(super) durable_index: Index,
     /// Unconfirmed log writes, each with the index up to which it makes the log durable.
     pub(super) pending_writes: VecDeque<(PersistId, Index)>,
+    /// Actions that wait, each with the write that must be durable first.
     pub(super) deferred: Vec<(PersistId, Deferred)>,
 }
 

@@ -1,4 +1,9 @@
 //! Log replication from the leader to its followers (3.5, 3.6.2, 10.2).
+//!
+//! Section numbers and quotations refer to Ongaro's Raft dissertation. As in etcd, the leader
+//! tracks each follower in one of three states: `Probe` (one append at a time, until the logs
+//! match), `Replicate` (pipelined appends) or `Snapshot`. The log's *base* is the index of its
+//! snapshot. `self.bug(..)` is false unless that bug is planted.
 
 use alloc::vec::Vec;
 
@@ -106,6 +111,7 @@ impl Raft {
         true
     }
 
+    /// Handles an append, and then the buffered appends whose gap it has filled.
     pub(super) fn on_append(
         &mut self,
         from: ReplicaId,
@@ -116,8 +122,8 @@ impl Raft {
         self.process_append(from, request, now, out);
         let find_ready =
             |raft: &Raft| raft.early_appends.iter().position(|early| early.prev <= raft.log.last());
-        while let Some(at) = find_ready(self) {
-            let request = self.early_appends.remove(at);
+        while let Some(position) = find_ready(self) {
+            let request = self.early_appends.remove(position);
             // Another message may have delivered these entries meanwhile.
             if request.entries.last().is_some_and(|entry| entry.index > self.log.last()) {
                 self.process_append(from, request, now, out);
@@ -128,7 +134,7 @@ impl Raft {
     /// Buffers an append that overtook an earlier one, to be processed when the gap is filled. The
     /// buffer is limited to the size of the leader's in-flight window.
     fn buffer_append(&mut self, request: AppendRequest) {
-        let size = |offer: &AppendRequest| offer.entries.iter().map(Entry::size).sum::<u64>();
+        let size = |append: &AppendRequest| append.entries.iter().map(Entry::size).sum::<u64>();
         let buffered: u64 = self.early_appends.iter().map(size).sum();
         let is_duplicate = self.early_appends.iter().any(|early| early.prev == request.prev);
         if !is_duplicate && buffered + size(&request) <= self.settings.inflight.0 {
@@ -136,6 +142,8 @@ impl Raft {
         }
     }
 
+    /// Checks that an append continues the local log, stores its entries, and acknowledges them
+    /// once they are durable.
     fn process_append(
         &mut self,
         from: ReplicaId,
@@ -143,9 +151,9 @@ impl Raft {
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        let gap = request.prev > self.log.last() && !request.entries.is_empty();
+        let has_gap = request.prev > self.log.last() && !request.entries.is_empty();
         // If the last entry has this leader's term, the log is a prefix of the leader's.
-        if gap && self.log.last_term() == self.term {
+        if has_gap && self.log.last_term() == self.term {
             self.buffer_append(request.clone());
         }
         let AppendRequest { prev, prev_term, mut entries, commit } = request;
@@ -161,10 +169,12 @@ impl Raft {
             let reply = MessageKind::AppendReply { matched: base };
             return self.send_when_durable(base, from, reply, out);
         }
-        let own_term = self.log.term_at(prev);
-        let follows_older = !entries.is_empty() && own_term.is_some_and(|term| term < prev_term);
+        let local_term = self.log.term_at(prev);
+        let follows_older = !entries.is_empty() && local_term.is_some_and(|term| term < prev_term);
+        // The consistency check: reject the append unless the local entry at `prev` has the
+        // leader's term for that index.
         if prev >= base
-            && own_term != Some(prev_term)
+            && local_term != Some(prev_term)
             && !(follows_older && self.bug(bugs::RAFT_PREVIOUS_TERM_UNCHECKED, true, out))
         {
             let (hint, hint_term) = self.log.last_possible_match(prev, prev_term);
@@ -280,6 +290,8 @@ impl Raft {
         idle.into_iter().for_each(|id| _ = self.send_append(id, 0, out));
     }
 
+    /// Records that a follower's log matches up to `matched`, advances the commit index, and sends
+    /// further entries.
     pub(super) fn on_append_reply(
         &mut self,
         from: ReplicaId,
@@ -295,6 +307,7 @@ impl Raft {
         let has_advanced = matched > progress.matched;
         progress.on_acked(matched);
         match &mut progress.state {
+            // An outdated reply does not end probing or a snapshot transfer.
             ProgressState::Probe { waiting } if matched < progress.matched => *waiting = false,
             ProgressState::Snapshot(sending) if matched < sending.snapshot.index => {}
             ProgressState::Replicate => {}
@@ -323,6 +336,7 @@ impl Raft {
     ) {
         let Some(leader) = &mut self.leader_state else { return };
         let Some(progress) = leader.progress.get_mut(&from) else { return };
+        // Ignore a rejection that does not answer an outstanding append.
         let stale = match progress.state {
             ProgressState::Snapshot(_) => true,
             ProgressState::Replicate => prev <= progress.matched || prev >= progress.next,
@@ -338,8 +352,9 @@ impl Raft {
         self.replicate(from, out);
     }
 
-    /// Probes a follower anew whose recovery took a corrupt last frame for a torn write. That frame
-    /// may have replaced entries, so even those up to `last` no longer count as matched.
+    /// Probes a follower again after it has lost acknowledged entries, because its recovery mistook
+    /// a corrupt last frame for a torn write. That frame may have replaced entries, so even those
+    /// up to `last` no longer count as matched.
     pub(super) fn on_entries_lost(
         &mut self,
         from: ReplicaId,

@@ -1,4 +1,7 @@
 //! Log compaction, and snapshot transfer to followers that are too far behind (chapter 5).
+//!
+//! Section numbers and quotations refer to Ongaro's Raft dissertation. The log's *base* is the
+//! index of its snapshot.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -63,8 +66,8 @@ impl Raft {
         assert!(sending.acked <= sending.sent, "acknowledged bytes of a snapshot count as sent");
         assert!(sending.sent <= total, "no byte beyond a snapshot is sent");
         // An empty snapshot is sent as one empty chunk.
-        let empty = total == 0 && !sending.has_sent;
-        while empty && chunks.is_empty()
+        let needs_empty_chunk = total == 0 && !sending.has_sent;
+        while needs_empty_chunk && chunks.is_empty()
             || sending.sent < total && sending.fits(chunk_bytes, window)
         {
             let end = total.min(sending.sent + chunk_bytes);
@@ -88,6 +91,7 @@ impl Raft {
         }
     }
 
+    /// Stores a snapshot chunk as a follower, and installs the snapshot once it is complete.
     pub(super) fn on_chunk(
         &mut self,
         from: ReplicaId,
@@ -115,6 +119,7 @@ impl Raft {
         if receiving.index != index {
             return;
         }
+        // Chunks may arrive out of order: buffer this one, then append all that are contiguous.
         if offset >= receiving.data.len() as u64 {
             receiving.ahead.insert(offset, chunk.data.clone());
         }
@@ -154,6 +159,8 @@ impl Raft {
         out.push(RaftOutput::Restore(snapshot));
     }
 
+    /// Records that a follower has `received` bytes of the snapshot at `index`, and sends further
+    /// chunks.
     pub(super) fn on_chunk_reply(
         &mut self,
         from: ReplicaId,

@@ -12,7 +12,7 @@
 //!
 //! Corruption of the last of several frames looks like a torn write. So after a period without
 //! writes the driver appends an empty frame, the *seal*. Nothing waits for the seal to be durable.
-//! Until then [`salvage`] repairs one flipped bit. More damage to that frame still looks torn.
+//! Until then [`salvage`] repairs one flipped bit. More corruption in that frame still looks torn.
 //! A follower that loses committed entries before the seal gets them again from the leader.
 
 use alloc::vec::Vec;
@@ -39,7 +39,7 @@ pub struct CorruptRaftLog {
 
 impl fmt::Display for CorruptRaftLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the log cannot be read at byte {}, though it was durable there", self.offset)
+        write!(f, "the log is corrupt at byte {}, in data that had been synced", self.offset)
     }
 }
 
@@ -81,36 +81,38 @@ pub fn rewrite(
 /// If an unreadable frame is the first or precedes a readable one, if a frame is not at the offset
 /// where it was written, or if frames contradict each other.
 pub fn recover(bytes: &[u8]) -> Result<(RaftDurableState, usize), CorruptRaftLog> {
-    let (mut durable, mut at) = (RaftDurableState::default(), 0);
-    while at < bytes.len() {
-        let current = read_frame(0, bytes, at).filter(|(place, ..)| *place == at as u64);
+    let (mut durable, mut position) = (RaftDurableState::default(), 0);
+    while position < bytes.len() {
+        let current = read_frame(0, bytes, position)
+            .filter(|(written_at, ..)| *written_at == position as u64);
         let Some((_, body, end)) = current else {
             let has_later_frame =
-                (at..bytes.len()).any(|later| read_frame(0, bytes, later).is_some());
-            return if has_later_frame || at == 0 {
-                Err(CorruptRaftLog { offset: at })
+                (position..bytes.len()).any(|later| read_frame(0, bytes, later).is_some());
+            return if has_later_frame || position == 0 {
+                Err(CorruptRaftLog { offset: position })
             } else {
-                Ok((durable, at))
+                Ok((durable, position))
             };
         };
         let mut reader = Reader(body);
         while !reader.0.is_empty() {
-            let write = RaftWrite::take(&mut reader).ok_or(CorruptRaftLog { offset: at })?;
-            replay_write(&mut durable, write).ok_or(CorruptRaftLog { offset: at })?;
+            let write = RaftWrite::take(&mut reader).ok_or(CorruptRaftLog { offset: position })?;
+            replay_write(&mut durable, write).ok_or(CorruptRaftLog { offset: position })?;
         }
-        at = end;
+        position = end;
     }
-    Ok((durable, at))
+    Ok((durable, position))
 }
 
-/// Returns what to keep of a file in which [`recover`] accepts only `valid_len` bytes. The next
-/// frame is kept if it can be repaired, because it may have been confirmed before it rotted. If it
-/// was torn instead, the repair completes the write, which is as safe as dropping it.
+/// Returns the bytes to keep of a file in which [`recover`] accepts only `valid_len` bytes. The
+/// next frame is kept if it can be repaired, because it may have been confirmed before it was
+/// corrupted. If it was torn instead, the repair completes the write, which is as safe as dropping
+/// it.
 #[must_use]
 pub fn salvage(bytes: &[u8], valid_len: usize) -> Vec<u8> {
-    let mut kept = bytes[..valid_len].to_vec();
-    kept.extend(repair_frame(bytes, valid_len).unwrap_or_default());
-    kept
+    let mut salvaged = bytes[..valid_len].to_vec();
+    salvaged.extend(repair_frame(bytes, valid_len).unwrap_or_default());
+    salvaged
 }
 
 /// Replays a write onto the state. Returns `None` if the write contradicts the state.
@@ -119,6 +121,7 @@ fn replay_write(durable: &mut RaftDurableState, write: RaftWrite) -> Option<()> 
     match write {
         RaftWrite::HardState { term, vote } => (durable.term, durable.vote) = (term, vote),
         RaftWrite::Entries(entries) => {
+            // The new entries replace the log from their first index on, and must leave no gap.
             let keep = entries.first()?.index.0.checked_sub(base + 1)?;
             let keep = usize::try_from(keep).ok().filter(|keep| *keep <= durable.entries.len())?;
             durable.entries.truncate(keep);
@@ -130,7 +133,8 @@ fn replay_write(durable: &mut RaftDurableState, write: RaftWrite) -> Option<()> 
         }
         RaftWrite::Snapshot(snapshot) => {
             let covered = usize::try_from(snapshot.index.0.checked_sub(base)?).ok()?;
-            let last = covered.checked_sub(1).and_then(|at| durable.entries.get(at));
+            let last = covered.checked_sub(1).and_then(|index| durable.entries.get(index));
+            // The entries after a snapshot stay only if the log agrees with it at its last index.
             if last.is_some_and(|entry| entry.term == snapshot.term) {
                 durable.entries.drain(..covered);
             } else {

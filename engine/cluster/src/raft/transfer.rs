@@ -1,4 +1,4 @@
-//! Leadership transfer (3.10).
+//! Leadership transfer. The quotations are from section 3.10 of Ongaro's dissertation.
 
 use alloc::vec::Vec;
 

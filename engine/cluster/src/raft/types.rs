@@ -1,4 +1,4 @@
-//! Identifiers and roles of Raft.
+//! Identifiers and roles of Raft. Section numbers refer to Ongaro's dissertation.
 
 use core::fmt;
 
@@ -33,6 +33,7 @@ impl Index {
 pub enum RaftRefusal {
     /// This replica is not the leader. Holds the leader, if known.
     NotLeader(Option<ReplicaId>),
+    /// The leader is transferring leadership, and accepts no proposals meanwhile (3.10).
     Transferring,
     /// A membership change is pending, or nothing is committed in this term yet (4.1).
     ChangePending,
@@ -40,11 +41,15 @@ pub enum RaftRefusal {
     BadMembership,
 }
 
+/// The role of a replica (3.3).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RaftRole {
+    /// Replicates the leader's log, and votes in elections.
     Follower,
     /// Asks whether it would win an election, without starting a new term (9.6).
     PreCandidate,
+    /// Has started an election, and collects votes.
     Candidate,
+    /// Accepts proposals and replicates them.
     Leader,
 }

@@ -25,6 +25,7 @@ pub struct FileReplacement {
 /// Check that a new file must pass before it is renamed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplacementCheck {
+    /// The contents have been synced.
     Synced,
     /// The contents can also be read back. This guards against a silently lost write when the old
     /// file is the only copy.
@@ -54,7 +55,10 @@ enum NextStep {
 }
 
 impl FileReplacement {
-    /// Writes `data` to `temp_file`, which will replace `file`.
+    /// Starts writing `data` to `temp_file`, which will replace `file`.
+    ///
+    /// # Panics
+    /// If the two names are equal.
     pub fn begin(
         temp_file: FileName,
         file: FileName,
@@ -79,10 +83,10 @@ impl FileReplacement {
         result: Result<&DiskReply, &DiskError>,
         mut disk: impl FnMut(DiskOp) -> DiskTicket,
     ) -> ReplacementProgress {
-        let Some(at) = self.pending.iter().position(|pending| *pending == ticket) else {
+        let Some(index) = self.pending.iter().position(|pending| *pending == ticket) else {
             return ReplacementProgress::Pending;
         };
-        self.pending.remove(at);
+        self.pending.remove(index);
         let Ok(reply) = result else { return self.fail() };
         if !self.pending.is_empty() {
             return ReplacementProgress::Pending;

@@ -2,7 +2,7 @@
 
 stormglass_api::planted_bugs! {
     ZOMBIE_ACCEPTED = "zombie-accepted" from "missing fencing":
-        "broker, store and receiver accept requests of workers from an older generation",
+        "broker, store and sink system accept requests of workers from an older generation",
     ANSWER_DROPPED = "answer-dropped" from "like pulsar#24926":
         "a service drops an answer that does not fit into the connection's buffer",
     LAST_LOCKS_KEPT = "last-locks-kept" from "a pooled session that keeps its locks":

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::any::Any;
 
 use smol_str::SmolStr;
-use stormglass_api::planted::{PlantedBug, RareEvent};
+use stormglass_api::planted::{BuggifyPoint, PlantedBug};
 use stormglass_sim::node::{
     BlockingDisk, ConnId, Context, DiskError, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane,
     MachineId, NodeId, SharedServer, TimerId, Work, WriteError,
@@ -26,6 +26,7 @@ use crate::quiet::{IdleTimer, QuietSkip, TimerRole};
 pub struct InDirectory {
     /// Ends in `/`.
     pub directory: SmolStr,
+    /// The wrapped process.
     pub process: Box<dyn ServiceProcess>,
 }
 
@@ -40,6 +41,7 @@ impl ServiceProcess for InDirectory {
 
     fn on_event(&mut self, mut event: Event<Message>, cx: &mut Cx) {
         let directory = self.directory.as_str();
+        // Strip the directory from the names in a listing.
         if let Event::Disk { result: Ok(DiskReply::Names(names)), .. } = &mut event {
             names.iter_mut().for_each(|name| *name = FileName::from(&name[directory.len()..]));
         }
@@ -51,11 +53,12 @@ impl ServiceProcess for InDirectory {
     }
 }
 
-/// A host that prefixes all file names.
+/// Wraps `host`, the simulation context of the process, and prefixes all file names with the
+/// directory.
 struct Confined<'a, 'b> {
     host: &'a mut Cx<'b>,
     directory: &'a str,
-    /// Lane of blocking calls.
+    /// The lane (simulated thread) on which blocking disk calls run.
     lane: Lane,
 }
 
@@ -114,7 +117,7 @@ impl Context<ClusterProtocol> for Confined<'_, '_> {
         show(message: &Message);
         detail(detail: &dyn Any);
         probe(probe: Probe);
-        rare(event: RareEvent) -> bool;
+        buggify(event: BuggifyPoint) -> bool;
         bug(bug: PlantedBug) -> bool;
     }
 

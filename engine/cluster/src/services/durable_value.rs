@@ -1,5 +1,8 @@
 //! A value that a service stores in one small file, which is [replaced](super::atomic_replace) as a
 //! whole.
+//!
+//! At startup the service reads the file, removes any leftover temporary file, and syncs the
+//! directory before it uses the value.
 
 use stormglass_api::codec::{Decode, Encode};
 use stormglass_sim::node::{DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane};
@@ -45,6 +48,9 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
     }
 
     /// Starts loading the file.
+    ///
+    /// # Panics
+    /// If a load or a write is in progress.
     pub fn start(&mut self, cx: &mut Cx) {
         assert!(self.is_ready() && !self.is_writing(), "a value is loaded once, before any write");
         self.loading =
@@ -56,10 +62,12 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         self.loading.is_none()
     }
 
+    /// Whether a write is in progress.
     pub const fn is_writing(&self) -> bool {
         self.writing.is_some()
     }
 
+    /// Returns the durable value, or the default until one has been loaded or written.
     pub const fn get(&self) -> &T {
         &self.value
     }
@@ -69,7 +77,10 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         self.writing.as_ref().map_or(&self.value, |(_, value)| value)
     }
 
-    /// Starts writing a new value. Only one write may be in progress.
+    /// Starts writing a new value.
+    ///
+    /// # Panics
+    /// If the file is still being loaded, or another write is in progress.
     pub fn write(&mut self, value: T, cx: &mut Cx) {
         assert!(self.is_ready(), "a value is loaded before it is replaced");
         assert!(!self.is_writing(), "one write is in progress at a time");
@@ -94,19 +105,21 @@ impl<T: Encode + Decode + Default> DurableValue<T> {
         if let Some((_, step)) = self.loading.take_if(|(awaited, _)| *awaited == ticket) {
             match (step, result) {
                 (LoadStep::Read, Ok(DiskReply::Data(data))) => {
-                    let found = decode(data.bytes()).ok_or(UnknownDiskState)?;
+                    let loaded = decode(data.bytes()).ok_or(UnknownDiskState)?;
                     let remove = DiskOp::Remove { file: self.temp_file.clone() };
-                    self.loading = Some((cx.disk(MAIN, remove), LoadStep::RemoveTempFile(found)));
+                    self.loading = Some((cx.disk(MAIN, remove), LoadStep::RemoveTempFile(loaded)));
                 }
                 (LoadStep::Read, Err(DiskError::NotFound)) => {}
-                // A misdirected read may have returned that file: intact, but never committed.
+                // The temporary file existed, so a misdirected read may have returned its intact
+                // but uncommitted contents. Read again.
                 (LoadStep::RemoveTempFile(_), Ok(_)) => self.start(cx),
-                (LoadStep::RemoveTempFile(found), Err(DiskError::NotFound)) => {
+                (LoadStep::RemoveTempFile(loaded), Err(DiskError::NotFound)) => {
                     // An earlier incarnation may have crashed before the file's name was durable.
-                    self.loading = Some((cx.disk(MAIN, DiskOp::SyncDir), LoadStep::SyncDir(found)));
+                    self.loading =
+                        Some((cx.disk(MAIN, DiskOp::SyncDir), LoadStep::SyncDir(loaded)));
                 }
-                (LoadStep::SyncDir(found), Ok(_)) => {
-                    return Ok(Some(core::mem::replace(&mut self.value, found)));
+                (LoadStep::SyncDir(loaded), Ok(_)) => {
+                    return Ok(Some(core::mem::replace(&mut self.value, loaded)));
                 }
                 _ => return Err(UnknownDiskState),
             }

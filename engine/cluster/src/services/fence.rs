@@ -1,4 +1,8 @@
 //! Fencing: a resource serves the newest generation that it knows and rejects older ones.
+//!
+//! A *resource* is a service that outlives generations, such as a broker or a store. *Spared* tasks
+//! are exempt: they keep running under an older generation, because the failure did not affect
+//! their region.
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_sim::node::ConnId;
@@ -25,6 +29,7 @@ impl Fence {
         Fence { resource, newest: Generation(0), spared: SparedTasks::default() }
     }
 
+    /// Returns the newest known generation; 0 until the fence is first raised.
     pub const fn newest(&self) -> Generation {
         self.newest
     }

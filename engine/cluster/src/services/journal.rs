@@ -1,11 +1,12 @@
-//! An append-only file of entries, which a process reads again after a crash.
+//! A write-ahead log: an append-only file of entries that a process replays after a crash.
 //!
-//! A frame holds the entries of one sync, and has its number in place of an offset. A torn frame
-//! stays in the file, and the next one gets the same number. A missing number therefore means that
-//! a durable frame is damaged, and the process stays down.
-//! A process compacts the file by [replacing](super::atomic_replace) it.
+//! Each frame holds the entries of one sync, and stores its sequence number instead of a file
+//! offset. A torn frame stays in the file, and the next frame reuses its number. A gap in the
+//! numbers therefore means that a durable frame is corrupt, and the process stays down. A process
+//! compacts the file by [replacing](super::atomic_replace) it.
 
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
@@ -19,15 +20,28 @@ use crate::context::Cx;
 use crate::model::frame::{FrameEncoder, read_frame};
 use crate::probes::Probe;
 
+/// The lane (simulated thread) that receives the results of disk operations.
 const MAIN: Lane = Lane(0);
 const TYPICAL_FRAME_BYTES: usize = 168;
 
+/// Returns the path of the log of a service that sinks write to.
+///
+/// The log of the sink system is in `receiver/`: the path keys the random draws of disk faults, so
+/// saved cases depend on it.
+pub fn service_log(service: &str) -> String {
+    let folder = if service == "sink-system" { "receiver" } else { service };
+    format!("{folder}/transactions.log")
+}
+
+/// A write-ahead log in one file. Call [`Journal::start`] first, and pass every disk event to
+/// [`Journal::on_disk`].
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
     file: FileName,
     /// Number of frames in the file; `None` until it is loaded.
     frames: Option<u64>,
-    /// Contents of the file that may be misread, while they are read again.
+    /// The result of a read that may have been faulty, kept for comparison while the file is read
+    /// again.
     suspect: Option<SuspectRead>,
     syncing: Option<DiskTicket>,
     replacement: Option<FileReplacement>,
@@ -37,14 +51,16 @@ pub struct Journal {
 
 /// Result of a disk operation on a journal with entries of the type `E`.
 pub enum JournalEvent<E> {
+    /// No load or write has finished.
     Nothing,
-    /// The entries of each frame.
+    /// The file has been loaded. Holds the entries of each frame, in order.
     Loaded(Vec<Vec<E>>),
     /// The last write is durable.
     Synced,
 }
 
 impl Journal {
+    /// Creates a journal for the file with this path, without accessing the disk.
     pub fn new(file: &str) -> Self {
         Journal { file: file.into(), ..Journal::default() }
     }
@@ -63,20 +79,26 @@ impl Journal {
         self.frames.is_some()
     }
 
+    /// Whether a write or a rewrite is in progress. No other may start until it is durable.
     pub const fn is_syncing(&self) -> bool {
         self.syncing.is_some() || self.is_rewriting()
     }
 
+    /// Whether a [`Journal::rewrite`] is in progress.
     pub const fn is_rewriting(&self) -> bool {
         self.replacement.is_some()
     }
 
+    /// Returns the simulated size in bytes of the last rewrite; 0 if this process has made none.
     pub const fn rewritten_size(&self) -> u64 {
         self.rewritten_size
     }
 
     /// Like [`Journal::write`], but the entries replace all earlier ones. The new file is read back
     /// first, because the old one is the only copy.
+    ///
+    /// # Panics
+    /// If a write is in progress.
     pub fn rewrite<E: Encode>(&mut self, entries: &[E], extra_bytes: u64, cx: &mut Cx) {
         assert!(!self.is_syncing(), "one frame is synced at a time");
         let frame = |offset, entries: &[E]| {
@@ -92,8 +114,11 @@ impl Journal {
             Some(FileReplacement::begin(new, file, data, check, |op| cx.disk(MAIN, op)));
     }
 
-    /// Appends entries as one frame, and syncs it. The disk is charged for `extra_bytes` that the
-    /// entries stand for.
+    /// Appends entries as one frame, and syncs it. `extra_bytes` is added to the simulated size,
+    /// for data that the entries represent but do not contain.
+    ///
+    /// # Panics
+    /// If the file is not loaded yet, or a write is in progress.
     pub fn write<E: Encode>(&mut self, entries: &[E], extra_bytes: u64, cx: &mut Cx) {
         assert!(!self.is_syncing(), "one frame is synced at a time");
         let frames = self.frames.as_mut().expect("the file is loaded before it grows");
@@ -139,6 +164,7 @@ impl Journal {
             [_, (_, last)] => Vec::<E>::decode(last).is_some_and(|entries| entries.is_empty()),
             _ => false,
         };
+        // Read the file again before trusting suspicious contents.
         if !is_clean || may_be_replacement {
             let before = self.suspect.take().filter(|before| !is_clean || before.matches(file));
             match SuspectRead::check(before, file) {
@@ -166,15 +192,16 @@ impl Journal {
 /// Returns the intact frames with their numbers, and whether the file consists of exactly the
 /// frames from 0 on.
 fn split_frames(bytes: &[u8]) -> (Vec<(u64, &[u8])>, bool) {
-    let (mut frames, mut at, mut is_clean) = (Vec::new(), 0, true);
-    while at < bytes.len() {
-        match read_frame(0, bytes, at) {
+    let (mut frames, mut offset, mut is_clean) = (Vec::new(), 0, true);
+    while offset < bytes.len() {
+        match read_frame(0, bytes, offset) {
             Some((number, body, end)) => {
                 is_clean &= number == frames.len() as u64;
                 frames.push((number, body));
-                at = end;
+                offset = end;
             }
-            None => (at, is_clean) = (at + 1, false),
+            // Skip torn or corrupt bytes until the next intact frame.
+            None => (offset, is_clean) = (offset + 1, false),
         }
     }
     (frames, is_clean)

@@ -12,8 +12,11 @@ use crate::message::{Credit, Message};
 /// An outgoing connection, with a backlog of messages that did not fit into its buffer.
 #[derive(Clone, Debug)]
 pub struct Link {
+    /// The process at the other end.
     pub node: NodeId,
+    /// The current connection; `None` after it was closed or lost.
     pub conn: Option<ConnId>,
+    /// Whether the connection is established. The owner of the link sets this.
     pub is_open: bool,
     backlog: VecDeque<Message>,
     /// Credits to piggyback on the next data message.
@@ -21,6 +24,7 @@ pub struct Link {
 }
 
 impl Link {
+    /// Starts connecting to `node`. Messages can be sent immediately.
     pub fn connect(node: NodeId, cx: &mut Cx) -> Self {
         let conn = Some(cx.connect(node));
         let (backlog, pending_credits) = (VecDeque::new(), Vec::new());
@@ -34,6 +38,7 @@ impl Link {
         self.conn = Some(cx.connect(self.node));
     }
 
+    /// Closes the connection. Later messages are dropped until [`Link::reconnect`] is called.
     pub fn close(&mut self, cx: &mut Cx) {
         self.is_open = false;
         if let Some(conn) = self.conn.take() {

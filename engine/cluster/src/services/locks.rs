@@ -1,7 +1,10 @@
-//! Locks and rows of the jobs that share a service.
+//! Row locks and shared rows, for a service that several jobs use.
 //!
 //! A request waits while another job holds one of its locks, and so do the later requests of its
 //! connection. Nothing detects a deadlock: it ends when a job restarts.
+//!
+//! Each job has its own process of the service, which is identified by its port. These processes
+//! share the locks and rows through `Cx::shared_server`.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -24,7 +27,7 @@ pub fn row_lock(table: &str, key: u64) -> u64 {
     fingerprint(table.as_bytes()) ^ key
 }
 
-/// Returns the last write of a key, if it is another job's. A deletion has no record.
+/// Returns the last write of a key if another job made it. The inner `None` is a deletion.
 pub fn foreign_row(table: &str, key: u64, cx: &mut Cx) -> Option<Option<SinkRecord>> {
     let port = cx.me().port;
     let (writer, row) = cx.shared_server()?.rows.get(&row_lock(table, key))?;
@@ -55,6 +58,7 @@ pub struct LockQueue {
 }
 
 impl LockQueue {
+    /// Queues a request until no other job holds any of its `locks`.
     pub fn push(&mut self, conn: ConnId, request: Arc<Envelope>, mut locks: Vec<u64>, cx: &mut Cx) {
         if !locks.is_empty() && cx.bug(bugs::LOCKS_IGNORED) {
             locks.clear();
@@ -62,6 +66,8 @@ impl LockQueue {
         self.waiting.push(WaitingRequest { conn, request, locks, since: cx.now() });
     }
 
+    /// Drops the requests of a closed connection, and notes when the retry timer has fired. Call it
+    /// for each event.
     pub fn on_event(&mut self, event: &Event<Message>) {
         match event {
             Event::Closed { conn, .. } => self.waiting.retain(|waiting| waiting.conn != *conn),
@@ -74,6 +80,8 @@ impl LockQueue {
     pub fn take_ready(&mut self, cx: &mut Cx) -> Vec<(ConnId, Arc<Envelope>)> {
         let (port, mut blocked) = (cx.me().port, Vec::new());
         let Some(server) = cx.shared_server() else { return Vec::new() };
+        // `blocked` collects the connections with a waiting request, so that their later requests
+        // wait too.
         let ready = self.waiting.extract_if(.., |WaitingRequest { conn, locks, .. }| {
             if !blocked.contains(conn) && locks.iter().any(|lock| server.is_locked_for(port, *lock))
             {

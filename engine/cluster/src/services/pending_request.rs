@@ -33,9 +33,12 @@ pub struct PendingRequest {
     timer: Option<TimerId>,
 }
 
+/// The result of [`PendingRequest::on_timer`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TimerOutcome {
+    /// The timer does not belong to this request.
     Unrelated,
+    /// The request was sent again, to the next coordinator.
     Retried,
     /// The deadline has passed, and the request was abandoned.
     TimedOut,
@@ -44,6 +47,7 @@ pub enum TimerOutcome {
 }
 
 impl PendingRequest {
+    /// Creates a client without a pending request. It contacts the first coordinator first.
     pub fn new(cluster: Arc<Cluster>) -> Self {
         PendingRequest {
             cluster,
@@ -61,6 +65,7 @@ impl PendingRequest {
         self.request.is_some()
     }
 
+    /// Cancels the retry or pause timer, if one is set.
     pub fn cancel_timer(&mut self, cx: &mut Cx) {
         if let Some(timer) = self.timer.take() {
             cx.cancel_timer(timer);
@@ -80,6 +85,8 @@ impl PendingRequest {
         cx.incarnation() << 24 | self.request_count
     }
 
+    /// Sends a request, replacing any pending one, and retries it until it is answered or
+    /// `deadline` passes.
     pub fn start(&mut self, request: ClientRequest, deadline: Instant, cx: &mut Cx) {
         self.deadline = deadline;
         self.request = Some(Arc::new(request));
@@ -96,7 +103,7 @@ impl PendingRequest {
 
     /// Retries the request at the next coordinator, or abandons it after its deadline.
     pub fn on_timer(&mut self, timer: TimerId, cx: &mut Cx) -> TimerOutcome {
-        if self.timer.take_if(|own| *own == timer).is_none() {
+        if self.timer.take_if(|current| *current == timer).is_none() {
             return TimerOutcome::Unrelated;
         }
         if self.request.is_none() {
@@ -133,6 +140,8 @@ impl PendingRequest {
         }
     }
 
+    /// Handles a coordinator's reply that it is not the leader: follows its hint at once, or
+    /// retries after a delay.
     fn on_redirect(&mut self, from: NodeId, number: u32, leader: Option<NodeId>, cx: &mut Cx) {
         let coordinators = &self.cluster.coordinators;
         let contacted = coordinators[self.coordinator_index % coordinators.len()];
@@ -144,8 +153,8 @@ impl PendingRequest {
         self.redirects += 1;
         // Stale hints can form a cycle, so back off after as many redirects as coordinators.
         match leader_index.filter(|_| !self.redirects.is_multiple_of(coordinators.len())) {
-            Some(at) => {
-                self.coordinator_index = at;
+            Some(index) => {
+                self.coordinator_index = index;
                 self.send(cx);
             }
             None => self.reset_timer(REDIRECT_BACKOFF, cx),

@@ -6,7 +6,7 @@ use stormglass_sim::payload::Payload;
 /// Number of consecutive identical reads after which the data is accepted as the file's content.
 pub const REQUIRED_READS: u8 = 8;
 
-const _: () = assert!(REQUIRED_READS > 1, "one read never confirms damage");
+const _: () = assert!(REQUIRED_READS > 1, "one read never confirms corruption");
 
 /// Data that looks corrupt, and the number of consecutive reads that returned it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +40,7 @@ impl SuspectRead {
         RereadResult::Confirmed
     }
 
+    /// Whether `data` equals the result of the previous read.
     pub fn matches(&self, data: &Payload) -> bool {
         self.data == *data
     }

@@ -12,6 +12,7 @@ use crate::context::Cx;
 use crate::message::Message;
 use crate::services::bugs;
 
+/// The unsent messages of each connection whose buffer is full.
 #[derive(Clone, Debug, Default)]
 pub struct Replies(SortedMap<ConnId, VecDeque<Message>>);
 

@@ -68,6 +68,7 @@ impl Upload {
         }
     }
 
+    /// Sets the number of the first pipeline, which must be at least 1.
     #[must_use]
     pub fn with_first_pipeline(self, pipeline: u32) -> Self {
         Upload { pipeline: pipeline - 1, ..self }
@@ -77,6 +78,7 @@ impl Upload {
     pub fn file(&self) -> FileRef {
         self.file
     }
+    /// Returns the number of the current pipeline, which increases with each attempt.
     pub fn pipeline(&self) -> u32 {
         self.pipeline
     }
@@ -84,11 +86,15 @@ impl Upload {
     pub fn head(&self) -> Option<u16> {
         self.route.first().copied()
     }
+    /// Returns the stores that have failed this upload, and are avoided for now.
     pub fn failed(&self) -> Replicas {
         self.failed
     }
 
     /// Restarts the upload from the first packet through a new pipeline.
+    ///
+    /// # Panics
+    /// If `route` is empty.
     pub fn begin(&mut self, route: Vec<u16>) {
         assert!(!route.is_empty(), "a pipeline has a store");
         self.pipeline += 1;
@@ -109,6 +115,7 @@ impl Upload {
         self.failed_rounds
     }
 
+    /// Allows a store that has failed this upload to be tried again.
     pub fn allow_retry(&mut self, store: u16) {
         self.failed = self.failed.without(store);
     }
@@ -173,6 +180,9 @@ pub fn packet_count(bytes: u64, packet_bytes: u64) -> u32 {
 }
 
 /// Returns one packet of a file. The real bytes come first; the rest has only a simulated size.
+///
+/// # Panics
+/// If the file has no packet with this `number`.
 pub fn slice_packet(data: &Payload, packet_bytes: u64, number: u32) -> Payload {
     let (packet_bytes, packets) = packet_layout(data.size(), packet_bytes);
     assert!(number < packets, "a packet is part of its file");

@@ -2,22 +2,23 @@
 
 stormglass_api::planted_bugs! {
     HINT_COUNTS = "hint-counts" from "Cassandra's consistency level `ANY`, set by mistake":
-        "a write to a distributed table counts when enough replicas have it or get a hint",
+        "a Cassandra write counts hints towards its consistency level",
     HINT_STAMPED_ANEW = "hint-stamped-anew" from "a hint without its timestamp":
         "a hint is delivered with the time of its delivery, and wins against later writes",
-    FIRST_ANSWER_COUNTS = "first-answer-counts" from "a quorum that is asked and not compared":
-        "a look-up in a distributed table takes the first answer, though it waits for a quorum",
+    FIRST_ANSWER_COUNTS = "first-answer-counts" from "a quorum read without a comparison":
+        "a Cassandra look-up waits for a quorum, but returns the first reply",
     READ_REPAIR_SKIPPED = "read-repair-skipped" from "Cassandra's `read_repair = NONE`":
         "a look-up does not repair the replicas that lack the row that it has found",
     LAST_TO_ARRIVE_WINS = "last-to-arrive-wins" from "a replica that ignores timestamps":
         "a replica keeps the write that arrives last, not the one with the latest timestamp",
     EMPTY_REPLICA_ANSWERS = "empty-replica-answers" from "Cassandra's `auto_bootstrap = false`":
-        "a node of a distributed table that lost its disk answers before it has the others' rows",
+        "a Cassandra node that lost its disk serves requests before it has fetched the other \
+         nodes' rows",
     COUNTER_UNLOCKED = "counter-unlocked" from "a counter without its lock":
-        "a node of a distributed table adds to the durable value of a counter while another update \
-         is being written",
+        "a Cassandra node increments a counter's durable value while another update is being \
+         written",
     FIRST_BALLOT_COUNTS = "first-ballot-counts" from "a proposer that takes any ballot":
         "a conditional write uses the first value that a replica has accepted, not the latest",
     BATCH_IN_PARTS = "batch-in-parts" from "Cassandra's unlogged batches":
-        "the rows of a batch are sent to the nodes of a distributed table one by one",
+        "the rows of a batch are sent to Cassandra one by one",
 }

@@ -1,7 +1,11 @@
-//! Verifies hinted handoff, whose mistakes the repair would hide:
+//! Checks hinted handoff directly, because anti-entropy repair would mask its bugs:
 //!
-//! * A node sends a replica a hint for a row if and only if a write or hint of it has timed out.
+//! * A node sends a replica a hint for a row if and only if a write or hint of that row has timed
+//!   out.
 //! * It remembers a write until all replicas have confirmed it or it has timed out, and no longer.
+//!
+//! A *hint* is a write that the coordinating node sends again to a replica that has not confirmed
+//! it. A node sends its hints on a periodic timer, the *tick*.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -25,7 +29,7 @@ pub(super) enum HandoffReport {
         request: TableRequestId,
         replica: u16,
     },
-    /// The writes from here to the end of the tick are hints.
+    /// A tick has begun. All writes until the end of the tick are hints.
     TickBegan {
         now: Instant,
     },
@@ -53,12 +57,14 @@ impl SentWrite {
     }
 }
 
+/// The hints that the current tick must send, and those that it has sent.
 #[derive(Clone, Debug, Default)]
 struct TickHints {
     due: MissingRows,
     sent: MissingRows,
 }
 
+/// The checker's view of the writes that one node coordinates.
 #[derive(Clone, Debug, Default)]
 struct CoordinatedWrites {
     pending: SortedMap<TableRequestId, SentWrite>,
@@ -70,7 +76,9 @@ impl CoordinatedWrites {
         match report {
             HandoffReport::Started => *self = CoordinatedWrites::default(),
             HandoffReport::Sent(request, write) => {
-                self.tick.iter_mut().for_each(|hints| write.add_to(&mut hints.sent));
+                if let Some(hints) = &mut self.tick {
+                    write.add_to(&mut hints.sent);
+                }
                 self.pending.insert(*request, write.clone());
             }
             HandoffReport::Replied { request, replica } => {
@@ -84,6 +92,7 @@ impl CoordinatedWrites {
         Ok(())
     }
 
+    /// Forgets the confirmed writes, and turns those that have timed out into due hints.
     fn begin_tick(&mut self, now: Instant, timeout: Span) {
         let hints = self.tick.insert(TickHints::default());
         let has_timed_out = |write: &SentWrite| now.since(write.at) >= timeout;
@@ -96,9 +105,9 @@ impl CoordinatedWrites {
 
     fn end_tick(&mut self, pending_writes: usize) -> Result<(), &'static str> {
         if self.tick.take().is_some_and(|hints| hints.due != hints.sent) {
-            Err("has a node whose hints are not the writes that have timed out")
+            Err("has a node whose hints do not match its timed-out writes")
         } else if pending_writes != self.pending.len() {
-            Err("has a node that waits for other writes than the unconfirmed ones")
+            Err("has a node whose pending writes do not match its unconfirmed writes")
         } else {
             Ok(())
         }

@@ -1,4 +1,4 @@
-//! The parts of a driver that the sink and the look-ups share.
+//! The Cassandra client driver, shared by the sink and by lookups.
 //!
 //! A request goes to one node, which contacts the others. After a timeout it is resent to the next
 //! node with the same timestamp. The outcome of the first attempt is unknown, so a request may take
@@ -25,6 +25,7 @@ pub(super) fn send(call: TableCall, attempt: u32, cx: &mut ServiceClient) {
     let (cluster, worker) = (cx.cluster(), cx.host().me());
     let is_near = |node: &NodeId| cluster.zone_of(*node) == cluster.zone_of(worker);
     let (mut near, far): (Vec<_>, Vec<_>) = cx.nodes().iter().copied().partition(is_near);
+    // Start at a node that depends on the worker's machine, to spread the load.
     let first = usize::from(worker.machine.0) % near.len().max(1);
     near.rotate_left(first);
     near.extend(far);
@@ -63,12 +64,12 @@ pub(super) fn cell_fingerprint(cell: &StoredCell) -> u64 {
     cell.value.as_deref().map_or(0, fingerprint)
 }
 
-/// Returns the id under which the nodes store the table of a component.
+/// Returns the id under which the nodes store a component's table.
 pub(super) fn table_of(component: ComponentId, cx: &ServiceClient) -> ComponentId {
     cx.cluster().deployments.storage_id(deployment_of(cx.id().generation), component)
 }
 
-/// Reports an event, with the component in place of the id of its table.
+/// Reports an event, with the table id replaced by the component's id.
 pub(super) fn observe(mut event: TableEvent, cx: &mut ServiceClient) {
     if let TableEvent::Written { table, .. }
     | TableEvent::Acknowledged { table, .. }
@@ -81,9 +82,10 @@ pub(super) fn observe(mut event: TableEvent, cx: &mut ServiceClient) {
     | TableEvent::ConditionalWrite { table, .. }
     | TableEvent::ConditionalAnswer { table, .. } = &mut event
     {
-        let so_far =
+        let topologies_so_far =
             cx.cluster().deployments.topologies().take(deployment_of(cx.id().generation) + 1);
-        *table = storage_owner(so_far, *table).expect("a task uses the tables of its job");
+        *table =
+            storage_owner(topologies_so_far, *table).expect("a task uses the tables of its job");
     }
     cx.host().observe(Observation::Table(event));
 }

@@ -1,7 +1,10 @@
-//! Look-ups and updates of a bolt.
+//! A bolt's lookups and updates in Cassandra.
 //!
 //! A look-up sees every write that was acknowledged before it began, if the consistency levels
 //! overlap.
+//!
+//! Requests and answers are also reported as `TableEvent`s, from which the checkers verify that
+//! guarantee.
 
 use alloc::vec::Vec;
 
@@ -20,7 +23,7 @@ use super::message::{TableCall, TableReply, TableRequest, TableRequestId};
 use super::model::cell::{StoredCell, WriteTime};
 use super::model::rows::{LatestRows, RowKey};
 
-/// Number of attempts of a conditional write. Further ones would mostly add contention.
+/// Number of attempts of a conditional write. Further attempts would mostly add contention.
 const CONDITIONAL_ATTEMPTS: u32 = 2;
 
 /// The look-ups of one bolt task in one generation.
@@ -39,7 +42,8 @@ fn identify(lookup: &PendingLookup, cx: &LookupContext) -> (RowKey, u32) {
     (row, request_number(cx.id().task, lookup.id))
 }
 
-/// Returns the values of a row at a second of the wall clock. Checkers see only its last write.
+/// Returns a row's values at wall-clock time `second`, unless it is deleted or expired. Asserts
+/// that they are those of its last write, which is all that the checkers see.
 fn live_row(rows: &LatestRows, row: RowKey, second: i64) -> Option<Vec<Value>> {
     let values = rows.value(row, second).as_deref().map(decode);
     let last = rows.get(row).filter(|cell| cell.written.expires.is_none_or(|end| second < end));
@@ -53,7 +57,8 @@ impl RowLookup {
         RowLookup { timeout, timestamps: ClockTimestamps::default(), calls: SortedMap::new() }
     }
 
-    /// Makes and reports the request of a step. `update` is the change that remains to be made.
+    /// Builds and reports the request for one step of a lookup. `update` is the change that remains
+    /// to be made.
     fn begin(
         &mut self,
         lookup: &PendingLookup,
@@ -93,6 +98,8 @@ impl RowLookup {
         self.calls.insert(lookup.id, TableCall { request, operation });
     }
 
+    /// Sends or resends a look-up's current request. Each attempt of an increment is reported,
+    /// because each may take effect.
     fn send_call(&self, lookup: &PendingLookup, cx: &mut LookupContext) {
         let mut call = self.calls[&lookup.id].clone();
         if let TableRequest::Add(RowKey { table, key }, number, attempt) = &mut call.operation {
@@ -124,10 +131,11 @@ impl AsyncLookup for RowLookup {
         let Some(lookup) = cx.pending(id.number).filter(|_| is_awaited) else { return };
         let Some(call) = self.calls.remove(&lookup.id) else { return };
         let (row @ RowKey { table, key }, request) = identify(&lookup, cx);
+        // Report the reply, and convert it to the look-up's result.
         let answer = match call.operation {
             TableRequest::Add(_, number, _) => {
                 observe(TableEvent::IncrementAcknowledged { table, key, number }, cx);
-                // Step 1 reads the counter: that is the meaning of adding 0.
+                // Step 1 reads the counter, which is expressed as adding 0.
                 self.begin(&lookup, 1, Some(&TableUpdate::Add(0)), cx);
                 return self.send_call(&lookup, cx);
             }

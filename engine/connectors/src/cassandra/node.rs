@@ -16,6 +16,9 @@
 //!
 //! `updates` implements counters and conditional writes. A batch writes several rows, and is atomic
 //! on each replica because every node has all rows.
+//!
+//! An *incarnation* is one lifetime of the process, between restarts. `cx.detail` passes a report
+//! to the checkers.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -63,6 +66,8 @@ type ReplyTo = ((NodeId, ClientId), TableRequestId);
 /// A requester that waits for a durable write, and the row whose ballots its reply must include.
 type WriteWaiter = (ReplyTo, Option<RowKey>);
 
+/// A Cassandra node process: a replica of all rows, and the coordinator of the requests that it
+/// receives.
 #[derive(Clone, Debug)]
 pub struct TableNode {
     table: Arc<TableCluster>,
@@ -116,6 +121,7 @@ impl TableNode {
         }
     }
 
+    /// Returns the rows that are on this node's disk.
     pub const fn durable_rows(&self) -> &LatestRows {
         self.rows.get()
     }
@@ -236,6 +242,8 @@ impl TableNode {
         }
     }
 
+    /// Sends a read or a write to its target replicas, all by default, and registers it to await
+    /// their replies.
     fn send_to_replicas(&mut self, mut pending: ReplicaRequest, cx: &mut Cx) {
         pending.deadline = cx.now() + self.table.settings.timeout;
         if pending.targets == Replicas::default() {
@@ -267,6 +275,7 @@ impl TableNode {
         self.requests.insert(self.last_request, pending);
     }
 
+    /// Handles a replica's reply to a bootstrap fetch, a ballot, a read or a write.
     fn on_reply(&mut self, from: NodeId, reply: &TableReply, cx: &mut Cx) {
         let TableRequestId { epoch, number } = reply.request;
         let Some(replica) = self.table.index_of(from) else { return };
@@ -276,7 +285,7 @@ impl TableNode {
         }
         if number == BOOTSTRAP {
             self.queued_rows.merge(&reply.rows);
-            self.bootstrap_from = self.bootstrap_from.map(|lacks| lacks.without(replica));
+            self.bootstrap_from = self.bootstrap_from.map(|remaining| remaining.without(replica));
             return self.flush(cx);
         }
         if self.conditional.get(&number).is_some() {
@@ -289,6 +298,7 @@ impl TableNode {
         if pending.read_key.is_some() {
             pending.merge_reply(&reply.rows, cx);
         }
+        // An increment is now durable on this node, so replicate it to all nodes.
         if pending.is_local_first {
             let Some(local) = self.requests.remove(&number) else { return };
             let everywhere = ReplicaRequest::new(local.client, local.rows, local.level);
@@ -324,7 +334,8 @@ impl TableNode {
         reply(client, read.rows, cx);
     }
 
-    /// Ticks time the back-off of conditional writes, which is shorter in a faster world.
+    /// Returns the tick interval. Ticks drive the backoff of conditional writes, so once there are
+    /// any, the interval scales with the simulated machine's speed.
     fn tick_interval(&self, cx: &Cx) -> Span {
         let tick = if self.last_ballot == 0 { TICK } else { cx.work_time(TICK) };
         if self.conditional.is_empty() { tick.max(MIN_IDLE_TICK) } else { tick }
@@ -342,24 +353,27 @@ impl TableNode {
             if pending.read_key.is_some() {
                 continue;
             }
-            for (at, hint) in (0..).zip(&mut self.hints) {
-                if pending.targets.contains(at) && !pending.replied.contains(at) {
+            // Store a hint for each replica that has not confirmed the write.
+            for (replica, hint) in (0..).zip(&mut self.hints) {
+                if pending.targets.contains(replica) && !pending.replied.contains(replica) {
                     hint.merge(&pending.rows);
                 }
             }
-            if let Some(client) = pending.client.filter(|_| cx.bug(bugs::HINT_COUNTS)) {
+            if let Some(client) = pending.client
+                && cx.bug(bugs::HINT_COUNTS)
+            {
                 reply(client, LatestRows::default(), cx);
             }
         }
         self.retry_ballots(cx);
-        for at in 0..self.hints.len() {
-            let mut rows = core::mem::take(&mut self.hints[at]);
+        for replica in 0..self.hints.len() {
+            let mut rows = core::mem::take(&mut self.hints[replica]);
             if !rows.is_empty() {
                 if cx.bug(bugs::HINT_STAMPED_ANEW) {
                     rows.restamp((cx.wall_clock().nanos() / 1_000) as i64);
                 }
                 let hint = ReplicaRequest::new(None, rows, self.table.settings.write);
-                let targets = Replicas::one(at as u16);
+                let targets = Replicas::one(replica as u16);
                 self.send_to_replicas(ReplicaRequest { targets, ..hint }, cx);
             }
         }
@@ -382,9 +396,9 @@ impl TableNode {
 
     /// Writes the queued rows to disk, unless a write or the bootstrap is in progress.
     fn flush(&mut self, cx: &mut Cx) {
-        let has_all = self.bootstrap_from == Some(Replicas::default());
+        let has_fetched_all = self.bootstrap_from == Some(Replicas::default());
         if self.rows.is_writing()
-            || !has_all
+            || !has_fetched_all
             || self.is_bootstrapped && self.queued_waiters.is_empty()
         {
             return;

@@ -1,4 +1,5 @@
-//! An idempotent sink: each output is the row of its key, and a deletion a tombstone.
+//! The idempotent Cassandra sink: each output upserts the row of its key, and a deletion writes a
+//! tombstone.
 //!
 //! Writes are sent concurrently and reported in order. A flush waits for all earlier writes, as in
 //! Flink's `CassandraSinkBase`.
@@ -38,7 +39,7 @@ struct PendingWrite {
     /// Sequence number of the first output.
     number: u32,
     outputs: Vec<OutputId>,
-    /// `None` once they are acknowledged.
+    /// Rows to write; `None` once they are acknowledged.
     rows: Option<LatestRows>,
     attempts: u32,
     retry_at: Instant,
@@ -77,7 +78,9 @@ impl RowWriter {
             // Any commit number will do: only transactional outputs use it.
             output::visible(&write.outputs, 1, cx.host());
             cx.report(SinkProgress::Accepted(write.outputs.len() as u32));
-            write.flush.into_iter().for_each(|flush| cx.report(SinkProgress::Flushed(flush)));
+            if let Some(flush) = write.flush {
+                cx.report(SinkProgress::Flushed(flush));
+            }
         }
     }
 }
@@ -112,13 +115,17 @@ impl SinkWriter for RowWriter {
     }
 
     fn flush(&mut self, checkpoint: CheckpointId, _: &mut SinkContext) -> bool {
+        // The flush completes with the newest pending write. Without one, there is nothing to wait
+        // for.
         self.pending.back_mut().map(|last| last.flush = Some(checkpoint)).is_some()
     }
 
     fn on_event(&mut self, event: ClientEvent<'_>, cx: &mut SinkContext) {
         match event {
             ClientEvent::Reply { message, .. } => {
-                message.body().into_iter().for_each(|reply| self.on_reply(reply, cx));
+                if let Some(reply) = message.body() {
+                    self.on_reply(reply, cx);
+                }
             }
             ClientEvent::Timer(_) => {
                 self.is_timer_set = false;

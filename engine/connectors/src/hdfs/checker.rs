@@ -1,5 +1,5 @@
-//! Verifies the period of leases: a writer may open a file if and only if no other writer holds it,
-//! or the holder has been silent for the `lease`.
+//! Checks lease expiry: a writer may open a file if and only if no other writer holds it, or the
+//! holder has been silent for the lease period (the setting `lease`).
 //!
 //! After a restart of the name node, the holder is unknown until the next change.
 
@@ -14,6 +14,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
+/// A report of the name node to this checker.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum LeaseReport {
     Started,
@@ -46,7 +47,7 @@ impl LeaseChecker {
         LeaseChecker { period, ..LeaseChecker::default() }
     }
 
-    /// Returns `None` if the holder is unknown.
+    /// Whether `writer` may open the newest file of `folder`; `None` if its holder is unknown.
     fn is_free_for(&self, writer: u16, folder: Partition) -> Option<bool> {
         let is_silent = |holder: u16| self.now.since(self.heard_at[&holder]) >= self.period;
         Some(self.holders.get(&folder)?.is_none_or(|holder| holder == writer || is_silent(holder)))

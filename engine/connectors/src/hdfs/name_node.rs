@@ -9,6 +9,9 @@
 //! confirms.
 //!
 //! With acking, the name node also keeps the committed offsets of the readers.
+//!
+//! Each input partition is one *folder* of files. A *store* is a process that keeps blocks, like a
+//! data node.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -80,6 +83,7 @@ pub struct GrowingFileSettings {
 }
 
 impl GrowingFileSettings {
+    /// Name of the service kind in scenarios.
     pub const KIND: &str = "hdfs";
 }
 
@@ -91,8 +95,8 @@ impl Connector for GrowingFileSettings {
             Err(format!("it has one name node, not {nodes}"))
         } else if self.lease < min_lease {
             Err(format!(
-                "a writer renews its leases when it flushes, and would lose them: write a `lease` \
-                 of at least {min_lease}"
+                "leases would expire between two flushes, which renew them: set `lease` to at \
+                 least {min_lease}"
             ))
         } else {
             Ok(())
@@ -153,7 +157,8 @@ struct NameNode {
     last_contact: SortedMap<u16, Instant>,
     /// Start time of the process, which counts as a contact with every writer.
     started_at: Instant,
-    /// Skipped quiet time, in which writers would have renewed their leases.
+    /// Total skipped quiet time. It does not count towards lease expiry, because writers would have
+    /// renewed their leases.
     skipped: Span,
     /// Fetches that wait for records, with their deadlines.
     waiting: Vec<(ConnId, ClientId, Fetch, Instant)>,
@@ -200,6 +205,8 @@ impl NameNode {
         }
     }
 
+    /// Commits a reader's offsets, or answers a query for them. The reply waits until the offsets
+    /// are durable.
     fn on_offsets_request(&mut self, conn: ConnId, client: ClientId, query: Offsets, cx: &mut Cx) {
         if query.request == OffsetsRequest::Commit {
             for &(folder, next) in &query.positions {
@@ -225,6 +232,8 @@ impl NameNode {
         }
     }
 
+    /// Applies a writer's request to the namespace. A refusal is sent immediately, and a success
+    /// once it is durable.
     fn on_file_request(&mut self, conn: ConnId, writer: u16, request: FileRequest, cx: &mut Cx) {
         let (FileRequest::Open { folder }
         | FileRequest::Append { folder, .. }
@@ -290,7 +299,9 @@ impl NameNode {
             }
             FileAnswer::LeaseHeld { .. } => None,
         };
-        event.into_iter().for_each(|event| cx.observe(Observation::GrowingFile(event)));
+        if let Some(event) = event {
+            cx.observe(Observation::GrowingFile(event));
+        }
         self.replies.write(conn, Message::FileDone(answer), cx);
     }
 
@@ -375,8 +386,8 @@ impl NameNode {
                 let event = GrowingFileEvent::Located { task: fetch.task, folder, to };
                 cx.observe(Observation::GrowingFile(event));
             }
-            let found = FileBlocks { blocks, records: Records::reply(fetch, &self.log, ranges) };
-            self.replies.write(*conn, Message::service(*client, found), cx);
+            let reply = FileBlocks { blocks, records: Records::reply(fetch, &self.log, ranges) };
+            self.replies.write(*conn, Message::service(*client, reply), cx);
             false
         });
     }
@@ -421,6 +432,7 @@ impl ServiceProcess for NameNode {
             Event::Timer { .. } => self.serve_fetches(cx),
             _ => {}
         }
+        // Persist the namespace if replies wait for it, one write at a time.
         if !self.queued_replies.is_empty() && !self.durable.is_writing() {
             assert!(self.writing_replies.is_empty(), "every durable change was answered");
             self.writing_replies = core::mem::take(&mut self.queued_replies);

@@ -1,4 +1,4 @@
-//! The reader of growing files.
+//! The HDFS source: reads files while they grow.
 
 use stormglass_cluster::connector::client::ClientEvent;
 use stormglass_cluster::connector::source::{OffsetCommitter, SourceContext, SourceReader};

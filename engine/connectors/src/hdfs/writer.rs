@@ -9,6 +9,8 @@
 //! an incomplete file are written again.
 //!
 //! A block never changes, so in an object store it is one object.
+//!
+//! The *stores* are the processes that keep blocks, like data nodes.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -37,10 +39,11 @@ const FLUSH_TIMER: u64 = 0;
 /// Timer token: reconnect to the name node. The following tokens reconnect to the stores.
 const NAME_NODE_TIMER: u64 = 1;
 
+/// A writer process, which appends input records to the files whose leases it holds.
 #[derive(Clone, Debug)]
 pub struct FileWriter {
     cluster: Arc<Cluster>,
-    /// Partitions of the log that lie in growing files.
+    /// Input partitions that are stored in growing files.
     partitions: Vec<Partition>,
     settings: GrowingFileSettings,
     index_and_count: (u16, u16),
@@ -57,6 +60,7 @@ struct Folder {
     lease: Option<u32>,
     /// Whether a request for the lease or for the file's final name awaits its reply.
     request_pending: bool,
+    /// Whether a block has been appended under the current lease.
     has_records: bool,
     next_offset: u64,
     blocks_written: u32,
@@ -80,9 +84,9 @@ impl FileWriter {
 impl ServiceProcess for FileWriter {
     fn timer_role(&self, timer: IdleTimer) -> TimerRole {
         let has_work = |partition: &Partition| {
-            let at = usize::from(partition.0);
+            let index = usize::from(partition.0);
             let (folder, arrived) =
-                (&self.folders[at], self.cluster.input.partitions[at].end_at(timer.elapsed));
+                (&self.folders[index], self.cluster.input.partitions[index].end_at(timer.elapsed));
             let must_rename = folder.has_records && self.settings.rename;
             folder.lease.is_some() && (folder.next_offset < arrived || must_rename)
         };
@@ -188,7 +192,9 @@ impl FileWriter {
         let folder = &mut self.folders[usize::from(partition.0)];
         let records_per_file = u64::from(self.settings.records);
         let from = folder.next_offset;
+        // A block ends with the last record that has arrived, or at the end of its file.
         let to = log.end_at(now).min((from / records_per_file + 1) * records_per_file);
+        // Without new records, a temporary file counts as complete.
         if from == to && folder.has_records && self.settings.rename {
             return self.complete_file(partition, lease, cx);
         }

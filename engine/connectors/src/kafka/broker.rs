@@ -3,8 +3,11 @@
 //! Simulated producers append the input to its `logs`, and sources fetch from them. Each record is
 //! appended once, however often it is sent, because producers number their records (KIP-98).
 //! Retention deletes old segments; a fetch for them returns the first retained offset (Kafka's
-//! `OFFSET_OUT_OF_RANGE`). All that jobs write goes through the logs of `requests`, and `replicas`
-//! keeps several brokers in sync.
+//! `OFFSET_OUT_OF_RANGE`). Everything that jobs write goes through the replicated request logs
+//! (`requests`), and `replicas` keeps several brokers in sync.
+//!
+//! A *joined* fetch comes from another job, which reads a topic that this job writes; that topic is
+//! *sealed* once it has ended. The *fence* rejects requests from older generations of the job.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -12,7 +15,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use stormglass_api::ids::{Generation, Partition};
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_cluster::connector::{ServiceProcess, ServiceSetup};
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
@@ -64,7 +67,8 @@ pub struct Broker {
     /// Whether the last record of each partition has been served.
     drained: Vec<bool>,
     layout: Arc<LogLayout>,
-    /// The coordinator's log, and those of the layout. Empty if jobs only read.
+    /// The request logs: the coordinator's, followed by the others in the layout. Empty if jobs
+    /// only read.
     requests: Vec<RequestLog>,
     /// Replication state, if there are several brokers.
     replicas: Option<Box<ReplicaManager>>,
@@ -98,19 +102,22 @@ impl Broker {
         let ServiceSetup { cluster, service, input, .. } = *setup;
         let (deployments, count) = (&cluster.deployments, input.partitions.len() as u16);
         let spouts = || {
-            let all = deployments.topologies().flat_map(|topology| topology.spouts());
-            all.filter(|spout| spout.service == Some(service))
+            let all_spouts = deployments.topologies().flat_map(|topology| topology.spouts());
+            all_spouts.filter(|spout| spout.service == Some(service))
         };
-        let partitions =
-            (0..count).filter(|at| spouts().any(|spout| spout.partitions.contains(at)));
+        let partitions = (0..count).filter(|partition_number| {
+            spouts().any(|spout| spout.partitions.contains(partition_number))
+        });
         let commits = cluster.recovery.acking().is_some() || !cluster.auto_commits.is_empty();
+        // Request logs are needed if the job commits offsets, writes output or keeps changelogs
+        // here.
         let has_requests = commits && spouts().next().is_some()
             || deployments.sinks().iter().any(|sink| sink.service == Some(service))
             || cluster.changelog_service() == Some(service);
         let is_replicated = setup.nodes().len() > 1;
         let layout = Arc::new(LogLayout::new(cluster, service, sink_partitions));
         let numbers = if has_requests { 0..layout.count } else { 0..0 };
-        // The request logs of all services are numbered in turn, after the partitions of the input.
+        // Request logs are numbered after the input partitions, interleaved across all services.
         let services = deployments.topologies().map(|job| job.services().len()).fold(1, Ord::max);
         let partition_of = |number: u16| Partition(count + service.0 + number * services as u16);
         let logs = BrokerLogs::new(LogSetup {
@@ -156,7 +163,10 @@ impl Broker {
     /// replication, or while the broker is loading its logs.
     pub fn durable_end(&self, partition: Partition) -> Option<u64> {
         let is_known = self.replicas.is_some() && self.logs.is_ready();
-        self.logs.index_of(partition).filter(|_| is_known).map(|at| self.logs.durable_end(at))
+        self.logs
+            .index_of(partition)
+            .filter(|_| is_known)
+            .map(|log_index| self.logs.durable_end(log_index))
     }
 
     /// Returns the topic that another job reads, once it has ended.
@@ -166,12 +176,14 @@ impl Broker {
         self.read_topic()?.contents(|id| cluster.topology.component_of(id.task).id == sink)
     }
 
-    /// Whether this broker is the coordinator, and all topics of sinks are compacted.
+    /// Whether this broker is the coordinator and all sink topics are compacted, so that it can
+    /// list their rows.
     pub fn lists_rows(&self) -> bool {
         self.requests.first().is_some_and(|log| log.is_reported && log.state.keeps_all_rows())
     }
 
-    /// Lists the rows of each log from its newest leader, if `brokers` has one for each.
+    /// Lists the rows of each log from its newest leader. Returns `None` unless `brokers` includes
+    /// a leader for every log.
     pub fn rows_among(&self, brokers: &[&Broker]) -> Option<Vec<Observation>> {
         let mut rows = self.lists_rows().then(Vec::new)?;
         for number in 0..self.requests.len() {
@@ -181,7 +193,8 @@ impl Broker {
         Some(rows)
     }
 
-    /// Whether the leaders among `brokers` have completed all commits in the other logs.
+    /// Whether every log has a leader among `brokers`, and the other logs have confirmed all of its
+    /// markers and records.
     pub fn is_settled(&self, brokers: &[&Broker]) -> bool {
         let is_settled = |log| leading_state(brokers, log).is_some_and(BrokerState::is_settled);
         self.replicas.is_none() || (0..self.requests.len()).all(is_settled)
@@ -194,7 +207,7 @@ impl Broker {
     }
 }
 
-/// Returns the state of a log, if the newest one is that of a leader.
+/// Returns the newest state of a log among `brokers`, if the broker that has it is a leader.
 fn leading_state<'a>(brokers: &[&'a Broker], number: usize) -> Option<&'a BrokerState> {
     let replicas = brokers.iter().map(|&broker| &broker.requests[number]);
     let newest = replicas.max_by_key(|log| (log.applied, log.is_reported))?;
@@ -204,19 +217,24 @@ fn leading_state<'a>(brokers: &[&'a Broker], number: usize) -> Option<&'a Broker
 impl ServiceProcess for Broker {
     fn timer_role(&self, timer: IdleTimer) -> TimerRole {
         let is_expiry = self.requests.first().is_some_and(|log| log.has_timer(timer.id));
-        let is_replicated = self.replicas.as_ref().is_none_or(|all| all.is_idle(&self.logs));
+        let is_replicated =
+            self.replicas.as_ref().is_none_or(|replicas| replicas.is_idle(&self.logs));
         let is_settled = self.requests.iter().all(|log| log.state.is_settled());
         let is_held_back = self.foreign_timer.is_some();
         TimerRole::Poll.only_if(is_replicated && !is_expiry && is_settled && !is_held_back)
     }
 
     fn on_skip(&mut self, skip: QuietSkip) {
-        self.replicas.iter_mut().for_each(|replicas| replicas.on_skip(skip.length));
+        if let Some(replicas) = &mut self.replicas {
+            replicas.on_skip(skip.length);
+        }
         self.requests.iter_mut().for_each(|requests| requests.on_skip(skip.length));
     }
 
     fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
+        // First handle storage, replication and datagrams. Client connections and their fetch
+        // timers are handled below.
         match (&event, &mut self.replicas) {
             (Event::Start, _) => {
                 self.fence.on_start(cx);
@@ -288,13 +306,16 @@ impl ServiceProcess for Broker {
             _ => {}
         }
         let (conn, message) = match event {
-            Event::Posted { message: Message::Console(it) } => return self.on_console(it, cx),
+            Event::Posted { message: Message::Console(command) } => {
+                return self.on_console(command, cx);
+            }
             Event::Received { conn, message, .. } => (conn, message),
             Event::Timer { token, .. } => {
                 let waiting = self.waiting.remove(&token);
-                return waiting.into_iter().for_each(|(fetch, conn)| {
+                if let Some((fetch, conn)) = waiting {
                     self.on_fetch(&fetch, true, conn, cx);
-                });
+                }
+                return;
             }
             Event::Closed { conn, reason, .. } => {
                 self.requests.iter_mut().for_each(|requests| requests.on_closed(conn, reason, cx));
@@ -318,16 +339,17 @@ impl ServiceProcess for Broker {
 }
 
 impl Broker {
+    /// Whether this broker leads the request log with this number, and is not fenced.
     fn leads(&self, number: usize) -> bool {
         let leads = |log: &RequestLog| {
             self.replicas
                 .as_ref()
-                .is_none_or(|all| all.is_leader(log.log) && !all.is_fenced(log.log))
+                .is_none_or(|replicas| replicas.is_leader(log.log) && !replicas.is_fenced(log.log))
         };
         self.requests.get(number).is_some_and(leads)
     }
 
-    /// Logs a change if this broker leads the log. Otherwise its sender repeats it.
+    /// Appends a change if this broker leads the log. Otherwise drops it, and its sender retries.
     fn append_as_leader(&mut self, log: u16, change: StateChange, cx: &mut Cx) {
         if self.logs.is_ready() && self.leads(log.into()) {
             self.requests[usize::from(log)].append(change, None, &mut self.logs, cx);
@@ -335,14 +357,16 @@ impl Broker {
         }
     }
 
+    /// Applies the committed entries of all request logs and sends their outgoing requests. Then
+    /// takes snapshots and appends empty entries, if they are due.
     fn advance_requests(&mut self, cx: &mut Cx) {
         for number in 0..self.requests.len() {
             let is_leader = self.leads(number);
             self.requests[number].advance(is_leader, &mut self.logs, &mut self.replies, cx);
             for request in self.requests[number].outbox.drain(..) {
-                let at = self.logs.input_count() + usize::from(request.log);
+                let log_index = self.logs.input_count() + usize::from(request.log);
                 if let Some(replicas) = &self.replicas
-                    && let Some(leadership) = replicas.leadership(at)
+                    && let Some(leadership) = replicas.leadership(log_index)
                 {
                     replicas.send(leadership.leader.into(), request, cx);
                 }
@@ -358,6 +382,7 @@ impl Broker {
                 self.on_appended(cx);
             }
         }
+        // While another job's open transaction holds back records, poll for its end.
         if self.foreign_timer.is_none()
             && let Some(age) = self.requests.iter().filter_map(|log| log.held_back(cx)).max()
         {
@@ -376,6 +401,7 @@ impl Broker {
         self.clean_up_if_due(cx);
     }
 
+    /// Returns this broker's replicas of the topic that another job reads, if there is one.
     fn read_topic(&self) -> Option<TopicReplicas<'_>> {
         let topic_in = |log: u16| self.requests.get(usize::from(log))?.state.read_topic();
         let coordinator = topic_in(COORDINATOR_LOG)?;
@@ -403,21 +429,23 @@ impl Broker {
 
     fn on_appended(&mut self, cx: &mut Cx) {
         self.logs.sync(cx);
-        self.replicas.iter_mut().for_each(|replicas| replicas.on_appended(cx));
+        if let Some(replicas) = &mut self.replicas {
+            replicas.on_appended(cx);
+        }
     }
 
     fn clean_up_if_due(&mut self, cx: &mut Cx) {
         if self.logs.is_ready() && self.logs.is_cleanup_due(cx.elapsed()) {
-            (0..self.logs.input_count()).for_each(|at| self.receive_input(at, cx));
+            (0..self.logs.input_count()).for_each(|log_index| self.receive_input(log_index, cx));
             self.logs.clean_up(cx);
         }
     }
 
     /// Appends the records that have arrived at a sole broker. This needs no timer, because nobody
     /// sees them before the next request. With several brokers, leaders append them as they arrive.
-    fn receive_input(&mut self, at: usize, cx: &mut Cx) {
+    fn receive_input(&mut self, log_index: usize, cx: &mut Cx) {
         if self.replicas.is_none() {
-            self.logs.produce(at, cx);
+            self.logs.produce(log_index, cx);
         }
     }
 
@@ -436,7 +464,8 @@ impl Broker {
         };
         let ClientId { task, generation, .. } = request.client;
         if self.fence.newest() > Generation(0) {
-            // The coordinator of the job waits for only one of several brokers to raise its fence.
+            // The job's coordinator waits for only one of several brokers to be fenced, so a
+            // request from a newer generation also raises the fence.
             let implied = if self.replicas.is_some() { generation } else { Generation(0) };
             // A deposed coordinator may have sent a restarted broker an older generation.
             let generation = requests.newest_generation(&self.logs).max(implied);
@@ -448,7 +477,8 @@ impl Broker {
         }
     }
 
-    /// Answers a fetch. Without records, holds it back first, unless it has `waited` already.
+    /// Answers a fetch. If there are no records, delays the reply (long polling), unless the fetch
+    /// has already `waited`.
     fn on_fetch(&mut self, request: &Arc<Envelope>, waited: bool, conn: ConnId, cx: &mut Cx) {
         // The fence does not apply to the generations of another job.
         if let Some(JoinedFetch { fetch, max_wait }) = request.body() {
@@ -464,7 +494,8 @@ impl Broker {
                 self.replies.forget(conn);
                 return cx.close(conn);
             }
-            let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
+            let limit =
+                if cx.buggify(BuggifyPoint::FetchShort) { 1 } else { u64::from(fetch.limit) };
             let reply = Message::service(request.client, topic.reply(fetch, limit));
             return self.replies.write(conn, reply, cx);
         }
@@ -474,12 +505,13 @@ impl Broker {
         }
         cx.spend(Lane(0), FETCH_CPU);
         self.clean_up_if_due(cx);
-        let limit = if cx.rare(RareEvent::FetchShort) { 1 } else { u64::from(fetch.limit) };
+        let limit = if cx.buggify(BuggifyPoint::FetchShort) { 1 } else { u64::from(fetch.limit) };
         let (mut ranges, mut trimmed) = (Vec::new(), Vec::new());
         for &(partition, from) in &fetch.from {
-            let at = self.logs.index_of(partition).expect("a spout reads from its own service");
-            self.receive_input(at, cx);
-            let Range { start, end } = self.logs.readable(at);
+            let log_index =
+                self.logs.index_of(partition).expect("a spout reads from its own service");
+            self.receive_input(log_index, cx);
+            let Range { start, end } = self.logs.readable(log_index);
             if from < start {
                 cx.probe(Probe::InputTrimmed);
                 let event = InputEvent::Trimmed { partition, asked: from, start };
@@ -493,7 +525,7 @@ impl Broker {
             if from < to {
                 ranges.push((partition, from, to));
             }
-            self.report_if_drained(at, to, cx);
+            self.report_if_drained(log_index, to, cx);
         }
         if ranges.is_empty() && trimmed.is_empty() {
             if !waited {
@@ -501,6 +533,7 @@ impl Broker {
             }
             let logs =
                 fetch.from.iter().filter_map(|(partition, _)| self.logs.index_of(*partition));
+            // Closing the connection makes the client try another broker.
             if self.is_any_stale(logs, cx.now()) {
                 self.replies.forget(conn);
                 return cx.close(conn);
@@ -510,8 +543,11 @@ impl Broker {
         self.replies.write(conn, Message::service(request.client, records), cx);
     }
 
+    /// Whether the readers of any of these logs should try another broker.
     fn is_any_stale(&self, mut logs: impl Iterator<Item = usize>, now: Instant) -> bool {
-        self.replicas.as_ref().is_some_and(|all| logs.any(|at| all.is_stale(at, &self.logs, now)))
+        self.replicas.as_ref().is_some_and(|replicas| {
+            logs.any(|log_index| replicas.is_stale(log_index, &self.logs, now))
+        })
     }
 
     /// Delays a fetch until a record arrives in one of its partitions, or the maximum wait is over.
@@ -524,6 +560,7 @@ impl Broker {
         self.hold_fetch(request, conn, after, cx);
     }
 
+    /// Parks a fetch, to be handled again when `after` has elapsed.
     fn hold_fetch(&mut self, request: &Arc<Envelope>, conn: ConnId, after: Span, cx: &mut Cx) {
         let token = self.next_token;
         self.next_token += 1;
@@ -548,13 +585,14 @@ impl Broker {
             }
             ConsoleRequest::LoseChanges(_) => {}
             ConsoleRequest::Trim { keep } => {
-                for at in 0..self.logs.input_count() {
-                    self.receive_input(at, cx);
-                    let (readable, name) = (self.logs.readable(at), self.logs.name(at).clone());
+                for log_index in 0..self.logs.input_count() {
+                    self.receive_input(log_index, cx);
+                    let (readable, name) =
+                        (self.logs.readable(log_index), self.logs.name(log_index).clone());
                     let start = readable.end.saturating_sub(keep.into());
                     if start > readable.start {
                         let deleted = self.logs.topics.delete_records(&name, Some(start));
-                        let partition = self.logs.partition(at);
+                        let partition = self.logs.partition(log_index);
                         let start = deleted.expect("the offset is readable");
                         let event = InputEvent::Truncated { request, partition, start };
                         cx.observe(Observation::Input(event));
@@ -570,21 +608,23 @@ impl Broker {
         else {
             return from;
         };
-        let back = from.saturating_sub(fault.records).max(start);
-        if back < from {
+        let rewound = from.saturating_sub(fault.records).max(start);
+        if rewound < from {
             cx.probe(Probe::FetchRewound);
             if !fault.is_reported {
                 fault.is_reported = true;
                 cx.observe(Observation::Input(InputEvent::Rewound { request: fault.request }));
             }
         }
-        back
+        rewound
     }
 
-    fn report_if_drained(&mut self, at: usize, to: u64, cx: &mut Cx) {
-        let partition = self.logs.partition(at);
-        if to == self.logs.records(at).len() && !self.drained[at] {
-            self.drained[at] = true;
+    /// Reports, once per partition, that a fetch ending at `to` has reached the partition's last
+    /// record.
+    fn report_if_drained(&mut self, log_index: usize, to: u64, cx: &mut Cx) {
+        let partition = self.logs.partition(log_index);
+        if to == self.logs.records(log_index).len() && !self.drained[log_index] {
+            self.drained[log_index] = true;
             cx.observe(Observation::PartitionDrained { partition });
         }
     }

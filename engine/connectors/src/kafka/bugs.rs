@@ -4,12 +4,12 @@ stormglass_api::planted_bugs! {
     PUBLISHED_TWICE = "published-twice" from "KIP-98: a producer without sequence numbers":
         "the broker appends a record again when its producer retries",
     COMMITTED_BY_LEADER_ALONE = "committed-by-leader-alone" from "Kafka's acks=1":
-        "the leader of a partition counts records as committed that only it has",
+        "a partition leader counts records as committed before they are replicated",
     UNCLEAN_ELECTION = "unclean-election" from "Kafka's unclean.leader.election.enable":
         "a broker that is not in sync takes a partition over",
     COPY_COUNTS_TOO = "copy-counts-too" from "a race between two leaders":
-        "with active replication, the records of a source's copy count although another copy was \
-         first",
+        "with active replication, a source replica's records are committed although another \
+         replica committed first",
     SEGMENT_EXPIRES_EARLY = "segment-expires-early" from "KIP-33: the largest timestamp counts":
         "retention deletes a segment as soon as its first record is old enough",
     ASSIGNED_BEFORE_REVOKED = "assigned-before-revoked" from "KIP-848: revocation comes first":
@@ -26,13 +26,13 @@ stormglass_api::planted_bugs! {
     FENCED_SINK_CONTINUES = "fenced-sink-continues" from "FLINK-8086":
         "a sink whose transaction has timed out ignores that it is fenced off",
     RETRY_APPENDED_AGAIN = "retry-appended-again" from "KIP-98: sequence numbers are replicated":
-        "the new leader of a partition appends the records that a sink sends again",
+        "a new partition leader duplicates the records that a sink resends",
     ABORT_MARKER_SKIPPED = "abort-marker-skipped" from "KIP-664: hanging transactions":
         "a partition confirms the marker of an aborted transaction, but does not write it",
     COMMIT_COMPLETED_TWICE = "commit-completed-twice" from "KIP-98: a successor repeats the commit":
-        "a task's inbox appends the records that the coordinator of a transaction sends again",
+        "a task's inbox duplicates the records that a transaction coordinator resends",
     STABLE_OFFSET_STUCK = "stable-offset-stuck" from "an offset that only its holder advances":
         "a partition hides committed records although the transaction of another job has ended",
     FETCH_AWAITED_FOREVER = "fetch-awaited-forever" from "KAFKA-8950":
-        "a source still waits for the answer of a broker that it has lost, and never asks again",
+        "a source keeps waiting for a reply from a disconnected broker, and never retries",
 }

@@ -1,4 +1,5 @@
-//! Consumer groups in a run: the tasks of a spout subscribe as members of one group.
+//! Consumer groups in the simulated cluster: the tasks of a spout subscribe as members of one
+//! group.
 //!
 //! The `reader` in each task sends polls and heartbeats to the group coordinator, whose `members`
 //! apply them to the model. Records are fetched by offset, and offsets are read and committed as
@@ -46,6 +47,8 @@ pub struct ConsumerGroupSettings {
 }
 
 impl ConsumerGroupSettings {
+    /// Validates the settings.
+    ///
     /// # Errors
     /// If keys contradict each other.
     pub fn check(&self) -> Result<(), String> {
@@ -59,7 +62,7 @@ impl ConsumerGroupSettings {
         {
             return Err(format!(
                 "group.{key} is {timeout}, so an idle member would leave between two heartbeats: \
-                 write more than group.heartbeat-interval ({heartbeat})"
+                 set it above group.heartbeat-interval ({heartbeat})"
             ));
         }
         match (self.protocol, self.assignor) {

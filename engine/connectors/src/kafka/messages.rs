@@ -12,25 +12,30 @@ use stormglass_cluster::model::sink_output::SinkOutput;
 use stormglass_cluster::model::sums::BatchUpdate;
 use stormglass_sim::time::Span;
 
-/// Name of a sink's transaction, unique over all runs of a job.
+/// Id of a sink's transaction, unique across all attempts of a job.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
 pub struct TransactionalId {
+    /// Sink task that writes the transaction.
     pub task: TaskId,
+    /// Generation in which the transaction began.
     pub generation: Generation,
     /// First checkpoint that can cover the transaction.
     pub checkpoint: CheckpointId,
 }
 
 impl TransactionalId {
+    /// Returns the id of the transaction to which a batch belongs.
     pub fn of(batch: &SinkBatch) -> Self {
         let SinkBatch { generation, checkpoint, .. } = *batch;
         TransactionalId { task: batch.data.to, generation, checkpoint }
     }
 }
 
+/// A sink task's request to a broker.
 #[derive(Clone, Debug, Encode)]
 pub enum SinkRequest {
-    /// Writes at least one batch. The broker acknowledges this number of records, unless it is 0.
+    /// Writes at least one batch. The broker acknowledges the given number of records; 0 requests
+    /// no acknowledgement.
     Produce(Vec<SinkBatch>, u32),
     /// Writes the last records of a transaction, which this checkpoint ends.
     PreCommit(TransactionalId, CheckpointId, Vec<SinkBatch>),
@@ -38,6 +43,7 @@ pub enum SinkRequest {
     Aggregate(Arc<BatchUpdate>, Vec<SinkOutput>),
     /// Asks for a reply when all earlier records are durable.
     Flush(CheckpointId),
+    /// Commits these transactions, because the checkpoint has completed.
     Commit(CheckpointId, Vec<TransactionalId>),
     /// Commits these transactions, and aborts the others of the task's older generations.
     Recover(Vec<TransactionalId>),
@@ -74,23 +80,28 @@ impl MessageBody for SinkRequest {
 /// A pre-committed transaction that timed out before its commit.
 #[derive(Clone, Copy, Debug, Encode)]
 pub struct LostTransaction {
+    /// Id of the transaction.
     pub id: TransactionalId,
     /// Checkpoint that ended the transaction.
     pub checkpoint: CheckpointId,
+    /// Number of records that were lost with it.
     pub records: u32,
     /// Time since the transaction began.
     pub age: Span,
 }
 
+/// A broker's reply to a [`SinkRequest`].
 #[derive(Debug, Encode)]
 pub struct SinkReply {
     /// `None` if records were refused, because their transaction has timed out.
     pub progress: Option<SinkProgress>,
+    /// Transactions that could not be committed because they had timed out.
     pub lost: Vec<LostTransaction>,
 }
 
 impl MessageBody for SinkReply {}
 
+/// The outcome of applying one entry of a request log, in which brokers replicate requests.
 #[derive(Clone, Debug, Default, Encode)]
 pub(super) struct EntryResult {
     /// Whether records were refused: their transaction has ended, or earlier ones are missing.

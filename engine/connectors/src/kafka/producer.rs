@@ -2,7 +2,10 @@
 //!
 //! It numbers its requests to each [log](super::layout), and keeps them until they are answered.
 //! While answers are missing, it asks all brokers for the leaders. A new leader gets the requests
-//! again, and recognizes those that it has (KIP-98).
+//! again, and drops the duplicates (KIP-98).
+//!
+//! Each partition of the sink's topic is one replicated *log*, and the transaction coordinator has
+//! another.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -38,15 +41,16 @@ pub(super) struct SinkProducer {
     /// The partitions for the task's records without a key, used in turn.
     own_partitions: VecDeque<u16>,
     routes: SortedMap<u16, Route>,
-    /// Requests from the oldest one without an answer on.
+    /// Requests in order, starting with the oldest unanswered one.
     queue: VecDeque<QueuedRequest>,
-    /// Number of requests at the front of `queue` that wait for no earlier one.
+    /// Number of requests at the front of `queue` that need not wait for an earlier one.
     released: usize,
-    /// Time for which the oldest request has waited when the timer fires.
+    /// Time for which the oldest request will have waited when the timer fires.
     waited: Span,
     has_timer: bool,
 }
 
+/// The leader of one log, and the sequence number of the next request to it.
 #[derive(Clone, Copy, Debug, Default)]
 struct Route {
     /// `None` if unknown, or after a lost connection.
@@ -83,7 +87,11 @@ impl SinkProducer {
         self.distribute(StateChange::of_sink(request, cx.cluster()));
         match self.queue.back_mut() {
             Some(last) => last.progress.extend(request.progress()),
-            None => request.progress().into_iter().for_each(|progress| cx.report(progress)),
+            None => {
+                if let Some(progress) = request.progress() {
+                    cx.report(progress);
+                }
+            }
         }
         self.advance(cx);
     }
@@ -94,9 +102,12 @@ impl SinkProducer {
             // A flush only waits for the earlier requests.
             StateChange::Nothing => {}
             StateChange::Write(id, checkpoint, records) => {
+                // Sort by log, so that each partition gets one batch.
                 let mut routed = self.route(&records);
                 routed.cold_sort_by_key(|place| *place);
                 let (parts, mut outputs) = (split(&records, &routed), records.outputs.clone());
+                // Register each partition with the coordinator. The first of these requests also
+                // carries the ids of all records.
                 for (log, _) in &parts {
                     let outputs = core::mem::take(&mut outputs);
                     let names = Arc::new(TransactionRecords { outputs, ..Default::default() });
@@ -118,13 +129,13 @@ impl SinkProducer {
             StateChange::Upsert(rows, bytes, texts) => {
                 let mut parts: SortedMap<u16, (Vec<UpsertedRow>, Vec<TextRecord>)> =
                     SortedMap::new();
-                for (at, row) in rows.iter().enumerate() {
+                for (row_index, row) in rows.iter().enumerate() {
                     let by_key = partition_of(&row.key.to_le_bytes(), self.partitions.len() as u32);
-                    let index = texts.get(at).map_or(by_key, |text| text.partition) as u16;
+                    let index = texts.get(row_index).map_or(by_key, |text| text.partition) as u16;
                     let (part, part_texts) =
                         parts.entry(self.partitions.start + index).or_default();
                     part.push(*row);
-                    part_texts.extend(texts.get(at).cloned());
+                    part_texts.extend(texts.get(row_index).cloned());
                 }
                 for (log, (part, texts)) in parts {
                     let share = bytes * part.len() as u64 / rows.len() as u64;
@@ -135,15 +146,17 @@ impl SinkProducer {
         }
     }
 
-    /// Returns the log and the index of each record. Those for another job name their partition.
+    /// Returns the target log and the index of each record. Records that another job reads specify
+    /// their partition.
     fn route(&mut self, records: &TransactionRecords) -> Vec<(u16, usize)> {
-        // The others stick to one until they are acknowledged.
+        // Other records stick to one partition until they are acknowledged.
         if self.queue.is_empty() {
             self.own_partitions.rotate_left(1);
         }
-        let named = |text: &TextRecord| self.partitions.start + text.partition as u16;
-        let log = |at: usize| records.texts.get(at).map_or(self.own_partitions[0], named);
-        (0..records.outputs.len()).map(|at| (log(at), at)).collect()
+        let explicit_log = |text: &TextRecord| self.partitions.start + text.partition as u16;
+        let log =
+            |index: usize| records.texts.get(index).map_or(self.own_partitions[0], explicit_log);
+        (0..records.outputs.len()).map(|index| (log(index), index)).collect()
     }
 
     fn enqueue(&mut self, log: u16, change: StateChange) {
@@ -157,8 +170,9 @@ impl SinkProducer {
         self.queue.push_back(QueuedRequest { request, sequence, is_answered: false, progress });
     }
 
-    /// Reports the answered requests, and sends the next ones. The coordinator and the partitions
-    /// take turns: it knows a partition before its records, which precede the pre-commit.
+    /// Reports the answered requests, and sends the next ones. Requests to the coordinator and to
+    /// the partitions alternate: a partition is added to the transaction before its records are
+    /// sent, and the records precede the pre-commit.
     fn advance(&mut self, cx: &mut SinkContext) {
         while let Some(answered) = self.queue.pop_front_if(|queued| queued.is_answered) {
             answered.progress.into_iter().for_each(|progress| cx.report(progress));
@@ -168,7 +182,8 @@ impl SinkProducer {
         while let Some(next) = self.queue.get(self.released)
             && is_for_coordinator(next) == is_for_coordinator(&self.queue[0])
         {
-            if let Some(leader) = self.routes.get(&next.request.log).and_then(|it| it.leader) {
+            if let Some(leader) = self.routes.get(&next.request.log).and_then(|route| route.leader)
+            {
                 cx.send_to(leader, next.request.clone());
             }
             self.released += 1;
@@ -213,14 +228,18 @@ impl SinkProducer {
         reply: &'a LogReply,
         cx: &mut SinkContext,
     ) -> Option<&'a EntryResult> {
-        let mut open = self.queue.range_mut(..self.released).filter(|queued| !queued.is_answered);
-        let queued =
-            open.find(|it| it.request.log == reply.log && it.sequence == reply.sequence)?;
+        let mut unanswered =
+            self.queue.range_mut(..self.released).filter(|queued| !queued.is_answered);
+        let queued = unanswered.find(|pending| {
+            pending.request.log == reply.log && pending.sequence == reply.sequence
+        })?;
         queued.is_answered = !reply.result.is_refused;
         self.advance(cx);
         Some(&reply.result)
     }
 
+    /// Adopts newer or previously unknown leaders, resends their unanswered requests, and closes
+    /// the connections to brokers that lead no log.
     fn on_metadata(&mut self, leaders: &[(u16, LeaderAndIsr)], cx: &mut SinkContext) {
         for &(log, LeaderAndIsr { epoch, leader, .. }) in leaders {
             let route = self.routes.entry(log).or_default();
@@ -240,13 +259,19 @@ impl SinkProducer {
 }
 
 /// Returns a batch for each run of records with the same log.
-fn split(all: &TransactionRecords, routed: &[(u16, usize)]) -> Vec<(u16, Arc<TransactionRecords>)> {
+fn split(
+    records: &TransactionRecords,
+    routed: &[(u16, usize)],
+) -> Vec<(u16, Arc<TransactionRecords>)> {
     let batch = |run: &[(u16, usize)]| TransactionRecords {
-        outputs: run.iter().map(|(_, at)| all.outputs[*at]).collect(),
-        value_bytes: all.value_bytes * run.len() as u64 / routed.len() as u64,
-        texts: run.iter().filter_map(|(_, at)| all.texts.get(*at).cloned()).collect(),
+        outputs: run.iter().map(|(_, index)| records.outputs[*index]).collect(),
+        value_bytes: records.value_bytes * run.len() as u64 / routed.len() as u64,
+        texts: run.iter().filter_map(|(_, index)| records.texts.get(*index).cloned()).collect(),
     };
-    routed.chunk_by(|one, next| one.0 == next.0).map(|run| (run[0].0, batch(run).into())).collect()
+    routed
+        .chunk_by(|previous, next| previous.0 == next.0)
+        .map(|run| (run[0].0, batch(run).into()))
+        .collect()
 }
 
 fn request_metadata(cx: &mut SinkContext) {

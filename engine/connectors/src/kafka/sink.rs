@@ -1,4 +1,4 @@
-//! The sink for topics, after Flink's `KafkaSink`.
+//! The Kafka sink, modeled on `KafkaSink` of Flink's Kafka connector 3.4.
 //!
 //! * A transactional sink writes one transaction per checkpoint and task, each with a transactional
 //!   id of its own. A refused record fails the job. A refused commit only loses its records.
@@ -7,7 +7,8 @@
 //! * An aggregating sink writes the sums of a [micro-batch](stormglass_cluster::micro_batches) at
 //!   its end.
 //!
-//! With several brokers, its producer follows the leaders. Losing a sole broker fails the job.
+//! With several brokers, its producer follows the leaders. With a single broker, losing it fails
+//! the job.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -32,7 +33,8 @@ use super::producer::SinkProducer;
 
 /// Number of buffered records at which a transaction's records are sent before its pre-commit.
 const BUFFER_RECORDS: usize = 2_000;
-/// Number of records for which the sink asks for one acknowledgement, if flushes cover the rest.
+/// The sink asks for an acknowledgement once per this many records. With at-most-once delivery it
+/// asks with every request.
 const ACK_EVERY: u32 = 1_000;
 
 #[derive(Clone, Debug, Default)]
@@ -57,6 +59,7 @@ impl TopicWriter {
         TopicWriter { sums, partitions, ..TopicWriter::default() }
     }
 
+    /// Sends a request directly to a sole broker, or else through the producer.
     fn send(&mut self, request: SinkRequest, cx: &mut SinkContext) {
         if cx.nodes().len() == 1 {
             return cx.send(request);
@@ -80,6 +83,8 @@ impl TopicWriter {
     }
 }
 
+/// Reports the transactions that the broker has lost, and fails the sink if its request was
+/// refused.
 fn on_result(lost: &[LostTransaction], is_refused: bool, cx: &mut SinkContext) {
     for &LostTransaction { id, checkpoint, records, age } in lost {
         let TransactionalId { task, generation, .. } = id;
@@ -146,7 +151,9 @@ impl SinkWriter for TopicWriter {
         let ClientEvent::Reply { message, .. } = event else { return cx.fail() };
         let reply: &SinkReply = message.body().expect("the broker sends nothing else");
         on_result(&reply.lost, reply.progress.is_none(), cx);
-        reply.progress.into_iter().for_each(|progress| cx.report(progress));
+        if let Some(progress) = reply.progress {
+            cx.report(progress);
+        }
     }
 
     fn committer(&mut self) -> Option<&mut dyn SinkCommitter> {
@@ -155,12 +162,16 @@ impl SinkWriter for TopicWriter {
 }
 
 impl SinkCommitter for TopicWriter {
-    fn prepare_commit(&mut self, at: CheckpointId, cx: &mut SinkContext) -> Vec<Committable> {
+    fn prepare_commit(
+        &mut self,
+        checkpoint: CheckpointId,
+        cx: &mut SinkContext,
+    ) -> Vec<Committable> {
         let Some(id) = self.unflushed.take() else { return Vec::new() };
         self.buffered_records = 0;
         let batches = core::mem::take(&mut self.buffer);
-        self.send(SinkRequest::PreCommit(id, at, batches), cx);
-        Vec::from([Committable::new(at, &id)])
+        self.send(SinkRequest::PreCommit(id, checkpoint, batches), cx);
+        Vec::from([Committable::new(checkpoint, &id)])
     }
 
     fn commit(&mut self, checkpoint: CheckpointId, due: &[Committable], cx: &mut SinkContext) {

@@ -1,4 +1,5 @@
-//! The readers of an input topic, and of a topic that a [joined](super::joined) job publishes.
+//! The Kafka source readers: one for input topics, and one for a topic that [another
+//! job](super::joined) writes.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,9 +1,14 @@
-//! The state that follows from a request log: committed offsets, the topics of sinks, and the
+//! The state machine of a broker's request log: committed offsets, the topics of sinks, and the
 //! topics of jobs with changelogs. All of them are in one instance of the model.
 //!
 //! Each broker applies the committed entries, and so has the same state. That state depends only on
 //! the entries, which carry the clock. A snapshot keeps what later entries can depend on: records
 //! that were readable before it are deleted, unless their topic is compacted.
+//!
+//! A *request log* is a replicated log whose *entries* are the requests of jobs. With several
+//! brokers there are several such logs, one of which is the transaction coordinator's. *The model*
+//! is `Topics`, a model of Kafka without I/O. A `Reporter` passes effects to the checkers, and is
+//! on only for the entries that this broker appended as the leader.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -61,12 +66,13 @@ const CLEANUP_INTERVAL_MS: i64 = 1_000;
 #[derive(Clone, Debug)]
 pub(super) struct LogSettings {
     pub(super) layout: Arc<LogLayout>,
-    /// Number in the [layout](super::layout).
+    /// Index of the log in the [layout](super::layout).
     pub(super) number: u16,
-    /// Number at the controller.
+    /// Partition number under which the controller knows the log.
     pub(super) partition: Partition,
     pub(super) is_idempotent: bool,
-    /// Whether the service is neither `broker` nor `receiver`, where each job has its own topics.
+    /// Whether this is a named service, and not `broker` or `sink-system`, in which each job has
+    /// its own topics.
     pub(super) is_named: bool,
 }
 
@@ -89,10 +95,12 @@ pub(super) struct BrokerState {
     /// Times in milliseconds.
     now: i64,
     next_cleanup_at: i64,
-    /// Commits by the offsets of their entries, until they are known to be reported.
+    /// Commits, with the offsets of their entries, that may not have been reported to the checkers
+    /// yet.
     unreported: VecDeque<(u64, CommittedWrite)>,
 }
 
+/// An applied write whose report a new leader may have to repeat.
 #[derive(Clone, Debug, Encode, Decode)]
 enum CommittedWrite {
     OfSink(SinkTransaction),
@@ -161,10 +169,12 @@ impl BrokerState {
             .shared_topics
             .published
             .filter(|join| sinks.sinks().any(|sink| sink.id == join.sink));
-        if let Some(topic) = read.as_mut().filter(|_| log.layout.read.contains(&log.number)) {
-            // Each partition ends after its share of the limit.
+        if let Some(topic) = read.as_mut()
+            && log.layout.read.contains(&log.number)
+        {
+            // Divide the record limit among the partitions.
             let index = u64::from(log.number - log.layout.read.start);
-            topic.limit = topic.limit.map(|all| (all + index) / u64::from(topic.partitions));
+            topic.limit = topic.limit.map(|limit| (limit + index) / u64::from(topic.partitions));
         }
         sinks.read = read.map(|topic| Box::new(ReadTopic::new(topic, &mut topics)));
         BrokerState {
@@ -237,7 +247,9 @@ impl BrokerState {
     /// Returns the answer to an applied request of another log, unless it was outdated.
     pub(super) fn confirm(&self, entry: &Entry) -> Option<LogRequest> {
         match &entry.change {
-            StateChange::WriteMarkers(at, all) if *at == self.sinks.markers.coordinator_offset => {
+            StateChange::WriteMarkers(sent_at, all)
+                if *sent_at == self.sinks.markers.coordinator_offset =>
+            {
                 let written = all.iter().map(|&(id, _)| (id, self.sinks.readable_records(id)));
                 let change = StateChange::MarkersWritten(self.log.number, written.collect());
                 Some(LogRequest { log: COORDINATOR_LOG, change })
@@ -269,7 +281,10 @@ impl BrokerState {
             self.sums = SumTables::default();
         }
         self.generation = self.generation.max(generation);
-        while self.unreported.pop_front_if(|(at, _)| *at < entry.reported).is_some() {}
+        // Forget the commits that had been reported when this entry was appended.
+        while self.unreported.pop_front_if(|(written_at, _)| *written_at < entry.reported).is_some()
+        {
+        }
         self.advance_clock(entry.at, reporter);
         let result = match entry.change {
             StateChange::Sequenced { producer, sequence, .. } => {
@@ -315,9 +330,11 @@ impl BrokerState {
         if sequence > next {
             return EntryResult { is_refused: true, lost: Vec::new() };
         }
-        let is_known = sequence < next && self.log.is_idempotent && !entry.change.is_commit();
+        // With idempotence, a retry is acknowledged without being applied again. Commits are
+        // applied again, so that they return their result.
+        let is_retry = sequence < next && self.log.is_idempotent && !entry.change.is_commit();
         let is_partition = self.log.number != COORDINATOR_LOG;
-        if is_known && !(is_partition && reporter.cx.bug(bugs::RETRY_APPENDED_AGAIN)) {
+        if is_retry && !(is_partition && reporter.cx.bug(bugs::RETRY_APPENDED_AGAIN)) {
             return EntryResult::default();
         }
         if let StateChange::Append(_) | StateChange::Upsert(..) | StateChange::Sums(..) =
@@ -335,6 +352,7 @@ impl BrokerState {
         result
     }
 
+    /// Reports a committed batch of records that was written outside a transaction.
     fn report_batch(
         &self,
         offset: u64,
@@ -352,6 +370,7 @@ impl BrokerState {
         reporter.written(entry);
     }
 
+    /// Applies the change in an entry to the topics, offsets and transactions.
     fn apply_change(
         &mut self,
         offset: u64,
@@ -398,7 +417,9 @@ impl BrokerState {
             &StateChange::Write(id, checkpoint, ref records) => {
                 let written = sinks.write(id, checkpoint, records, topics, now);
                 result.is_refused = written.is_none();
-                if let Some(ended) = written.filter(|_| checkpoint.is_some()) {
+                if let Some(ended) = written
+                    && checkpoint.is_some()
+                {
                     if reporter.is_on {
                         ended.report_staged(reporter.cx);
                     }
@@ -457,6 +478,8 @@ impl BrokerState {
                     let output = is_sink.then(|| sinks.partition_of(task, generation, topics));
                     let (mut batches, mut texts) =
                         (&transaction.emitted[..], &transaction.records.texts[..]);
+                    // Inboxes and output are in other logs, so forward these records instead of
+                    // appending them here.
                     if self.log.layout.has_task_logs {
                         self.forwards.add(transaction, &self.log.layout);
                         batches = &[];
@@ -476,7 +499,7 @@ impl BrokerState {
     /// Runs the model's periodic tasks.
     fn advance_clock(&mut self, to: i64, reporter: &mut Reporter) {
         self.now = self.now.max(to);
-        let is_expiry_due = self.next_expiry().is_some_and(|at| at <= self.now);
+        let is_expiry_due = self.next_expiry().is_some_and(|expiry| expiry <= self.now);
         let BrokerState { topics, now, .. } = self;
         if is_expiry_due {
             self.sinks.expire(topics, *now, reporter);
@@ -531,7 +554,8 @@ impl BrokerState {
             }
         }
         if self.log.number != COORDINATOR_LOG {
-            // A list of rows must have all those of the service.
+            // A row listing must cover the whole service, so only the coordinator's log reports
+            // one.
             return;
         }
         self.sinks.report_all(self.now, cx);
@@ -551,7 +575,7 @@ impl BrokerState {
         self.sinks.rows(&self.topics).into_iter().map(|row| row.kept())
     }
 
-    /// Takes a snapshot, and deletes the records that it leaves out.
+    /// Takes a snapshot, and deletes the records that the snapshot omits.
     pub(super) fn snapshot(&mut self, cx: &mut Cx) -> StateSnapshot {
         let uncompacted = self.sinks.uncompacted(&self.topics);
         for partition in uncompacted {
@@ -582,7 +606,8 @@ impl BrokerState {
         }
     }
 
-    /// Asserts that this empty state gets all of a snapshot back. Few runs restore one.
+    /// Asserts that restoring a snapshot into this empty state reproduces it. Few runs would
+    /// otherwise exercise the restore.
     pub(super) fn assert_restores(mut self, saved: &StateSnapshot) {
         self.restore(saved);
         let BrokerState { topics, sinks, .. } = &self;
@@ -613,7 +638,7 @@ impl BrokerState {
 }
 
 impl StateSnapshot {
-    /// Size in bytes of the values that the snapshot has as fingerprints.
+    /// Size in bytes of the values that the snapshot stores only as fingerprints.
     pub(super) fn value_bytes(&self) -> u64 {
         self.transactions.iter().map(SinkTransaction::value_bytes).sum()
     }

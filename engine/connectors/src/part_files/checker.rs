@@ -1,6 +1,7 @@
-//! Verifies that a task begins a new part file if and only if the last one is due by size or age.
+//! Checks the rolling policy: a task begins a new part file if and only if the previous one has
+//! reached its size or age limit.
 //!
-//! The checkers of loss and duplicates follow the records, also those of the last file.
+//! Lost and duplicated records, including those of the last file, are left to the general checkers.
 
 use alloc::format;
 use alloc::string::String;
@@ -29,12 +30,17 @@ pub(super) struct WriterReport {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum WriterStep {
     Started,
-    Appended { file: u32, bytes: u64 },
+    Appended {
+        file: u32,
+        bytes: u64,
+    },
+    /// The writer flushes, for example at a checkpoint. This closes a file that is old enough.
     Flushed,
+    /// The job stops with a savepoint, which closes the file.
     Stopped,
 }
 
-/// The last file of a writer, as the policy has it.
+/// A writer's current file, according to the rolling policy.
 #[derive(Clone, Copy, Debug, Default)]
 struct ExpectedPart {
     number: u32,
@@ -44,6 +50,8 @@ struct ExpectedPart {
 }
 
 impl ExpectedPart {
+    /// Applies a step of the writer. The error says in which file records are, and where they
+    /// belong.
     fn on_step(
         &mut self,
         step: WriterStep,

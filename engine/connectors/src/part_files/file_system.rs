@@ -31,7 +31,7 @@ pub(super) enum FileOperation {
     Append { name: PartName, batch: SinkBatch },
     /// Asks for a reply when the earlier appends to these files are durable.
     Sync { names: Vec<PartName>, checkpoint: CheckpointId },
-    /// Gives files their visible names. Skips those that have them.
+    /// Gives files their visible names. Skips files that are already renamed.
     Rename { parts: Vec<Part>, checkpoint: CheckpointId },
     /// Truncates and renames `parts`, and deletes the other hidden files of the task's older
     /// generations.
@@ -87,7 +87,8 @@ impl ExternalSystem for FileSystem {
                     cx.publish(&records);
                     self.visible.entry(name).or_default().extend(records);
                 } else if self.visible.contains_key(&name) {
-                    // A restore has taken the file from this zombie, like a lease in HDFS.
+                    // The writer is a zombie: a restore has taken over its file, like lease
+                    // recovery in HDFS.
                     return None;
                 } else {
                     self.hidden.entry(name).or_default().records.extend(records);

@@ -1,4 +1,7 @@
-//! The writer of a file sink, like Flink's `FileWriterBucket` with its `FileCommitter`.
+//! The writer of a file sink, like `FileWriterBucket` and `FileCommitter` of Flink 1.20.
+//!
+//! A task appends to one open *part* file, and *rolls* (closes) it by size or age. A checkpoint
+//! syncs the files, and its completion renames the closed ones, which makes them visible.
 
 use alloc::vec::Vec;
 
@@ -44,6 +47,7 @@ impl PartWriter {
         PartWriter { settings, ..PartWriter::default() }
     }
 
+    /// Closes the open file if `is_due` holds for it.
     fn roll_if(&mut self, is_due: impl FnOnce(&mut OpenPart) -> bool) {
         let closed = self.open.take_if(is_due);
         self.closed.extend(closed.map(|file| Part { is_open: false, ..file.part }));
@@ -63,7 +67,9 @@ impl PartWriter {
         let closed = core::mem::take(&mut self.closed);
         let syncs = core::mem::take(&mut self.has_unsynced) || !closed.is_empty();
         if syncs {
-            self.open.iter_mut().for_each(|file| file.synced_for = checkpoint);
+            if let Some(file) = &mut self.open {
+                file.synced_for = checkpoint;
+            }
             let parts = closed.iter().chain(self.open.as_ref().map(|file| &file.part));
             cx.send(FileOperation::Sync {
                 names: parts.map(|part| part.name).collect(),

@@ -2,7 +2,7 @@
 
 stormglass_api::planted_bugs! {
     UNDONE_CHANGES_READ = "undone-changes-read" from "a decoder that forgets who has aborted":
-        "the changes of a transaction that was undone can be read",
+        "the changes of a rolled-back transaction are published",
     OLD_KEY_MISSING = "old-key-missing" from "a table without replica identity":
         "an update that changes the key of a row does not report the old key",
     READ_BEFORE_COMMIT = "read-before-commit" from "PostgreSQL's `synchronous_commit = off`":
@@ -12,12 +12,12 @@ stormglass_api::planted_bugs! {
          successful",
     PREPARED_COMMITTED_AT_START = "prepared-committed-at-start"
         from "a \"heuristic decision\" of XA":
-        "a database that starts again commits what is prepared, also for a checkpoint that never \
-         completes",
+        "a restarted database commits all prepared transactions, even those of checkpoints that \
+         never complete",
     COMMIT_PREPARED_DISCARDS = "commit-prepared-discards" from "PostgreSQL's `COMMIT PREPARED`":
         "a database confirms the commit of a prepared transaction, and rolls it back",
     CONFLICT_IGNORED = "conflict-ignored" from "`ON CONFLICT DO NOTHING`, set by mistake":
-        "a database leaves a row as it is when an idempotent sink writes another one with its key",
+        "a database ignores an idempotent sink's update of an existing key",
     OWN_ROWS_CACHED = "own-rows-cached" from "a cache that only its own writes invalidate":
         "a look-up in a shared database misses the writes of other jobs",
     STANDBY_ANSWERS = "standby-answers"

@@ -1,9 +1,12 @@
-//! Verifies the tables that several jobs write, from the reports of all of them:
+//! Checks PostgreSQL tables that several jobs write, using the reports of all those jobs:
 //!
-//! * A write is not prepared or committed while another job's transaction still has one of its
+//! * A write is not prepared or committed while another job's transaction still locks one of its
 //!   rows, if that transaction was prepared before the write arrived.
 //! * A look-up finds the last committed write of its key, if that is another job's. Otherwise it
-//!   finds none of theirs, and `acknowledged-rows` judges it.
+//!   finds no other job's write, and the invariant `acknowledged-rows` checks the result.
+//!
+//! Each job has its own process of the database, so a `NodeId` identifies the job. Processes on the
+//! same machine form one server.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -15,17 +18,18 @@ use stormglass_api::ids::{Generation, TaskId};
 use stormglass_cluster::connector::sink::SinkBatch;
 use stormglass_sim::node::{MachineId, NodeId};
 
-/// Report of a shared database about one job, which the reporting process identifies.
+/// A shared database's report about one job. The reporting process identifies the job.
 #[derive(Clone, Debug)]
 pub struct SharedTableReport {
+    /// Name of the database service.
     pub service: SmolStr,
     pub(super) step: TableStep,
 }
 
-/// The names are those of tables.
+/// An event on shared tables. The strings are table names.
 #[derive(Clone, Debug)]
 pub(super) enum TableStep {
-    /// The prepared transactions that have survived are reported again.
+    /// The database has started. Prepared transactions that survived are reported again.
     Started,
     Requested(SmolStr, SinkBatch),
     Prepared(SmolStr, SinkBatch),
@@ -39,6 +43,7 @@ pub(super) enum TableStep {
     },
 }
 
+/// A batch's job, sink task, generation and first sequence number.
 type BatchId = (NodeId, TaskId, Generation, u32);
 
 fn id_of(job: NodeId, batch: &SinkBatch) -> BatchId {
@@ -49,9 +54,11 @@ fn id_of(job: NodeId, batch: &SinkBatch) -> BatchId {
 struct PreparedBatch {
     table: SmolStr,
     keys: Vec<u64>,
+    /// Batches of other jobs that arrived later and need one of these rows.
     waiting: Vec<BatchId>,
 }
 
+/// Checks the locks and lookups of tables that several jobs write.
 #[derive(Clone, Debug, Default)]
 pub struct SharedTableChecker {
     prepared: BTreeMap<BatchId, PreparedBatch>,
@@ -60,12 +67,16 @@ pub struct SharedTableChecker {
 }
 
 impl SharedTableChecker {
+    /// Checks a report from the job whose database process is `job`.
+    ///
     /// # Errors
     /// The violation, as a clause that follows the name of the service.
     pub fn on_report(&mut self, job: NodeId, report: &SharedTableReport) -> Result<(), String> {
         match &report.step {
             TableStep::Started => self.prepared.retain(|(holder, ..), _| *holder != job),
             TableStep::Requested(table, batch) => {
+                // The batch must wait for each prepared batch of another job that locks one of its
+                // rows.
                 for ((holder, ..), held) in &mut self.prepared {
                     if *holder != job
                         && holder.machine == job.machine
@@ -94,6 +105,7 @@ impl SharedTableChecker {
             }
             TableStep::RolledBack(batch) => _ = self.prepared.remove(&id_of(job, batch)),
             TableStep::Selected { table, key, row, is_foreign } => {
+                // If the last write or the returned row is another job's, the two must be equal.
                 if let Some((writer, last)) = self.rows.get(&(job.machine, table.clone(), *key))
                     && (*writer != job || *is_foreign)
                     && row != last
@@ -105,6 +117,7 @@ impl SharedTableChecker {
         Ok(())
     }
 
+    /// Fails if a batch for which `batch` had to wait still holds its locks.
     fn check_has_waited(&self, batch: BatchId) -> Result<(), String> {
         match self.prepared.values().find(|held| held.waiting.contains(&batch)) {
             Some(PreparedBatch { table, .. }) => {

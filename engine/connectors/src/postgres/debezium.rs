@@ -1,9 +1,9 @@
 //! Debezium's connector for PostgreSQL, as a state machine without I/O: a snapshot of the tables,
 //! then their changes in the order of commits. The rules were recorded from Debezium 3.7.1.
 //!
-//! The host saves the offset of the last event that it has stored, and confirms it to the slot. A
-//! restart continues after that event, also within a transaction. As in Debezium, changes are lost
-//! in three cases:
+//! The *host*, which runs the connector as Kafka Connect does, saves the offset of the last event
+//! that it has stored, and confirms it to the replication slot. A restart continues after that
+//! event, also within a transaction. As in Debezium, changes are lost in three cases:
 //!
 //! * An unfinished snapshot is repeated, and the stream starts at the second one. A row that was
 //!   deleted in between gets no delete.
@@ -59,6 +59,7 @@ pub enum DebeziumSnapshot {
 /// Settings of the connector. The default is Debezium's.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DebeziumConfig {
+    /// When to take a snapshot (`snapshot.mode`).
     pub snapshot: DebeziumSnapshot,
     /// Captured tables as `namespace.table` (`table.include.list`); all if empty.
     pub included: Vec<SmolStr>,
@@ -86,6 +87,7 @@ impl Default for DebeziumConfig {
 }
 
 impl DebeziumConfig {
+    /// Returns a table's topic, or `None` if the table is not captured.
     fn topic(&self, table: &TableSchema) -> Option<SmolStr> {
         let topic = format_smolstr!("{}.{}", table.namespace, table.name);
         let is_included = self.included.is_empty() || self.included.contains(&topic);
@@ -97,6 +99,7 @@ impl DebeziumConfig {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct OffsetUnavailable;
 
+/// A running Debezium connector.
 #[derive(Clone, Debug)]
 pub struct Debezium {
     config: DebeziumConfig,
@@ -138,6 +141,7 @@ impl Debezium {
         }
         let end = database.log().entries.len();
         let confirmed = database.slot.get_or_insert(ReplicationSlot::new(end)).confirmed;
+        // Stream from the snapshot, or from the saved offset unless the slot has already passed it.
         let (position, messages_read) = match saved {
             _ if takes_snapshot => (end, 0),
             Some(offset) if offset.transaction >= confirmed => {
@@ -158,14 +162,14 @@ impl Debezium {
             && let transaction = self.reader.position()
             && let Some(messages) = self.reader.read_transaction(database.log())
         {
-            let (read, mut changes) = (core::mem::take(&mut self.messages_read), 0);
+            let (already_read, mut changes) = (core::mem::take(&mut self.messages_read), 0);
             for (index, message) in messages.into_iter().enumerate() {
                 let offset = DebeziumOffset { is_in_snapshot: false, transaction, messages: index };
                 let new = self.translate(message, database, offset, changes);
                 let values = new.iter().map(|event| &event.value);
                 changes +=
                     values.filter(|value| matches!(value, EventValue::Change { .. })).count();
-                events.extend(new.into_iter().filter(|_| index >= read));
+                events.extend(new.into_iter().filter(|_| index >= already_read));
             }
         }
         events
@@ -207,7 +211,9 @@ impl Debezium {
                 let mut events: Vec<_> =
                     topics.map(|topic| event(topic, value.clone(), offset)).collect();
                 // A restart between the tables repeats all of them.
-                events.last_mut().into_iter().for_each(|last| last.offset = next);
+                if let Some(last) = events.last_mut() {
+                    last.offset = next;
+                }
                 events
             }
             _ => Vec::new(),
@@ -225,11 +231,14 @@ impl Debezium {
         let topic = self.config.topic(table)?;
         let relation =
             Relation { table, current: database.schema().tables.get(&table_id), columns };
-        let unchanged = |at: usize| match &old {
-            Some(OldRow::Whole(values)) => values[at].clone(),
+        let unchanged = |column: usize| match &old {
+            Some(OldRow::Whole(values)) => values[column].clone(),
             _ => UNAVAILABLE.into(),
         };
-        let new = new.into_iter().enumerate().map(|(at, new)| new.unwrap_or_else(|| unchanged(at)));
+        let new = new
+            .into_iter()
+            .enumerate()
+            .map(|(column, new)| new.unwrap_or_else(|| unchanged(column)));
         let after = Some(relation.row(new)).filter(|row| !row.is_empty());
         let before = old.map(|(OldRow::Key(values) | OldRow::Whole(values))| relation.row(values));
         let [old_key, new_key] = [&before, &after].map(|row| relation.key(row.as_ref()?));
@@ -245,6 +254,7 @@ impl Debezium {
             let op = if kind == ChangeKind::Insert { 'c' } else { 'u' };
             return Some(vec![event(&new_key, EventValue::Change { op, before, after }, None)]);
         }
+        // A delete, or a key change, which is a delete followed by a create.
         let header = new_key.clone().map(|key| (NEW_KEY, key));
         let delete = EventValue::Change { op: 'd', before, after: None };
         let mut events = vec![event(&old_key, delete, header.clone())];
@@ -272,22 +282,26 @@ impl Relation<'_> {
     /// Names the values of a row. A null becomes the column's default, or the zero of its type if
     /// it is `NOT NULL`.
     fn row(&self, values: impl IntoIterator<Item = Value>) -> EventRow {
-        let field = |(at, value): (&usize, Value)| {
-            let value = match self.current.and_then(|table| table.columns.get(*at)) {
+        let field = |(index, value): (&usize, Value)| {
+            let value = match self.current.and_then(|table| table.columns.get(*index)) {
                 Some(column) if value == Value::Null => match &column.default {
                     Value::Null if column.is_required => column.zero.clone(),
                     default => default.clone(),
                 },
                 _ => value,
             };
-            (self.table.columns[*at].name.clone(), value)
+            (self.table.columns[*index].name.clone(), value)
         };
         self.columns.iter().zip(values).map(field).collect()
     }
 
+    /// Returns the primary key fields of a row, or `None` if the table has no primary key or was
+    /// dropped.
     fn key(&self, row: &EventRow) -> Option<EventRow> {
         let table = self.current?;
-        let field = |at: &usize| Some(row[self.columns.iter().position(|own| own == at)?].clone());
+        let field = |index: &usize| {
+            Some(row[self.columns.iter().position(|column| column == index)?].clone())
+        };
         table.unique_keys[table.primary_key?].iter().map(field).collect()
     }
 }
@@ -312,15 +326,17 @@ fn snapshot(config: &DebeziumConfig, database: &Database) -> Vec<DebeziumEvent> 
     let offset = DebeziumOffset { is_in_snapshot: true, transaction, messages: 0 };
     let mut events = Vec::new();
     for (topic, id, table) in tables {
-        let columns = (0..table.columns.len()).filter(|at| !table.columns[*at].is_dropped);
+        let columns = (0..table.columns.len()).filter(|index| !table.columns[*index].is_dropped);
         let relation = Relation { table, current: Some(table), columns: columns.collect() };
         for values in table_rows(database, id) {
-            let row = relation.row(relation.columns.iter().map(|at| values[*at].clone()));
+            let row = relation.row(relation.columns.iter().map(|index| values[*index].clone()));
             let key = relation.key(&row);
             let value = EventValue::Change { op: 'r', before: None, after: Some(row) };
             events.push(DebeziumEvent { topic: topic.clone(), key, value, header: None, offset });
         }
     }
-    events.last_mut().into_iter().for_each(|last| last.offset.is_in_snapshot = false);
+    if let Some(last) = events.last_mut() {
+        last.offset.is_in_snapshot = false;
+    }
     events
 }

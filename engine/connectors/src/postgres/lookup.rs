@@ -1,4 +1,4 @@
-//! Look-ups of a bolt in a database. Each sees the rows that are visible when it arrives.
+//! A bolt's lookups in PostgreSQL. Each sees the rows that are visible when it arrives.
 
 use stormglass_api::codec::Encode;
 use stormglass_api::ids::ComponentId;
@@ -44,6 +44,7 @@ impl AsyncLookup for DatabaseLookup {
     }
 
     fn on_reply(&mut self, message: &Envelope, cx: &mut LookupContext) {
+        // Another job's row is not reported here: `SharedTableChecker` checks such look-ups.
         if let Some(ForeignRow(SelectedRow(select, row))) = message.body()
             && cx.pending(select.id).is_some()
         {

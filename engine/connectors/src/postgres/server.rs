@@ -1,4 +1,5 @@
-//! The service of the kind "postgres": one database that sinks write to and bolts look up in.
+//! The PostgreSQL server (service kind `postgres`): one database that sinks write to and in which
+//! bolts look up rows.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -69,8 +70,8 @@ impl Connector for PostgresSettings {
             .sinks()
             .any(|sink| sink.upserts && sink.service == setup.component.service)
         {
-            return Err("a sink upserts there in transactions, and only look-ups of the rows of \
-                idempotent sinks can be judged"
+            return Err("a transactional sink upserts into this database, but look-ups can be \
+                        checked only against idempotent sinks"
                 .into());
         }
         Ok(Box::new(DatabaseLookup))
@@ -85,6 +86,7 @@ struct PostgresServer {
 }
 
 impl PostgresServer {
+    /// Reports a step to the checker of shared tables, if several jobs use this server.
     fn report(&self, step: impl FnOnce() -> TableStep, cx: &mut Cx) {
         if cx.shared_server().is_some() {
             cx.detail(&SharedTableReport { service: self.name.clone(), step: step() });
@@ -101,6 +103,7 @@ impl PostgresServer {
         let (generation, key) = (request.client.generation, select.key);
         let table =
             database.deployments.of(generation).topology.component(select.table).name.clone();
+        // If another job wrote the key last, its row takes precedence over this job's.
         let foreign = foreign_row(&table, key, cx).filter(|_| !cx.bug(bugs::OWN_ROWS_CACHED));
         let is_foreign = foreign.is_some();
         let found = foreign.unwrap_or_else(|| database.select(select.table, generation, key));

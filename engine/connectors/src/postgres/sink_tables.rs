@@ -108,6 +108,7 @@ fn prepared_name((task, generation, checkpoint): GlobalId) -> String {
     format!("{task}-{generation}-{checkpoint}")
 }
 
+/// Converts a record to the three `COLUMNS` of its row.
 fn to_columns(SinkRecord { id, values }: &SinkRecord) -> Vec<Value> {
     let key = if id.has_key() { Value::Int(id.key as i64) } else { Value::Null };
     let output = [
@@ -123,11 +124,12 @@ fn to_columns(SinkRecord { id, values }: &SinkRecord) -> Vec<Value> {
     vec![key, list(output.map(Value::Int).into()), list(values.clone())]
 }
 
+/// The inverse of `to_columns`. The fingerprint is recomputed from the values.
 fn from_columns(columns: &[Value]) -> SinkRecord {
     let [key, Value::List(output), Value::List(values)] = columns else {
         unreachable!("only sinks write to these tables")
     };
-    let number = |at: usize| output[at].as_int().expect("an identity consists of numbers");
+    let number = |index: usize| output[index].as_int().expect("an identity consists of numbers");
     let id = OutputId {
         task: TaskId(number(0) as u16),
         generation: Generation(number(1) as u32),
@@ -155,7 +157,7 @@ impl SinkDatabase {
                     primary_key: Some(0),
                     ..TableSchema::default()
                 };
-                schema.tables.insert(table_of(deployments.lasting_id(sink)), table);
+                schema.tables.insert(table_of(deployments.stable_id(sink)), table);
             }
         });
         assert_eq!(created, Ok(()));
@@ -178,7 +180,7 @@ impl SinkDatabase {
         key: u64,
     ) -> Option<SinkRecord> {
         let sink = self.deployments.of(generation).topology.component(sink);
-        self.find(self.deployments.lasting_id(sink), key)
+        self.find(self.deployments.stable_id(sink), key)
     }
 
     fn find(&self, sink: ComponentId, key: u64) -> Option<SinkRecord> {
@@ -201,7 +203,7 @@ impl SinkDatabase {
         }
     }
 
-    /// Shows committed upserts to the other jobs.
+    /// Makes committed upserts visible to the other jobs.
     fn share(&self, batch: &SinkBatch, cx: &mut SystemContext) {
         let table = self.table_name(batch);
         if !batch.keys.is_empty() && cx.share_rows(&table, batch) {
@@ -219,16 +221,17 @@ impl SinkDatabase {
     }
 
     fn sink_of(&self, row: &SinkRecord) -> ComponentId {
-        self.deployments.lasting_id(self.deployments.component_of(row.id.task, row.id.generation))
+        self.deployments.stable_id(self.deployments.component_of(row.id.task, row.id.generation))
     }
 
+    /// Applies rows in a transaction: upserts or deletes those with a key, and inserts the others.
     fn write(&mut self, transaction: DatabaseTransaction, rows: &[SinkRecord], batch: &SinkBatch) {
         for row in rows {
             let (table, columns) = (table_of(self.sink_of(row)), to_columns(row));
             let written = self.database.execute(transaction, |statement| match row.id.has_key() {
                 true if batch.is_deletion(&row.values) => statement
                     .find(table, 0, &columns)?
-                    .map_or(Ok(()), |found| statement.delete(table, found)),
+                    .map_or(Ok(()), |row_id| statement.delete(table, row_id)),
                 true => statement.upsert(table, columns).map(drop),
                 false => statement.insert(table, columns).map(drop),
             });
@@ -259,6 +262,8 @@ impl SinkDatabase {
         assert_eq!(self.database.commit(transaction), Ok(()));
     }
 
+    /// Returns the records of an open transaction: its inserts, and the upserts that wait for its
+    /// commit.
     fn written_rows(&self, id: GlobalId, transaction: DatabaseTransaction) -> Vec<SinkRecord> {
         let inserted = self.database.written_rows(transaction).map(|(_, row)| from_columns(row));
         let upserted = self.upserts.get(&id).into_iter().flatten().flat_map(SinkBatch::records);
@@ -301,6 +306,7 @@ impl ExternalSystem for SinkDatabase {
         // No subscriber reads these changes.
         self.database.clear_log();
         self.statements += 1;
+        // The check reads all rows, so run it at exponentially growing intervals.
         if self.statements.is_power_of_two() {
             self.database.assert_consistent(self.open.len());
         }
@@ -373,7 +379,7 @@ impl ExternalSystem for SinkDatabase {
 
     fn rows(&self) -> Option<Vec<SinkRecord>> {
         let sinks = self.deployments.sinks().into_iter();
-        let sinks = ascending(sinks.map(|sink| self.deployments.lasting_id(sink)));
+        let sinks = ascending(sinks.map(|sink| self.deployments.stable_id(sink)));
         let tables = sinks.into_iter().map(|sink| self.database.committed_rows(table_of(sink)));
         Some(tables.flatten().map(|row| from_columns(&row)).collect())
     }

@@ -1,14 +1,17 @@
-//! The queue broker: spouts consume its input queues, and sinks publish to it.
+//! The RabbitMQ broker process: spouts consume its input queues, and sinks publish to it.
 //!
-//! A task fetches when it has room, and a record counts as delivered once the queue assigns it to
-//! the task. A record is requeued when the task returns it or the connection closes. Another task
-//! may then receive it while the first is still processing it. With automatic acks, a record is
-//! sent only when its removal is durable.
+//! A task fetches when it has capacity, and a record counts as delivered once the queue assigns it
+//! to the task. A record is requeued when the task returns it or the connection closes. Another
+//! task may then receive it while the first is still processing it. With automatic acks, a record
+//! is sent only when its removal is durable.
 //!
 //! Of the input, the broker persists only which records are done; producers resend unconfirmed
 //! records. After a crash all other records are delivered again in their original order. Those that
 //! arrived before the restart are marked as redelivered, as in a classic queue of RabbitMQ.
 //! They count as accepted, so a full queue refuses none of them.
+//!
+//! A record is *done* once it is acknowledged or dead-lettered. A `Root` identifies a record by
+//! partition and offset.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -114,6 +117,7 @@ impl QueueBroker {
         }
     }
 
+    /// Handles a sink's publish, or a spout's fetch, settlement or query.
     fn on_request(&mut self, conn: ConnId, message: &Message, cx: &mut Cx) {
         let Message::Service(request) = message else { return };
         let client = request.client;
@@ -185,8 +189,11 @@ impl QueueBroker {
         let is_waiting = |conn| self.fetches.iter().any(|(other, ..)| *other == conn);
         let bound = self.queues.iter().filter(|queue| queue.is_bound);
         let next = bound.filter_map(|queue| queue.next_event(log, is_waiting)).min();
-        if let Some(next) = next.filter(|next| self.timer.is_none_or(|(at, _)| *next < at)) {
-            self.timer.into_iter().for_each(|(_, later)| _ = cx.cancel_timer(later));
+        // Keep one timer, for the earliest arrival or expiry.
+        if let Some(next) = next.filter(|next| self.timer.is_none_or(|(due, _)| *next < due)) {
+            if let Some((_, later)) = self.timer {
+                _ = cx.cancel_timer(later);
+            }
             let delay = next.since(cx.elapsed()).max(MIN_POLL_INTERVAL);
             self.timer = Some((next, cx.set_timer(Lane(0), delay, 0)));
         }
@@ -210,6 +217,8 @@ impl ServiceProcess for QueueBroker {
                 is_handled = true;
             }
             Event::Received { message: Message::Fence { generation, spared }, .. } => {
+                // Drop the consumers of fenced generations. `spared` lists tasks whose older
+                // generation may continue.
                 self.remove_consumers(
                     |_, client| client.generation < spared.get(client.task).unwrap_or(*generation),
                     cx,

@@ -6,7 +6,7 @@ stormglass_api::planted_bugs! {
          reader",
     HELD_RECORDS_DROPPED = "held-records-dropped" from "AMQP's `no-ack`, set by mistake":
         "a queue drops the unacknowledged records of a reader whose connection ends",
-    RETURNED_BEHIND_OTHERS = "returned-behind-others" from "a queue that publishes anew":
+    RETURNED_BEHIND_OTHERS = "returned-behind-others" from "a requeue implemented as a publish":
         "a record that is returned to a classic queue waits behind all others",
     ACKNOWLEDGEMENT_FORGOTTEN = "acknowledgement-forgotten" from "an index that is not read":
         "a restarted queue broker delivers records again that were acknowledged",
@@ -15,5 +15,5 @@ stormglass_api::planted_bugs! {
     UNCONFIRMED_FORGOTTEN = "unconfirmed-forgotten" from "ruby-amqp/bunny#406":
         "a sink that has lost the connection to a queue treats all its messages as confirmed",
     MESSAGE_IDS_FORGOTTEN = "message-ids-forgotten" from "Artemis with `persist-id-cache=false`":
-        "a restarted queue that removes duplicates has forgotten which messages it has",
+        "a deduplicating queue forgets its message ids in a restart",
 }

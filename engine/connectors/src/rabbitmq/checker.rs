@@ -1,13 +1,15 @@
-//! Verifies the input queues of a broker. Other checkers excuse the loss of a dead letter, so each
-//! needs a reason:
+//! Checks the input queues of a RabbitMQ broker. The other checkers do not count a dead letter as
+//! lost, so this one verifies that each is justified:
 //!
-//! * A queue refuses a message if and only if it is full, and none that it has accepted before.
+//! * A queue refuses a message if and only if it is full, and never one that it has accepted
+//!   before.
 //! * It drops its head if and only if that has expired, or the queue is over its limits.
 //! * It removes a returned message if and only if that is over the delivery limit.
 //! * It delivers its head, with the right number of returns.
 //!
 //! Does not verify: the order among messages that a quorum queue gets back or drops in one step,
-//! and which consumer is next. Jobs are promised neither; recordings of RabbitMQ test the model.
+//! and which consumer is next. Neither is guaranteed to jobs; recordings of RabbitMQ test the
+//! model.
 
 use alloc::format;
 use alloc::string::String;
@@ -32,9 +34,9 @@ mod rules;
 mod tests;
 
 pub(super) use rules::{Admission, Offer};
-use rules::{BrokenRule, QueueRules};
+use rules::{QueueRules, RuleViolation};
 
-/// A fact that the observations of the broker lack.
+/// Information for this checker that the broker's ordinary observations lack.
 #[derive(Clone, Debug)]
 pub(super) enum BrokerReport {
     /// The broker begins to handle an event, at this time of its clock.
@@ -51,7 +53,7 @@ pub(super) enum BrokerReport {
         spout: ComponentId,
         offer: Offer,
     },
-    /// The records that return in this event come from a consumer that stays.
+    /// The records that are requeued in this event were nacked by a consumer that stays connected.
     Nacked,
 }
 
@@ -82,6 +84,8 @@ impl QueueChecker {
         self.topologies.last().expect("there is a deployment")
     }
 
+    /// Maps a spout's storage id, which is stable across deployments, to its id in the current
+    /// topology.
     fn owner(&self, spout: ComponentId) -> Option<ComponentId> {
         storage_owner(self.topologies.iter().map(Arc::as_ref), spout)
     }
@@ -91,14 +95,14 @@ impl QueueChecker {
         &mut self,
         spout: ComponentId,
         root: Root,
-        check: impl FnOnce(&mut QueueRules) -> Result<(), BrokenRule>,
-    ) -> Result<(), BrokenRule> {
-        let mut own = self.queues.iter_mut().filter(|queue| queue.owner == Some(spout));
-        let queue = own.find(|queue| queue.partitions.contains(&root.partition().0));
+        check: impl FnOnce(&mut QueueRules) -> Result<(), RuleViolation>,
+    ) -> Result<(), RuleViolation> {
+        let mut spout_queues = self.queues.iter_mut().filter(|queue| queue.owner == Some(spout));
+        let queue = spout_queues.find(|queue| queue.partitions.contains(&root.partition().0));
         queue.map_or(Ok(()), |queue| check(&mut queue.rules))
     }
 
-    fn on_broker_report(&mut self, report: BrokerReport) -> Result<(), BrokenRule> {
+    fn on_broker_report(&mut self, report: BrokerReport) -> Result<(), RuleViolation> {
         match report {
             BrokerReport::EventBegan { now } => {
                 self.queues.iter_mut().for_each(|queue| queue.rules.on_event_began(now));
@@ -127,7 +131,7 @@ impl QueueChecker {
         Ok(())
     }
 
-    fn on_observation(&mut self, event: QueueBrokerEvent) -> Result<(), BrokenRule> {
+    fn on_observation(&mut self, event: QueueBrokerEvent) -> Result<(), RuleViolation> {
         match event {
             QueueBrokerEvent::Delivered { task, root, returns, .. } => {
                 let spout = self.topology().component_of(task).id;
@@ -163,7 +167,7 @@ impl ServiceChecker for QueueChecker {
         } else {
             Ok(())
         };
-        result.map_err(|BrokenRule { action, root, objection }| {
+        result.map_err(|RuleViolation { action, root, objection }| {
             format!("{action} {}, though {objection}", self.topology().record_name(root))
         })
     }

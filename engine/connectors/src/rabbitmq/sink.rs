@@ -1,4 +1,4 @@
-//! Publishing with confirms, at least once.
+//! The RabbitMQ sink: at-least-once publishing with publisher confirms.
 //!
 //! A message is kept until the broker confirms it, and is published again after a lost connection.
 //! A flush, at a checkpoint or for acks, waits for the confirmations of all earlier messages.
@@ -26,7 +26,9 @@ impl Publisher {
     fn on_confirmed(&mut self, cx: &mut SinkContext) {
         let (batch, flush) = self.unconfirmed.pop_front().expect("each batch is confirmed once");
         cx.report(SinkProgress::Accepted(batch.len() as u32));
-        flush.into_iter().for_each(|flush| cx.report(SinkProgress::Flushed(flush)));
+        if let Some(flush) = flush {
+            cx.report(SinkProgress::Flushed(flush));
+        }
     }
 
     fn republish(&mut self, cx: &mut SinkContext) {

@@ -1,8 +1,10 @@
-//! The readers of queues.
+//! The RabbitMQ source readers.
 //!
 //! With acking, the tasks of a spout share one queue. Checkpoints and watermarks need to know which
 //! task receives a record again, so then each partition is a queue with a single active consumer.
 //! Flink's `RMQSource` likewise is exactly-once only as the only consumer of its queue.
+//!
+//! A `Root` identifies a record by partition and offset.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -102,7 +104,7 @@ pub(super) struct OrderedQueueReader {
 /// The messages of one queue, by their ids.
 #[derive(Clone, Debug, Default)]
 struct ReceivedMessages {
-    /// Id below which the task is done with all messages.
+    /// Id below which all messages are committed.
     committed: u64,
     /// Ids that the broker is known to have removed: the start and the end of each range.
     removed: SortedMap<u64, u64>,
@@ -124,7 +126,9 @@ impl OrderedQueueReader {
             if id >= queue.committed && queue.readable.back().is_none_or(|last| id > *last) {
                 queue.readable.push_back(id);
             }
-            queue.unacked.extend(Some(id).filter(|_| !self.is_auto_ack));
+            if !self.is_auto_ack {
+                queue.unacked.push(id);
+            }
         }
         self.acknowledge(cx);
     }
@@ -141,6 +145,7 @@ impl OrderedQueueReader {
         }
     }
 
+    /// Advances each queue to a committed position, and drops the buffered messages before it.
     fn commit(&mut self, positions: impl Iterator<Item = Root>) {
         for next in positions {
             let queue = self.queues.entry(next.partition()).or_default();

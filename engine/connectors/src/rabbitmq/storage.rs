@@ -58,7 +58,7 @@ impl QueueStorage {
         for record in batch.records() {
             let OutputId { task, generation, sequence, root, child, fingerprint, .. } = record.id;
             let sink = self.deployments.component_of(task, generation);
-            let id = (self.deployments.lasting_id(sink), root, child);
+            let id = (self.deployments.stable_id(sink), root, child);
             if self.ids.as_mut().is_none_or(|ids| ids.insert(id)) {
                 self.published.push((task, generation, root, child));
                 cx.publish(&[record]);

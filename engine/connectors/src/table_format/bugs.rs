@@ -5,7 +5,7 @@ stormglass_api::planted_bugs! {
         "a restored table sink commits its files without reading its last checkpoint number from \
          the table",
     LOST_RACE_IGNORED = "lost-race-ignored" from "Iceberg's `CommitFailedException`, swallowed":
-        "a table sink does not repeat a commit that another one came before",
+        "a table sink does not retry a commit that conflicts with another",
     FILES_MERGED_BACKWARDS = "files-merged-backwards" from "data files without sequence numbers":
         "a table with a key merges the files of a commit from the newest to the oldest",
     DELETES_NOT_MERGED = "deletes-not-merged" from "a reader without Iceberg's equality deletes":

@@ -1,9 +1,10 @@
-//! Verifies the snapshots of the tables:
+//! Checks the table snapshots that the sink commits:
 //!
-//! * The checkpoint numbers of each writer rise.
+//! * The checkpoint numbers of each writer increase.
 //! * The checkpoint of a snapshot is complete.
 //!
-//! The checkers of loss and duplicates follow the rows, and the writer asserts the size of files.
+//! Lost and duplicated rows are left to the general checkers, and the writer asserts the file
+//! sizes.
 
 use alloc::collections::BTreeSet;
 use alloc::format;

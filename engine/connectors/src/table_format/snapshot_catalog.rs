@@ -1,4 +1,8 @@
-//! The catalog and the data files of the tables.
+//! The catalog service of the table sink: stores the tables' snapshots and data files.
+//!
+//! As in Iceberg or Paimon, a *snapshot* is a commit that adds data files to a table and makes
+//! their rows visible. A commit succeeds only if no other snapshot was added since its writer read
+//! the metadata.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -118,8 +122,8 @@ fn last_commit(
     writer: TaskId,
     job_id: Option<u16>,
 ) -> Option<CheckpointId> {
-    let mut own = snapshots.iter().filter(|snapshot| snapshot.writer == writer);
-    let latest = own.rfind(|snapshot| job_id.is_none_or(|id| id == snapshot.job_id));
+    let mut by_writer = snapshots.iter().filter(|snapshot| snapshot.writer == writer);
+    let latest = by_writer.rfind(|snapshot| job_id.is_none_or(|id| id == snapshot.job_id));
     latest.map(|snapshot| snapshot.checkpoint)
 }
 
@@ -144,6 +148,8 @@ impl TableCatalog {
         files.filter_map(|name| self.files.get(name)).flatten().cloned().collect()
     }
 
+    /// Whether a newer generation of this writer, or any writer of a later deployment, has opened
+    /// the catalog.
     fn is_fenced(&self, (task, generation): (TaskId, Generation)) -> bool {
         let is_later_job = |other: &Generation| deployment_of(*other) > deployment_of(generation);
         self.writers.get(&task) > Some(&generation) || self.writers.values().any(is_later_job)
@@ -159,6 +165,7 @@ impl TableCatalog {
         self.tables.entry(table).or_default().push(new);
     }
 
+    /// Upserts or deletes the rows that have a key.
     fn merge(&mut self, table: ComponentId, rows: Vec<FileRow>, cx: &mut SystemContext) {
         for row in rows.into_iter().filter(|row| row.record.id.has_key()) {
             let key = (table, row.record.id.key);
@@ -259,7 +266,8 @@ impl ExternalSystem for TableCatalog {
 mod tests {
     use super::*;
 
-    /// Returns the checkpoint that a writer reads after these commits of writers and checkpoints.
+    /// Returns the last committed checkpoint that `writer` sees after these (writer, checkpoint)
+    /// commits.
     fn last_checkpoint(commits: &[(u16, u32)], writer: u16) -> Option<u32> {
         let snapshot = |&(writer, checkpoint): &(u16, u32)| TableSnapshot {
             writer: TaskId(writer),

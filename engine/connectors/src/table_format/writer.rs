@@ -1,4 +1,8 @@
 //! The writer and committer of a table sink.
+//!
+//! The writer puts rows into data files. When a checkpoint completes, the committer reads the
+//! table's metadata from the catalog, skips the files that are already committed, and commits the
+//! rest as a snapshot. It repeats this if another commit got there first.
 
 use alloc::vec::Vec;
 
@@ -41,7 +45,7 @@ pub(super) struct TableWriter {
 fn table_and_job(cx: &SinkContext) -> (ComponentId, u16) {
     let (deployments, client) = (&cx.cluster().deployments, cx.id());
     let sink = deployments.component_of(client.task, client.generation);
-    (deployments.lasting_id(sink), deployments.of(client.generation).job_id)
+    (deployments.stable_id(sink), deployments.of(client.generation).job_id)
 }
 
 fn request_flush(checkpoint: CheckpointId, cx: &mut SinkContext) {
@@ -54,8 +58,8 @@ fn writer_of(file: &Committable) -> TaskId {
     writer
 }
 
-/// Returns the writer under whose identity the next commit is made. After a rescale, a task has
-/// the files of several.
+/// Returns the writer under whose identity the next commit is made. After a rescale, a task may
+/// hold the files of several writers.
 fn next_writer(files: &[Committable], cx: &SinkContext) -> TaskId {
     files.first().map_or(cx.id().task, writer_of)
 }
@@ -89,11 +93,14 @@ impl TableWriter {
     }
 
     /// Commits the files that the table does not have yet, or ends the attempt if there are none.
+    /// `base` is the table's number of snapshots, and `last` the checkpoint in the writer's latest
+    /// one.
     fn on_metadata(&mut self, base: u32, last: Option<CheckpointId>, cx: &mut SinkContext) {
         let mut attempt = self.attempt.take().expect("only a commit reads metadata");
         let ((table, job_id), writer) = (table_and_job(cx), next_writer(&attempt.files, cx));
-        let own = attempt.files.iter().take_while(|file| writer_of(file) == writer).count();
-        let others = attempt.files.split_off(own);
+        // A snapshot has the files of one writer; those of other writers follow in later commits.
+        let file_count = attempt.files.iter().take_while(|file| writer_of(file) == writer).count();
+        let others = attempt.files.split_off(file_count);
         let is_committed = |file: &Committable| Some(file.checkpoint) <= last;
         let skips_check = attempt.up_to.is_none()
             && !attempt.was_sent

@@ -1,5 +1,9 @@
-//! The topology of a job: a spout for each topic of a source, a hosted bolt for each chain, and a
-//! sink for the rows of each sink.
+//! Builds the simulated topology of a Flink job: a spout for each source topic, a hosted bolt for
+//! each operator chain, and a sink that collects the rows of each Flink sink.
+//!
+//! A hosted bolt is one whose code runs outside the simulator, here in the JVM. Its binding tells
+//! the host which job to run. As in Flink, a gate is one incoming edge of a chain. A recorded
+//! source has no topic: its records were read once, when the job was loaded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,12 +48,12 @@ pub(crate) fn binding_of(topology: &Topology) -> Option<&JobBinding> {
     topology.components().iter().find_map(|component| component.host.as_ref()?.downcast_ref())
 }
 
-/// Returns the job of Flink that a topology hosts.
+/// Returns the Flink job that a topology hosts.
 pub fn job_of(topology: &Topology) -> Option<&Arc<LoadedJob>> {
     binding_of(topology).map(|binding| &binding.job)
 }
 
-/// Passes the position of each record to a source.
+/// A spout that sends a source chain the position of each record to read.
 #[derive(Clone, Debug)]
 pub struct TopicReader;
 
@@ -71,6 +75,7 @@ pub(crate) fn reader_of(partition: u16, parallelism: u16) -> u16 {
     partition % parallelism
 }
 
+/// Routes each record to the source subtask that reads its partition.
 #[derive(Clone, Debug, Default)]
 struct ByPartition {
     targets: Vec<TaskId>,
@@ -88,10 +93,10 @@ impl CustomStreamGrouping for ByPartition {
 }
 
 impl Chain {
-    /// The parallelism that the host gives to a job which sets none.
+    /// The parallelism of a job that does not set one.
     pub const DEFAULT_PARALLELISM: u16 = 2;
 
-    /// Returns the topic of each subscription. A source that was read once has one with its name.
+    /// Returns the topic of each subscription. A recorded source has one topic, named after it.
     pub(crate) fn topics(&self) -> &[String] {
         match &self.source {
             Some(source) if source.topics.is_empty() => std::slice::from_ref(&source.name),
@@ -110,7 +115,7 @@ impl Chain {
 }
 
 impl JobSink {
-    /// Whether its own code runs.
+    /// Whether the sink's own code runs, instead of a stub.
     pub(crate) fn is_real(&self) -> bool {
         matches!(self.kind, JobSinkKind::Writing | JobSinkKind::Committing)
     }
@@ -119,12 +124,15 @@ impl JobSink {
         matches!(self.kind, KafkaExactlyOnce | KafkaAtLeastOnce | KafkaNoGuarantee)
     }
 
-    /// Whether it is a known sink that shows each row at once, and so repeats rows after a restore.
+    /// Whether it is a known sink that makes rows visible immediately, and so duplicates them after
+    /// a restore.
     pub fn is_at_least_once(&self) -> bool {
         matches!(self.kind, Printing | KafkaAtLeastOnce | KafkaNoGuarantee)
     }
 }
 
+/// Returns the bolt of the chain at `index`, with an output stream for each gate that it feeds and
+/// for each of its sinks.
 fn hosted_bolt(graph: &JobGraph, index: usize, binding: &Arc<JobBinding>) -> HostedBolt {
     let mut bolt = HostedBolt { streams: Vec::new(), binding: binding.clone() };
     for target in &graph.chains {
@@ -143,8 +151,8 @@ fn hosted_bolt(graph: &JobGraph, index: usize, binding: &Arc<JobBinding>) -> Hos
     bolt
 }
 
-/// Adds the chains of a job. `readers` returns the spouts that feed one. The rows of a sink go to
-/// the component with its name; those of a script have one field, the list of a change.
+/// Adds the chains of a job. `readers` returns the spouts that feed a chain. A sink's rows go to
+/// the component with the sink's name. A script's rows have one field: the change, as a list.
 pub fn add_chains(
     builder: &mut TopologyBuilder,
     job: &Arc<LoadedJob>,
@@ -172,6 +180,7 @@ pub fn add_job(builder: &mut TopologyBuilder, job: &Arc<LoadedJob>, options: &Ho
     let graph = &job.graph;
     add_chains(builder, job, options, &|builder, chain| {
         let mut readers = Vec::new();
+        // `source` is an `Option`, so this pairs the chain's one source with each of its topics.
         for (source, topic) in chain.source.iter().cycle().zip(chain.topics()) {
             let name = match readers.len() {
                 0 => format!("{}-reader", source.name),

@@ -1,4 +1,8 @@
-//! Answers the calls of the simulated tasks from a session.
+//! Connects the simulated cluster to the JVM: turns the calls of simulated tasks into calls of a
+//! [`Session`], and its answers into their effects.
+//!
+//! An exchange is one call with its answer. The session identifies a task attempt or a snapshot by
+//! the index of the exchange that created it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,30 +34,32 @@ pub struct ClusterHost {
     pub session: Session,
     topology: Arc<Topology>,
     pub(crate) partitions: Vec<InputPartition>,
-    /// See [`input::stored_records`].
+    /// The records of lookup tables; see [`input::stored_records`].
     pub(crate) stored: Arc<[(i64, SourceRecord)]>,
-    /// The job's clock at the start of the run, and its lead over the clocks of the cluster.
+    /// The job's clock at the start of the run, which is also its offset from the cluster's clocks.
     pub(crate) epoch: i64,
+    /// Milliseconds that are added to a worker's clock to get the job's clock, apart from this
+    /// run's `delays`.
     clock_lead: i64,
     delays: Delays,
-    /// Number of turns of the runs before this one.
-    inherited_turns: u64,
+    /// Number of exchanges of the runs before this one.
+    inherited_exchanges: u64,
     /// The session's number for each attempt of a task.
     attempts: BTreeMap<TaskId, BTreeMap<Generation, u32>>,
     /// The session's number for each incarnation of a worker: that of its first task.
     workers: BTreeMap<(NodeId, u32), u32>,
     buffer_timeout_ms: i64,
-    /// By the number of the attempt.
+    /// The unsent calls of each attempt, by the session's number for it.
     buffers: BTreeMap<u32, CallBuffer>,
 }
 
-/// The calls of a task that the JVM has not got yet. They keep their times, so that only their
+/// The calls of a task that have not been sent to the JVM yet. They keep their times, so only their
 /// effects are delayed, as by a network buffer. Times are milliseconds since 1970.
 #[derive(Clone, Debug, Default)]
 struct CallBuffer {
     calls: Vec<TaskCall>,
     last_call_at: i64,
-    /// Number of the stored records that the task has got.
+    /// Number of lookup table records that the task has received.
     stored: usize,
     /// The timer of the last answer.
     timer: Option<i64>,
@@ -76,7 +82,7 @@ impl ClusterHost {
             epoch: binding.options.clock_epoch.unwrap_or(EPOCH),
             clock_lead: binding.options.clock_epoch.map_or(EPOCH, |_| 0),
             delays: Delays::new(binding.options.restore_delay),
-            inherited_turns: 0,
+            inherited_exchanges: 0,
             attempts: BTreeMap::new(),
             workers: BTreeMap::new(),
             buffer_timeout_ms: binding.options.buffer_timeout.as_millis(),
@@ -91,28 +97,28 @@ impl ClusterHost {
 
     /// Continues the session of the savepoint from which this run starts.
     pub fn inherit(&mut self, earlier: &Session) {
-        let own = std::mem::replace(&mut self.session, earlier.clone());
-        self.session.jobs.extend(own.jobs);
-        self.inherited_turns = earlier.turns.len() as u64;
+        let fresh = std::mem::replace(&mut self.session, earlier.clone());
+        self.session.jobs.extend(fresh.jobs);
+        self.inherited_exchanges = earlier.exchanges.len() as u64;
         self.clock_lead += earlier.delay;
     }
 
-    /// Describes the time that has passed only for the operators, if any has.
+    /// Describes the time that passed only on the operators' clock, if any did.
     pub fn delay_note(&self) -> Option<String> {
         self.delays.describe(&self.session)
     }
 
-    /// Returns the indexes of the turns that no restore has undone.
+    /// Returns the indexes of the exchanges that no restore has undone.
     pub(crate) fn surviving(&self) -> Vec<usize> {
         let newest = self.attempts.values().filter_map(|attempts| attempts.values().next_back());
         self.session.surviving(newest.copied())
     }
 
-    /// Whether the sources have got to the end of the input.
+    /// Whether the sources have reached the end of the input.
     pub fn has_read_all(&self) -> bool {
         let mut unread: u64 = self.partitions.iter().map(|input| input.split.end).sum();
         for index in self.surviving() {
-            let is_read = matches!(self.session.turns[index].call.action, TaskAction::Read(_));
+            let is_read = matches!(self.session.exchanges[index].call.action, TaskAction::Read(_));
             unread = unread.saturating_sub(is_read.into());
         }
         unread == 0
@@ -121,10 +127,11 @@ impl ClusterHost {
     /// Returns the rows in the tables of a sink, as JSON; `None` unless it has written one.
     pub fn table(&self, sink: &str) -> Option<Vec<String>> {
         let sinks = &self.session.job().graph.sinks;
-        let index = sinks.iter().position(|it| it.name == sink && it.is_real())?;
+        let index =
+            sinks.iter().position(|candidate| candidate.name == sink && candidate.is_real())?;
         let files = self.session.files().ok()?.into_iter();
         let tables = files.filter(|file| file.is_table && file.sink == Some(index));
-        tables.filter_map(|table| table.lines).reduce(|all, more| [all, more].concat())
+        tables.filter_map(|table| table.lines).reduce(|lines, more| [lines, more].concat())
     }
 
     /// Executes the call of a task in this incarnation of a worker.
@@ -139,9 +146,13 @@ impl ClusterHost {
     ) -> Result<Arc<HostedEffects>, String> {
         let error = HostFailure::to_string;
         self.session.fatal_failure().map_or(Ok(()), |failure| Err(error(failure)))?;
-        let number = self.session.turns.len() as u32;
-        let task =
-            *self.attempts.entry(call.task).or_default().entry(call.generation).or_insert(number);
+        let next_exchange = self.session.exchanges.len() as u32;
+        let task = *self
+            .attempts
+            .entry(call.task)
+            .or_default()
+            .entry(call.generation)
+            .or_insert(next_exchange);
         let action = match &call.input {
             HostedInput::Start(state) => {
                 let worker = *self.workers.entry((node, incarnation)).or_insert(task);
@@ -152,7 +163,7 @@ impl ClusterHost {
             }
             HostedInput::Timer => TaskAction::Timer,
             HostedInput::Snapshot(id) => {
-                let snapshot = u64::from(number) + self.buffers[&task].calls.len() as u64;
+                let snapshot = u64::from(next_exchange) + self.buffers[&task].calls.len() as u64;
                 TaskAction::Snapshot { checkpoint: id.0.into(), snapshot }
             }
             HostedInput::Completed(id) => TaskAction::Completed { checkpoint: id.0.into() },
@@ -167,9 +178,11 @@ impl ClusterHost {
         let buffer = self.buffers.entry(task).or_default();
         let now = if is_notification { buffer.last_call_at } else { lead + call.now };
         buffer.last_call_at = now;
-        // A run from a savepoint draws the seeds of the run before, but must not repeat its UUIDs.
-        let seed = call.seed as u32 ^ self.inherited_turns as u32;
-        // Each attempt gets all stored records, because the calls of another may be undone.
+        // A run from a savepoint draws the same seeds as the previous run, but must not repeat its
+        // UUIDs.
+        let seed = call.seed as u32 ^ self.inherited_exchanges as u32;
+        // Send the lookup table records that are due. Each attempt gets all of them, because the
+        // calls of another may be undone.
         let has_input = matches!(call.input, HostedInput::Start(_) | HostedInput::Tuple { .. });
         let elapsed = (now - self.epoch).max(0);
         let unsent = &self.stored[buffer.stored..];
@@ -187,9 +200,12 @@ impl ClusterHost {
             action,
         };
         buffer.calls.extend(actions.zip(0..).map(seeded));
+        // The buffer must be flushed at its timeout, or at the task's next timer if that is
+        // earlier.
         let timeout = buffer.calls[0].now + self.buffer_timeout_ms;
         let due = buffer.timer.map_or(timeout, |timer| timer.min(timeout));
-        // A tuple flushes no others, because it would be blamed for their exceptions.
+        // A tuple is only buffered, and sets a timer for the flush. If it flushed earlier calls, it
+        // would be blamed for their exceptions.
         if matches!(call.input, HostedInput::Tuple { .. }) && self.buffer_timeout_ms > 0 {
             return Ok(Arc::new(HostedEffects { timer: Some(due - lead), ..Default::default() }));
         }
@@ -203,12 +219,12 @@ impl ClusterHost {
         let calls = std::mem::take(&mut self.buffers.entry(task).or_default().calls);
         let (mut effects, mut done) = (HostedEffects::default(), 0);
         while done < calls.len() {
-            let turns = self.session.call_some(&calls[done..])?.to_vec();
-            done += turns.len();
-            for turn in turns {
-                let answer = turn.answer.as_ref().map_err(Clone::clone)?;
+            let exchanges = self.session.call_some(&calls[done..])?.to_vec();
+            done += exchanges.len();
+            for exchange in exchanges {
+                let answer = exchange.answer.as_ref().map_err(Clone::clone)?;
                 self.buffers.entry(task).or_default().timer = answer.timer;
-                self.add_effects(&turn.call, answer, &mut effects);
+                self.add_effects(&exchange.call, answer, &mut effects);
             }
         }
         Ok(effects)
@@ -222,6 +238,8 @@ impl ClusterHost {
         task.0 - self.topology.component_of(task).first_task.0
     }
 
+    /// Describes a starting attempt to the JVM. `state` is its restored state, as `add_effects` has
+    /// stored it.
     fn deployment(&self, task: TaskId, worker: u32, state: Option<&Value>) -> TaskDeployment {
         let (job, component) = (self.session.job(), self.topology.component_of(task));
         let chains = &job.graph.chains;
@@ -233,7 +251,7 @@ impl ClusterHost {
             state.and_then(|state| state.items().first()?.as_int()).map(|number| number as u64);
         let restore = self
             .session
-            .restore_from(snapshot.filter(|snapshot| *snapshot >= self.inherited_turns));
+            .restore_from(snapshot.filter(|snapshot| *snapshot >= self.inherited_exchanges));
         let subtask = self.subtask(task);
         let attempts = &self.attempts[&task];
         TaskDeployment {
@@ -245,6 +263,7 @@ impl ClusterHost {
                 .map(|chain| self.component(&chain.name).parallelism)
                 .collect(),
             attempt: attempts.len() as u32 - 1,
+            // Numbers grow in start order, so the two differ if an older generation starts last.
             is_superseded: attempts.values().next_back() != attempts.values().max(),
             worker,
             restore,
@@ -252,6 +271,8 @@ impl ClusterHost {
         }
     }
 
+    /// Converts a tuple into an action: receiving an element from an upstream chain, or reading the
+    /// record that a spout names.
     fn delivery(&self, task: u32, input: usize, from: TaskId, values: &[Value]) -> TaskAction {
         match values {
             [_, Value::Bytes(bytes)] => TaskAction::Receive {
@@ -275,12 +296,14 @@ impl ClusterHost {
         }
     }
 
+    /// Adds the elements, sink rows and snapshot of an answer to `effects`.
     fn add_effects(&self, call: &TaskCall, answer: &TaskAnswer, effects: &mut HostedEffects) {
         let subtask = self.session.deployment(call.task).subtask;
         let sent = answer.sent.iter().map(|element| self.element_tuple(element));
         let rows = answer.rows.iter().map(|row| self.row_tuple(row, subtask));
         effects.state = match call.action {
-            // The bytes stay in the JVM. The store holds their number, and as many zeros.
+            // The snapshot stays in the JVM. The store holds its number, padded with zeros to its
+            // size.
             TaskAction::Snapshot { snapshot, .. } => {
                 let zeros = vec![0; answer.size.next_multiple_of(SNAPSHOT_BLOCK) as usize];
                 Some(Value::List(Arc::new(vec![

@@ -1,7 +1,8 @@
-//! Time that passes around a restore, and so decides what the restored tasks meet first.
+//! Extra time that passes around a restore. It decides whether restored tasks first see a record, a
+//! watermark, a timer or expired state.
 //!
-//! It passes only on the clock of the operators. So its length can follow from the state that is
-//! restored, and no timeout of the cluster or of Kafka runs out.
+//! It passes only on the operators' clock. So its length can depend on the restored state, and no
+//! cluster or Kafka timeout expires.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use stormglass_sim::units::Names;
 use crate::protocol::{RestoreFrom, TaskAction, TaskDeployment};
 use crate::session::Session;
 
-/// Longer timers and times to live are not awaited.
+/// The longest outage. Timers and TTLs beyond it are not waited for.
 pub(crate) const LONGEST_OUTAGE_MS: i64 = 3_600_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Names)]
@@ -33,7 +34,7 @@ pub enum RestoreDelay {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Delays {
     kind: RestoreDelay,
-    /// By the first generation that sees them. The clock of an old attempt does not jump.
+    /// The delays by the first generation that sees them. An old attempt's clock does not jump.
     passed: BTreeMap<Generation, i64>,
     /// Number of records that each attempt of a source has read.
     reads: BTreeMap<u32, u64>,
@@ -44,11 +45,12 @@ impl Delays {
         Delays { kind, ..Delays::default() }
     }
 
+    /// Returns the total delay on the clock of the tasks of a generation (one task assignment).
     pub(crate) fn seen_by(&self, generation: Generation) -> i64 {
         self.passed.range(..=generation).map(|(_, delay)| delay).sum()
     }
 
-    /// Lets the time pass that comes before an action of a task.
+    /// Advances the clock by the delay that precedes a task's action.
     pub(crate) fn wait_before(
         &mut self,
         action: &TaskAction,
@@ -69,24 +71,31 @@ impl Delays {
         }
     }
 
+    /// Returns the outage before a restore from a checkpoint: the longest timer wait or TTL that
+    /// its snapshots report, ignoring those above `LONGEST_OUTAGE_MS`.
     fn outage(&self, deployment: &TaskDeployment, session: &Session) -> Option<i64> {
         let RestoreFrom::Checkpoint { snapshot } = deployment.restore else { return None };
-        let restored = session.turns[snapshot as usize].checkpoint();
-        let snapshots = session.turns.iter().filter(|turn| turn.checkpoint() == restored);
-        let waits = snapshots.flat_map(|turn| &turn.answer).filter_map(|answer| match self.kind {
-            RestoreDelay::Timers => answer.keyed_timer_in,
-            RestoreDelay::Ttl => answer.ttl,
-            RestoreDelay::None | RestoreDelay::Watermark => None,
-        });
+        let restored = session.exchanges[snapshot as usize].checkpoint();
+        let snapshots =
+            session.exchanges.iter().filter(|exchange| exchange.checkpoint() == restored);
+        let waits =
+            snapshots.flat_map(|exchange| &exchange.answer).filter_map(|answer| match self.kind {
+                RestoreDelay::Timers => answer.keyed_timer_in,
+                RestoreDelay::Ttl => answer.ttl,
+                RestoreDelay::None | RestoreDelay::Watermark => None,
+            });
         waits.filter(|wait| (1..=LONGEST_OUTAGE_MS).contains(wait)).max()
     }
 
+    /// Counts a read of a source. Before the second read of a restored source, returns the pause in
+    /// which its periodic watermark fires.
     fn silence(&mut self, task: u32, session: &Session) -> Option<i64> {
         let reads = self.reads.entry(task).or_default();
         *reads += 1;
         let is_restored = !matches!(session.deployment(task).restore, RestoreFrom::Nothing);
         let interval = session.job().graph.watermark_interval_ms;
-        // A timer fires when its millisecond is over.
+        // A timer fires 1 ms after its timestamp, as in `ProcessingTimeServiceUtil` of Flink 1.20
+        // and 2.3.
         (is_restored && *reads == 2 && interval > 0).then_some(interval + 1)
     }
 

@@ -1,10 +1,16 @@
-//! Judges the operators of a job.
+//! The checker for Flink jobs in a JVM: decides whether faults changed the output, and why.
 //!
-//! The `results` of a run are compared with those of a `reference` without faults. If they differ,
-//! a `replay` tells a mistake from the effects of order, clock and chance, and `causes` names it.
+//! The `results` of a run are compared with those of a fault-free `reference` run. If they differ,
+//! a `replay` separates bugs from legitimate nondeterminism (record order, clock, random numbers),
+//! and `causes` names the likely root cause.
 //!
-//! Does not verify: a mistake that is the same without faults; the contents of files without a
-//! reader; effects outside of the run's folder.
+//! Does not verify: a bug that also occurs without faults; the contents of files in a format
+//! without a reader; effects outside the run folder.
+//!
+//! The replay is a *shadow run*: it repeats the run's calls, but its operators keep their objects
+//! instead of being restored. An operator *diverges* if its output differs from its shadow's for
+//! the same input. An *influence* is a source of nondeterminism that an operator has used. The
+//! *volatile parts* of a row are its fields that depend on the clock or on random numbers.
 
 use stormglass_jvm::row_parts::Parts;
 use stormglass_runner::difference::AnomalyCounts;
@@ -31,38 +37,42 @@ use results::{Bag, Results, last_by_key, lines_of, published_lines, stages_files
 pub use sinks::failing_transactions;
 pub use upgrade::of_upgrade;
 
-const CALM_RUN: &str = "the run without faults";
+const FAULT_FREE_RUN: &str = "the run without faults";
 
-/// One fact about the results of a run. Without any, they are those without faults.
+/// One finding about the results of a run. No findings means that they equal the fault-free
+/// results.
 #[derive(Clone, Debug)]
 pub enum Diagnosis {
-    /// A sink differs for a legal cause.
+    /// A sink's output differs for a legitimate reason.
     Remark {
         sink: String,
         text: String,
     },
-    /// These parts of the rows of a sink follow the clock or chance, and are not compared.
+    /// These fields of a sink's rows depend on the clock or on random numbers, and are not
+    /// compared.
     Volatile {
         sink: String,
         parts: Parts,
     },
-    /// The rows of a sink differ for a legal cause, and each operator before it equals its twin.
+    /// A sink's rows differ for a legitimate reason, and each upstream operator matches its shadow
+    /// operator.
     Continues {
         sink: String,
         cause: String,
     },
-    /// Only the input of this sink is judged.
+    /// The sink's output cannot be read back, so only its input is checked.
     Unread {
         sink: String,
         reason: String,
     },
+    /// Rows are emitted only because the sample input ends.
     Released(ReleasedRows),
-    /// Rows wait for a source that emits records, but no watermark.
+    /// Rows are held back by a source that emits records but no watermark.
     NoWatermarks {
         chain: usize,
         rows: ReleasedRows,
     },
-    /// Rows wait for the tasks of a source that have no partition.
+    /// Rows are held back by source tasks that have no partition.
     SpareTasks {
         chain: usize,
         rows: ReleasedRows,
@@ -72,26 +82,26 @@ pub enum Diagnosis {
         chain: usize,
         rows: u64,
     },
-    /// The files or the table of a sink have wrong rows. `mistake` is the report, unless the
+    /// A sink's files or table have wrong rows. `root_cause` is reported unless the delivery
     /// guarantee or an allowance accepts them.
-    Damage {
+    Anomalies {
         sink: String,
         counts: AnomalyCounts,
         has_committer: bool,
-        mistake: Mistake,
+        root_cause: RootCause,
     },
-    Mistake(Mistake),
-    /// The reason why a difference is neither legal nor a mistake.
+    Bug(RootCause),
+    /// Why a difference could not be classified as legitimate or as a bug.
     Undecided(String),
 }
 
 #[derive(Clone, Debug)]
-pub struct Mistake {
+pub struct RootCause {
     pub chain: String,
     pub operator: String,
     pub cause: String,
     pub effect: String,
-    /// Wrong rows or lines, with their surplus (above 0) or missing copies.
+    /// Wrong rows or lines, each with its number of extra (positive) or missing (negative) copies.
     pub rows: Vec<(String, i64)>,
     /// The last steps of the operator up to its first wrong output, if it has one.
     pub steps: Vec<String>,
@@ -119,27 +129,27 @@ impl JobGraph {
             }
     }
 
-    fn mistake(&self, at: OperatorAt, cause: String, effect: String) -> Mistake {
+    fn root_cause(&self, at: OperatorAt, cause: String, effect: String) -> RootCause {
         let (chain, operator) =
             (self.chains[at.chain].name.clone(), self.operator(at).label.clone());
-        Mistake { chain, operator, cause, effect, rows: Vec::new(), steps: Vec::new() }
+        RootCause { chain, operator, cause, effect, rows: Vec::new(), steps: Vec::new() }
     }
 }
 
-/// Returns the first key whose type has no stable hash. One JVM cannot show the effect.
-pub fn unstable_key(host: &ClusterHost) -> Option<Mistake> {
+/// Returns the first key type without a stable hash code. A single JVM cannot show the effect.
+pub fn unstable_key(host: &ClusterHost) -> Option<RootCause> {
     let graph = &host.session.job().graph;
     graph.operators().find_map(|at| {
         let cause = graph.operator(at).unstable_key.clone()?;
         let effect = "In another process such a key goes to another task, or misses its state";
-        Some(graph.mistake(at, cause, effect.into()))
+        Some(graph.root_cause(at, cause, effect.into()))
     })
 }
 
-/// Returns the mistake behind the last exception, if a restore or an outage has caused it.
-pub fn of_exception(host: &ClusterHost) -> Option<Mistake> {
+/// Returns the root cause of the last exception, if a restore or an outage has caused it.
+pub fn of_exception(host: &ClusterHost) -> Option<RootCause> {
     let (session, graph) = (&host.session, &host.session.job().graph);
-    let task = session.turns.iter().rfind(|turn| turn.answer.is_err())?.call.task;
+    let task = session.exchanges.iter().rfind(|exchange| exchange.answer.is_err())?.call.task;
     let (chain, surviving) =
         (session.deployment(task).chain, session.surviving([task].into_iter()));
     let evidence = Evidence::collect(session, &surviving).ok()?;
@@ -151,13 +161,14 @@ pub fn of_exception(host: &ClusterHost) -> Option<Mistake> {
         index: graph.chains[chain].operators.iter().position(is_thrower).unwrap_or(0),
     };
     let effect = format!("It fails after each restart: {}", exception.message);
-    if evidence.twin.exceptions.contains_key(&chain) {
+    // The chain also fails without restores, so only expired state can be the cause.
+    if evidence.shadow.exceptions.contains_key(&chain) {
         let cause = evidence.expiry_in_outage(at)? + "; let the operator expect empty state";
         // No outage is to blame for a job that fails without faults.
-        return Reference::get(host).is_ok().then(|| graph.mistake(at, cause, effect));
+        return Reference::get(host).is_ok().then(|| graph.root_cause(at, cause, effect));
     }
-    // No influence excuses an operator that cannot start.
-    let has_started = session.turns[task as usize].answer.is_ok();
+    // Nondeterminism does not excuse an operator that cannot start.
+    let has_started = session.exchanges[task as usize].answer.is_ok();
     if has_started && evidence.legal_influence(at).is_some() {
         return None;
     }
@@ -169,14 +180,14 @@ pub fn of_exception(host: &ClusterHost) -> Option<Mistake> {
                 .iter()
                 .any(|sink| sink.is_real() && exception.connector.as_ref() == Some(&sink.name)) =>
         {
-            "it cannot write a row again that a restore repeats; use an upsert".into()
+            "it fails on a row that is written again after a restore; use an upsert".into()
         }
-        None => evidence.mistake(at).ok()?,
+        None => evidence.likely_cause(at).ok()?,
     };
-    Some(graph.mistake(at, cause, effect))
+    Some(graph.root_cause(at, cause, effect))
 }
 
-/// Judges the results of a run that has read all of its input.
+/// Checks the results of a run that has read all of its input.
 pub fn of_results(host: &ClusterHost) -> Vec<Diagnosis> {
     compare(host).unwrap_or_else(|failure| {
         vec![Diagnosis::Undecided(match failure.kind {
@@ -186,6 +197,7 @@ pub fn of_results(host: &ClusterHost) -> Vec<Diagnosis> {
     })
 }
 
+/// Compares each sink with the reference run, and replays the run to explain any difference.
 fn compare(host: &ClusterHost) -> Result<Vec<Diagnosis>, HostFailure> {
     let (session, surviving) = (&host.session, host.surviving());
     let (graph, found) = (&session.job().graph, &Results::new(session, &surviving)?);
@@ -197,51 +209,55 @@ fn compare(host: &ClusterHost) -> Result<Vec<Diagnosis>, HostFailure> {
         found,
         reference,
     }));
-    let mut all = Vec::from_iter(sinks.iter().filter_map(SinkComparison::unread_output));
-    all.extend(reference.event_time.iter().cloned());
-    let of_operators = found.files.iter().filter(|file| file.is_table && file.sink.is_none());
-    all.extend(of_operators.map(|table| Diagnosis::Unread {
+    let mut findings = Vec::from_iter(sinks.iter().filter_map(SinkComparison::unread_output));
+    findings.extend(reference.event_time.iter().cloned());
+    let operator_tables = found.files.iter().filter(|file| file.is_table && file.sink.is_none());
+    findings.extend(operator_tables.map(|table| Diagnosis::Unread {
         sink: table.path.clone(),
-        reason: "an operator that is no sink writes this table".into(),
+        reason: "this table is written by an operator, not by a sink".into(),
     }));
-    let absorbed = "it takes other rows than without faults, but its table is the same";
+    let absorbed = "its input differs from the fault-free run, but its table is the same";
     let absorbing = sinks.iter().filter(|sink| sink.absorbs_other_rows());
-    all.extend(absorbing.map(|sink| sink.remark(absorbed.into())));
+    findings.extend(absorbing.map(|sink| sink.remark(absorbed.into())));
     if sinks.iter().all(SinkComparison::is_same) {
-        return Ok(all);
+        return Ok(findings);
     }
     if session.jobs.len() > 2 {
-        let why = "the rows differ from those without faults; the cause is searched only \
-                   across one savepoint";
-        all.push(Diagnosis::Undecided(why.into()));
-        return Ok(all);
+        let why = "the rows differ from those without faults; the cause cannot be traced across \
+                   several savepoints";
+        findings.push(Diagnosis::Undecided(why.into()));
+        return Ok(findings);
     }
     let evidence = Evidence::collect(session, &surviving)?;
-    if let Some(failure) = evidence.twin.exceptions.values().next() {
-        let why = "the rows differ, and the same records and outages without a restore fail";
-        all.push(Diagnosis::Undecided(format!("{why} at {failure}")));
-        return Ok(all);
+    if let Some(failure) = evidence.shadow.exceptions.values().next() {
+        let why = "the rows differ, and a replay without restores fails";
+        findings.push(Diagnosis::Undecided(format!("{why} at {failure}")));
+        return Ok(findings);
     }
     for sink in sinks.iter().filter(|sink| !sink.is_same()) {
-        let known = all.len();
+        let earlier_findings = findings.len();
         if !sink.has_same_rows() && !sink.absorbs_other_rows() {
-            all.extend(sink.judge_parts(sink.volatile_parts(), &evidence)?);
+            findings.extend(sink.check_parts(sink.volatile_parts(), &evidence)?);
         }
-        if let Some(Diagnosis::Mistake(_)) = all.last() {
+        if let Some(Diagnosis::Bug(_)) = findings.last() {
             break;
         }
-        // The cause of other rows is also that of another table.
+        // Whatever explains the different rows also explains the different table.
         let is_cause = |found: &Diagnosis| matches!(found, Diagnosis::Continues { .. });
-        let has_cause = all[known..].iter().any(is_cause);
-        let of_output = sink.judge_output(session, &evidence)?;
-        all.extend(of_output.into_iter().filter(|found| !(has_cause && is_cause(found))));
+        let has_cause = findings[earlier_findings..].iter().any(is_cause);
+        let output_findings = sink.check_output(session, &evidence)?;
+        findings
+            .extend(output_findings.into_iter().filter(|found| !(has_cause && is_cause(found))));
     }
-    if all.iter().any(|found| matches!(found, Diagnosis::Mistake(_) | Diagnosis::Damage { .. })) {
+    // Before blaming the job, make sure that the run repeats.
+    if findings.iter().any(|found| matches!(found, Diagnosis::Bug(_) | Diagnosis::Anomalies { .. }))
+    {
         session.verify()?;
     }
-    Ok(all)
+    Ok(findings)
 }
 
+/// Names an influence, to complete the phrase "depends on ...".
 fn describe(influence: Option<Influence>) -> &'static str {
     match influence {
         Some(Influence::Clock) => "the clock",
@@ -255,6 +271,7 @@ fn describe(influence: Option<Influence>) -> &'static str {
     }
 }
 
+/// Compares one sink's results in the run (`found`) with those in the reference run.
 struct SinkComparison<'a> {
     host: &'a ClusterHost,
     graph: &'a JobGraph,
@@ -266,7 +283,7 @@ struct SinkComparison<'a> {
 impl SinkComparison<'_> {
     fn name(&self) -> &str {
         let sink = &self.graph.sinks[self.sink];
-        sink.table.map_or(&sink.name, |at| &self.graph.tables[at].name)
+        sink.table.map_or(&sink.name, |table| &self.graph.tables[table].name)
     }
 
     fn kind(&self) -> JobSinkKind {
@@ -286,26 +303,27 @@ impl SinkComparison<'_> {
         Diagnosis::Remark { sink: self.name().into(), text }
     }
 
-    /// Returns the rows of the run, and those without faults.
+    /// Returns the sink's rows in the run and in the reference run, with the `left_out` fields
+    /// masked.
     fn tables(&self, left_out: &Parts) -> [Bag; 2] {
         [self.found, &self.reference.results].map(|results| results.table(self.sink, left_out))
     }
 
-    /// Returns the parts of its rows that follow the clock or chance.
+    /// Returns the nondeterministic fields of the rows, such as timestamps and random ids.
     fn volatile_parts(&self) -> Parts {
-        let (calm, shifted) = (&self.reference.results, self.reference.shifted(self.host));
-        shifted.map(|other| calm.volatile_parts(other, self.sink)).unwrap_or_default()
+        let (baseline, shifted) = (&self.reference.results, self.reference.shifted(self.host));
+        shifted.map(|other| baseline.volatile_parts(other, self.sink)).unwrap_or_default()
     }
 
-    /// Whether a reader gets the same as without faults. A table may absorb repeated rows.
+    /// Whether a consumer sees the same output as without faults. A table may absorb duplicates.
     fn is_same(&self) -> bool {
         self.has_same_files()
             && (self.has_same_rows() || self.has_table() && self.unread_output().is_none())
     }
 
     fn has_same_rows(&self) -> bool {
-        let [found, right] = self.tables(&Parts::new());
-        found == right
+        let [found, expected] = self.tables(&Parts::new());
+        found == expected
     }
 
     /// Whether the run without faults shows that the sink's commits publish all of its lines.
@@ -314,7 +332,7 @@ impl SinkComparison<'_> {
             && stages_files(&self.reference.results.files, self.sink)
     }
 
-    /// Returns the lines that a reader gets; `None` if a file is no text.
+    /// Returns the lines that a consumer sees; `None` if a file is not text.
     fn lines(&self, files: &[WrittenFile]) -> Option<Bag> {
         match self.stages_files() {
             true => published_lines(files, self.sink),
@@ -326,32 +344,33 @@ impl SinkComparison<'_> {
         self.lines(&self.found.files) == self.lines(&self.reference.results.files)
     }
 
-    /// Describes the first exception of a reader of its tables and files.
+    /// Describes the first exception that occurred while reading the sink's tables and files back.
     fn failure_of_reader(&self, files: &[WrittenFile]) -> Option<String> {
-        let mut own = files.iter().filter(|file| file.sink == Some(self.sink));
-        own.find_map(|file| {
-            Some(format!("the reader of {} fails with {}", file.path, file.failure.as_ref()?))
+        let mut sink_files = files.iter().filter(|file| file.sink == Some(self.sink));
+        sink_files.find_map(|file| {
+            Some(format!("reading {} fails with {}", file.path, file.failure.as_ref()?))
         })
     }
 
+    /// Returns a finding if the sink runs its own code, but none of its output can be read back.
     fn unread_output(&self) -> Option<Diagnosis> {
         let is_real = self.graph.sinks[self.sink].is_real();
         let has_text = self.lines(&self.found.files).is_some_and(|lines| lines.size() > 0);
         let reason = match self.failure_of_reader(&self.found.files) {
             Some(failure) => failure,
-            None if self.found.rows(self.sink).next().is_none() => "it has got no row".into(),
-            None if self.has_table() => "its table ends without a row".into(),
+            None if self.found.rows(self.sink).next().is_none() => "it received no rows".into(),
+            None if self.has_table() => "its final table is empty".into(),
             None => "it writes no table and no file that can be read back".into(),
         };
         (is_real && !has_text).then(|| Diagnosis::Unread { sink: self.name().into(), reason })
     }
 
-    /// Whether each key has as many rows as without faults, and the same last one. The key is the
-    /// sink's, or else that of its chain.
-    fn has_same_final_table(&self, actual: &Replay, calm: &Replay) -> bool {
+    /// Whether each key has the same number of rows and the same last row as without faults. Rows
+    /// are grouped by the sink's key, or else by its chain's key.
+    fn has_same_final_table(&self, actual: &Replay, baseline: &Replay) -> bool {
         let by_sink_key = [self.found, &self.reference.results]
             .map(|results| last_by_key(results.rows(self.sink).map(|row| (&row.key, &row.value))));
-        let by_chain_key = [actual, calm].map(|replay| {
+        let by_chain_key = [actual, baseline].map(|replay| {
             last_by_key(
                 replay[self.operator()].outputs.iter().map(|output| (&output.key, &output.text)),
             )
@@ -360,7 +379,8 @@ impl SinkComparison<'_> {
         found.is_some() && found == expected
     }
 
-    /// Names the cause of a difference that traced replays lack: they fix the order of maps.
+    /// Explains a difference that disappears in traced replays, which iterate maps in a fixed
+    /// order.
     fn untraced_cause(&self, replays: [&Replay; 2]) -> String {
         let iterating = self.upstream().filter(|at| {
             let traces = replays.iter().map(|replay| &replay[*at]);
@@ -373,208 +393,238 @@ impl SinkComparison<'_> {
         }
         format!(
             "the output of {} depends on the order of a map state or a hash table, which Flink \
-             leaves open; sort its entries",
+             leaves undefined; sort its entries",
             labels.join(" or ")
         )
     }
 
-    /// Judges rows that differ, without their `volatile` parts. Those can hide lost state. So they
-    /// count if the sink gets other rows than its twin, which has the same clock and chance.
-    fn judge_parts(
+    /// Checks rows that differ, ignoring their `volatile` fields. Those fields can hide lost state,
+    /// so they do count if the sink's input differs from that in the shadow run, which has the same
+    /// clock and random numbers.
+    fn check_parts(
         &self,
         volatile: Parts,
         evidence: &Evidence<'_>,
     ) -> Result<Vec<Diagnosis>, HostFailure> {
-        let (sink, [found, right]) = (self.operator(), self.tables(&volatile));
-        if found != right {
-            return Ok(vec![self.judge_rows([found, right], CALM_RUN, evidence)?]);
+        let (sink, [found, expected]) = (self.operator(), self.tables(&volatile));
+        if found != expected {
+            return Ok(vec![self.check_rows([found, expected], FAULT_FREE_RUN, evidence)?]);
         }
-        let taken = [&evidence.actual, &evidence.twin].map(|replay| replay[sink].output());
-        let mut all = vec![Diagnosis::Volatile { sink: self.name().into(), parts: volatile }];
+        let sink_inputs = [&evidence.actual, &evidence.shadow].map(|replay| replay[sink].output());
+        let mut findings = vec![Diagnosis::Volatile { sink: self.name().into(), parts: volatile }];
         for at in self.upstream().filter(|at| evidence.diverges(*at)) {
             let is_suspect = evidence.legal_influence(at).is_none();
-            if is_suspect && at.chain == sink.chain && taken[0] != taken[1] {
-                return Ok(vec![self.judge_rows(
-                    taken,
+            if is_suspect && at.chain == sink.chain && sink_inputs[0] != sink_inputs[1] {
+                return Ok(vec![self.check_rows(
+                    sink_inputs,
                     "this run without its restore",
                     evidence,
                 )?]);
             }
-            // The twin of a later chain gets the same records as the run, and shows nothing.
+            // The shadow of a downstream chain gets the run's own records, so it shows no
+            // difference.
             let uses = &evidence.actual[at].uses;
             let is_origin = uses.contains(&Influence::Clock) || uses.contains(&Influence::Random);
             if is_suspect && at.chain != sink.chain && is_origin {
-                return Ok(vec![self.judge_rows(
+                return Ok(vec![self.check_rows(
                     self.tables(&Parts::new()),
-                    CALM_RUN,
+                    FAULT_FREE_RUN,
                     evidence,
                 )?]);
             }
-            all.push(self.remark(format!(
-                "a restore changes the output of {}, but no part of a row that is compared",
+            findings.push(self.remark(format!(
+                "a restore changes the output of {}, but not any compared field",
                 self.graph.operator(at).label
             )));
         }
-        Ok(all)
+        Ok(findings)
     }
 
-    /// Whether the difference between an operator and its twin can reach this sink. The twin of a
-    /// later chain cannot tell, because it gets the records of the run.
+    /// Whether the difference between an operator and its shadow can reach this sink. The shadow of
+    /// a downstream chain cannot show that, because it gets the run's own records.
     fn is_reached_by(&self, at: OperatorAt, evidence: &Evidence<'_>) -> bool {
         let sink = self.operator();
         match at.chain == sink.chain {
-            true => evidence.actual[sink].output() != evidence.twin[sink].output(),
+            true => evidence.actual[sink].output() != evidence.shadow[sink].output(),
             false => !self.reference.absorbs(self.host, at, sink),
         }
     }
 
-    fn judge_rows(
+    /// Explains why the sink's rows differ from those of `other_run`: as a bug, as legitimate
+    /// nondeterminism, or as undecided.
+    fn check_rows(
         &self,
-        [found, right]: [Bag; 2],
+        [found, expected]: [Bag; 2],
         other_run: &str,
         evidence: &Evidence<'_>,
     ) -> Result<Diagnosis, HostFailure> {
-        let (difference, rows) = found.difference_from(&right);
+        let (difference, rows) = found.difference_from(&expected);
         let effect = format!("Rows of {}, against {other_run}: {difference}", self.name());
         let diverging = Vec::from_iter(self.upstream().filter(|at| evidence.diverges(*at)));
+        // An operator that diverges without a legitimate reason, in a way that reaches this sink,
+        // has a bug.
         let is_guilty = |at: &&OperatorAt| {
             evidence.legal_influence(**at).is_none() && self.is_reached_by(**at, evidence)
         };
         if let Some(&at) = diverging.iter().find(is_guilty) {
-            let mistake = self.graph.mistake(at, evidence.mistake(at)?, effect);
-            return Ok(Diagnosis::Mistake(Mistake { steps: evidence.steps(at), rows, ..mistake }));
+            let root_cause = self.graph.root_cause(at, evidence.likely_cause(at)?, effect);
+            return Ok(Diagnosis::Bug(RootCause { steps: evidence.steps(at), rows, ..root_cause }));
         }
+        // It is also a bug if a restore advances a watermark, and more records are late as a
+        // result.
         let with_watermarks = evidence.with_kept_watermarks();
         let is_ahead = |at: &OperatorAt| {
-            with_watermarks.as_ref().is_some_and(|twin| evidence.actual.is_ahead(twin, at.chain))
+            with_watermarks
+                .as_ref()
+                .is_some_and(|shadow| evidence.actual.is_ahead(shadow, at.chain))
         };
         if let Some(at) = self.upstream().find(is_ahead)
             && evidence.actual.late > self.reference.traced()?.late
         {
             let cause = "a restore moves the watermark of its chain ahead, so that records become \
                          late; check what the generator emits before its first record";
-            let mistake = self.graph.mistake(at, cause.into(), effect);
-            return Ok(Diagnosis::Mistake(Mistake { rows, ..mistake }));
+            let root_cause = self.graph.root_cause(at, cause.into(), effect);
+            return Ok(Diagnosis::Bug(RootCause { rows, ..root_cause }));
         }
+        // No bug is proven. Find the first operator whose output differs from the reference run,
+        // and the influence that explains it.
         let example = rows.last().map(|(row, _)| format!(" (e.g. {row:.120})"));
         let effect = effect + &example.unwrap_or_default();
-        let (actual, calm) = (&evidence.actual, self.reference.traced()?);
-        let Some(first) = self.upstream().find(|at| actual[*at].output() != calm[*at].output())
+        let (actual, baseline) = (&evidence.actual, self.reference.traced()?);
+        let Some(first_differing) =
+            self.upstream().find(|at| actual[*at].output() != baseline[*at].output())
         else {
             return Ok(Diagnosis::Undecided(format!(
                 "{}. {effect}",
-                self.untraced_cause([actual, calm])
+                self.untraced_cause([actual, baseline])
             )));
         };
         // Ingestion time comes from the clock of an earlier operator.
-        let before = self.upstream().filter(|at| self.graph.reaches(*at, first));
+        let before = self.upstream().filter(|at| self.graph.reaches(*at, first_differing));
         let clock = before.flat_map(|at| actual[at].uses.get(&Influence::Clock)).next();
-        let uses = &actual[first].uses;
+        let uses = &actual[first_differing].uses;
         let influence =
             describe(uses.get(&Influence::Watermark).or(uses.first()).or(clock).copied());
-        let cause = evidence.expiry_in_outage(first).unwrap_or_else(|| {
-            format!("the output of {} depends on {influence}", self.graph.operator(first).label)
+        let cause = evidence.expiry_in_outage(first_differing).unwrap_or_else(|| {
+            format!(
+                "the output of {} depends on {influence}",
+                self.graph.operator(first_differing).label
+            )
         });
         let is_reordered = |at: &_| evidence.legal_influence(*at) == Some(Influence::MapOrder);
         Ok(if !diverging.is_empty() && diverging.iter().all(is_reordered) {
-            Diagnosis::Undecided(format!("{}. {effect}", self.untraced_cause([actual, calm])))
+            Diagnosis::Undecided(format!("{}. {effect}", self.untraced_cause([actual, baseline])))
         } else if !diverging.is_empty() {
             let operator = &self.graph.operator(diverging[0]).label;
             Diagnosis::Undecided(format!(
                 "{cause}; a restore also changes the output of {operator}, which may lose \
                  state. {effect}"
             ))
-        } else if self.has_same_final_table(actual, calm) {
-            let text =
-                format!("only the last row of each key is as without faults, because {cause}");
+        } else if self.has_same_final_table(actual, baseline) {
+            let text = format!(
+                "only the last row of each key matches the fault-free run, because {cause}"
+            );
             self.remark(text)
-        } else if with_watermarks.is_some_and(|it| it[first].output() == calm[first].output()) {
+        } else if with_watermarks.is_some_and(|outcomes| {
+            outcomes[first_differing].output() == baseline[first_differing].output()
+        }) {
             Diagnosis::Undecided(format!(
                 "the output of {} changes because the watermark is Long.MIN_VALUE after a restore: \
                  no record is late, and a timer that is set from it fires at once. {effect}",
-                self.graph.operator(first).label
+                self.graph.operator(first_differing).label
             ))
         } else {
             Diagnosis::Continues { sink: self.name().into(), cause }
         })
     }
 
-    /// Counts the missing and the repeated lines apart. The right lines are the rows that the sink
-    /// has taken, if it writes them as they are; else those of its twin, or of the reference.
-    fn judge_files(&self, files: &[WrittenFile], evidence: &Evidence<'_>) -> Vec<Diagnosis> {
-        let calm_files = &self.reference.results.files;
-        let failure = self.failure_of_reader(files).or_else(|| self.failure_of_reader(calm_files));
+    /// Counts the missing and the duplicated lines. The expected lines are the sink's input rows if
+    /// it writes them verbatim, and otherwise the lines of the shadow run or the reference run.
+    fn check_files(&self, files: &[WrittenFile], evidence: &Evidence<'_>) -> Vec<Diagnosis> {
+        let baseline_files = &self.reference.results.files;
+        let failure =
+            self.failure_of_reader(files).or_else(|| self.failure_of_reader(baseline_files));
         let undecided = Diagnosis::Undecided(format!(
             "the files of {} differ from those without faults, {}",
             self.name(),
             failure.map_or("for no known cause".into(), |failure| format!("and {failure}"))
         ));
-        let (found, calm) = match (self.lines(files), self.lines(calm_files)) {
-            (found, calm) if found == calm => return Vec::new(),
-            (Some(found), Some(calm)) if self.has_table() => {
-                return self.judge_table([found, calm], evidence);
+        let (found, baseline) = match (self.lines(files), self.lines(baseline_files)) {
+            (found, baseline) if found == baseline => return Vec::new(),
+            (Some(found), Some(baseline)) if self.has_table() => {
+                return self.check_table([found, baseline], evidence);
             }
-            (Some(found), Some(calm)) => (found, calm),
+            (Some(found), Some(baseline)) => (found, baseline),
             _ => return vec![undecided],
         };
-        let calm_rows =
+        let baseline_rows =
             Bag::from_iter(self.reference.results.rows(self.sink).map(|row| &row.value));
-        let taken = Bag::from_iter(self.found.rows(self.sink).map(|row| &row.value));
-        let (is_verbatim, has_line_per_row) = (calm == calm_rows, calm.size() == calm_rows.size());
-        let right = match self.lines_of_twin(evidence) {
-            _ if is_verbatim => taken,
-            Some(twin) => twin,
+        let received_rows = Bag::from_iter(self.found.rows(self.sink).map(|row| &row.value));
+        let (is_verbatim, has_line_per_row) =
+            (baseline == baseline_rows, baseline.size() == baseline_rows.size());
+        let expected_lines = match self.lines_of_shadow(evidence) {
+            _ if is_verbatim => received_rows,
+            Some(shadow) => shadow,
             None if !has_line_per_row => return vec![undecided],
-            None if self.has_same_rows() => calm,
-            // No line is known, so each is foreign, and only their number tells.
-            None => taken,
+            None if self.has_same_rows() => baseline,
+            // The expected lines are unknown, so all are unexpected, and only their number is
+            // checked.
+            None => received_rows,
         };
-        if found == right {
-            let text = "its files depend on order or time, and equal those without a restore";
+        if found == expected_lines {
+            let text = "its files depend on order or time, but no restore changed them";
             return vec![self.remark(text.into())];
         }
-        let rows = found.compare(&right);
-        let (lacking, foreign) = (rows.missing.len() as u64, rows.unexpected.len() as u64);
+        let rows = found.compare(&expected_lines);
+        let (lacking, unexpected) = (rows.missing.len() as u64, rows.unexpected.len() as u64);
         // Other lines, such as headers or batches, depend on the number of files and checkpoints.
-        if !has_line_per_row && (lacking == 0 || foreign > 0) {
+        if !has_line_per_row && (lacking == 0 || unexpected > 0) {
             return vec![undecided];
         }
-        // A foreign line can be a lacking one in another form, as with the time of writing.
-        let reworded = if is_verbatim { 0 } else { lacking.min(foreign) };
+        // An unexpected line may be a missing one with a changed field, such as the time of
+        // writing.
+        let reworded = if is_verbatim { 0 } else { lacking.min(unexpected) };
         let (missing, repeated) = (lacking - reworded, rows.surplus().count() as u64 - reworded);
-        let mut all = Vec::from_iter((reworded > 0).then_some(undecided));
+        let mut findings = Vec::from_iter((reworded > 0).then_some(undecided));
         if missing + repeated > 0 {
-            let counts =
-                AnomalyCounts { expected: right.size() as u64, missing, changed: 0, repeated };
-            let cause = self.cause_of_damage(missing > 0).into();
-            all.push(self.damage(counts, self.wrong_output(cause, &found, &right)));
+            let counts = AnomalyCounts {
+                expected: expected_lines.size() as u64,
+                missing,
+                changed: 0,
+                repeated,
+            };
+            let cause = self.cause_of_anomalies(missing > 0).into();
+            findings
+                .push(self.anomalies(counts, self.wrong_output(cause, &found, &expected_lines)));
         }
-        all
+        findings
     }
 
-    /// Returns the report on a sink whose table or files have other rows than the `right` ones.
-    fn wrong_output(&self, cause: String, found: &Bag, right: &Bag) -> Mistake {
+    /// Reports a sink whose table or files hold `found` instead of the `expected` rows.
+    fn wrong_output(&self, cause: String, found: &Bag, expected: &Bag) -> RootCause {
         let output = if self.has_table() { "Rows in its table" } else { "Lines in its files" };
-        let (difference, rows) = found.difference_from(right);
+        let (difference, rows) = found.difference_from(expected);
         let effect = format!("{output}: {difference}");
-        Mistake { rows, ..self.graph.mistake(self.operator(), cause, effect) }
+        RootCause { rows, ..self.graph.root_cause(self.operator(), cause, effect) }
     }
 
-    fn damage(&self, counts: AnomalyCounts, mistake: Mistake) -> Diagnosis {
+    fn anomalies(&self, counts: AnomalyCounts, root_cause: RootCause) -> Diagnosis {
         let has_committer = self.kind() == JobSinkKind::Committing;
-        Diagnosis::Damage { sink: self.name().into(), counts, has_committer, mistake }
+        Diagnosis::Anomalies { sink: self.name().into(), counts, has_committer, root_cause }
     }
 
-    fn lines_of_twin(&self, evidence: &Evidence<'_>) -> Option<Bag> {
-        let has_twin = self.upstream().all(|at| !evidence.diverges(at))
+    /// Returns the sink's lines in the shadow run. `None` if they are not comparable, because an
+    /// upstream operator diverges or the sink may differ legitimately.
+    fn lines_of_shadow(&self, evidence: &Evidence<'_>) -> Option<Bag> {
+        let has_shadow = self.upstream().all(|at| !evidence.diverges(at))
             && evidence.legal_influence(self.operator()).is_none();
-        self.lines(evidence.twin.files.as_deref().filter(|_| has_twin)?)
+        self.lines(evidence.shadow.files.as_deref().filter(|_| has_shadow)?)
     }
 
-    fn cause_of_damage(&self, has_lost_lines: bool) -> &'static str {
+    fn cause_of_anomalies(&self, has_lost_lines: bool) -> &'static str {
         if has_lost_lines {
-            "a restore loses rows that it has taken; at a checkpoint, flush them or keep them in \
-             state"
+            "a restore loses rows that it has received; at a checkpoint, flush them or keep them \
+             in state"
         } else if self.kind() != JobSinkKind::Committing {
             "a restore repeats rows that it has written; write each once, when its checkpoint is \
              complete, and none in `close`"

@@ -1,4 +1,4 @@
-//! A job as the user names it, and its graph as the JVM finds it.
+//! The description of a Flink job: what the user specifies, and the job graph that the JVM reports.
 
 use std::collections::BTreeMap;
 
@@ -22,10 +22,10 @@ pub struct JobSpec {
     pub folder: String,
     /// Options of Flink, as in `config.yaml`.
     pub options: BTreeMap<String, String>,
-    /// Maximum number of records that are taken from a source that is read once.
+    /// Maximum number of records to record from a source that is read once, at load time.
     pub max_records: u64,
-    /// Names of sources and sinks that are not started. Such a source reads lines that the user
-    /// gives, and of such a sink only the input is kept.
+    /// Names of sources and sinks that are replaced by stubs. Such a source reads lines that the
+    /// user supplies, and such a sink only records its input.
     pub replaced: Vec<String>,
     /// Addresses (`host:port`) that the job may connect to, and folders that it may write in.
     pub allowed: Vec<String>,
@@ -33,12 +33,12 @@ pub struct JobSpec {
     pub database: Option<String>,
     /// Whether the user's classes report how they use their input, as a survey needs.
     pub is_watched: bool,
-    /// The values of the stand-ins in the arguments and the options.
+    /// The real values of the secret placeholders in the arguments and the options.
     #[serde(skip)]
     pub secrets: Secrets,
 }
 
-/// A script of Flink SQL. Its inserts and queries run as one job.
+/// A Flink SQL script. Its inserts and queries run as one job.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct ScriptSpec {
     pub text: String,
@@ -65,7 +65,8 @@ pub struct JobGraph {
     pub set_in_main: Vec<String>,
     /// Settings of the job that have no effect here, each as a sentence.
     pub notes: Vec<String>,
-    /// Conditions of the guarantee that are true here but not set by the job, each as a clause.
+    /// Conditions for the delivery guarantee that hold here but that the job does not configure,
+    /// each as a clause.
     #[serde(default)]
     pub assumptions: Vec<String>,
     /// The tables that a script reads or writes.
@@ -88,7 +89,7 @@ pub struct ScriptTable {
     pub watermark: Option<(usize, String)>,
     /// The option `connector`, or the type of the table's catalog. Empty if it has neither.
     pub connector: String,
-    /// The format of the values, or the one that stands in for it.
+    /// The format of the values, or its substitute.
     pub format: String,
     /// The options after `WITH`, without secrets.
     pub options: BTreeMap<String, String>,
@@ -164,8 +165,9 @@ pub struct JobSource {
     pub is_endless: bool,
     /// Whether it is replaced, or is the user's own and was read once.
     #[serde(default)]
-    pub is_stand_in: bool,
-    /// Whether a task without a partition stays active, as that of a `KafkaSource` does.
+    pub is_stub: bool,
+    /// Whether a task without a partition stays active and holds the watermark back, as in a
+    /// `KafkaSource`.
     #[serde(default)]
     pub awaits_partitions: bool,
 }
@@ -176,11 +178,11 @@ pub struct JobSink {
     pub chain: usize,
     /// Index of the operator that receives the rows.
     pub operator: usize,
-    /// The sink of a script is one of Kafka, or else captured.
+    /// A script's sink is either a Kafka sink or captured.
     pub kind: JobSinkKind,
     /// In a script, the index in [`JobGraph::tables`].
     pub table: Option<usize>,
-    /// Present for an exactly-once sink of Kafka.
+    /// Present for an exactly-once Kafka sink.
     pub transactions: Option<KafkaSinkTransactions>,
 }
 

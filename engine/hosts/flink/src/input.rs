@@ -1,4 +1,4 @@
-//! The input of a job, in the terms of the JVM.
+//! Converts the scenario's input into the partitions and records that the JVM reads.
 
 use std::collections::BTreeSet;
 
@@ -27,6 +27,8 @@ pub(crate) struct InputPartition {
     pub(crate) log: PartitionLog,
 }
 
+/// Returns the partitions that the job's source chains read. The `VALUES` of a SQL script form one
+/// partition.
 pub(crate) fn partitions(
     graph: &JobGraph,
     topology: &Topology,
@@ -34,7 +36,8 @@ pub(crate) fn partitions(
 ) -> Vec<InputPartition> {
     let mut partitions = Vec::new();
     for (index, chain) in graph.chains.iter().enumerate() {
-        if let Some(source) = chain.source.as_ref().filter(|_| !graph.tables.is_empty())
+        if let Some(source) = chain.source.as_ref()
+            && !graph.tables.is_empty()
             && source.topics.is_empty()
         {
             let rows = source.recorded.iter().map(|text| Record::new(Instant::ZERO, text.as_str()));
@@ -58,8 +61,8 @@ pub(crate) fn partitions(
     partitions
 }
 
-/// Returns the records of the tables that a script looks up, each after the milliseconds of the run
-/// at which it takes effect. The first record of a key is there from the start.
+/// Returns the records of a script's lookup tables, each with the time at which it takes effect, in
+/// milliseconds of the run. The first record of each key exists from the start.
 pub(crate) fn stored_records(
     graph: &JobGraph,
     topology: &Topology,
@@ -69,12 +72,14 @@ pub(crate) fn stored_records(
     for table in graph.tables.iter().filter(|table| table.is_looked_up) {
         let reader = topology.find(&table.name).expect("each table has a spout");
         let ComponentKind::Spout(spout) = &reader.kind else { continue };
-        let logs = reader.partitions.clone().map_while(|at| log.partitions.get(usize::from(at)));
+        let logs =
+            reader.partitions.clone().map_while(|number| log.partitions.get(usize::from(number)));
         let mut keys = BTreeSet::new();
         for (partition, log) in (0..).zip(logs) {
             for (offset, record) in (0..).zip(log.records()) {
                 let key = record.key().map(|bytes| vec![Value::Bytes(bytes.into())]);
                 let key = key.or_else(|| spout.record_key(record.text.as_str()));
+                // Only an update of a known key waits for its arrival time.
                 let due = if key.is_none_or(|key| keys.insert(key)) { 0 } else { arrival(&record) };
                 stored.push((due, SourceRecord::new(&table.name, partition, offset, &record)));
             }
@@ -92,11 +97,13 @@ pub(crate) fn literal_reads(partitions: &[InputPartition], action: &TaskAction) 
     else {
         return Vec::new();
     };
-    let own = partitions.iter().filter(|rows| (rows.chain, rows.input) == (*chain, None));
-    let records = own.flat_map(|rows| (0..rows.split.end).map(|offset| rows.source_record(offset)));
+    let literals = partitions.iter().filter(|rows| (rows.chain, rows.input) == (*chain, None));
+    let records =
+        literals.flat_map(|rows| (0..rows.split.end).map(|offset| rows.source_record(offset)));
     records.map(TaskAction::Read).collect()
 }
 
+/// Returns the splits that one subtask of a source chain reads.
 pub(crate) fn splits(
     partitions: &[InputPartition],
     chain: usize,

@@ -1,4 +1,4 @@
-//! The user's installation of Flink.
+//! Finds the user's Flink installation, and compiles the Java host against it.
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "Flink is real")]
 
@@ -23,6 +23,7 @@ sys.path = [folder for folder in sys.path if folder]
 from importlib.metadata import distribution
 print(distribution('apache-flink-libraries').locate_file('pyflink'))";
 
+/// The installations that this process has found so far.
 static FOUND: Mutex<Vec<Arc<FlinkInstallation>>> = Mutex::new(Vec::new());
 
 #[derive(Debug)]
@@ -37,8 +38,9 @@ pub struct FlinkInstallation {
 }
 
 impl FlinkInstallation {
-    /// Takes the given folder unless it is `auto`, or else `FLINK_HOME`, or the Python package
-    /// `apache-flink-libraries`. Also finds a JDK, and compiles the host if this is its first use.
+    /// Finds Flink in the given folder unless it is `auto`, or else in `FLINK_HOME`, or in the
+    /// Python package `apache-flink-libraries`. Also finds a JDK, and compiles the host if this is
+    /// its first use.
     pub fn find(given: Option<&Path>) -> Result<Arc<FlinkInstallation>, String> {
         if cfg!(not(unix)) {
             return Err("Java jobs need Linux or macOS; on Windows, use WSL".into());
@@ -133,9 +135,10 @@ fn dist_version(jar: &str) -> Option<&str> {
     Some(name.strip_prefix("flink-dist")?.split_once('-')?.1)
 }
 
-/// Asks the Python on the `PATH`, and then that of the environment in which this program lies.
+/// Returns the folder of the package `apache-flink-libraries`. Asks the Python on the `PATH`, and
+/// then the one next to this executable.
 fn python_package() -> Option<PathBuf> {
-    let beside = env::current_exe().ok().map(|program| program.with_file_name("python3"));
+    let beside = env::current_exe().ok().map(|executable| executable.with_file_name("python3"));
     [PathBuf::from("python3")].into_iter().chain(beside).find_map(|python| {
         let output = tools::run(&python, &["-c", LOCATE_PACKAGE], Path::new("")).ok()?;
         output.lines().next().map(PathBuf::from)

@@ -1,4 +1,4 @@
-//! A job whose `main` has run.
+//! A Flink job that has been loaded: its `main` has run, or its script has been planned.
 
 #![allow(clippy::disallowed_types, reason = "the runs of a campaign share their job")]
 

@@ -1,7 +1,7 @@
-//! The JVMs of this process.
+//! The pool of child JVMs that run Flink jobs.
 //!
-//! A thread keeps its JVM, which has the tasks of its run. When the thread ends, the JVM waits for
-//! another one, because a warm JVM is many times faster than a new one.
+//! Each thread keeps its own JVM, which holds the tasks of its run. When the thread ends, the JVM
+//! is kept for the next thread, because a warm JVM is many times faster than a new one.
 
 #![allow(
     clippy::disallowed_types,
@@ -26,10 +26,10 @@ use crate::installation::FlinkInstallation;
 use crate::job::LoadedJob;
 use crate::protocol::{HostFailure, HostFailureKind, HostRequest};
 
-const FRAMING: Framing = Framing { terminator: "\n", max_turn_megabytes: 512 };
+const FRAMING: Framing = Framing { terminator: "\n", max_exchange_megabytes: 512 };
 /// Time beyond the timeout in which the JVM's own watchdog can answer, and name the operator.
 const WATCHDOG_TIME: Span = Span::secs(60);
-/// Number of timeouts that the watchdog grants to `main` and the sources.
+/// The watchdog's limit for loading a job, as a multiple of the request timeout.
 const LOAD_FACTOR: u64 = 4;
 /// Number of lines of the JVM's own output that an error quotes.
 const QUOTED_LINES: usize = 12;
@@ -87,7 +87,7 @@ pub(crate) fn load_graph(
 ) -> Result<JobGraph, HostFailure> {
     let mut jvm = acquire(flink, timeout)?;
     let graph = jvm.load(job, spec);
-    // A `main` that has failed may have left anything behind.
+    // A failed `main` may have left arbitrary state in the JVM.
     if graph.is_ok() || spec.script.is_some() && !jvm.has_failed {
         idle_jvms().push(jvm);
     }
@@ -115,6 +115,7 @@ pub fn with_jvm<T>(
     result
 }
 
+/// Whether a failure makes the JVM unusable.
 fn is_fatal<T>(result: &Result<T, HostFailure>) -> bool {
     result.as_ref().is_err_and(|failure| {
         !matches!(failure.kind, HostFailureKind::Exception | HostFailureKind::Refused(_))
@@ -135,10 +136,11 @@ pub struct Jvm {
     /// Numbers of the loaded jobs, the least recently used first.
     jobs: Vec<u32>,
     has_failed: bool,
-    /// The secrets of each job that it has loaded, which an exception can quote.
+    /// The secrets of the loaded jobs, which an exception message might quote.
     secrets: BTreeSet<Secrets>,
-    /// Id of the turn of a session that it has answered last; `None` after a job was loaded.
-    pub(crate) last_turn: Option<u64>,
+    /// Id of the last call that this JVM has answered, by which a session tells whether the JVM
+    /// still holds its tasks. `None` after a job was loaded.
+    pub(crate) last_exchange: Option<u64>,
 }
 
 impl Jvm {
@@ -156,12 +158,14 @@ impl Jvm {
             jobs: Vec::new(),
             has_failed: false,
             secrets: BTreeSet::new(),
-            last_turn: None,
+            last_exchange: None,
         })
     }
 
+    /// Runs a job's `main` or script with its secrets revealed, and returns its graph. Unloads the
+    /// least recently used job if the JVM is full.
     fn load(&mut self, job: u32, spec: &JobSpec) -> Result<JobGraph, HostFailure> {
-        self.last_turn = None;
+        self.last_exchange = None;
         if self.jobs.len() == LOADED_JOBS {
             let oldest = self.jobs.remove(0);
             self.ask::<()>(&HostRequest::Unload { job: oldest })?;
@@ -173,7 +177,7 @@ impl Jvm {
         self.secrets.insert(spec.secrets.clone());
         let mut graph: JobGraph = self.ask(&HostRequest::Load { job, spec: &spec })?;
         if spec.script.is_some() {
-            // In a topology, these stand beside components that are named after tables.
+            // The prefix avoids collisions with components that are named after tables.
             graph.chains.iter_mut().for_each(|chain| chain.name.insert_str(0, "flink-"));
             graph.sinks.iter_mut().for_each(|sink| sink.name.insert_str(0, "rows-of-"));
         }
@@ -181,15 +185,17 @@ impl Jvm {
         Ok(graph)
     }
 
+    /// Loads a job unless this JVM has it, and checks that it builds the same graph as at its first
+    /// load.
     fn ensure_loaded(&mut self, job: &LoadedJob) -> Result<(), HostFailure> {
-        if let Some(at) = self.jobs.iter().position(|number| *number == job.number) {
-            self.jobs[at..].rotate_left(1);
+        if let Some(index) = self.jobs.iter().position(|number| *number == job.number) {
+            self.jobs[index..].rotate_left(1);
             return Ok(());
         }
         if job.flink.home != self.flink.home {
             let message = format!(
-                "the two jobs of an upgrade run in one JVM, but name the Flinks in {} and in {}; \
-                 give both the same",
+                "the two jobs of an upgrade run in one JVM, but use the Flink installations {} and \
+                 {}; give both the same",
                 job.flink.home.display(),
                 self.flink.home.display()
             );
@@ -213,7 +219,7 @@ impl Jvm {
         self.process.send(&serde_json::to_string(request).expect("all keys are strings"));
         let factor = if matches!(request, HostRequest::Load { .. }) { LOAD_FACTOR } else { 1 };
         let granted = self.timeout.0.saturating_mul(factor);
-        self.process.begin_turn(Span(granted.saturating_add(WATCHDOG_TIME.0)));
+        self.process.begin_exchange(Span(granted.saturating_add(WATCHDOG_TIME.0)));
         let answer = self.read_answer().map_err(|failure| HostFailure {
             message: self.secrets.iter().fold(failure.message, |text, known| known.conceal(&text)),
             ..failure
@@ -222,12 +228,12 @@ impl Jvm {
         if let Err(HostFailure { kind: HostFailureKind::Internal, .. }) = answer {
             HAS_BUG.store(true, Ordering::Relaxed);
         }
-        // Warnings of the JVM matter only in the turn in which it is lost.
+        // The JVM's warnings matter only for the request in which it dies.
         self.process.take_errors();
         answer
     }
 
-    /// Skips the lines that the JVM itself or a native library prints.
+    /// Reads the next JSON answer. Skips the lines that the JVM itself or a native library prints.
     fn read_answer<A: DeserializeOwned>(&mut self) -> Result<A, HostFailure> {
         let mut printed = String::new();
         loop {
@@ -242,6 +248,7 @@ impl Jvm {
         }
     }
 
+    /// Kills the JVM after a pipe error, and returns a failure that quotes its output.
     fn explain(&mut self, error: &PipeError, printed: String) -> HostFailure {
         let cause = match error {
             PipeError::Closed => match self.process.await_exit() {
@@ -255,7 +262,7 @@ impl Jvm {
             PipeError::Flooded => format!(
                 "the JVM has written more than {} MB in one answer; the job may emit in an \
                  endless loop",
-                FRAMING.max_turn_megabytes
+                FRAMING.max_exchange_megabytes
             ),
         };
         self.process.kill();
@@ -266,6 +273,7 @@ impl Jvm {
     }
 }
 
+/// Explains why two loads of a job gave different graphs.
 fn graph_difference(first: &JobGraph, second: &JobGraph) -> String {
     let source = first.chains.iter().zip(&second.chains).find_map(|(first, second)| {
         let (first, second) = (first.source.as_ref()?, second.source.as_ref()?);
@@ -273,11 +281,11 @@ fn graph_difference(first: &JobGraph, second: &JobGraph) -> String {
     });
     match source {
         Some(name) => format!(
-            "the source `{name}` gives other records; give it fixed ones with `--replace {name} \
-             --input {name}=FILE`"
+            "the source `{name}` emits different records; give it fixed ones with `--replace \
+             {name} --input {name}=FILE`"
         ),
         None => {
-            "`main` builds another graph; it must depend only on its arguments and files".into()
+            "`main` builds a different graph; it must depend only on its arguments and files".into()
         }
     }
 }

@@ -1,16 +1,17 @@
-//! Operator chains of a Flink job, hosted by a JVM in lock step.
+//! Runs the operator chains of a real Flink job in a JVM, in lock step with the simulator.
 //!
-//! The JVM has the graph, operators, partitioners, serializers, state, timers and watermarks. Its
-//! sources are in the folder `java`. The simulated cluster has workers, network, barriers, clock,
-//! faults and the checkpoint store.
+//! The JVM provides the graph, operators, partitioners, serializers, state, timers and watermarks.
+//! Its source code is in the folder `java`. The simulated cluster provides workers, network,
+//! barriers, clock, faults and checkpoint storage.
 //!
-//! * [`graph`] describes a job, and [`protocol`] has the requests to the JVM and its answers.
-//! * [`installation`] finds Flink, and compiles the sources with it.
-//! * [`jvm`] has the child processes, and [`job`] the jobs that they load.
-//! * [`chain`] makes a topology of a job. [`cluster`] answers its tasks, with the records of
-//!   `input`, and a [`session`] keeps their calls. [`delays`] move their clock at a restore.
-//! * [`local_run`] runs a job without a cluster, and [`survey`] finds what it needs.
-//! * [`diagnosis`] judges the results.
+//! * [`graph`] describes a job, and [`protocol`] defines the requests to the JVM and its answers.
+//! * [`installation`] finds Flink, and compiles the Java code against it.
+//! * [`jvm`] manages the child processes, and [`job`] the jobs that they load.
+//! * [`chain`] builds a topology from a job. [`cluster`] executes the calls of its tasks on the
+//!   records of `input`, and a [`session`] logs those calls. [`delays`] advance the clock at a
+//!   restore.
+//! * [`local_run`] runs a job without a cluster, and [`survey`] finds the stubs and input it needs.
+//! * [`diagnosis`] checks the results.
 
 #![allow(clippy::disallowed_macros, reason = "each thread has a JVM")]
 

@@ -1,4 +1,4 @@
-//! A job without a cluster: one process, and channels that deliver at once.
+//! Runs a job without the simulated cluster: in one process, with channels that deliver instantly.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,16 +20,18 @@ struct Delivery {
     action: TaskAction,
 }
 
-/// Each method returns when all channels are empty. An error ends the run.
+/// A run of a job in one process. Each method returns when all channels are empty. An error ends
+/// the run.
 #[derive(Clone, Debug, Default)]
 pub struct LocalRun {
     pub(crate) session: Session,
-    /// By chain and subtask.
+    /// The session's number for each running task, by chain and subtask.
     tasks: Vec<Vec<u32>>,
     pub(crate) now: i64,
     /// Makes the random numbers depend on the time of the start.
     salt: u32,
-    /// Seed of the order in which the elements of different tasks overtake each other, if they do.
+    /// Seeds the order in which elements of different tasks overtake each other; `None` keeps the
+    /// order.
     pub race: Option<u64>,
     /// The next timer by task.
     timers: BTreeMap<u32, Option<i64>>,
@@ -87,7 +89,7 @@ impl LocalRun {
                         .restore_from(self.snapshots.get(&(chain, subtask)).copied()),
                     splits: input::splits(partitions, chain, subtask, tasks),
                 };
-                let task = (self.session.turns.len() + starts.len()) as u32;
+                let task = (self.session.exchanges.len() + starts.len()) as u32;
                 self.tasks[chain].push(task);
                 starts.push((task, TaskAction::Start(deployment)));
             }
@@ -103,7 +105,7 @@ impl LocalRun {
         for chain in 0..self.tasks.len() {
             let mut calls = Vec::new();
             for (subtask, task) in (0..).zip(&self.tasks[chain]) {
-                let snapshot = (self.session.turns.len() + calls.len()) as u64;
+                let snapshot = (self.session.exchanges.len() + calls.len()) as u64;
                 snapshots.insert((chain, subtask), snapshot);
                 calls.push((*task, TaskAction::Snapshot { checkpoint, snapshot }));
             }
@@ -119,7 +121,8 @@ impl LocalRun {
         self.call_each(&self.tasks.concat(), &completed)
     }
 
-    /// Takes a savepoint, from which another job starts at `now`. Returns the fate of each state.
+    /// Takes a savepoint, from which another job starts at `now`. Returns the restore status of
+    /// each state.
     pub fn upgrade_to(
         &mut self,
         new: &Arc<LoadedJob>,
@@ -134,7 +137,7 @@ impl LocalRun {
         Ok(states)
     }
 
-    /// Moves the clock from timer to timer.
+    /// Advances the clock to `until`, and fires each timer on the way at its own time.
     pub(crate) fn advance_to(&mut self, until: i64) -> Result<(), HostFailure> {
         while let Some((at, task)) =
             self.timers.iter().filter_map(|(task, at)| at.zip(Some(*task))).min()
@@ -162,7 +165,7 @@ impl LocalRun {
         while !calls.is_empty() {
             let mut sent = self.request(calls)?;
             if let Some(seed) = self.race {
-                let hop = self.session.turns.len() as u64;
+                let hop = self.session.exchanges.len() as u64;
                 let delay = |task: u32| {
                     fingerprint(&[seed, hop, task.into()].map(u64::to_le_bytes).concat())
                 };
@@ -174,20 +177,25 @@ impl LocalRun {
         Ok(())
     }
 
+    /// Executes calls in the JVM, records their timers and sink rows, and returns the elements that
+    /// they send.
     fn request(&mut self, calls: Vec<(u32, TaskAction)>) -> Result<Vec<Delivery>, HostFailure> {
-        let first = self.session.turns.len();
+        let first = self.session.exchanges.len();
         let calls =
-            Vec::from_iter((first as u32..).zip(calls).map(|(turn, (task, action))| TaskCall {
-                task,
-                now: self.now,
-                delay: self.session.delay,
-                seed: turn ^ self.salt,
-                action,
+            Vec::from_iter((first as u32..).zip(calls).map(|(exchange, (task, action))| {
+                TaskCall {
+                    task,
+                    now: self.now,
+                    delay: self.session.delay,
+                    seed: exchange ^ self.salt,
+                    action,
+                }
             }));
         self.session.call_all(&calls)?;
         let mut sent = Vec::new();
-        for turn in &self.session.turns[first..] {
-            let (sender, answer) = (turn.call.task, turn.answer.as_ref().map_err(Clone::clone)?);
+        for exchange in &self.session.exchanges[first..] {
+            let (sender, answer) =
+                (exchange.call.task, exchange.answer.as_ref().map_err(Clone::clone)?);
             let subtask = self.session.deployment(sender).subtask;
             self.timers.insert(sender, answer.timer.map(|at| at.max(self.now + 1)));
             self.rows.extend_from_slice(&answer.rows);

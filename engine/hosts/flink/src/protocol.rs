@@ -1,7 +1,11 @@
-//! Requests to the JVM and its answers, each one line of JSON. Bytes are written in Base64.
+//! The protocol between the simulator and the Flink JVM. Each request and each answer is one line
+//! of JSON, with bytes in Base64.
 //!
-//! An answer is `{"Ok": ..}`, or `{"Err": ..}` with a [`HostFailure`]. The answers of a session are
-//! a function of its requests, whatever the JVM has done before.
+//! An answer is `{"Ok": ..}`, or `{"Err": ..}` with a [`HostFailure`]. The answers of a session
+//! depend only on its requests, whatever the JVM has done before.
+//!
+//! A session is the series of requests from one `Reset` to the next. A chain is the operators that
+//! run in one task (Flink's `JobVertex`), and a gate is one of its input edges.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -25,9 +29,9 @@ pub enum HostRequest<'a> {
     Tasks { calls: &'a [TaskCall] },
     /// Closes the finished tasks of a bounded job. Answered by a list of [`WrittenFile`].
     Files,
-    /// Answered, for each source with topics, by the lists of values that it might take.
-    /// A JVM learns from the probes that a watched job reads, and its next answers improve.
-    /// `unique_id` is the index of the id that does not repeat, among those of all sources.
+    /// Answered by candidate samples for each source with topics. A JVM learns from the probes that
+    /// a watched job reads, so later answers improve. `unique_id` is the index of the id field,
+    /// among those of all sources, whose values must not repeat.
     Samples { job: u32, are_probes: bool, unique_id: Option<usize> },
     /// Compares the snapshots of a savepoint with the operators of another job, by Flink's rules.
     /// `later` are the snapshots of that job. Answered by a list of [`StateMatch`].
@@ -43,13 +47,13 @@ pub struct SessionMode {
     /// Whether answers have a [`TaskTrace`]. A map state is then iterated in the order of its
     /// serialized keys, on both backends.
     pub is_traced: bool,
-    /// Whether an attempt runs no more code once a later one of its subtask has started.
+    /// Whether an attempt stops running code once a later attempt of its subtask has started.
     pub fences_zombies: bool,
     /// Whether periodic watermarks move only at [`TaskAction::Watermark`], and no table becomes
     /// idle. A source then takes records in any order, and ends only at [`TaskAction::End`].
     /// Without splits, it has one watermark for all partitions.
     pub is_stepped: bool,
-    /// Whether times to live do not count [`TaskCall::delay`].
+    /// Whether state TTL ignores the time in [`TaskCall::delay`].
     pub keeps_state: bool,
 }
 
@@ -74,19 +78,20 @@ pub struct TaskCall {
 pub enum TaskAction {
     /// Creates the task. An earlier attempt of the same subtask on this worker is cancelled.
     Start(TaskDeployment),
-    /// Continues a task as if it were restored without any flaw. It keeps its objects and its
-    /// state, and loses only what Flink does not restore: its watermark, and ids that it has drawn.
-    /// It takes the channels and the splits of the deployment, and from now on skips keys outside
-    /// of its own key groups. The session must be traced.
+    /// Continues a task as if it had been restored perfectly. It keeps its objects and its state,
+    /// and loses only what Flink does not restore: its watermark, and randomly drawn ids. It takes
+    /// over the channels and splits of the deployment, and from now on skips keys outside its own
+    /// key groups. The session must be traced.
     Resume(TaskDeployment),
     /// Gives a record to a source. The source ends with the last record of its splits.
     Read(SourceRecord),
-    /// Applies a record to the looked-up table that its topic names, unless its offset has been
-    /// applied. Any task takes it. All tasks of the session see the change, also after a restore.
+    /// Applies a record to the lookup table that its topic names, unless its offset has been
+    /// applied. It can be sent to any task. All tasks of the session see the change, even after a
+    /// restore.
     Store(SourceRecord),
     /// Emits the periodic watermarks of a stepped session. Any chain can have a generator.
     Watermark,
-    /// Makes a source emit the watermark that passes all rows. It can still read records.
+    /// Makes a source emit the maximum watermark. It can still read records.
     LastWatermark,
     /// Ends the input of a source in a stepped session, so that its operators finish.
     End,
@@ -102,7 +107,8 @@ pub enum TaskAction {
         checkpoint: u64,
         snapshot: u64,
     },
-    /// Output of a notification comes with a later answer, for which the task sets a timer.
+    /// Notifies the task of a completed checkpoint. The output comes with a later answer, for which
+    /// the task sets a timer.
     Completed {
         checkpoint: u64,
     },
@@ -191,7 +197,7 @@ pub struct SentElement {
     pub gate: usize,
     pub subtask: u16,
     pub bytes: String,
-    /// For people; at most 200 characters.
+    /// A readable form of at most 200 characters.
     pub text: String,
     /// The time of a watermark; the highest one if the channel ends or becomes idle.
     pub watermark: Option<i64>,
@@ -202,17 +208,17 @@ pub struct SentElement {
 #[serde(default)]
 pub struct HostedRow {
     pub sink: usize,
-    /// The key of a record of Kafka, or the primary key of a table.
+    /// The key of a Kafka record, or the primary key of a table.
     pub key: Option<String>,
     /// A string as it is, and any other object as JSON.
     pub value: String,
     /// Whether the row is a deletion or the old side of an update.
     pub retracts: bool,
-    /// Of a script: the kind, such as `+I`, and the written columns, in the form in which the SQL
-    /// engine publishes them. `key` and `value` are these columns as JSON.
+    /// For a script: the row kind, such as `+I`, and the written columns, in the SQL engine's
+    /// output form. `key` and `value` hold these columns as JSON.
     #[serde(deserialize_with = "read_fields")]
     pub change: Vec<Value>,
-    /// Of a script: the row in the formats of its table, or the line of `print`.
+    /// For a script: the row in its table's formats, or the line that `print` writes.
     pub record: Option<Box<WrittenRecord>>,
 }
 
@@ -280,7 +286,7 @@ pub struct OperatorUse {
     pub what: Influence,
 }
 
-/// A cause for which the same records can give another output.
+/// A source of nondeterminism: a reason why the same records can produce different output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Influence {
@@ -292,7 +298,7 @@ pub enum Influence {
     Subtask,
     /// Asynchronous calls, which are repeated after a restore.
     AsyncCalls,
-    /// Operator state that a rescale deals out anew, and that is not empty at a snapshot.
+    /// Operator state that a rescale redistributes, and that is not empty at a snapshot.
     ListState,
     /// Records are emitted in `snapshotState`. They are a part of the task's next answer.
     AfterBarrier,
@@ -327,13 +333,13 @@ pub struct WrittenFile {
     pub is_table: bool,
 }
 
-/// The fate of one state of an operator in an upgrade.
+/// The restore status of one state of an operator in an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct StateMatch {
     /// Label of the operator.
     pub operator: String,
     pub state: String,
-    pub fate: StateFate,
+    pub status: RestoreStatus,
     /// Flink's id of the operator.
     pub id: String,
     /// Each key and each value as the job reads it.
@@ -343,15 +349,15 @@ pub struct StateMatch {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum StateFate {
+pub enum RestoreStatus {
     Kept,
     /// No operator of the new job has the id: Flink refuses the savepoint, unless told to skip it.
     Unclaimed,
     /// The new operator fails when it restores or reads the state.
     Incompatible,
-    /// The new operator never asks for the state.
+    /// The new operator never registers the state.
     Unused,
-    /// The new operator can ask for the state while it runs, and has not done so.
+    /// The new operator may register the state while it runs, but has not done so.
     Unknown,
     /// A state of the new job that starts empty.
     New,
@@ -381,7 +387,7 @@ pub enum HostFailureKind {
     Unsupported,
     /// The JVM has ended, has not answered in time, or could not be started.
     Lost,
-    /// The same requests have had other answers.
+    /// The same requests got different answers.
     NotRepeatable,
     /// The host has a bug.
     Internal,
@@ -415,7 +421,9 @@ impl HostFailure {
 
 impl std::fmt::Display for HostFailure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.operator.iter().try_for_each(|operator| write!(f, "{operator}: "))?;
+        if let Some(operator) = &self.operator {
+            write!(f, "{operator}: ")?;
+        }
         f.write_str(&self.message)
     }
 }

@@ -1,4 +1,5 @@
-//! The JVM's part of a run as a value: the calls so far, from which any JVM can continue.
+//! A session: the log of all calls that a run has made to the JVM. Any JVM can replay it and
+//! continue the run.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,19 +12,20 @@ use crate::protocol::{
     TaskAnswer, TaskCall, TaskDeployment, WrittenFile,
 };
 
-/// Source of [`Turn::id`]. The ids decide only whether a JVM must catch up.
-static TURNS: AtomicU64 = AtomicU64::new(0);
+/// Source of [`Exchange::id`]. The ids decide only whether a JVM must catch up.
+static EXCHANGES: AtomicU64 = AtomicU64::new(0);
 
+/// One call of a task, with its answer.
 #[derive(Clone, Debug)]
-pub(crate) struct Turn {
-    /// Shared by the turns of one request.
+pub(crate) struct Exchange {
+    /// Shared by the exchanges of one request.
     id: u64,
     pub(crate) call: TaskCall,
     /// An error is an exception of the task.
     pub(crate) answer: Result<TaskAnswer, HostFailure>,
 }
 
-impl Turn {
+impl Exchange {
     /// Returns the checkpoint of a snapshot.
     pub(crate) fn checkpoint(&self) -> Option<u64> {
         match self.call.action {
@@ -33,14 +35,14 @@ impl Turn {
     }
 }
 
-/// A turn is known by its index. That of a start is the number of its task, and that of a snapshot
-/// the number of the snapshot.
+/// The calls and answers of a run. An exchange is identified by its index. The index of a start is
+/// also the task's number, and that of a snapshot the snapshot's number.
 #[derive(Clone, Debug, Default)]
 pub struct Session {
     pub(crate) mode: SessionMode,
     /// The job of each run so far. Each starts from a savepoint of the one before.
     pub(crate) jobs: Vec<Arc<LoadedJob>>,
-    pub(crate) turns: Vec<Arc<Turn>>,
+    pub(crate) exchanges: Vec<Arc<Exchange>>,
     /// The snapshots of the last of those savepoints.
     pub(crate) savepoint: Vec<u64>,
     /// Sum of the [`delays`](crate::delays) of all these runs, in milliseconds.
@@ -95,7 +97,8 @@ impl Session {
     /// Returns the session for a job that starts from a checkpoint of this one.
     #[must_use]
     pub fn with_savepoint(&self, id: u64) -> Session {
-        let snapshots = (0..).zip(&self.turns).filter(|(_, turn)| turn.checkpoint() == Some(id));
+        let snapshots =
+            (0..).zip(&self.exchanges).filter(|(_, exchange)| exchange.checkpoint() == Some(id));
         Session { savepoint: snapshots.map(|(index, _)| index).collect(), ..self.clone() }
     }
 
@@ -103,11 +106,11 @@ impl Session {
     pub(crate) fn with_other_starts(&self) -> Session {
         const EARLIER_MS: i64 = 61_337;
         let mut copy = self.clone();
-        for turn in &mut copy.turns {
+        for exchange in &mut copy.exchanges {
             if let TaskAction::Start(TaskDeployment { restore: RestoreFrom::Nothing, .. }) =
-                turn.call.action
+                exchange.call.action
             {
-                let call = &mut Arc::make_mut(turn).call;
+                let call = &mut Arc::make_mut(exchange).call;
                 call.now -= EARLIER_MS;
                 call.seed = !call.seed;
             }
@@ -115,8 +118,8 @@ impl Session {
         copy
     }
 
-    /// Compares the states of the savepoint with the operators of another job, and with their
-    /// requests for state if that job has run.
+    /// Compares the savepoint's states with the operators of another job, and with the states that
+    /// they have registered if that job has run.
     ///
     /// # Errors
     /// If the JVM fails.
@@ -124,14 +127,18 @@ impl Session {
         let mut session = self.clone();
         session.jobs.push(Arc::clone(new));
         let last_saved = self.savepoint.last().copied();
-        let later = Vec::from_iter(self.turns.iter().filter_map(|turn| match turn.call.action {
-            TaskAction::Snapshot { snapshot, .. }
-                if Some(u64::from(turn.call.task)) > last_saved =>
-            {
-                Some(snapshot)
-            }
-            _ => None,
-        }));
+        // The snapshots of tasks that started after the savepoint, which belong to the new job.
+        let later =
+            Vec::from_iter(self.exchanges.iter().filter_map(
+                |exchange| match exchange.call.action {
+                    TaskAction::Snapshot { snapshot, .. }
+                        if Some(u64::from(exchange.call.task)) > last_saved =>
+                    {
+                        Some(snapshot)
+                    }
+                    _ => None,
+                },
+            ));
         let request =
             HostRequest::Match { job: new.number, snapshots: &self.savepoint, later: &later };
         with_jvm(&session.jobs, |jvm| session.catch_up(jvm).and_then(|()| jvm.ask(&request)))
@@ -141,12 +148,12 @@ impl Session {
         with_jvm(&self.jobs, |jvm| {
             self.catch_up(jvm)?;
             // The request closes finished tasks, so the JVM cannot continue this session.
-            jvm.last_turn = None;
+            jvm.last_exchange = None;
             jvm.ask(&HostRequest::Files)
         })
     }
 
-    /// Takes a turn for each call, also after an exception. An error ends the session.
+    /// Executes each call, also after an exception. An error ends the session.
     pub(crate) fn call_all(&mut self, mut calls: &[TaskCall]) -> Result<(), HostFailure> {
         while !calls.is_empty() {
             calls = &calls[self.call_some(calls)?.len()..];
@@ -154,60 +161,70 @@ impl Session {
         Ok(())
     }
 
-    /// Takes a turn for each of the first calls, as [`ask_tasks`] answers them.
-    pub(crate) fn call_some(&mut self, calls: &[TaskCall]) -> Result<&[Arc<Turn>], HostFailure> {
+    /// Executes the first calls, as [`ask_tasks`] answers them.
+    pub(crate) fn call_some(
+        &mut self,
+        calls: &[TaskCall],
+    ) -> Result<&[Arc<Exchange>], HostFailure> {
         self.fatal_failure.clone().map_or(Ok(()), Err)?;
-        let id = TURNS.fetch_add(1, Ordering::Relaxed);
+        let id = EXCHANGES.fetch_add(1, Ordering::Relaxed);
         let answers = with_jvm(&self.jobs, |jvm| {
             self.catch_up(jvm)?;
-            jvm.last_turn = Some(id);
+            jvm.last_exchange = Some(id);
             ask_tasks(jvm, calls)
         });
         let answers = answers.inspect_err(|failure| self.fatal_failure = Some(failure.clone()))?;
-        let first = self.turns.len();
-        let turns = calls.iter().cloned().zip(answers);
-        self.turns.extend(turns.map(|(call, answer)| Arc::new(Turn { id, call, answer })));
-        Ok(&self.turns[first..])
+        let first = self.exchanges.len();
+        let exchanges = calls.iter().cloned().zip(answers);
+        self.exchanges
+            .extend(exchanges.map(|(call, answer)| Arc::new(Exchange { id, call, answer })));
+        Ok(&self.exchanges[first..])
     }
 
     pub(crate) fn calls(&self) -> Vec<TaskCall> {
-        self.turns.iter().map(|turn| turn.call.clone()).collect()
+        self.exchanges.iter().map(|exchange| exchange.call.clone()).collect()
     }
 
+    /// Brings a JVM to the end of this session. Replays the session, unless the JVM's last request
+    /// was this session's last.
     fn catch_up(&self, jvm: &mut Jvm) -> Result<(), HostFailure> {
-        let is_current = self.turns.last().is_some_and(|last| jvm.last_turn == Some(last.id));
+        let is_current =
+            self.exchanges.last().is_some_and(|last| jvm.last_exchange == Some(last.id));
         if is_current { Ok(()) } else { self.repeat(jvm) }
     }
 
-    /// Checks that the calls have the same answers again.
+    /// Replays the calls, and checks that they get the same answers.
     pub(crate) fn verify(&self) -> Result<(), HostFailure> {
         with_jvm(&self.jobs, |jvm| self.repeat(jvm))
     }
 
+    /// Resets the JVM, and replays all calls. Fails if a call has other effects than before.
     fn repeat(&self, jvm: &mut Jvm) -> Result<(), HostFailure> {
-        jvm.last_turn = None;
+        jvm.last_exchange = None;
         jvm.ask::<()>(&HostRequest::Reset(self.mode))?;
         let (calls, mut answers) = (self.calls(), Vec::new());
         while answers.len() < calls.len() {
             answers.extend(ask_tasks(jvm, &calls[answers.len()..])?);
         }
-        for (turn, again) in self.turns.iter().zip(answers) {
-            let (first, second) = (effects(&turn.answer), effects(&again));
-            let Some(at) = (0..=first.len()).find(|at| first.get(*at) != second.get(*at)) else {
+        for (exchange, again) in self.exchanges.iter().zip(answers) {
+            let (first, second) = (effects(&exchange.answer), effects(&again));
+            let Some(index) =
+                (0..=first.len()).find(|index| first.get(*index) != second.get(*index))
+            else {
                 continue;
             };
             let [first, second] =
-                [first, second].map(|all| all.get(at).map_or("nothing", |(text, _)| *text));
+                [first, second].map(|all| all.get(index).map_or("nothing", |(text, _)| *text));
             let message = format!(
                 "runs do not repeat: after the same input a task gives {first:.100} in one run, \
-                 and {second:.100} in another. It may use the hash code of an object's identity, \
+                 and {second:.100} in another. It may use an identity hash code, \
                  or something outside of the job"
             );
-            let operator = self.chain_label(turn.call.task);
+            let operator = self.chain_label(exchange.call.task);
             let failure = HostFailure::new(HostFailureKind::NotRepeatable, message);
             return Err(HostFailure { operator, ..failure });
         }
-        jvm.last_turn = self.turns.last().map(|turn| turn.id);
+        jvm.last_exchange = self.exchanges.last().map(|exchange| exchange.id);
         Ok(())
     }
 
@@ -219,7 +236,7 @@ impl Session {
     }
 
     pub(crate) fn deployment(&self, task: u32) -> &TaskDeployment {
-        match &self.turns[task as usize].call.action {
+        match &self.exchanges[task as usize].call.action {
             TaskAction::Start(deployment) => deployment,
             _ => unreachable!("a task has the number of its start"),
         }
@@ -227,7 +244,7 @@ impl Session {
 
     /// Returns the task that has taken a snapshot.
     pub(crate) fn owner(&self, snapshot: u64) -> u32 {
-        self.turns[snapshot as usize].call.task
+        self.exchanges[snapshot as usize].call.task
     }
 
     /// Chooses the state of a starting task: its own snapshot, or else the savepoint, if any.
@@ -239,23 +256,27 @@ impl Session {
         }
     }
 
-    /// Returns the indexes of the turns that have led to the present state of these tasks. The
-    /// other turns were undone by restores.
+    /// Returns the indexes of the exchanges that have led to the present state of these tasks. The
+    /// other exchanges were undone by restores.
     pub(crate) fn surviving(&self, tasks: impl Iterator<Item = u32>) -> Vec<usize> {
-        let mut last_turns = BTreeMap::new();
-        let mut open = Vec::from_iter(tasks.map(|task| (task, u64::MAX)));
-        while let Some((task, last)) = open.pop() {
-            last_turns.insert(task, last);
+        // Follow each task back through the snapshots that it was restored from. An earlier attempt
+        // counts only up to that snapshot.
+        let mut last_exchanges = BTreeMap::new();
+        let mut pending = Vec::from_iter(tasks.map(|task| (task, u64::MAX)));
+        while let Some((task, last)) = pending.pop() {
+            last_exchanges.insert(task, last);
             let snapshots = match &self.deployment(task).restore {
                 RestoreFrom::Nothing => &[][..],
                 RestoreFrom::Checkpoint { snapshot } => std::slice::from_ref(snapshot),
                 RestoreFrom::Savepoint { snapshots } => snapshots,
             };
-            open.extend(snapshots.iter().map(|snapshot| (self.owner(*snapshot), *snapshot)));
+            pending.extend(snapshots.iter().map(|snapshot| (self.owner(*snapshot), *snapshot)));
         }
         let survives = |index: &usize| {
-            last_turns.get(&self.turns[*index].call.task).is_some_and(|last| *index as u64 <= *last)
+            last_exchanges
+                .get(&self.exchanges[*index].call.task)
+                .is_some_and(|last| *index as u64 <= *last)
         };
-        (0..self.turns.len()).filter(survives).collect()
+        (0..self.exchanges.len()).filter(survives).collect()
     }
 }

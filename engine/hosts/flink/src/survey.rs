@@ -1,5 +1,9 @@
-//! Finds what a job needs, by trial runs without faults: stand-ins for the connectors that cannot
-//! run, and the sample that reaches the most operators.
+//! Surveys a jar for `import jar`. Fault-free trial runs find the connectors that need stubs, and
+//! the generated sample input that reaches the most operators.
+//!
+//! A *trial* runs the job in one process on a candidate sample, and its *reach* measures how far
+//! the records get. A *form* is the list of values for one source in one guessed format. *Probes*
+//! are marked records that reveal which fields the job reads.
 
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
@@ -19,11 +23,12 @@ use crate::protocol::{
     HostFailure, HostFailureKind, HostRequest, SessionMode, SourceRecord, SourceSplit, TaskAction,
 };
 
-/// Number of keys that take turns in a sample.
+/// Number of keys in a sample, which are used round-robin.
 pub const KEYS: usize = 5;
-/// Number of records with which a form is tried.
+/// Number of records with which each candidate format is tried.
 const TRIED_RECORDS: usize = 60;
-/// Maximum number of samples that real sinks get. A table can refuse a time or a large number.
+/// Maximum number of samples that are tried with real sinks. A table may reject a timestamp or a
+/// large number.
 const TRIED_CHOICES: usize = 8;
 /// Maximum number of ids that are tried as the primary key of a table.
 const TRIED_IDS: usize = 5;
@@ -39,7 +44,7 @@ pub struct Survey {
     /// The sources and sinks that it has replaced, each with its failure.
     pub replaced: BTreeMap<String, HostFailure>,
     pub samples: Samples,
-    /// The number of rows of each sink, or a failure that no stand-in cures.
+    /// The number of rows of each sink, or a failure that no stub avoids.
     pub rows: Result<Vec<usize>, HostFailure>,
 }
 
@@ -65,18 +70,21 @@ pub fn survey(
     let load = |spec: &JobSpec| LoadedJob::load(Arc::clone(flink), spec.clone(), timeout);
     let (mut replaced, mut choices) = (BTreeMap::new(), BTreeMap::new());
     loop {
+        // Each round surveys the job. If a connector fails, the next round replaces it with a stub.
         let result = load(&spec).and_then(|job| {
-            let mut bare = JobSpec { is_watched: true, ..spec.clone() };
-            bare.replaced.extend(real_sinks(&job).cloned());
+            // Samples are chosen on an instrumented copy of the job with stubs for all real sinks,
+            // and then tried on the job itself.
+            let mut stubbed = JobSpec { is_watched: true, ..spec.clone() };
+            stubbed.replaced.extend(real_sinks(&job).cloned());
             let try_with = |unique_id| {
                 let choice = match choices.entry(unique_id) {
                     Entry::Occupied(known) => known.into_mut(),
                     Entry::Vacant(new) => {
-                        new.insert(best_samples(&load(&bare)?, unique_id, on_step))
+                        new.insert(best_samples(&load(&stubbed)?, unique_id, on_step))
                     }
                 };
                 let (samples, rows) = match choice.clone() {
-                    Ok(alike) => try_in_full(&job, alike),
+                    Ok(candidates) => try_in_full(&job, candidates),
                     Err(failure) => (Samples::new(), Err(failure)),
                 };
                 Ok(Survey { job: Arc::clone(&job), replaced: replaced.clone(), samples, rows })
@@ -86,42 +94,45 @@ pub fn survey(
         let Some(failure) = result.as_ref().map_or_else(Some, Survey::failure_of_sink) else {
             return result;
         };
-        let Some(name) = failure.connector.as_ref().filter(|it| !spec.replaced.contains(it)) else {
+        let Some(name) =
+            failure.connector.as_ref().filter(|connector| !spec.replaced.contains(connector))
+        else {
             return result;
         };
-        on_step(&format!("{name} cannot run here; trying a stand-in"));
+        on_step(&format!("{name} cannot run here; trying a stub"));
         spec.replaced.push(name.clone());
         replaced.insert(name.clone(), failure.clone());
     }
 }
 
-/// Ids repeat, so that a job uses its keyed state. If a real sink throws, its table may have one of
-/// them as its key. Returns the first survey in which that sink gets rows or a sink cannot run at
-/// all, or else that with repeated ids.
+/// Retries with one unique id field after another. Ids normally repeat, so that a job uses its
+/// keyed state, but a real sink throws if one of them is its table's primary key. Returns the first
+/// survey in which that sink gets rows or a sink cannot run at all, or else the one with repeated
+/// ids.
 fn try_unique_ids(
     mut try_with: impl FnMut(Option<usize>) -> Result<Survey, HostFailure>,
     on_step: &dyn Fn(&str),
 ) -> Result<Survey, HostFailure> {
-    let usual = try_with(None)?;
+    let with_repeats = try_with(None)?;
     let Some(HostFailure { kind: HostFailureKind::Exception, connector: Some(name), .. }) =
-        usual.failure_of_sink()
+        with_repeats.failure_of_sink()
     else {
-        return Ok(usual);
+        return Ok(with_repeats);
     };
     on_step(&format!("{name} throws an exception; trying ids that do not repeat"));
     for id in 0..TRIED_IDS {
-        let other = try_with(Some(id))?;
-        let mut sinks = other.job.graph.sinks.iter().zip(other.rows.iter().flatten());
+        let with_unique = try_with(Some(id))?;
+        let mut sinks = with_unique.job.graph.sinks.iter().zip(with_unique.rows.iter().flatten());
         let is_cured = sinks.any(|(sink, rows)| sink.name == *name && *rows > 0);
-        let needs_stand_in = |failure: &HostFailure| failure.kind != HostFailureKind::Exception;
-        if is_cured || other.failure_of_sink().is_some_and(needs_stand_in) {
-            return Ok(other);
+        let needs_stub = |failure: &HostFailure| failure.kind != HostFailureKind::Exception;
+        if is_cured || with_unique.failure_of_sink().is_some_and(needs_stub) {
+            return Ok(with_unique);
         }
-        if other.samples == usual.samples {
+        if with_unique.samples == with_repeats.samples {
             break;
         }
     }
-    Ok(usual)
+    Ok(with_repeats)
 }
 
 fn real_sinks(job: &LoadedJob) -> impl Iterator<Item = &String> {
@@ -138,8 +149,8 @@ fn guesses(
     with_jvm(std::slice::from_ref(job), |jvm| jvm.ask(&request))
 }
 
-/// Lets the job read probes until they no longer change. Each can take it further than the last.
-/// The other sources get their best probes so far, so that a join has partners.
+/// Runs the job on probe records until they stop changing. Each round can reveal more fields. The
+/// other sources get their best probes so far, so that a join finds partners.
 fn probe(job: &Arc<LoadedJob>) -> Result<(), HostFailure> {
     let (mut known, mut best, mut farthest) = (BTreeSet::new(), Samples::new(), (0, 0));
     for _ in 0..MAX_ROUNDS {
@@ -167,8 +178,8 @@ fn probe(job: &Arc<LoadedJob>) -> Result<(), HostFailure> {
     Ok(())
 }
 
-/// Chooses for one source after another. Returns the choices for the last that reach the most
-/// operators, at least one, and the best first.
+/// Chooses a sample for each source in turn. Returns the choices for the last source that reach the
+/// most operators, best first; there is at least one.
 fn best_samples(
     job: &Arc<LoadedJob>,
     unique_id: Option<usize>,
@@ -222,13 +233,13 @@ fn try_in_full(
     first.expect("there is a choice")
 }
 
-/// Returns the number of operators that emit, and that of their different outputs. A form that is
-/// read with default values gives few.
+/// Returns the number of operators that emit, and the number of their distinct outputs. A wrong
+/// format that is read as default values gives few.
 fn reach(run: &LocalRun) -> (usize, usize) {
     let mut texts: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
-    for turn in &run.session.turns {
-        let chain = run.session.deployment(turn.call.task).chain;
-        let traces = turn.answer.iter().flat_map(|answer| &answer.trace);
+    for exchange in &run.session.exchanges {
+        let chain = run.session.deployment(exchange.call.task).chain;
+        let traces = exchange.answer.iter().flat_map(|answer| &answer.trace);
         for output in traces.flat_map(|trace| &trace.outputs) {
             texts.entry((chain, output.operator)).or_default().insert(&output.text);
         }
@@ -236,13 +247,16 @@ fn reach(run: &LocalRun) -> (usize, usize) {
     (texts.len(), texts.values().map(BTreeSet::len).sum())
 }
 
-/// Gives each source at most `limit` records, in one partition.
+/// Runs the job on `samples`, with tracing. Each source gets at most `limit` records, in one
+/// partition.
 fn trial(job: &Arc<LoadedJob>, samples: &Samples, limit: usize) -> Result<LocalRun, HostFailure> {
     let (mut partitions, mut reads) = (Vec::new(), Vec::new());
     for (chain, reader) in job.graph.chains.iter().enumerate() {
         let Some(source) = &reader.source else { continue };
-        let (topic, values) =
-            (&reader.topics()[0], samples.get(&source.name).and_then(|it| it.as_ref().ok()));
+        let (topic, values) = (
+            &reader.topics()[0],
+            samples.get(&source.name).and_then(|sample| sample.as_ref().ok()),
+        );
         let end = values.map_or(source.recorded.len(), Vec::len).min(limit);
         reads.extend((0..end).map(|offset| {
             let value = values.map(|values| values[offset].clone());

@@ -1,4 +1,4 @@
-//! The private folder of a run.
+//! The temporary folder of one run, which holds the disks of its instances.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -9,13 +9,14 @@ use tempfile::TempDir;
 #[derive(Debug)]
 pub struct RunFolder {
     parent: TempDir,
-    /// Whether the program works in this folder, and so gets paths that are the same in each run.
+    /// Whether the application works in this folder, and so gets paths that are the same in each
+    /// run.
     is_relative: bool,
 }
 
 impl RunFolder {
     pub(crate) fn create(is_relative: bool) -> io::Result<RunFolder> {
-        let parent = TempDir::with_prefix_in("program-", temporary_folder()?)?;
+        let parent = TempDir::with_prefix_in("application-", temporary_folder()?)?;
         let folder = RunFolder { parent, is_relative };
         fs::create_dir(folder.root())?;
         Ok(folder)
@@ -25,12 +26,12 @@ impl RunFolder {
         self.parent.path().join("run")
     }
 
-    /// Returns the path by which the program finds a file of this folder.
+    /// Returns the path by which the application finds a file of this folder.
     pub fn path(&self, file: &str) -> String {
         if self.is_relative { file.into() } else { self.root().join(file).display().to_string() }
     }
 
-    /// Returns the name of the folder that outlives an instance, but not its disk.
+    /// Returns the name of an instance's disk folder, which survives a restart but not a disk loss.
     pub fn disk(instance: usize) -> String {
         format!("instance-{}/disk", instance + 1)
     }

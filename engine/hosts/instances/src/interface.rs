@@ -1,16 +1,20 @@
-//! The commands to instances, and their events. Instances are numbered from 0.
+//! The interface between the simulator and the instances of an application: commands and events.
+//! Instances are numbered from 0.
+//!
+//! An instance is one running copy of the user's application. Its connections end at the simulator,
+//! which identifies each by a `u64`.
 
 use stormglass_sim::time::Instant;
 
 use crate::folder::RunFolder;
 
-/// All that differs between the starts of instances.
+/// The parameters of one start of an instance.
 #[derive(Clone, Debug, Default)]
 pub struct Launch {
     /// The arguments of `main`, or else one line for the shell.
     pub arguments: Vec<String>,
     pub variables: Vec<(String, String)>,
-    /// Settings that replace those of Kafka's clients. Only a JVM applies them.
+    /// Settings that override those of the Kafka clients. Only a JVM applies them.
     pub settings: Vec<(String, String)>,
     /// System properties of Java.
     pub properties: Vec<(String, String)>,
@@ -32,7 +36,7 @@ pub enum InstanceCommand {
 
 #[derive(Clone, Debug)]
 pub enum InstanceEvent {
-    /// `address` is the one that the program has asked for.
+    /// `address` is the one that the application has asked for.
     Connected {
         instance: usize,
         connection: u64,
@@ -50,23 +54,23 @@ pub enum InstanceEvent {
         instance: usize,
         line: String,
     },
-    /// A component of Storm has done something.
+    /// A trace event of a Storm component.
     Observed {
         instance: usize,
         json: String,
     },
-    /// A client has taken one of the [`Launch::settings`].
+    /// A Kafka client has applied one of the [`Launch::settings`].
     TookSetting(String),
 }
 
 /// The instances of one run. Dropping them kills them.
 pub trait Instances {
     fn folder(&self) -> &RunFolder;
-    /// Returns the port of loopback at which an instance reaches the simulator.
+    /// Returns the loopback port at which an instance reaches the simulator.
     fn port(&self, instance: usize) -> u16;
     /// Returns the wall clock at the start of the run, in milliseconds since 1970.
     fn epoch(&self) -> i64;
-    /// Takes a command for the present instant.
+    /// Executes a command at the current virtual time.
     fn execute(&mut self, command: InstanceCommand);
     /// Returns the earliest time at which an instance can act by itself.
     fn next_wake(&self, now: Instant) -> Instant;

@@ -1,7 +1,10 @@
-//! All instances of a run in one JVM, in lock step with the simulator.
+//! Runs all instances of a run in one JVM, in lock step with the simulator.
 //!
-//! A warm JVM is many times faster than a new one, so it serves one run after the other. The class
-//! `stormglass.turns.Main` reads the commands.
+//! A warm JVM is many times faster than a new one, so it is reused for later runs. The class
+//! `stormglass.scheduler.Main` reads the commands.
+//!
+//! An instance is one simulated process of the user's application. Commands and events are lines of
+//! text, with Base64 for strings and bytes.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,8 +19,9 @@ use stormglass_sim::time::{Instant, Span};
 use crate::folder::RunFolder;
 use crate::interface::{InstanceCommand, InstanceEvent, Instances};
 
-const FRAMING: Framing = Framing { terminator: "\n", max_turn_megabytes: 512 };
-/// Real time for one answer. The JVM's own watchdog comes first, and names the place.
+const FRAMING: Framing = Framing { terminator: "\n", max_exchange_megabytes: 512 };
+/// Real-time limit for one answer. The JVM's own watchdog fires earlier, and names the stuck
+/// thread.
 const TIMEOUT: Span = Span::mins(5);
 /// Number of runs after which a JVM ends, because killed instances leak native memory.
 const MAX_RUNS: u32 = 100;
@@ -25,7 +29,7 @@ const MAX_RUNS: u32 = 100;
 const QUOTED_LINES: usize = 12;
 const KAFKA_PORT: u16 = 9092;
 
-/// The JVMs of one program.
+/// The JVMs of one application.
 #[derive(Debug)]
 pub struct JvmPool {
     command: Vec<String>,
@@ -41,8 +45,8 @@ struct Jvm {
 }
 
 impl JvmPool {
-    /// `class` replaces the main class of the first jar. The program may write in `open_folders`.
-    /// Instances of Storm start in the adapter for it.
+    /// Creates a pool. `class` overrides the main class of the first jar. The application may write
+    /// in `open_folders`. Storm processes start through the Storm adapter.
     ///
     /// # Errors
     /// If there is no JDK, or a file of the class path does not exist.
@@ -56,14 +60,15 @@ impl JvmPool {
             Ok(absolute) if absolute.exists() => Ok(word(&absolute)),
             _ => Err(format!("{path} does not exist")),
         };
-        let all = |paths: &[String]| paths.iter().map(absolute).collect::<Result<Vec<_>, _>>();
-        let class_path = all(class_path)?;
+        let all_absolute =
+            |paths: &[String]| paths.iter().map(absolute).collect::<Result<Vec<_>, _>>();
+        let class_path = all_absolute(class_path)?;
         let (mut command, adapter) =
-            stormglass_jvm::turns::command(is_storm.then(|| class_path.clone()))?;
+            stormglass_jvm::scheduler::command(is_storm.then(|| class_path.clone()))?;
         command.push(word(&env::current_dir().map_err(|error| error.to_string())?));
         command.extend([class.unwrap_or_default().to_string(), class_path.join(":")]);
         command.push(adapter.unwrap_or_default());
-        command.extend(all(open_folders)?);
+        command.extend(all_absolute(open_folders)?);
         Ok(JvmPool { command, idle: Mutex::default() })
     }
 
@@ -114,13 +119,15 @@ pub struct JvmRun<'a> {
     has_failed: bool,
 }
 
+/// A protocol line from the JVM.
 enum Line {
     Event(InstanceEvent),
-    /// The time at which the JVM waits, and that of its next work.
+    /// The JVM's current virtual time, and the time at which it next has work.
     Wait(Instant, Instant),
     Failure(String),
 }
 
+/// Parses a protocol line, which starts with `!`. Returns `None` for any other output.
 fn parse(line: &str) -> Option<Line> {
     let bytes = |field: &str| BASE64.decode(field).ok();
     let text = |field: &str| Some(String::from_utf8_lossy(&bytes(field)?).into_owned());
@@ -152,6 +159,8 @@ fn parse(line: &str) -> Option<Line> {
 }
 
 impl JvmRun<'_> {
+    /// Sends the queued commands at `now`, and lets the JVM run up to `until` at most. Returns the
+    /// time that it has reached, and its events.
     fn exchange(
         &mut self,
         now: Instant,
@@ -161,7 +170,7 @@ impl JvmRun<'_> {
         process.send(&format!("at {}", now.0));
         self.commands.drain(..).for_each(|command| process.send(&command));
         process.send(&format!("run {}", until.0));
-        process.begin_turn(TIMEOUT);
+        process.begin_exchange(TIMEOUT);
         let (mut events, mut printed) = (Vec::new(), String::new());
         let error = loop {
             let line = match process.read_line() {
@@ -182,9 +191,9 @@ impl JvmRun<'_> {
         let cause = match error {
             PipeError::Closed => "the JVM has ended".to_string(),
             PipeError::TimedOut => {
-                format!("the program's threads have not let the clock advance in {TIMEOUT}")
+                format!("the application's threads have not let the clock advance in {TIMEOUT}")
             }
-            PipeError::Flooded => "the program writes without an end".to_string(),
+            PipeError::Flooded => "the application writes endless output".to_string(),
         };
         process.await_exit();
         let output = printed + &process.take_errors();

@@ -1,5 +1,5 @@
-//! Instances as real processes, in real time. Each has a port of loopback, which tells whose a
-//! connection is. Nothing confines them.
+//! Runs the instances of the user's application as real processes, in real time and without a
+//! sandbox. Each gets its own loopback port, which identifies its connections.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Write};
@@ -14,10 +14,10 @@ use stormglass_sim::time::{Instant, Span};
 use crate::folder::RunFolder;
 use crate::interface::{InstanceCommand, InstanceEvent, Instances, Launch};
 
-const FRAMING: Framing = Framing { terminator: "\n", max_turn_megabytes: 64 };
-/// Time between two looks at the sockets.
+const FRAMING: Framing = Framing { terminator: "\n", max_exchange_megabytes: 64 };
+/// Time between two polls of the sockets.
 const POLL_INTERVAL: Span = Span::millis(2);
-/// Time between two looks at the output of a process, and the time that each takes.
+/// Time between two polls of a process's output, and the timeout of each poll.
 const OUTPUT_INTERVAL: Span = Span::millis(20);
 const OUTPUT_TIME: Span = Span::micros(300);
 
@@ -45,8 +45,9 @@ pub struct ProcessRun {
 }
 
 impl ProcessRun {
-    /// Listens for up to `instances`; the first at `port`, if one is given. A program that writes
-    /// its `own_file` works in the folder of the run, which links to the user's other files.
+    /// Opens a listener for each of the `instances`, the first at `port` if one is given. If the
+    /// application writes an output file, `own_file`, it works in the folder of the run, which
+    /// links to the user's other files.
     ///
     /// # Errors
     /// If the port is taken, or the folder cannot be made.
@@ -105,7 +106,9 @@ impl ProcessRun {
     }
 
     fn signal(&self, instance: usize, signal: Signal) {
-        self.children.get(&instance).inspect(|child| child.signal(signal));
+        if let Some(child) = self.children.get(&instance) {
+            child.signal(signal);
+        }
     }
 
     fn poll_sockets(&mut self) {
@@ -121,9 +124,12 @@ impl ProcessRun {
         }
         self.sockets.retain(|connection, socket| {
             let (bytes, is_open) = socket.transfer();
-            self.events
-                .extend((!bytes.is_empty()).then_some(InstanceEvent::Wrote(*connection, bytes)));
-            self.events.extend((!is_open).then_some(InstanceEvent::Closed(*connection)));
+            if !bytes.is_empty() {
+                self.events.push(InstanceEvent::Wrote(*connection, bytes));
+            }
+            if !is_open {
+                self.events.push(InstanceEvent::Closed(*connection));
+            }
             is_open
         });
     }
@@ -134,7 +140,7 @@ impl ProcessRun {
         child: &mut ChildProcess,
         events: &mut Vec<InstanceEvent>,
     ) -> bool {
-        child.begin_turn(OUTPUT_TIME);
+        child.begin_exchange(OUTPUT_TIME);
         loop {
             match child.read_line() {
                 Ok(line) => {
@@ -157,7 +163,7 @@ impl ProcessRun {
         });
     }
 
-    /// The lines that it has printed count, even if they are still in the pipe.
+    /// Kills an instance. Lines that it has printed are kept, even if they are still in the pipe.
     fn kill(&mut self, instance: usize) {
         if let Some(mut child) = self.children.remove(&instance) {
             child.kill();
@@ -180,6 +186,7 @@ impl Socket {
         }
         let mut bytes = Vec::new();
         let is_open = match (&self.stream).take(MAX_READ).read_to_end(&mut bytes) {
+            // A successful read that stops below the limit has reached the end of the stream.
             Ok(count) => count as u64 == MAX_READ,
             Err(error) => error.kind() == ErrorKind::WouldBlock,
         };
@@ -187,12 +194,13 @@ impl Socket {
     }
 }
 
-/// The first folder of the path of `own_file` gets no link, but is made anew.
+/// Links the user's files into `folder`, except the first folder of `own_file`, which is created
+/// empty.
 fn link_users_files(folder: &Path, own_file: &str) -> io::Result<()> {
-    let own = Path::new(own_file).iter().find(|part| *part != ".");
+    let output_entry = Path::new(own_file).iter().find(|part| *part != ".");
     for entry in fs::read_dir(env::current_dir()?)? {
         let entry = entry?;
-        if Some(&*entry.file_name()) != own {
+        if Some(&*entry.file_name()) != output_entry {
             #[cfg(unix)]
             std::os::unix::fs::symlink(entry.path(), folder.join(entry.file_name()))?;
         }
@@ -226,10 +234,9 @@ impl Instances for ProcessRun {
                 }
             }
             InstanceCommand::Close(connection) => {
-                self.sockets
-                    .remove(&connection)
-                    .into_iter()
-                    .for_each(|mut last| _ = last.transfer());
+                if let Some(mut closing) = self.sockets.remove(&connection) {
+                    _ = closing.transfer();
+                }
             }
         }
     }
@@ -244,7 +251,7 @@ impl Instances for ProcessRun {
         until: Instant,
     ) -> Result<(Instant, Vec<InstanceEvent>), String> {
         if let Some(error) = self.failure.take() {
-            return Err(format!("the program cannot be started: {error}"));
+            return Err(format!("the application cannot be started: {error}"));
         }
         loop {
             self.poll_sockets();

@@ -1,4 +1,7 @@
-//! The Java part of a host: embedded as sources, and compiled at first use into a cache.
+//! Builds the Java part of a host. Its sources are embedded in the binary, and compiled into a
+//! cache on first use.
+//!
+//! A host is the Java program that runs the user's code in a JVM on behalf of the simulator.
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "the cache is real")]
 
@@ -13,8 +16,8 @@ use stormglass_multilang::process::temporary_folder;
 use crate::jdk::Jdk;
 use crate::tools::{self, word};
 
-/// A folder that the program contains. Cargo notices a changed file in it, but a new file only when
-/// another one changes, too.
+/// A folder that is embedded in the binary. Cargo notices a changed file in it, but a new file only
+/// when another one changes, too.
 pub type EmbeddedFolder = Dir<'static>;
 pub type EmbeddedFile = &'static include_dir::File<'static>;
 
@@ -50,7 +53,7 @@ pub struct HostSources {
 pub struct HostJar {
     jdk: Jdk,
     sources: HostSources,
-    /// Has the sources and the jar.
+    /// The folder with the sources and the jar.
     folder: PathBuf,
 }
 
@@ -73,7 +76,7 @@ impl HostJar {
         Ok(host)
     }
 
-    /// The jar gets its name last, so an interrupted compilation is repeated.
+    /// Compiles the sources. The jar is renamed last, so an interrupted compilation is repeated.
     fn compile(&self) -> io::Result<()> {
         for file in &self.sources.files {
             let path = self.folder.join(file.path());
@@ -107,9 +110,9 @@ impl HostJar {
 
     /// Returns the paths of the host and of all libraries that it needs.
     pub fn class_path(&self) -> String {
-        let own = [JAR].into_iter().chain(self.paths_ending_with(".jar"));
-        let own = own.map(|path| word(&self.folder.join(path)));
-        Vec::from_iter(own.chain(self.sources.libraries.iter().cloned())).join(":")
+        let host_jars = [JAR].into_iter().chain(self.paths_ending_with(".jar"));
+        let host_jars = host_jars.map(|path| word(&self.folder.join(path)));
+        Vec::from_iter(host_jars.chain(self.sources.libraries.iter().cloned())).join(":")
     }
 
     /// Returns the command that starts the JVM with the agent, up to its class path.
@@ -122,7 +125,7 @@ impl HostJar {
     }
 }
 
-/// A folder of the cache, for which other processes wait until this value is dropped.
+/// A locked folder of the cache. Other processes wait until this value is dropped.
 struct CacheEntry {
     folder: PathBuf,
     _lock: File,
@@ -144,7 +147,8 @@ fn user_cache() -> Option<PathBuf> {
     Some(cache.join("stormglass/jvm"))
 }
 
-/// The names of libraries contain their versions.
+/// Hashes the JDK, the sources and the library paths. The libraries' contents are left out, because
+/// their names contain their versions.
 fn cache_key(jdk: &Jdk, sources: &HostSources) -> String {
     let mut hash = Sha256::new();
     hash.update(format!("{}\0{}\0{:?}", jdk.home.display(), jdk.version, sources.libraries));

@@ -1,4 +1,4 @@
-//! The user's Java Development Kit.
+//! Finds the user's Java Development Kit.
 
 #![allow(clippy::disallowed_methods, reason = "the JDK is real")]
 
@@ -23,7 +23,7 @@ impl Jdk {
             Some(home) => Path::new(&home).join("bin/java"),
             None => PathBuf::from("java"),
         };
-        // The program is asked, because it may be the shim of a version manager.
+        // Ask the executable for its home, because it may be a version manager's shim.
         tools::run(&java, &["-XshowSettings:properties", "-version"], Path::new(""))
             .and_then(|properties| Jdk::from_properties(&properties))
             .map_err(|why| {

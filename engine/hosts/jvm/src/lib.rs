@@ -1,11 +1,12 @@
-//! The user's JDK, and the agent and guard with which it hosts their code.
+//! Shared support for hosts that run the user's code in a JVM.
 //!
-//! [`jdk`] finds Java, and [`tools`] runs its programs. [`host_jar`] compiles a host together with
-//! the package `stormglass.jvm`, which patches the JDK and guards the machine. Flink has a host of
-//! its own; [`turns`] is the one for programs with threads. Both compare [`row_parts`].
+//! [`jdk`] finds Java, and [`tools`] runs its executables. [`host_jar`] compiles a host together
+//! with the package `stormglass.jvm`, which patches the JDK and guards the machine. Flink has its
+//! own host; [`scheduler`] is the host for multi-threaded applications. Both compare rows by their
+//! [`row_parts`].
 
 pub mod host_jar;
 pub mod jdk;
 pub mod row_parts;
+pub mod scheduler;
 pub mod tools;
-pub mod turns;

@@ -1,17 +1,19 @@
-//! The parts of the rows of hosted code, whose types are unknown. Those that differ between two
-//! runs without faults follow the clock or chance, and are left out of comparisons.
+//! Splits output rows of unknown types into named parts, such as `value.user.id`. Parts that differ
+//! between two fault-free runs are nondeterministic, like timestamps and random ids, and are
+//! excluded from comparisons.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-/// Milliseconds between the clocks of the two runs. They change each field from the hour down.
+/// The offset between the clocks of the two runs, in milliseconds. It changes every time field from
+/// the hour down.
 pub const CLOCK_SHIFT: i64 = 4_033_337;
 
 /// The names of parts, such as `value.user.id`. A name also covers the parts below it.
 pub type Parts = BTreeSet<String>;
 
-/// Reads an object or an array of JSON, and leaves any other text as it is.
+/// Parses a JSON object or array. Any other text becomes a string.
 pub fn from_text(text: &str) -> Value {
     let json = serde_json::from_str::<Value>(text).ok();
     json.filter(|json| json.is_object() || json.is_array()).unwrap_or(text.into())
@@ -25,16 +27,23 @@ fn split(name: String, value: &Value, parts: &mut Vec<(String, String)>) {
             fields.iter().for_each(|(field, inner)| split(format!("{name}.{field}"), inner, parts));
         }
         Value::Array(items) if !items.is_empty() => {
-            (1..).zip(items).for_each(|(at, inner)| split(format!("{name}.{at}"), inner, parts));
+            (1..)
+                .zip(items)
+                .for_each(|(position, inner)| split(format!("{name}.{position}"), inner, parts));
         }
         Value::String(text) if text.contains(is_separator) => {
             let words = text.split(is_separator).filter(|word| !word.is_empty());
-            parts.extend((1..).zip(words).map(|(at, word)| (format!("{name}.{at}"), word.into())));
+            parts.extend(
+                (1..)
+                    .zip(words)
+                    .map(|(position, word)| (format!("{name}.{position}"), word.into())),
+            );
         }
         _ => parts.push((name, value.to_string())),
     }
 }
 
+/// Whether `part` is the part `outer` or is nested in it.
 pub fn covers(outer: &str, part: &str) -> bool {
     part.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
@@ -50,16 +59,16 @@ pub fn of_row(key: &Value, value: &Value) -> Vec<(String, String)> {
 /// Returns the names whose texts differ between two lists of parts. With `counts`, it matters how
 /// often each text occurs.
 pub fn differing(sides: [Vec<(String, String)>; 2], counts: bool) -> Parts {
-    let mut numbers: BTreeMap<(String, String), [u64; 2]> = BTreeMap::new();
+    let mut occurrences: BTreeMap<(String, String), [u64; 2]> = BTreeMap::new();
     for (side, parts) in sides.into_iter().enumerate() {
         for part in parts {
-            let number = &mut numbers.entry(part).or_default()[side];
+            let number = &mut occurrences.entry(part).or_default()[side];
             *number = if counts { *number + 1 } else { 1 };
         }
     }
-    numbers
+    occurrences
         .into_iter()
-        .filter(|(_, [one, other])| one != other)
+        .filter(|(_, [first, second])| first != second)
         .map(|((name, _), _)| name)
         .collect()
 }

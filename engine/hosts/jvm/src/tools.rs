@@ -1,4 +1,4 @@
-//! Programs that run to their end: the tools of the JDK, and Python.
+//! Runs external tools to completion: those of the JDK, and Python.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,7 +7,7 @@ use stormglass_multilang::process::{ChildProcess, Framing, PipeError};
 use stormglass_sim::time::Span;
 
 const TIMEOUT: Span = Span::mins(10);
-const FRAMING: Framing = Framing { terminator: "", max_turn_megabytes: 8 };
+const FRAMING: Framing = Framing { terminator: "", max_exchange_megabytes: 8 };
 
 /// Returns a path as a word of a command.
 pub fn word(path: &Path) -> String {
@@ -21,14 +21,14 @@ pub fn run(program: &Path, arguments: &[&str], folder: &Path) -> Result<String, 
     words.extend(arguments.iter().map(|argument| argument.to_string()));
     let mut process = ChildProcess::start(&words, &BTreeMap::new(), folder, FRAMING)
         .map_err(|error| format!("`{name}` cannot be started: {error}"))?;
-    process.begin_turn(TIMEOUT);
+    process.begin_exchange(TIMEOUT);
     let mut output = String::new();
     loop {
         match process.read_line() {
             Ok(line) => output += &format!("{}\n", String::from_utf8_lossy(line)),
             Err(PipeError::Closed) => break,
             Err(PipeError::TimedOut) => return Err(format!("`{name}` has not ended in {TIMEOUT}")),
-            Err(PipeError::Flooded) => return Err(format!("`{name}` prints without an end")),
+            Err(PipeError::Flooded) => return Err(format!("`{name}` prints endless output")),
         }
     }
     let status = process.await_exit();

@@ -1,4 +1,9 @@
-//! The dialogues of all children of a run, and the conclusions from them.
+//! Records the dialogues (requests and answers) of all subprocesses of a run, and derives logs,
+//! warnings and determinism checks from them.
+//!
+//! An exchange is one request with its answers. A spout subprocess makes up its own tuples, so the
+//! records of its input topic only pace it: each record *carries* at most one tuple, and is acked
+//! or failed with it. A `Root` identifies such a record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,32 +14,33 @@ use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::child::{ChildProgram, Dialogue, Programs};
 use crate::function::PythonFile;
-use crate::protocol::{Answer, ERROR_PREFIX, Request, Turn, last_lines};
+use crate::protocol::{Answer, ERROR_PREFIX, Exchange, Request, last_lines};
+use crate::subprocess::{Dialogue, ExternalProgram, Programs};
 
-/// Number of turns that a second child repeats, unless it repeats all.
-const BRIEF_TURNS: usize = 2_000;
-/// Number of turns up to the first tuple.
-pub(crate) const FIRST_TURNS: usize = 3;
-/// Real time for which a suspected child is watched. The timer of pystorm takes 2 s.
-const PATIENCE: Span = Span::millis(2_500);
+/// Number of exchanges that a second subprocess repeats, unless it repeats all.
+const BRIEF_EXCHANGES: usize = 2_000;
+/// Number of exchanges up to the first tuple.
+pub(crate) const FIRST_EXCHANGES: usize = 3;
+/// Real time to wait for unsolicited answers from a subprocess. pystorm's timer fires after 2 s.
+const LATE_ANSWER_TIMEOUT: Span = Span::millis(2_500);
 
-/// A report of a shell component to the observer of its run.
+/// An event that a shell component reports to the run's observer.
 #[derive(Debug)]
-pub struct ChildEvent {
+pub struct SubprocessEvent {
     pub(crate) task: TaskId,
     pub(crate) fact: Fact,
 }
 
 #[derive(Debug)]
 pub(crate) enum Fact {
-    Started(Arc<ChildProgram>),
-    Turn(Arc<Turn>),
-    /// A real Storm would have ended the worker.
+    Started(Arc<ExternalProgram>),
+    Exchange(Arc<Exchange>),
+    /// An emission for which a real Storm would have ended the worker.
     Defect(String),
     Unanchored(Arc<Vec<Value>>),
-    /// A spout has read a record. `unreplayed` has failed earlier.
+    /// A spout has read a record. `unreplayed` is the first failed tuple that it has not emitted
+    /// again.
     Read {
         /// The record, if it carries a new tuple.
         carrier: Option<Root>,
@@ -44,47 +50,48 @@ pub(crate) enum Fact {
     },
 }
 
-/// The extent to which a second child is compared with the first.
+/// How much of a dialogue a second subprocess repeats, to check determinism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecondRun {
-    /// The first turns.
+    /// The first exchanges.
     Brief,
     Whole,
-    /// The first turns, and a wait for answers outside of a turn.
-    Patient,
+    /// The first exchanges, and a wait for answers that come without a request.
+    Extended,
 }
 
-/// One child, from its start until its worker ends or the task moves.
+/// One subprocess, from its start until its worker ends or the task moves.
 #[derive(Clone, Debug)]
-pub(crate) struct Life {
+pub(crate) struct Incarnation {
     pub(crate) task: TaskId,
     node: NodeId,
     pub(crate) dialogue: Dialogue,
-    /// Virtual time of each turn.
+    /// Virtual time of each exchange.
     times: Vec<Instant>,
     defects: BTreeSet<String>,
     /// The tuples that a bolt has emitted without an anchor.
     pub(crate) unanchored: Vec<Arc<Vec<Value>>>,
-    /// The record of each new tuple of a spout.
+    /// The input record that carried each new tuple of a spout.
     carriers: Vec<Root>,
+    /// The time of the spout's last new tuple.
     last_taken: Instant,
     pub(crate) unreplayed: Option<Arc<Vec<Value>>>,
     pub(crate) unreplayed_count: usize,
 }
 
-impl Life {
-    pub(crate) fn turns(&self) -> impl Iterator<Item = &Turn> {
-        self.dialogue.turns.iter().map(|turn| &**turn)
+impl Incarnation {
+    pub(crate) fn exchanges(&self) -> impl Iterator<Item = &Exchange> {
+        self.dialogue.exchanges.iter().map(|exchange| &**exchange)
     }
 
     /// Returns the number of tuples that a bolt has neither acked nor failed, and of failed ones.
     fn open_and_failed(&self) -> [usize; 2] {
         let (mut open, mut failed) = (BTreeSet::new(), 0);
-        for turn in self.turns() {
-            if let Request::Tuple { id, task: 1.., .. } = turn.request {
+        for exchange in self.exchanges() {
+            if let Request::Tuple { id, task: 1.., .. } = exchange.request {
                 open.insert(id.to_string());
             }
-            for answer in &turn.answers {
+            for answer in &exchange.answers {
                 if let Answer::Ack(id) | Answer::Fail(id) = answer {
                     failed += usize::from(open.remove(id) && matches!(answer, Answer::Fail(_)));
                 }
@@ -94,26 +101,31 @@ impl Life {
     }
 }
 
-/// The children of a run. Empty if the job has none.
+/// The subprocesses of a run. Empty if the job has none.
 #[derive(Clone, Debug, Default)]
-pub struct ChildJournal {
-    lives: Vec<Life>,
-    /// Further dialogues that a replay needs: of functions, and of trials.
+pub struct SubprocessJournal {
+    incarnations: Vec<Incarnation>,
+    /// Other dialogues that a replay needs: those of SQL functions and of root-cause trials.
     pub(crate) others: Vec<Dialogue>,
 }
 
-impl ChildJournal {
+impl SubprocessJournal {
     pub fn on_event(
         &mut self,
         at: Instant,
         node: NodeId,
-        &ChildEvent { task, ref fact }: &ChildEvent,
+        &SubprocessEvent { task, ref fact }: &SubprocessEvent,
     ) {
-        match (fact, self.lives.iter_mut().rfind(|life| (life.task, life.node) == (task, node))) {
-            (Fact::Started(program), _) => self.lives.push(Life {
+        match (
+            fact,
+            self.incarnations
+                .iter_mut()
+                .rfind(|incarnation| (incarnation.task, incarnation.node) == (task, node)),
+        ) {
+            (Fact::Started(program), _) => self.incarnations.push(Incarnation {
                 task,
                 node,
-                dialogue: Dialogue { program: Arc::clone(program), turns: Vec::new() },
+                dialogue: Dialogue { program: Arc::clone(program), exchanges: Vec::new() },
                 times: Vec::new(),
                 defects: BTreeSet::new(),
                 unanchored: Vec::new(),
@@ -122,98 +134,126 @@ impl ChildJournal {
                 unreplayed: None,
                 unreplayed_count: 0,
             }),
-            (Fact::Turn(turn), Some(life)) => {
-                life.dialogue.turns.push(Arc::clone(turn));
-                life.times.push(at);
+            (Fact::Exchange(exchange), Some(incarnation)) => {
+                incarnation.dialogue.exchanges.push(Arc::clone(exchange));
+                incarnation.times.push(at);
             }
-            (Fact::Defect(text), Some(life)) => drop(life.defects.insert(text.clone())),
-            (Fact::Unanchored(tuple), Some(life)) => life.unanchored.push(Arc::clone(tuple)),
-            (Fact::Read { carrier, unreplayed, failed }, Some(life)) => {
-                life.unreplayed_count = *failed;
+            (Fact::Defect(text), Some(incarnation)) => {
+                incarnation.defects.insert(text.clone());
+            }
+            (Fact::Unanchored(tuple), Some(incarnation)) => {
+                incarnation.unanchored.push(Arc::clone(tuple))
+            }
+            (Fact::Read { carrier, unreplayed, failed }, Some(incarnation)) => {
+                incarnation.unreplayed_count = *failed;
                 if let Some(root) = carrier {
-                    life.carriers.push(*root);
-                    life.last_taken = at;
+                    incarnation.carriers.push(*root);
+                    incarnation.last_taken = at;
                 }
-                life.unreplayed.clone_from(unreplayed);
+                incarnation.unreplayed.clone_from(unreplayed);
             }
-            (_, None) => unreachable!("a child reports its start first"),
+            (_, None) => unreachable!("a subprocess reports its start first"),
         }
     }
 
     fn dialogues(&self) -> impl Iterator<Item = &Dialogue> {
-        self.lives.iter().map(|life| &life.dialogue).chain(&self.others)
+        self.incarnations.iter().map(|incarnation| &incarnation.dialogue).chain(&self.others)
     }
 
-    /// Adds the results of the calls so far.
+    /// Adds the dialogue of a file of Python functions: its calls so far, and their results.
     pub fn add_calls(&mut self, file: &PythonFile) {
         self.others.push(file.dialogue());
     }
 
-    /// Returns one line for each turn, for [`Programs::recorded`].
+    /// Returns one line for each exchange, for [`Programs::recorded`].
     pub fn answers(&self) -> Vec<String> {
-        let turns = self.dialogues().flat_map(Dialogue::recording);
-        turns.map(|(key, json)| format!("{key} {json}")).collect()
+        let exchanges = self.dialogues().flat_map(Dialogue::recording);
+        exchanges.map(|(key, json)| format!("{key} {json}")).collect()
     }
 
     /// Returns the logs and the standard error of all spouts and bolts, by virtual time.
     pub fn logs(&self) -> Vec<(Instant, TaskId, &str)> {
         let mut logs = Vec::new();
-        for life in &self.lives {
-            for (turn, at) in life.turns().zip(&life.times) {
-                logs.extend(turn.logs.iter().map(|text| (*at, life.task, text.as_str())));
+        for incarnation in &self.incarnations {
+            for (exchange, at) in incarnation.exchanges().zip(&incarnation.times) {
+                logs.extend(
+                    exchange.logs.iter().map(|text| (*at, incarnation.task, text.as_str())),
+                );
             }
         }
         logs.sort_by_key(|(at, ..)| *at);
         logs
     }
 
-    pub(crate) fn lives_of(&self, component: &Component) -> impl Iterator<Item = &Life> + Clone {
-        self.lives.iter().filter(|life| component.tasks().any(|task| task == life.task))
+    pub(crate) fn incarnations_of(
+        &self,
+        component: &Component,
+    ) -> impl Iterator<Item = &Incarnation> + Clone {
+        self.incarnations
+            .iter()
+            .filter(|incarnation| component.tasks().any(|task| task == incarnation.task))
     }
 
-    pub(crate) fn last_lives(&self, component: &Component) -> impl Iterator<Item = &Life> {
-        BTreeMap::from_iter(self.lives_of(component).map(|life| (life.task, life))).into_values()
+    /// Returns the latest subprocess of each task of a component.
+    pub(crate) fn last_incarnations(
+        &self,
+        component: &Component,
+    ) -> impl Iterator<Item = &Incarnation> {
+        BTreeMap::from_iter(
+            self.incarnations_of(component).map(|incarnation| (incarnation.task, incarnation)),
+        )
+        .into_values()
     }
 
-    /// Repeats a dialogue of a component with a second child: one that has failed, or the longest.
+    /// Repeats a dialogue of a component with a second subprocess: one that has failed, or the
+    /// longest.
     ///
     /// # Errors
-    /// If that child answers differently, or outside of its turn.
+    /// If that subprocess answers differently, or without a request.
     pub fn verify(&self, component: &Component, extent: SecondRun) -> Result<(), String> {
-        let dialogues = self.lives_of(component).map(|life| &life.dialogue);
+        let dialogues = self.incarnations_of(component).map(|incarnation| &incarnation.dialogue);
         let chosen = dialogues.max_by_key(|dialogue| {
-            let has_failed = dialogue.turns.last().is_some_and(|turn| turn.failure().is_some());
-            (has_failed, dialogue.turns.len())
+            let has_failed =
+                dialogue.exchanges.last().is_some_and(|exchange| exchange.failure().is_some());
+            (has_failed, dialogue.exchanges.len())
         });
         let can_start =
             |dialogue: &&Dialogue| matches!(dialogue.program.programs, Programs::Allowed(_));
         let Some(dialogue) = chosen.filter(can_start) else { return Ok(()) };
-        let is_mute = dialogue.turns.iter().all(|turn| turn.answers.is_empty());
+        // A bolt that has never answered may answer late, so it gets the whole timeout.
+        let is_mute = dialogue.exchanges.iter().all(|exchange| exchange.answers.is_empty());
         let result = match extent {
             _ if is_mute && self.unacked(component).is_some() => {
-                dialogue.verify(BRIEF_TURNS, dialogue.program.timeout)
+                dialogue.verify(BRIEF_EXCHANGES, dialogue.program.timeout)
             }
-            SecondRun::Brief => dialogue.verify(BRIEF_TURNS, Span::millis(2)),
+            SecondRun::Brief => dialogue.verify(BRIEF_EXCHANGES, Span::millis(2)),
             SecondRun::Whole => dialogue.verify(usize::MAX, Span::millis(2)),
-            SecondRun::Patient => dialogue.verify(BRIEF_TURNS, PATIENCE),
+            SecondRun::Extended => dialogue.verify(BRIEF_EXCHANGES, LATE_ANSWER_TIMEOUT),
         };
-        // Late answers also look like different ones.
-        let may_answer_late =
-            dialogue.turns.get(FIRST_TURNS - 1).is_some_and(|turn| turn.answers.is_empty());
+        // A late answer also shows up as a different answer. If the first tuple got none, wait for
+        // one, so that the error names the real problem.
+        let may_answer_late = dialogue
+            .exchanges
+            .get(FIRST_EXCHANGES - 1)
+            .is_some_and(|exchange| exchange.answers.is_empty());
         if result.is_err() && may_answer_late {
-            dialogue.verify(FIRST_TURNS, PATIENCE)?;
+            dialogue.verify(FIRST_EXCHANGES, LATE_ANSWER_TIMEOUT)?;
         }
         result
     }
 
-    /// Describes the tuples that the last children of a bolt have not acked.
+    /// Describes the tuples that the last subprocesses of a bolt have not acked.
     pub fn unacked(&self, component: &Component) -> Option<String> {
         let (mut open, mut failed) = (0, 0);
-        for [more_open, more_failed] in self.last_lives(component).map(Life::open_and_failed) {
+        for [more_open, more_failed] in
+            self.last_incarnations(component).map(Incarnation::open_and_failed)
+        {
             (open, failed) = (open + more_open, failed + more_failed);
         }
-        let mut logs =
-            self.last_lives(component).flat_map(|life| life.turns()).flat_map(|turn| &turn.logs);
+        let mut logs = self
+            .last_incarnations(component)
+            .flat_map(|incarnation| incarnation.exchanges())
+            .flat_map(|exchange| &exchange.logs);
         let error = logs.find_map(|text| text.strip_prefix(ERROR_PREFIX)).map(last_lines);
         let parts = [
             (open > 0).then(|| format!("it has neither acked nor failed {open} of its tuples")),
@@ -224,25 +264,29 @@ impl ChildJournal {
             .filter(|text| !text.is_empty())
     }
 
-    /// Returns the emissions that a real Storm would not survive.
+    /// Returns the emissions that would crash a real Storm worker.
     pub fn defects(&self, component: &Component) -> BTreeSet<String> {
-        self.lives_of(component).flat_map(|life| life.defects.clone()).collect()
+        self.incarnations_of(component)
+            .flat_map(|incarnation| incarnation.defects.clone())
+            .collect()
     }
 
-    /// Returns the number of new tuples of a spout's last children, and the time of the last one.
+    /// Returns the number of new tuples of a spout's last subprocesses, and the time of the last
+    /// one.
     pub fn taken(&self, spout: &Component) -> (u64, Instant) {
-        let taken =
-            self.last_lives(spout).map(|life| (life.carriers.len() as u64, life.last_taken));
+        let taken = self
+            .last_incarnations(spout)
+            .map(|incarnation| (incarnation.carriers.len() as u64, incarnation.last_taken));
         taken.fold((0, Instant::ZERO), |(sum, last), (count, at)| (sum + count, last.max(at)))
     }
 
-    /// Returns the record that has carried each of those tuples.
+    /// Returns the record that has carried each new tuple of a spout's last subprocesses.
     pub fn carriers(&self, spout: &Component) -> impl Iterator<Item = Root> {
-        self.last_lives(spout).flat_map(|life| life.carriers.iter().copied())
+        self.last_incarnations(spout).flat_map(|incarnation| incarnation.carriers.iter().copied())
     }
 
     /// Returns the number of new tuples of all spouts so far.
     pub fn progress(&self) -> u64 {
-        self.lives.iter().map(|life| life.carriers.len() as u64).sum()
+        self.incarnations.iter().map(|incarnation| incarnation.carriers.len() as u64).sum()
     }
 }

@@ -36,7 +36,7 @@ def preload(*arguments):
 
 
 def hold_output():
-    """Writes all answers of a turn at once, before the next read: each write wakes the reader.
+    """Writes all answers of an exchange at once, before the next read: each write wakes the reader.
 
     A timer writes those of a child that is slow or hangs.
     """
@@ -55,6 +55,7 @@ def hold_output():
         del sink.write
         flush()
 
+    # Buffer all writes, and flush them before each read.
     sink.write, source.readinto = held.write, lambda buffer: flush() or read(buffer)
     signal.signal(signal.SIGALRM, flush)
     signal.setitimer(signal.ITIMER_REAL, HOLD_SECONDS, HOLD_SECONDS)
@@ -63,6 +64,7 @@ def hold_output():
 def fork(arguments, pipes, is_pure):
     """Returns the id of a child whose standard streams are these descriptors of the caller."""
     preload(*arguments)
+    # A fork is unsafe if the program's folder shadows an imported module, or a thread is running.
     own = {name.removesuffix(".py") for name in os.listdir(search_folder(arguments) or ".")}
     if any(name in sys.modules for name in own) or len(os.listdir("/proc/self/task")) > 1:
         return None
@@ -106,6 +108,7 @@ def serve():
 def run(arguments):
     """Does what the interpreter does with a command line."""
     first, *rest = arguments
+    # Forget the libraries that were preloaded only for other programs.
     if not LIBRARIES & preload(*arguments):
         for name in [name for name in sys.modules if name.partition(".")[0] in LIBRARIES]:
             del sys.modules[name]
@@ -124,6 +127,7 @@ def run(arguments):
             main.__file__, main.__cached__ = os.path.join(os.getcwd(), first), None
             exec(compile(read_source(first), main.__file__, "exec"), vars(main))
     except Exception as error:
+        # Leave this function's frame out of the traceback.
         frames = error.__traceback__.tb_next
         sys.excepthook(type(error), error.with_traceback(frames), frames)
         sys.exit(1)

@@ -1,6 +1,7 @@
-//! A Python interpreter that forks children, which saves their start and their imports.
+//! A fork server: a Python interpreter that forks subprocesses, which saves their startup and
+//! import time.
 //!
-//! Python's own `forkserver` serves only a parent in Python. Where this one cannot serve, a child
+//! Python's own `forkserver` works only for a Python parent. Where this one cannot be used, a child
 //! starts in the ordinary way, and reports its own errors.
 
 #![allow(clippy::disallowed_types, reason = "a forked child answers as a started one does")]
@@ -15,9 +16,9 @@ use stormglass_sim::time::Span;
 use crate::process::{ChildProcess, Framing, Parent};
 
 const SOURCE: &str = concat!(include_str!("purity.py"), include_str!("fork_server.py"));
-const FRAMING: Framing = Framing { terminator: "\n", max_turn_megabytes: 1 };
+const FRAMING: Framing = Framing { terminator: "\n", max_exchange_megabytes: 1 };
 
-/// The things on which the answers of a program may depend, according to `purity.py`.
+/// What the answers of a program may depend on, according to `purity.py`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Purity {
     /// Anything.
@@ -63,14 +64,17 @@ impl ForkServer {
         let process = ChildProcess::start(&command, env, folder, FRAMING).ok()?;
         let id = process.id;
         let server = ForkServer { process: Mutex::new(Some(process)), timeout };
-        // Behind a wrapper, the ids of processes may be those of a container.
+        // Use the server only if it sees the same process id as we do. Behind a wrapper script, ids
+        // may be those of a container.
         (server.call(&json!(["pid"]))? == id).then(|| Arc::new(server))
     }
 
+    /// Sends a request to `fork_server.py`, and returns its numeric reply. After a pipe error the
+    /// process is not put back, so all later calls return `None`.
     fn call(&self, request: &Value) -> Option<u32> {
         let mut slot = lock(&self.process);
         let mut process = slot.take()?;
-        process.begin_turn(self.timeout);
+        process.begin_exchange(self.timeout);
         process.send(&request.to_string());
         let reply: Option<u32> = serde_json::from_slice(process.read_line().ok()?).ok()?;
         *slot = Some(process);
@@ -86,10 +90,13 @@ impl ForkServer {
         }
     }
 
+    /// Whether a script is a spout that does nothing on an ack.
     pub(crate) fn ignores_acks(&self, script: &str) -> bool {
         self.call(&json!(["ignores_acks", script])) == Some(1)
     }
 
+    /// Forks a child that runs Python with `arguments`. Returns `None` if it must be started in the
+    /// ordinary way.
     pub(crate) fn fork(
         self: Arc<Self>,
         arguments: &[String],
@@ -198,7 +205,7 @@ json.mark = 1
 exec(sys.argv[1])";
         std::fs::write(folder.path().join("job.py"), source).unwrap();
         let behaviour = |mut child: ChildProcess| {
-            child.begin_turn(TIMEOUT);
+            child.begin_exchange(TIMEOUT);
             child.send("hello");
             let line = String::from_utf8_lossy(child.read_line().unwrap()).into_owned();
             assert!(child.read_line().is_err());

@@ -1,4 +1,5 @@
-//! The functions of a Python file, for SQL. The child is `functions.py`, which loads the file.
+//! Calls SQL user-defined functions in a Python file. The subprocess is `functions.py`, which loads
+//! the file.
 
 #![allow(clippy::disallowed_types, reason = "the order of pure calls has no effect on a run")]
 
@@ -7,9 +8,9 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::value::RawValue;
 
-use crate::child::{Child, ChildProgram, Dialogue};
 use crate::fork_server::lock;
-use crate::protocol::{Answer, Request, Turn, last_lines};
+use crate::protocol::{Answer, Exchange, Request, last_lines};
+use crate::subprocess::{Dialogue, ExternalProgram, Subprocess};
 use crate::values::quoted;
 
 /// A Python file with functions. They must be pure: each distinct call is sent once.
@@ -21,8 +22,9 @@ pub struct PythonFile {
 
 #[derive(Debug)]
 struct Calls {
-    child: Child,
-    known: BTreeMap<String, Arc<Turn>>,
+    subprocess: Subprocess,
+    /// The answer to each call so far, by the call's JSON.
+    known: BTreeMap<String, Arc<Exchange>>,
 }
 
 impl PythonFile {
@@ -30,15 +32,16 @@ impl PythonFile {
     pub const INTERPRETER: &str = "python3";
 
     /// Prepares the file that is the last word of `program`. Nothing starts before the first call.
-    pub fn new(mut program: ChildProgram) -> PythonFile {
+    pub fn new(mut program: ExternalProgram) -> PythonFile {
         let name = program.command.pop().unwrap_or_default();
         program.command.extend(["-c", include_str!("functions.py"), &name].map(String::from));
-        let calls = Calls { child: Child::new(Arc::new(program)), known: BTreeMap::new() };
+        let calls =
+            Calls { subprocess: Subprocess::new(Arc::new(program)), known: BTreeMap::new() };
         PythonFile { name, calls: Mutex::new(calls) }
     }
 
     pub(crate) fn dialogue(&self) -> Dialogue {
-        lock(&self.calls).child.dialogue.clone()
+        lock(&self.calls).subprocess.dialogue.clone()
     }
 
     /// Returns the SQL type of each function that declares one. That of a table function is an
@@ -58,17 +61,18 @@ impl PythonFile {
     /// # Errors
     /// If the function raises an exception, does not return, or gives two results for one call.
     pub fn call(&self, name: &str, arguments: &str) -> Result<String, String> {
-        let Calls { child, known } = &mut *lock(&self.calls);
+        let Calls { subprocess, known } = &mut *lock(&self.calls);
         let file = quoted(&self.name);
         if known.is_empty() {
-            child.ask(Request::Handshake(format!("\"file\":{file}")));
+            subprocess.ask(Request::Handshake(format!("\"file\":{file}")));
         }
         let call =
             format!("{{\"file\":{file},\"name\":{},\"arguments\":{arguments}}}", quoted(name));
-        let turn =
-            known.entry(call).or_insert_with_key(|call| child.ask(Request::Call(call.clone())));
+        let exchange = known
+            .entry(call)
+            .or_insert_with_key(|call| subprocess.ask(Request::Call(call.clone())));
         // A result comes on the default stream, and an error on a named one.
-        match &turn.answers[..] {
+        match &exchange.answers[..] {
             [Answer::Emit(result)] if result.stream.is_none() => {
                 serde_json::from_str::<[&RawValue; 1]>(&result.tuple)
                     .map(|[json]| json.get().into())
@@ -77,9 +81,9 @@ impl PythonFile {
             [Answer::Emit(error)] => Err(last_lines(
                 &serde_json::from_str::<Vec<String>>(&error.tuple).unwrap_or_default().concat(),
             )),
-            _ => Err(turn
+            _ => Err(exchange
                 .failure()
-                .map_or("the child has given no result".into(), |why| why.message())),
+                .map_or("the subprocess has given no result".into(), |why| why.message())),
         }
     }
 }

@@ -1,9 +1,10 @@
-"""Loads a file of functions, and answers calls in the framing of the multilang protocol."""
+"""Loads the user's SQL functions, and answers calls in the framing of the multilang protocol."""
 
 import base64, collections.abc, datetime, decimal, inspect, json, math, os, runpy, sys
 import traceback, types, typing
 
-# The functions may print, and must not read the requests.
+# Move the protocol to private descriptors: what the functions print goes to standard error, and
+# their standard input is empty.
 REQUESTS, ANSWERS = os.fdopen(os.dup(0), encoding="utf-8"), os.fdopen(os.dup(1), "w")
 os.dup2(2, 1)
 os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
@@ -13,6 +14,7 @@ SCALARS = {
     decimal.Decimal: "DECIMAL(38, 18)", datetime.datetime: "TIMESTAMP(3)", datetime.date: "DATE",
     datetime.time: "TIME",
 }
+DECODERS = {"DECIMAL": decimal.Decimal, "DOUBLE": float, "FLOAT": float, "BYTES": base64.b64decode}
 
 
 class Row(tuple):
@@ -27,6 +29,7 @@ class Row(tuple):
         return self.__dict__[key] if isinstance(key, str) else super().__getitem__(key)
 
 
+# The classes and decorators below replace those of PyFlink, which `load` installs as fake modules.
 class TypeName(str):
     def not_null(self):
         return self
@@ -35,14 +38,18 @@ class TypeName(str):
 
 
 class DataTypes:
+    """PyFlink's `DataTypes`. Each of its methods returns the type's name in SQL."""
+
     def __getattr__(self, name):
-        def make(*parts, nullable=True, **named):
-            parts = parts[0] if name == "ROW" else [*parts, *named.values()]
-            inner = ", ".join(str(part) for part in parts if not isinstance(part, bool))
+        def make(*arguments, nullable=True, **keywords):
+            parts = arguments[0] if name == "ROW" else [*arguments, *keywords.values()]
             if name == "FIELD":
                 return f"`{parts[0]}` {parts[1]}"
-            form = "{}<{}>" if name in ("ROW", "ARRAY", "MAP") else "{}({})" if inner else "{}"
-            return TypeName(form.format(name, inner))
+            # A boolean is `nullable`, passed by position.
+            parameters = ", ".join(str(part) for part in parts if not isinstance(part, bool))
+            if name in ("ROW", "ARRAY", "MAP"):
+                return TypeName(f"{name}<{parameters}>")
+            return TypeName(f"{name}({parameters})" if parameters else name)
 
         return make
 
@@ -52,13 +59,18 @@ class Function:
         pass
 
 
-def row_type(columns):
-    return "ROW<" + ", ".join(f"f{at} {of}" for at, of in enumerate(columns)) + ">"
+def row_type(column_types):
+    fields = (f"f{index} {column_type}" for index, column_type in enumerate(column_types))
+    return f"ROW<{', '.join(fields)}>"
 
 
 def table_type(row):
-    row = row if isinstance(row, str) else row_type(row)
-    return f"ARRAY<{row if row.upper().startswith('ROW') else row_type([row])}>"
+    """Returns an array of rows. `row` is a row type, one column's type, or a list of types."""
+    if not isinstance(row, str):
+        row = row_type(row)
+    elif not row.upper().startswith("ROW"):
+        row = row_type([row])
+    return f"ARRAY<{row}>"
 
 
 def udf(f=None, input_types=None, result_type=None, func_type="general", **_):
@@ -81,16 +93,23 @@ def udtf(f=None, input_types=None, result_types=None, **_):
 
 
 def sql_type(hint):
+    """Returns the SQL type for a Python type hint."""
     origin = typing.get_origin(hint)
-    inner = [sql_type(of) for of in typing.get_args(hint) if of is not type(None)]
+    parts = [sql_type(part) for part in typing.get_args(hint) if part is not type(None)]
     if origin in (collections.abc.Iterator, collections.abc.Iterable, collections.abc.Generator):
-        return table_type(inner[0])
-    if origin in (list, dict):
-        return f"{'ARRAY' if origin is list else 'MAP'}<{', '.join(inner)}>"
-    return row_type(inner) if origin is tuple else inner[0] if len(inner) == 1 else SCALARS[hint]
+        return table_type(parts[0])
+    if origin is list:
+        return f"ARRAY<{', '.join(parts)}>"
+    if origin is dict:
+        return f"MAP<{', '.join(parts)}>"
+    if origin is tuple:
+        return row_type(parts)
+    is_optional = len(parts) == 1
+    return parts[0] if is_optional else SCALARS[hint]
 
 
 def result_types(functions):
+    """Yields the name and SQL type of each function that has a decorator or a usable hint."""
     for name, function in functions.items():
         if hasattr(function, "sql_type"):
             yield name, function.sql_type
@@ -110,17 +129,27 @@ def decode(kind, value):
     if kind[0] == "MAP":
         return {decode(kind[1], key): decode(kind[2], item) for key, item in value.items()}
     if kind[0] == "ROW":
-        return Row(**{name: decode(of, value[name]) for of, name in zip(kind[1:], value)})
+        return Row(**{name: decode(part, value[name]) for part, name in zip(kind[1:], value)})
     if kind.startswith(("TIME", "DATE")):
-        whole, _, fraction = value.rstrip("Z").partition(".")
-        of = datetime.datetime if "STAMP" in kind else getattr(datetime, kind[:4].lower())
-        return of.fromisoformat(whole + (f".{fraction:0<6.6}" if fraction else ""))
-    numbers = {"DECIMAL": decimal.Decimal, "DOUBLE": float, "FLOAT": float}
-    convert = {**numbers, "BYTES": base64.b64decode}.get(kind.partition("(")[0])
-    return convert(value) if convert else int(value) if kind.endswith("INT") else value
+        return decode_time(kind, value)
+    name = kind.partition("(")[0]
+    if name in DECODERS:
+        return DECODERS[name](value)
+    return int(value) if kind.endswith("INT") else value
+
+
+def decode_time(kind, text):
+    # Before Python 3.11, `fromisoformat` accepts no `Z`, and only 3 or 6 fractional digits.
+    text, _, fraction = text.rstrip("Z").partition(".")
+    if fraction:
+        text += f".{fraction:0<6.6}"
+    if "STAMP" in kind:
+        return datetime.datetime.fromisoformat(text)
+    return (datetime.date if kind.startswith("DATE") else datetime.time).fromisoformat(text)
 
 
 def encode(value):
+    """Converts a result to a value that JSON can represent."""
     if isinstance(value, bytes):
         return base64.b64encode(value).decode()
     if isinstance(value, decimal.Decimal):
@@ -143,26 +172,41 @@ def load(path):
         module.ScalarFunction = module.TableFunction = module.FunctionContext = Function
     sys.path.insert(0, os.path.dirname(path))
     names = runpy.run_path(path, run_name="functions")
-    return {name.lower(): of for name, of in names.items() if inspect.isfunction(of)}
+    return {name.lower(): value for name, value in names.items() if inspect.isfunction(value)}
+
+
+def evaluate(function, arguments):
+    return encode(function(*(decode(kind, value) for kind, value in arguments)))
 
 
 def answer(functions, name, arguments):
+    """Returns the result of a call. A call without a name asks for the result types."""
     if not name:
         return dict(result_types(functions))
     if name.lower() not in functions:
         raise NameError(f"{sys.argv[1]} has no function `{name}`")
     function = functions[name.lower()]
-    first, second = (encode(function(*(decode(*of) for of in arguments))) for _ in range(2))
+    # Call twice, to catch a function that is not deterministic.
+    first, second = (evaluate(function, arguments) for _ in range(2))
     if first != second:
         raise ValueError("two calls with the same arguments differ, so no run would repeat")
     return first
+
+
+def describe(error):
+    """Returns the parts of a message: the innermost line in the user's file, and the exception."""
+    frames = traceback.extract_tb(error.__traceback__)
+    path = sys.argv[1]
+    places = [f"{path}:{frame.lineno}: " for frame in frames if frame.filename == path]
+    return [*places[-1:], f"{type(error).__name__}: {error}"]
 
 
 def main():
     functions = None
     for line in REQUESTS:
         request = json.loads(line, parse_float=decimal.Decimal)
-        next(REQUESTS)
+        next(REQUESTS)  # The line `end`.
+        # Only the handshake has this key.
         if "pidDir" in request:
             print(json.dumps({"pid": os.getpid()}), "end", sep="\n", file=ANSWERS, flush=True)
             continue
@@ -172,10 +216,7 @@ def main():
             result = answer(functions, request["name"], request["arguments"])
             text = json.dumps({**emit, "tuple": [result]})
         except Exception as error:
-            frames = traceback.extract_tb(error.__traceback__)
-            own = [f"{of.filename}:{of.lineno}: " for of in frames if of.filename == sys.argv[1]]
-            why = [*own[-1:], f"{type(error).__name__}: {error}"]
-            text = json.dumps({**emit, "stream": "error", "tuple": why})
+            text = json.dumps({**emit, "stream": "error", "tuple": describe(error)})
         print(text, "end", '{"command":"sync"}', "end", sep="\n", file=ANSWERS, flush=True)
 
 

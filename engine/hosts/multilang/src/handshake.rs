@@ -1,5 +1,5 @@
-//! The topology as Storm shows it to a child: its settings, the numbers of its tasks, and its
-//! streams.
+//! The handshake of the multilang protocol: the settings, task ids and streams that Storm passes to
+//! a subprocess.
 
 use serde_json::{Map, Value, json};
 use stormglass_api::ids::TaskId;
@@ -12,9 +12,10 @@ const ACKER: &str = "__acker";
 pub struct StormJob {
     /// Settings of the topology, with Storm's defaults.
     pub conf: Map<String, Value>,
-    /// Sinks that only collect results. Children do not see them.
+    /// Sinks that only collect results. Subprocesses do not see them.
     pub hidden_sinks: Vec<String>,
-    /// Whether a defect of Storm 2.8.4 ends the worker. Otherwise it is a warning.
+    /// Whether an emission that crashes a Storm 2.8.4 worker is an error. Otherwise it is a
+    /// warning.
     pub is_strict: bool,
 }
 
@@ -34,22 +35,24 @@ impl StormJob {
         let visible = topology.components().iter().filter(|component| !self.is_hidden(component));
         let mut tasks: Vec<_> =
             visible.flat_map(Component::tasks).map(Some).chain((0..ackers).map(|_| None)).collect();
+        // Storm numbers tasks in the order of their components' names.
         tasks.sort_by_key(|task| component_name(topology, *task));
         tasks
     }
 
     /// Returns the `context` of a task's handshake.
     pub(crate) fn context(&self, topology: &Topology, task: TaskId) -> Value {
-        let (own, tasks) = (topology.component_of(task), self.tasks(topology));
+        let (component, tasks) = (topology.component_of(task), self.tasks(topology));
         let [mut outputs, mut targets, mut inputs, mut sources] = [(); 4].map(|()| json!({}));
-        for stream in &own.streams {
+        for stream in &component.streams {
             outputs[&*stream.name] = stream.fields.0.iter().map(|field| field.as_str()).collect();
         }
-        for (to, input) in topology.subscribers(own.id).filter(|(to, _)| !self.is_hidden(to)) {
-            let stream = &own.streams[usize::from(input.stream.0)];
+        for (to, input) in topology.subscribers(component.id).filter(|(to, _)| !self.is_hidden(to))
+        {
+            let stream = &component.streams[usize::from(input.stream.0)];
             targets[&*stream.name][&*to.name] = grouping(topology, input);
         }
-        for input in own.inputs.iter().filter(|input| !topology.is_watermark_input(input)) {
+        for input in component.inputs.iter().filter(|input| !topology.is_watermark_input(input)) {
             let from = topology.component(input.from);
             let stream = &from.streams[usize::from(input.stream.0)];
             inputs[&*from.name][&*stream.name] =
@@ -60,10 +63,10 @@ impl StormJob {
             .zip(&tasks)
             .map(|(number, other)| (format!("{number}"), component_name(topology, *other)));
         json!({
-            "componentid": &*own.name,
-            "taskid": tasks.iter().position(|other| *other == Some(task)).map(|at| at + 1),
+            "componentid": &*component.name,
+            "taskid": tasks.iter().position(|other| *other == Some(task)).map(|index| index + 1),
             "task->component": names.collect::<Value>(),
-            "streams": own.streams.iter().map(|stream| &*stream.name).collect::<Value>(),
+            "streams": component.streams.iter().map(|stream| &*stream.name).collect::<Value>(),
             "stream->outputfields": outputs,
             "stream->target->grouping": targets,
             "source->stream->fields": inputs,
@@ -76,6 +79,8 @@ fn component_name(topology: &Topology, task: Option<TaskId>) -> &str {
     task.map_or(ACKER, |task| &topology.component_of(task).name)
 }
 
+/// Returns the grouping of an input as Storm describes it. A global grouping is a fields grouping
+/// without fields.
 fn grouping(topology: &Topology, input: &Input) -> Value {
     let from = topology.component(input.from);
     let stream = &from.streams[usize::from(input.stream.0)];
@@ -85,7 +90,7 @@ fn grouping(topology: &Topology, input: &Input) -> Value {
             return by_fields(names.to_vec());
         }
         Grouping::Fields(positions) => {
-            let name = |at: &u16| stream.fields.0[usize::from(*at)].to_string();
+            let name = |position: &u16| stream.fields.0[usize::from(*position)].to_string();
             return by_fields(positions.iter().map(name).collect());
         }
         Grouping::Global => return by_fields(Vec::new()),

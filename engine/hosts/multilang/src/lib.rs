@@ -1,21 +1,20 @@
-//! Spouts, bolts and SQL functions that run as child processes and speak Storm's multilang
-//! protocol.
+//! Spouts, bolts and SQL functions that run as subprocesses and speak Storm's multilang protocol.
 //!
-//! A child is driven in lock step, and its answers are taken to be a function of the requests that
-//! it has received. So a copy of a run starts a new child and repeats the requests, a case needs
-//! only the answers, and a second child that answers differently proves that a run does not repeat.
+//! A subprocess is driven in lock step, and its answers are assumed to depend only on the requests
+//! that it has received. So a copy of a run can start a new subprocess and replay the requests, and
+//! a saved run needs to store only the answers. A second subprocess that answers differently proves
+//! that the run is nondeterministic.
 //!
-//! * [`process`] has the pipes and the real clock. `unix` has its system calls, and `reaper` ends
-//!   children that outlive this process. `signal` names the signals.
-//!   On other systems `unsupported` refuses to start a child.
-//! * `protocol` turns a request into answers, and `child` keeps both as a dialogue.
-//! * `pool` has the work that runs share: the answers of pure programs, and each `fork_server`.
-//! * `shell` has the spout and the bolt, with their `handshake`.
-//! * `dialogues` collects the dialogues of a run, and `causes` explains wrong rows from them.
-//! * `function` calls functions of a Python file.
+//! * [`process`] owns the pipes and the real clock. `unix` makes its system calls, and `reaper`
+//!   kills subprocesses that outlive this process. `signal` names the signals. On other systems
+//!   `unsupported` refuses to start a subprocess.
+//! * `protocol` sends a request and reads its answers. `subprocess` records both as a dialogue.
+//! * `pool` holds what runs share: the cached answers of pure programs, and each `fork_server`.
+//! * `shell` implements the spout and the bolt, with their `handshake`.
+//! * `dialogues` collects the dialogues of a run, and `causes` uses them to explain wrong rows.
+//! * `function` calls the functions of a Python file.
 
 mod causes;
-mod child;
 mod dialogues;
 mod fork_server;
 mod function;
@@ -27,16 +26,17 @@ mod protocol;
 mod reaper;
 mod shell;
 mod signal;
+mod subprocess;
 #[cfg(unix)]
 mod unix;
 #[cfg(not(unix))]
 mod unsupported;
 
-pub use causes::DamageCause;
-pub use child::{ChildProgram, Programs};
-pub use dialogues::{ChildEvent, ChildJournal, SecondRun};
+pub use causes::AnomalyCause;
+pub use dialogues::{SecondRun, SubprocessEvent, SubprocessJournal};
 pub use function::PythonFile;
 pub use handshake::StormJob;
-pub use pool::ChildPool;
+pub use pool::SubprocessPool;
 pub use shell::{ShellBolt, ShellSpec, ShellSpout};
 pub use stormglass_external::{Secrets, values};
+pub use subprocess::{ExternalProgram, Programs};

@@ -1,9 +1,13 @@
-//! The work that the runs of a command share: interpreters, and the answers of pure programs.
+//! Caches that the runs of one command share: fork servers, and the answers of pure programs.
 //!
-//! Answers are shared only if all programs of a job are pure: one may read a file that another
-//! writes. Every other child is a process of its own, which receives all its requests.
+//! Answers are cached only if all programs of a job are pure, since one may read a file that
+//! another writes. Otherwise each subprocess is a real process that receives all its requests.
+//!
+//! A program is *pure* if its answers depend only on its requests and, possibly, the seed (see
+//! `Purity`). Its answers are cached in an `ExchangeTree`. A `Launcher` holds the servers and trees
+//! for one seed, and a `Lease` is one program's handle on them.
 
-#![allow(clippy::disallowed_types, reason = "a shared answer equals that of a new child")]
+#![allow(clippy::disallowed_types, reason = "a shared answer equals that of a new subprocess")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -15,9 +19,9 @@ use stormglass_sim::time::Span;
 use crate::Secrets;
 use crate::fork_server::{ForkServer, Purity, lock, split_python};
 use crate::process::ChildProcess;
-use crate::protocol::{Connection, FRAMING, Request, Turn};
+use crate::protocol::{Connection, Exchange, FRAMING, Request};
 
-/// Size of the turns of a tree from which it takes no more.
+/// Total size of exchanges at which a tree stops growing.
 const MAX_TREE_BYTES: usize = 32_000_000;
 
 /// The way to start a program, without the seed.
@@ -31,7 +35,7 @@ pub(crate) struct Invocation {
 }
 
 impl Invocation {
-    /// Adds the variables of a seed, and puts the values of secrets in place of their stand-ins.
+    /// Adds the seed's environment variables, and replaces secret placeholders with their values.
     fn revealed(mut self, seed: u64) -> Invocation {
         for text in self.command.iter_mut().chain(self.env.values_mut()) {
             *text = self.secrets.reveal(text);
@@ -71,16 +75,16 @@ impl<K: PartialEq, V> Cache<K, V> {
     }
 }
 
-/// Starts children. The files of their programs must not change while it lives.
+/// Starts subprocesses. The files of their programs must not change while the pool exists.
 #[derive(Clone, Default)]
-pub struct ChildPool {
+pub struct SubprocessPool {
     jobs: Arc<Cache<Vec<Invocation>, Job>>,
     job: Arc<Job>,
 }
 
-impl fmt::Debug for ChildPool {
+impl fmt::Debug for SubprocessPool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ChildPool").finish_non_exhaustive()
+        f.debug_struct("SubprocessPool").finish_non_exhaustive()
     }
 }
 
@@ -97,19 +101,22 @@ impl Job {
     }
 }
 
-impl ChildPool {
-    pub(crate) fn for_job(&self, programs: Vec<Invocation>) -> ChildPool {
+impl SubprocessPool {
+    pub(crate) fn for_job(&self, programs: Vec<Invocation>) -> SubprocessPool {
         let job = self.jobs.switch_to(programs.clone(), || Job { programs, ..Job::default() });
-        ChildPool { jobs: Arc::clone(&self.jobs), job }
+        SubprocessPool { jobs: Arc::clone(&self.jobs), job }
     }
 
+    /// Returns a program's handle on the pool. The first call classifies the job by its least pure
+    /// program.
     pub(crate) fn lease(&self, program: Invocation, seed: u64) -> Lease {
         let job = &*self.job;
         let purity = *job.purity.get_or_init(|| {
             let launcher = job.launcher(0);
-            let each = job.programs.iter().map(|program| launcher.purity(program));
-            each.min().unwrap_or(Purity::Impure)
+            let purities = job.programs.iter().map(|program| launcher.purity(program));
+            purities.min().unwrap_or(Purity::Impure)
         });
+        // If the answers do not depend on the seed, all seeds share one launcher.
         let launcher = job.launcher(if purity >= Purity::Pure { 0 } else { seed });
         let tree = (purity != Purity::Impure).then(|| {
             launcher.trees.get(program.clone(), || Mutex::new(launcher.new_tree(&program, purity)))
@@ -118,8 +125,8 @@ impl ChildPool {
     }
 }
 
-/// Forks have equal addresses, on which answers can depend. So a child that checks another is
-/// forked from a second interpreter.
+/// Forks of one interpreter have the same memory addresses, on which answers can depend. So a
+/// subprocess that checks another is forked from a second interpreter.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Interpreter {
     First,
@@ -131,7 +138,7 @@ pub(crate) enum Interpreter {
 struct Launcher {
     seed: u64,
     servers: Cache<(Invocation, Interpreter), Option<Arc<ForkServer>>>,
-    trees: Cache<Invocation, Mutex<TurnTree>>,
+    trees: Cache<Invocation, Mutex<ExchangeTree>>,
 }
 
 impl Launcher {
@@ -147,14 +154,14 @@ impl Launcher {
         Some((Option::clone(&self.servers.get(key, start))?, arguments))
     }
 
-    fn new_tree(&self, program: &Invocation, purity: Purity) -> TurnTree {
+    fn new_tree(&self, program: &Invocation, purity: Purity) -> ExchangeTree {
         let program = program.clone().revealed(self.seed);
         let server = self.server(&program, Interpreter::First);
-        TurnTree {
+        ExchangeTree {
             calls: (purity == Purity::Stateless).then(BTreeMap::new),
             ignores_acks: server
                 .is_some_and(|(server, arguments)| server.ignores_acks(&arguments[0])),
-            ..TurnTree::default()
+            ..ExchangeTree::default()
         }
     }
 
@@ -170,7 +177,7 @@ pub(crate) struct Lease {
     program: Invocation,
     launcher: Arc<Launcher>,
     /// `None` if the job is impure.
-    pub(crate) tree: Option<Arc<Mutex<TurnTree>>>,
+    pub(crate) tree: Option<Arc<Mutex<ExchangeTree>>>,
 }
 
 impl fmt::Debug for Lease {
@@ -200,49 +207,51 @@ impl Lease {
     }
 }
 
-/// The dialogues of a pure program, as a prefix tree. Node 0 is the start of a child.
+/// The dialogues of a pure program, as a prefix tree. Node 0 is the start of a subprocess.
 #[derive(Default)]
-pub(crate) struct TurnTree {
-    /// The calls of a stateless program. They stay at their node.
-    calls: Option<BTreeMap<String, Arc<Turn>>>,
-    /// The turns that have followed each node, with the nodes after them.
-    edges: Vec<Vec<(usize, Arc<Turn>)>>,
+pub(crate) struct ExchangeTree {
+    /// The cached calls of a stateless program, which do not advance the position in the tree.
+    calls: Option<BTreeMap<String, Arc<Exchange>>>,
+    /// The exchanges that have followed each node, with the nodes after them.
+    edges: Vec<Vec<(usize, Arc<Exchange>)>>,
     ignores_acks: bool,
     bytes: usize,
-    /// The nodes up to which a second child has agreed, with the time of its silence.
+    /// The nodes up to which a second subprocess gave the same answers, each with the time for
+    /// which it then stayed silent.
     pub(crate) verified: BTreeSet<(usize, Span)>,
 }
 
-impl TurnTree {
+impl ExchangeTree {
     /// Whether a request has no effect on later answers.
     pub(crate) fn is_stateless(&self, request: &Request) -> bool {
         self.calls.is_some() && matches!(request, Request::Call(_))
     }
 
-    pub(crate) fn next(&self, node: usize, request: &Request) -> Option<(usize, Arc<Turn>)> {
+    /// Returns the cached exchange for a request at `node`, and the node after it.
+    pub(crate) fn next(&self, node: usize, request: &Request) -> Option<(usize, Arc<Exchange>)> {
         if let (Some(calls), Request::Call(call)) = (&self.calls, request) {
             return Some((node, Arc::clone(calls.get(call)?)));
         }
-        self.edges.get(node)?.iter().find(|(_, turn)| turn.request == *request).cloned()
+        self.edges.get(node)?.iter().find(|(_, exchange)| exchange.request == *request).cloned()
     }
 
-    /// Returns the node after a turn, unless the tree is full or has other answers. A failure is
-    /// not kept: it may be a timeout.
-    pub(crate) fn insert(&mut self, node: usize, turn: &Arc<Turn>) -> Option<usize> {
-        if let Some((next, known)) = self.next(node, &turn.request) {
-            return (known.answers == turn.answers).then_some(next);
+    /// Returns the node after an exchange, unless the tree is full or has other answers. A failure
+    /// is not kept: it may be a timeout.
+    pub(crate) fn insert(&mut self, node: usize, exchange: &Arc<Exchange>) -> Option<usize> {
+        if let Some((next, known)) = self.next(node, &exchange.request) {
+            return (known.answers == exchange.answers).then_some(next);
         }
-        if self.bytes >= MAX_TREE_BYTES || turn.failure().is_some() {
+        if self.bytes >= MAX_TREE_BYTES || exchange.failure().is_some() {
             return None;
         }
-        self.bytes += turn.size();
-        if let (Some(calls), Request::Call(call)) = (&mut self.calls, &turn.request) {
-            calls.insert(call.clone(), Arc::clone(turn));
+        self.bytes += exchange.size();
+        if let (Some(calls), Request::Call(call)) = (&mut self.calls, &exchange.request) {
+            calls.insert(call.clone(), Arc::clone(exchange));
             return Some(node);
         }
         let next = self.edges.len().max(1);
         self.edges.resize(next + 1, Vec::new());
-        self.edges[node].push((next, Arc::clone(turn)));
+        self.edges[node].push((next, Arc::clone(exchange)));
         Some(next)
     }
 }

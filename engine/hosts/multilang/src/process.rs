@@ -1,4 +1,7 @@
-//! A child process with its pipes. Each turn has a limit on real time and on output.
+//! A child process with its pipes. Each exchange is limited in real time and in output size.
+//!
+//! An exchange is one request and its answers: it starts at `begin_exchange`, which sets the
+//! limits.
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "children are real")]
 
@@ -32,8 +35,8 @@ pub enum PipeError {
 pub struct Framing {
     /// Follows each message to the child.
     pub terminator: &'static str,
-    /// Maximum output of one turn, on both pipes together.
-    pub max_turn_megabytes: usize,
+    /// Maximum output of one exchange, on both pipes together.
+    pub max_exchange_megabytes: usize,
 }
 
 /// A process that has forked a child for this one.
@@ -66,7 +69,7 @@ pub struct ChildProcess {
     consumed: usize,
     pub(crate) errors: Vec<u8>,
     deadline: Instant,
-    turn_bytes: usize,
+    exchange_bytes: usize,
 }
 
 /// Returns a private folder that is removed when this process ends, even by `SIGKILL`.
@@ -139,15 +142,16 @@ impl ChildProcess {
             consumed: 0,
             errors: Vec::new(),
             deadline: Instant::now(),
-            turn_bytes: 0,
+            exchange_bytes: 0,
         };
         system::set_nonblocking(&process.stdin)?;
         Ok(process)
     }
 
-    /// Renews the limits.
-    pub fn begin_turn(&mut self, timeout: Span) {
-        (self.deadline, self.turn_bytes) = (Instant::now() + Duration::from_nanos(timeout.0), 0);
+    /// Resets the time and output limits.
+    pub fn begin_exchange(&mut self, timeout: Span) {
+        (self.deadline, self.exchange_bytes) =
+            (Instant::now() + Duration::from_nanos(timeout.0), 0);
     }
 
     /// Queues a message. It is written while the answer is awaited, so a full pipe cannot block.
@@ -160,8 +164,8 @@ impl ChildProcess {
     pub fn read_line(&mut self) -> Result<&[u8], PipeError> {
         let mut searched = self.consumed;
         loop {
-            if let Some(at) = self.output[searched..].iter().position(|byte| *byte == b'\n') {
-                let start = std::mem::replace(&mut self.consumed, searched + at + 1);
+            if let Some(newline) = self.output[searched..].iter().position(|byte| *byte == b'\n') {
+                let start = std::mem::replace(&mut self.consumed, searched + newline + 1);
                 return Ok(self.output[start..self.consumed].trim_ascii());
             }
             self.output.drain(..std::mem::take(&mut self.consumed));
@@ -187,12 +191,12 @@ impl ChildProcess {
         let [has_output, has_errors] =
             system::await_pipes(stdin, self.stdout.as_ref(), self.stderr.as_ref(), left);
         if has_output {
-            self.turn_bytes += read_into(&mut self.stdout, &mut self.output);
+            self.exchange_bytes += read_into(&mut self.stdout, &mut self.output);
         }
         if has_errors {
-            self.turn_bytes += read_into(&mut self.stderr, &mut self.errors);
+            self.exchange_bytes += read_into(&mut self.stderr, &mut self.errors);
         }
-        if self.turn_bytes > self.framing.max_turn_megabytes * 1_000_000 {
+        if self.exchange_bytes > self.framing.max_exchange_megabytes * 1_000_000 {
             Err(PipeError::Flooded)
         } else {
             Ok(())
@@ -211,7 +215,7 @@ impl ChildProcess {
 
     /// Reads the last errors of a child that has closed its output, and returns its exit status.
     pub fn await_exit(&mut self) -> Option<ExitStatus> {
-        self.begin_turn(EXIT_TIME);
+        self.begin_exchange(EXIT_TIME);
         while self.stderr.is_some() && self.transfer().is_ok() {}
         self.kill()
     }

@@ -1,29 +1,33 @@
 //! Storm's multilang protocol in lock step: a request is written, and all its answers are read.
 //!
-//! A spout ends each turn with `sync`. A bolt has no such message, so each tuple is followed by
-//! heartbeats until one brings nothing but its `sync`. One heartbeat is not enough for the
-//! callbacks of storm.js. It is for a pure program, which has none.
+//! A spout ends each exchange with `sync`. A bolt has no such message, so each tuple is followed by
+//! heartbeats until one is answered only by `sync`. The callbacks of storm.js need more than one
+//! heartbeat. A pure program has no callbacks, so one is enough.
+//!
+//! An *exchange* is one request with all its answers. A program is *pure* if its output depends
+//! only on its input. A *message* of a spout is a tuple with an id; the run refers to it by a
+//! sequence number, and only the `Connection` knows the spout's own id.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-pub(crate) use stormglass_external::ChildFailure;
+pub(crate) use stormglass_external::SubprocessFailure;
 use stormglass_sim::time::Span;
 
 use crate::Secrets;
 use crate::process::{ChildProcess, Framing, PipeError};
 use crate::values::{quoted, without_constants};
 
-const MAX_TURN_MEGABYTES: usize = 8;
+const MAX_EXCHANGE_MEGABYTES: usize = 8;
 pub(crate) const FRAMING: Framing =
-    Framing { terminator: "\nend\n", max_turn_megabytes: MAX_TURN_MEGABYTES };
+    Framing { terminator: "\nend\n", max_exchange_megabytes: MAX_EXCHANGE_MEGABYTES };
 const HEARTBEAT: &str = r#"{"comp":null,"tuple":[],"task":-1,"stream":"__heartbeat","id":"0"}"#;
 /// Number of lines, and of characters in a line, that an error quotes.
 const QUOTED_LINES: usize = 8;
 const QUOTED_CHARS: usize = 200;
-/// Prefix of the log lines that a child has sent as `error`.
+/// Prefix of the log lines that a subprocess has sent as `error`.
 pub(crate) const ERROR_PREFIX: &str = "error: ";
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -32,7 +36,7 @@ pub(crate) enum Request {
     Handshake(String),
     /// A tuple for a bolt. `fields` are `comp`, `stream` and `tuple`; `task` is -1 for a tick.
     Tuple { id: u64, task: i64, fields: String },
-    /// Heartbeats alone.
+    /// Only heartbeats, until the bolt has nothing more to send.
     Settle,
     /// The tasks that receive the last emission.
     Tasks(Vec<i64>),
@@ -42,14 +46,14 @@ pub(crate) enum Request {
     Call(String),
 }
 
-/// A message of a child that influences the run.
+/// A message of a subprocess that influences the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Answer {
     Emit(Emit),
     Ack(String),
     Fail(String),
-    Broken(ChildFailure),
+    Broken(SubprocessFailure),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -66,7 +70,7 @@ pub(crate) struct Emit {
     pub(crate) id: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) task: Option<i64>,
-    /// Whether the turn continues with [`Request::Tasks`].
+    /// Whether the exchange continues with [`Request::Tasks`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) waits: bool,
     /// The failed message that had the same id.
@@ -74,8 +78,9 @@ pub(crate) struct Emit {
     pub(crate) replays: Option<u64>,
 }
 
+/// One request with its answers.
 #[derive(Debug)]
-pub(crate) struct Turn {
+pub(crate) struct Exchange {
     pub(crate) request: Request,
     pub(crate) answers: Vec<Answer>,
     /// Logs may hold the real time, so they are neither compared nor recorded in cases.
@@ -84,13 +89,13 @@ pub(crate) struct Turn {
     message_id: Option<String>,
 }
 
-impl Turn {
-    /// Returns a turn that no process has taken.
-    pub(crate) fn new(request: Request, answers: Vec<Answer>) -> Turn {
-        Turn { request, answers, logs: Vec::new(), message_id: None }
+impl Exchange {
+    /// Returns an exchange in which no process took part.
+    pub(crate) fn new(request: Request, answers: Vec<Answer>) -> Exchange {
+        Exchange { request, answers, logs: Vec::new(), message_id: None }
     }
 
-    pub(crate) fn failure(&self) -> Option<&ChildFailure> {
+    pub(crate) fn failure(&self) -> Option<&SubprocessFailure> {
         if let Answer::Broken(why) = self.answers.last()? { Some(why) } else { None }
     }
 
@@ -107,11 +112,11 @@ impl Turn {
             _ => None,
         });
         let texts: usize = tuples.chain(request).chain(&self.logs).map(String::len).sum();
-        texts + size_of::<Turn>() + self.answers.capacity() * size_of::<Answer>()
+        texts + size_of::<Exchange>() + self.answers.capacity() * size_of::<Answer>()
     }
 }
 
-/// A message as a child writes it.
+/// A message as a subprocess writes it.
 #[derive(Deserialize)]
 struct Written<'a> {
     command: Option<&'a str>,
@@ -129,7 +134,7 @@ struct Written<'a> {
 /// Returns the last lines of a text, each cut short.
 pub(crate) fn last_lines(text: &str) -> String {
     let lines = text.lines().rev().filter(|line| !line.trim_matches([' ', '^', '~']).is_empty());
-    // Node ends with the frames of its own library.
+    // Node.js stack traces end with frames of its own library.
     let lines = lines.filter(|line| {
         !(line.starts_with("    at ") && line.contains("node:") || line.starts_with("Node.js v"))
     });
@@ -139,14 +144,15 @@ pub(crate) fn last_lines(text: &str) -> String {
     lines.join("\n")
 }
 
+/// The protocol state of one running subprocess.
 #[derive(Debug)]
 pub(crate) struct Connection {
     process: ChildProcess,
     timeout: Span,
     secrets: Secrets,
-    /// Whether the output of the child is a function of its input, whenever that arrives.
+    /// Whether the output of the subprocess is a function of its input, whenever that arrives.
     is_pure: bool,
-    /// Number of requests that were sent before their turn.
+    /// Number of requests that were sent ahead.
     sent_ahead: usize,
     has_greeted: bool,
     is_bolt: bool,
@@ -188,17 +194,19 @@ impl Connection {
         }
     }
 
-    /// Sends a pure child the requests of the turns that it repeats next.
-    pub(crate) fn send_ahead(&mut self, turns: &[Arc<Turn>]) {
+    /// Sends a pure subprocess the requests of the exchanges that it repeats next.
+    pub(crate) fn send_ahead(&mut self, exchanges: &[Arc<Exchange>]) {
         if self.is_pure {
-            turns.iter().for_each(|turn| self.send(&turn.request, turn.message_id.as_deref()));
-            self.sent_ahead += turns.len();
+            exchanges
+                .iter()
+                .for_each(|exchange| self.send(&exchange.request, exchange.message_id.as_deref()));
+            self.sent_ahead += exchanges.len();
         }
     }
 
     /// Sends a request, and reads its answers.
-    pub(crate) fn exchange(&mut self, request: Request) -> Turn {
-        let message_id = self.begin_turn(&request);
+    pub(crate) fn exchange(&mut self, request: Request) -> Exchange {
+        let message_id = self.begin_exchange(&request);
         match self.sent_ahead {
             0 => self.send(&request, message_id.as_deref()),
             _ => self.sent_ahead -= 1,
@@ -209,24 +217,28 @@ impl Connection {
         if let Err(why) = result {
             self.process.kill();
             let why = self.secrets.conceal(&why);
-            answers
-                .push(Answer::Broken(ChildFailure { why, last_output: self.last_output.clone() }));
+            answers.push(Answer::Broken(SubprocessFailure {
+                why,
+                last_output: self.last_output.clone(),
+            }));
         }
-        Turn { request, answers, logs: std::mem::take(&mut self.logs), message_id }
+        Exchange { request, answers, logs: std::mem::take(&mut self.logs), message_id }
     }
 
-    /// Returns an answer that arrives within this time, although nothing was asked.
+    /// Returns an unsolicited answer, if one arrives within this time.
     pub(crate) fn listen(&mut self, time: Span) -> Option<Answer> {
         let mut answers = Vec::new();
-        self.process.begin_turn(time);
+        self.process.begin_exchange(time);
         while answers.is_empty() && self.read(&mut answers).is_ok() {}
         answers.pop()
     }
 
-    /// Returns a spout's own id of the message that the request names.
-    fn begin_turn(&mut self, request: &Request) -> Option<String> {
+    /// Starts the timeout, and updates the state for a new request. For an `ack` or a `fail`,
+    /// returns the spout's own id of the message.
+    fn begin_exchange(&mut self, request: &Request) -> Option<String> {
+        // A list of tasks continues the previous request, and shares its timeout.
         if !matches!(request, Request::Tasks(_)) {
-            self.process.begin_turn(self.timeout);
+            self.process.begin_exchange(self.timeout);
         }
         if matches!(request, Request::Tuple { .. } | Request::Settle) {
             (self.is_bolt, self.is_quiet) = (true, false);
@@ -299,6 +311,7 @@ impl Connection {
         }
     }
 
+    /// Describes a pipe error, and logs any incomplete output.
     fn explain(&mut self, error: &PipeError, unfinished: String) -> String {
         let unfinished = unfinished + &String::from_utf8_lossy(self.process.unread());
         if !unfinished.is_empty() {
@@ -311,55 +324,62 @@ impl Connection {
                 let status = status.map_or("unknown status".into(), |status| status.to_string());
                 match self.has_greeted {
                     true => {
-                        format!("the child has ended ({status}), which in Storm ends its worker")
+                        format!(
+                            "the subprocess has ended ({status}), which in Storm ends its worker"
+                        )
                     }
                     false => format!(
-                        "the child has ended before its handshake ({status}); check its folder \
-                         and its libraries, and that it calls `run()`"
+                        "the subprocess has ended before its handshake ({status}); check its \
+                         folder and its libraries, and that it calls `run()`"
                     ),
                 }
             }
             PipeError::TimedOut => format!(
-                "the child has not finished its turn in {timeout} of real time; it may loop, \
-                 sleep, wait for a server or not flush its output; if it is only slow, raise \
+                "the subprocess has not finished answering within {timeout} of real time; it may \
+                 loop, sleep, wait for a server or not flush its output; if it is only slow, raise \
                  `topology.storm.timeout`"
             ),
             PipeError::Flooded => format!(
-                "the child has written more than {MAX_TURN_MEGABYTES} MB in one turn; it may emit \
-                 or log in an endless loop"
+                "the subprocess has written more than {MAX_EXCHANGE_MEGABYTES} MB for one request; \
+                 it may emit or log in an endless loop"
             ),
         }
     }
 
-    /// Reads one message. Returns whether the child now waits for a request.
+    /// Reads one message. Returns whether the subprocess now waits for a request.
     fn read(&mut self, answers: &mut Vec<Answer>) -> Result<bool, String> {
         let written = self.read_text()?;
         let text = without_constants(&written);
         let message: Written<'_> =
             serde_json::from_str(&text).map_err(|error| match error.is_data() {
                 true => format!(
-                    "the child has sent an invalid message ({error}): {}",
+                    "the subprocess has sent an invalid message ({error}): {}",
                     last_lines(&written)
                 ),
                 false => printed(&written),
             })?;
+        // The first message must be the handshake's reply, with the process id.
         if !std::mem::replace(&mut self.has_greeted, true) {
             return message.pid.map(|_| true).ok_or_else(|| {
                 format!(
-                    "the child has sent {} before its handshake; log and emit only after `run()`",
+                    "the subprocess has sent {} before its handshake; log and emit only after \
+                     `run()`",
                     last_lines(&written)
                 )
             });
         }
-        let wrong = |rule: &str| format!("the child has sent {}, but {rule}", last_lines(&written));
+        let wrong =
+            |rule: &str| format!("the subprocess has sent {}, but {rule}", last_lines(&written));
         let string = |json: Option<&RawValue>| serde_json::from_str::<String>(json?.get()).ok();
-        let id = || string(message.id).ok_or_else(|| wrong("the id of a tuple is a string"));
+        let id = || string(message.id).ok_or_else(|| wrong("a tuple id must be a string"));
         let was_quiet = std::mem::replace(&mut self.is_quiet, false);
         let skips_sync = std::mem::take(&mut self.skips_sync);
         match message.command.ok_or_else(|| printed(&written))? {
             "sync" if skips_sync => {}
             "sync" if was_quiet || self.is_pure || !self.is_bolt => return Ok(true),
             "sync" => {
+                // The bolt has sent something since the last heartbeat, and may have more: ask
+                // again.
                 self.is_quiet = true;
                 self.process.send(HEARTBEAT);
             }
@@ -372,7 +392,7 @@ impl Connection {
                 let anchors = message
                     .anchors
                     .map_or(Some(Vec::new()), one_or_many)
-                    .ok_or_else(|| wrong("the id of a tuple is a string"))?;
+                    .ok_or_else(|| wrong("a tuple id must be a string"))?;
                 let tuple = message.tuple.ok_or_else(|| wrong("`tuple` is needed"))?.get().into();
                 let id = message.id.filter(|_| !self.is_bolt).map(|id| {
                     self.last_id += 1;
@@ -389,9 +409,9 @@ impl Connection {
             "ack" if self.is_bolt => answers.push(Answer::Ack(id()?)),
             "fail" if self.is_bolt => answers.push(Answer::Fail(id()?)),
             "log" => {
-                // A child may log each heartbeat.
+                // A subprocess may log each heartbeat.
                 self.is_quiet = was_quiet;
-                self.log(string(message.msg).ok_or_else(|| wrong("`msg` is a string"))?);
+                self.log(string(message.msg).ok_or_else(|| wrong("`msg` must be a string"))?);
             }
             "error" => {
                 let text = string(message.msg).unwrap_or_default();
@@ -407,10 +427,11 @@ impl Connection {
     }
 }
 
+/// Returns the error for output that is not a protocol message.
 fn printed(text: &str) -> String {
     format!(
-        "the child has printed `{}`, but its standard output carries the protocol. A `print` can \
-         wait in a buffer for thousands of tuples; use the library's `log`, or standard error",
+        "the subprocess has printed `{}`, but its standard output carries the protocol. A `print` \
+         can wait in a buffer for thousands of tuples; use the library's `log`, or standard error",
         last_lines(text)
     )
 }

@@ -1,4 +1,4 @@
-"""Decides from its source on what the answers of a program depend. In doubt, it is impure."""
+"""Classifies what a program's answers can depend on, from its source. When unsure: impure."""
 
 import sys
 
@@ -6,7 +6,8 @@ import sys
 sys.path.remove("")
 import ast, atexit, builtins, functools, gc, json, os, signal, warnings
 
-# As `Purity` in Rust.
+# As `Purity` in Rust. Answers depend on: anything; the requests and the hash seed; the requests;
+# the arguments of one call.
 IMPURE, SEEDED, PURE, STATELESS = range(4)
 
 # The modules that a pure program may import. If some members are listed, it may use only those.
@@ -73,12 +74,13 @@ def is_pure_member(name, module=None):
 def only_reads(call):
     """Whether a call of `open` reads, and not from standard input."""
     modes = call.args[1:2] + [named.value for named in call.keywords if named.arg in ("mode", None)]
+    # Reject `*arguments`, which could hide a mode, and the file descriptor 0.
     is_plain = not any(ast.unparse(argument)[0] in "*0" for argument in call.args)
     return is_plain and all(getattr(mode, "value", None) in ("r", "rb", "rt") for mode in modes)
 
 
 def is_pure(node, parent, modules):
-    """`modules` has the imported modules by their names in the file."""
+    """Whether a node is allowed in a pure program. `modules` maps local names to modules."""
     is_called = getattr(parent, "func", None) is node
     if isinstance(node, ast.ImportFrom):
         return all(is_pure_member(alias.name, node.module) for alias in node.names)
@@ -117,6 +119,7 @@ def may_hash(node, parent):
     return isinstance(node, (ast.Set, ast.SetComp)) or getattr(node, "id", None) in HASHING_BUILTINS
 
 
+# Whether an expression is known to create no mutable object.
 def is_immutable(node):
     if not isinstance(node, ast.Call):
         is_tuple = isinstance(node, ast.Tuple) and all(map(is_immutable, node.elts))
@@ -129,7 +132,10 @@ def is_immutable(node):
 def may_remember(node, parent):
     """Whether a node may keep something from one call of a function for the next."""
     if isinstance(node, ast.FunctionDef):
-        return not all(isinstance(of, ast.Call) and is_immutable(of) for of in node.decorator_list)
+        return not all(
+            isinstance(decorator, ast.Call) and is_immutable(decorator)
+            for decorator in node.decorator_list
+        )
     if isinstance(node, ast.arguments):
         return not all(map(is_immutable, filter(None, node.defaults + node.kw_defaults)))
     if isinstance(node, ast.alias):
@@ -144,6 +150,7 @@ def may_remember(node, parent):
 def sources(script):
     """Yields the nodes of a script, and of each module beside it that it imports."""
     folder, paths = os.path.dirname(os.path.realpath(script)), [script]
+    # `paths` grows during the loop, as imports of the user's own modules are found.
     for path in paths:
         nodes = list(ast.walk(parse(read_source(path))))
         for name in (name for node in nodes for name in imported(node)):

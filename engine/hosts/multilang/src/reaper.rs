@@ -1,7 +1,7 @@
-//! Ends the children that are alive when this process ends, even by `SIGKILL`.
+//! Kills the child processes that are still alive when this process ends, even by `SIGKILL`.
 //!
-//! A shell receives the list of their process groups after each change. When its input closes, it
-//! kills the last list.
+//! A helper shell receives the list of their process groups after each change. When its input
+//! closes, it kills the groups of the last list.
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "children are real")]
 
@@ -51,6 +51,7 @@ impl Reaper {
         self.pid_dir.clone()
     }
 
+    /// Sends the current list of process groups to the shell.
     fn publish(&mut self) {
         let line: String = self.groups.iter().map(|group| format!("{group} ")).collect();
         if let Some(input) = &mut self.shell.stdin {
@@ -86,6 +87,7 @@ pub(crate) fn watch(group: u32) -> io::Result<PathBuf> {
     with_reaper(|reaper| Ok(reaper.watch(group)))
 }
 
+/// Removes a process group that has been killed, and its pid file.
 pub(crate) fn forget(group: u32) {
     if let Some(reaper) = &mut *REAPER.lock().unwrap_or_else(PoisonError::into_inner) {
         reaper.groups.remove(&group);

@@ -1,4 +1,7 @@
-//! Storm's `ShellBolt` and `ShellSpout`: components that pass their work to a child.
+//! Storm's `ShellBolt` and `ShellSpout`: components that pass their work to a subprocess.
+//!
+//! A *hidden sink* is one that Stormglass adds to collect results, and that subprocesses do not
+//! see. A `Root` identifies an input record by its partition and offset.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,26 +18,27 @@ use stormglass_api::value::Value;
 use stormglass_external::ACKED_STREAM;
 use stormglass_sim::time::Span;
 
-use crate::child::{Child, ChildProgram};
-use crate::dialogues::{ChildEvent, Fact};
+use crate::dialogues::{Fact, SubprocessEvent};
 use crate::handshake::StormJob;
 use crate::protocol::{Answer, Emit, Request, last_lines};
+use crate::subprocess::{ExternalProgram, Subprocess};
 use crate::values::{from_json, java_class, list_to_json, quoted};
 
-/// Number of new tuples past which a spout is searched for the replay of a failed one.
+/// Maximum number of new tuples to read ahead while waiting for a spout to replay a failed one.
 const LOOK_AHEAD: usize = 5_000;
 
-/// A spout or bolt that is a program.
+/// A spout or bolt that runs as a subprocess.
 #[derive(Clone, Debug)]
 pub struct ShellSpec {
-    pub program: Arc<ChildProgram>,
+    pub program: Arc<ExternalProgram>,
     pub streams: BTreeMap<String, Vec<String>>,
     pub direct_streams: Vec<String>,
     /// Settings that override those of the job.
     pub conf: Map<String, serde_json::Value>,
     /// Period of a bolt's tick tuples.
     pub tick: Option<Span>,
-    /// Number of calls without a tuple after which a spout is asked only after an ack or a failure.
+    /// Number of consecutive empty `next` calls after which a spout is polled only after an ack or
+    /// a fail.
     pub idle_calls: u32,
     pub job: Arc<StormJob>,
 }
@@ -53,25 +57,26 @@ struct Routed {
 #[derive(Clone, Debug)]
 struct Shell {
     spec: Arc<ShellSpec>,
-    child: Child,
-    /// See [`StormJob::tasks`]. Empty until the child has started.
+    subprocess: Subprocess,
+    /// See [`StormJob::tasks`]. Empty until the subprocess has started.
     tasks: Vec<Option<TaskId>>,
-    /// Set by the first error. The child gets no request after it.
+    /// Set by the first error. The subprocess gets no request after it.
     error: Option<ComponentError>,
 }
 
+/// Returns the task's interface to the simulated cluster.
 fn host(cx: &mut dyn Collector) -> Result<&mut dyn TaskHost, ComponentError> {
-    cx.host().ok_or_else(|| ComponentError("a child process runs only in a cluster".into()))
+    cx.host().ok_or_else(|| ComponentError("a subprocess runs only in a cluster".into()))
 }
 
 fn report(host: &mut dyn TaskHost, fact: Fact) {
-    host.report(&ChildEvent { task: host.task(), fact });
+    host.report(&SubprocessEvent { task: host.task(), fact });
 }
 
 impl Shell {
     fn new(spec: ShellSpec) -> Shell {
         Shell {
-            child: Child::new(Arc::clone(&spec.program)),
+            subprocess: Subprocess::new(Arc::clone(&spec.program)),
             spec: Arc::new(spec),
             tasks: Vec::new(),
             error: None,
@@ -89,7 +94,7 @@ impl Shell {
         }
     }
 
-    /// Starts the child. Returns false if it runs already.
+    /// Starts the subprocess. Returns false if it runs already.
     fn start(&mut self, host: &mut dyn TaskHost) -> Result<bool, ComponentError> {
         if !self.tasks.is_empty() {
             return Ok(false);
@@ -108,7 +113,8 @@ impl Shell {
         Some(self.tasks.iter().position(|other| *other == Some(task))? as i64 + 1)
     }
 
-    /// Sends a request, and passes each answer to `handle`, an emission with its targets.
+    /// Sends a request, and passes each answer to `handle`, together with its targets if it is an
+    /// emission. Replies with the target tasks whenever the subprocess waits for them.
     fn converse(
         &mut self,
         request: Request,
@@ -118,9 +124,9 @@ impl Shell {
         self.error.clone().map_or(Ok(()), Err)?;
         let mut next = Some(request);
         while let Some(request) = next.take() {
-            let turn = self.child.ask(request);
-            report(host, Fact::Turn(Arc::clone(&turn)));
-            for answer in &turn.answers {
+            let exchange = self.subprocess.ask(request);
+            report(host, Fact::Exchange(Arc::clone(&exchange)));
+            for answer in &exchange.answers {
                 let handled = match answer {
                     Answer::Broken(failure) => {
                         host.report(failure);
@@ -145,7 +151,7 @@ impl Shell {
         let stream = emit.stream.clone().unwrap_or_else(|| DEFAULT_STREAM.into());
         let wrong = |rule: &str| {
             Err(format!(
-                "the child has emitted {} on stream `{stream}`, {rule}",
+                "the subprocess has emitted {} on stream `{stream}`, {rule}",
                 last_lines(&emit.tuple)
             ))
         };
@@ -170,14 +176,16 @@ impl Shell {
             (Some(number), true) => {
                 self.defect(
                     host,
-                    "Storm 2.6 to 2.8 ends the worker when a child emits directly; 2.5 delivers \
-                     the tuple"
+                    "Storm 2.6 to 2.8 ends the worker when a subprocess emits directly; 2.5 \
+                     delivers the tuple"
                         .into(),
                 )?;
                 let named = (1..).zip(&self.tasks).find(|(other, _)| *other == number);
                 Vec::from_iter(named.and_then(|(_, task)| *task))
             }
         };
+        // A tuple that may go to another worker must be serializable, and Kryo knows these classes
+        // only if they are registered.
         let registered = job.conf.get("topology.kryo.register");
         let is_result = tasks.iter().all(|task| self.number_of(*task).is_none());
         let remote = values.iter().zip(fields).filter(|_| !is_result && job.workers() > 1);
@@ -199,7 +207,7 @@ impl Shell {
         Ok(Routed { stream, values, tasks, is_result })
     }
 
-    /// Handles an emission that a real Storm would not survive.
+    /// Handles an emission that would crash a real Storm worker.
     fn defect(&self, host: &mut dyn TaskHost, text: String) -> Result<(), String> {
         if self.spec.job.is_strict {
             return Err(text);
@@ -209,12 +217,12 @@ impl Shell {
     }
 }
 
-/// A bolt that is a child process.
+/// A bolt that is a subprocess.
 #[derive(Clone, Debug)]
 pub struct ShellBolt {
     shell: Shell,
-    /// The tuples that the child has neither acked nor failed, with their values if the bolt has an
-    /// [`ACKED_STREAM`].
+    /// The tuples that the subprocess has neither acked nor failed, with their values if the bolt
+    /// has an [`ACKED_STREAM`].
     open: BTreeMap<String, (MessageId, Option<Value>)>,
     last_id: u64,
 }
@@ -224,6 +232,8 @@ impl ShellBolt {
         ShellBolt { shell: Shell::new(spec), open: BTreeMap::new(), last_id: 0 }
     }
 
+    /// Sends a tuple or a tick to the subprocess. `task` is Storm's number of the sender, or -1 for
+    /// a tick.
     fn deliver(
         &mut self,
         component: &str,
@@ -242,12 +252,14 @@ impl ShellBolt {
         self.converse(Request::Tuple { id: self.last_id, task, fields }, host)
     }
 
+    /// Sends a request, and applies the emissions, acks and fails in its answers.
     fn converse(&mut self, request: Request, host: &mut dyn TaskHost) -> Outcome {
         let open = &mut self.open;
         let not_open = |deed: &str, id: &str| {
             format!(
-                "the child has {deed} tuple {id}, which is unknown, acked or failed; ack each \
-                 tuple once, after its emissions, and not by hand if the library acks"
+                "the subprocess has {deed} tuple {id}, which is unknown, or already acked or \
+                 failed; ack each tuple once, after its emissions, and not by hand if the library \
+                 acks"
             )
         };
         self.shell.converse(request, host, |answer, routed, host| {
@@ -259,7 +271,8 @@ impl ShellBolt {
                     });
                     let mut anchors = anchors.collect::<Result<Vec<_>, _>>()?;
                     match anchors.iter().all(|id| *id == MessageId::default()) {
-                        // The way to a hidden sink is not the user's, and should lose nothing.
+                        // A hidden sink is not part of the user's topology, so tuples to it must
+                        // not be lost.
                         true if is_result => anchors.push(host.current()),
                         true => report(host, Fact::Unanchored(Arc::clone(&values))),
                         false => {}
@@ -311,11 +324,11 @@ impl Bolt for ShellBolt {
     }
 }
 
-/// A spout that is a child process.
+/// A spout that is a subprocess.
 ///
-/// The records of its topic set the number and the pace of its new tuples, so that all runs take
-/// the same ones. A record carries at most one tuple, and shares its fate: if it fails, it is read
-/// again, and can carry the child's replay.
+/// The records of its input topic set the number and the pace of its new tuples, so that all runs
+/// take the same tuples. Each record carries at most one tuple, and is acked or failed with it. A
+/// failed record is read again, and can then carry the subprocess's replay.
 #[derive(Clone, Debug)]
 pub struct ShellSpout {
     shell: Shell,
@@ -326,7 +339,7 @@ pub struct ShellSpout {
     replays: VecDeque<(Routed, Option<u64>)>,
     /// The message that each pending record carries.
     pending: BTreeMap<Root, Message>,
-    /// Failed messages that the child has not emitted again.
+    /// Failed messages that the subprocess has not emitted again.
     failed: Vec<Message>,
     /// Number of distinct records so far, by partition.
     records: BTreeMap<Partition, u64>,
@@ -352,11 +365,13 @@ impl ShellSpout {
         let failure = if let Request::Command("fail", number) = request { number } else { None };
         self.shell.converse(request, host, |answer, routed, _| {
             let (Answer::Emit(emit), Some(routed)) = (answer, routed) else { return Ok(()) };
-            let known = emit.replays.or(failure);
-            let at = self.failed.iter().position(|(number, values)| {
-                known.map_or(*values == routed.values, |known| known == *number)
+            let replayed_number = emit.replays.or(failure);
+            let index = self.failed.iter().position(|(number, values)| {
+                replayed_number
+                    .map_or(*values == routed.values, |replayed_number| replayed_number == *number)
             });
-            let is_replay = at.map(|at| self.failed.remove(at)).is_some() || failure.is_some();
+            let is_replay =
+                index.map(|index| self.failed.remove(index)).is_some() || failure.is_some();
             let queue = if is_replay { &mut self.replays } else { &mut self.fresh };
             queue.push_back((routed, emit.id));
             self.idle_calls = 0;
@@ -369,7 +384,7 @@ impl ShellSpout {
         self.taken < self.records.values().sum()
     }
 
-    /// Whether the current record lacks a tuple that `next` may bring.
+    /// Whether the current record still needs a tuple from a `next` call.
     fn needs_call(&self) -> bool {
         self.replays.is_empty()
             && match self.has_room() {
@@ -378,6 +393,8 @@ impl ShellSpout {
             }
     }
 
+    /// Queues an `ack` or `fail` command for the message that a record carries, and returns that
+    /// message.
     fn finish(&mut self, root: Root, command: &'static str) -> Option<Message> {
         self.pending
             .remove(&root)
@@ -397,6 +414,7 @@ impl Spout for ShellSpout {
         let records = self.records.entry(root.partition()).or_default();
         *records = (*records).max(root.offset() + 1);
         while let Some(request) = self.commands.pop_front() {
+            // After a command, even an idle spout gets one more `next` call.
             self.idle_calls = self.idle_calls.min(limit - 1);
             self.command(request, host)?;
         }
@@ -404,6 +422,7 @@ impl Spout for ShellSpout {
             self.idle_calls += 1;
             self.command(Request::Command("next", None), host)?;
         }
+        // The record carries a replay if there is one, and otherwise a new tuple.
         let is_new = self.replays.is_empty() && self.has_room() && !self.fresh.is_empty();
         let next = if is_new { self.fresh.pop_front() } else { self.replays.pop_front() };
         self.taken += u64::from(is_new);
@@ -427,7 +446,7 @@ impl Spout for ShellSpout {
         self.failed.extend(message);
     }
 
-    /// Records have gone unused if the child has waited for an ack. Acked ones make up for them.
+    /// Reuses an acked record, since records go unused while the subprocess waits for an ack.
     fn wants_again(&mut self, root: Root) -> bool {
         (self.has_room() || !self.replays.is_empty()) && self.finish(root, "ack").is_some()
     }

@@ -1,4 +1,4 @@
-//! The signals that a child can be sent.
+//! The signals that can be sent to a child process.
 
 /// A signal other than `SIGKILL`.
 #[derive(Clone, Copy, Debug)]

@@ -32,7 +32,7 @@ pub(crate) fn await_pipes(
         stdin.map(|pipe| PollFd::new(pipe, PollFlags::OUT)),
     ];
     let mut pipes: Vec<PollFd<'_>> = pipes.into_iter().flatten().collect();
-    // After a signal no pipe is ready, and the caller comes again.
+    // After a signal no pipe is ready, and the caller retries.
     _ = poll(&mut pipes, Timespec::try_from(timeout).ok().as_ref());
     // Only the open pipes have an entry in `pipes`.
     let mut ready = pipes.iter().map(|pipe| !pipe.revents().is_empty());

@@ -1,4 +1,4 @@
-//! The change events that Canal and Maxwell make of MySQL's binary log.
+//! The `canal-json` and `maxwell-json` formats: change events from MySQL's binary log.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -9,6 +9,8 @@ use crate::{DecodedRows, FormatColumn, RowFormat, error, utf8};
 
 /// Flink's formats `canal-json` and `maxwell-json`. An event has the new values in `data`; an
 /// update also has the old values of the columns that changed in `old`.
+///
+/// As in `CanalJsonDeserializationSchema` and `MaxwellJsonDeserializationSchema` of Flink 2.3.
 #[derive(Clone, Debug, Default)]
 pub struct BinlogJsonFormat {
     /// Whether `data` and `old` are arrays of rows, and `type` is in upper case.
@@ -20,6 +22,8 @@ pub struct BinlogJsonFormat {
 }
 
 impl BinlogJsonFormat {
+    /// Returns the JSON rows in a `data` or `old` field: an array for Canal, a single one for
+    /// Maxwell.
     fn objects<'a>(&self, json: Option<&'a str>) -> Outcome<Vec<&'a str>> {
         Ok(match json.filter(|json| *json != "null") {
             Some(json) if self.is_canal => elements(json)?.collect(),
@@ -27,7 +31,7 @@ impl BinlogJsonFormat {
         })
     }
 
-    /// Returns the row before an update.
+    /// Returns the row before an update: the new row, with the columns in `old` replaced.
     fn old_row(&self, columns: &[FormatColumn], old: &str, new: &[Value]) -> Outcome<Vec<Value>> {
         let names = columns.iter().map(|column| column.name.as_str());
         let changed = find_first_fields(old, names, usize::MAX)?;
@@ -53,9 +57,9 @@ impl BinlogJsonFormat {
             (true, "UPDATE") | (false, "update") => RowKind::UpdateAfter,
             (true, "DELETE") | (false, "delete") => RowKind::Delete,
             (true, "CREATE") => return Ok(()),
-            (_, "") => return error("it has no `type`, so it is no change event"),
+            (_, "") => return error("it is not a change event: it has no `type`"),
             (_, other) => {
-                return error(format!("its `type` is `{other}`: no insert, update or delete"));
+                return error(format!("its `type` is `{other}`, not insert, update or delete"));
             }
         };
         if data.is_none_or(|data| data == "null") {

@@ -1,4 +1,4 @@
-//! Comma-separated values.
+//! Flink's `csv` format.
 
 use std::borrow::Cow;
 use std::iter::repeat_n;
@@ -13,19 +13,21 @@ use stormglass_sql_functions::{cast, datetime};
 use crate::text::TimestampStyle;
 use crate::{DecodedRows, FormatColumn, RowFormat, error, text, utf8};
 
-/// Length above which Jackson, and therefore Flink, puts any text between quotes.
+/// Length above which Jackson, and therefore Flink, always quotes a string.
 const MAX_UNQUOTED: usize = 24;
 
 /// One row per record, with one field per column. The default is Flink's `csv` format.
+///
+/// As in `CsvRowDataDeserializationSchema` of Flink 2.3.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CsvFormat {
     /// An ASCII character.
     pub delimiter: u8,
     /// Separates the elements of an array and the fields of a nested row.
     pub element_delimiter: String,
-    /// Encloses a field that has a delimiter.
+    /// Encloses a field that contains the delimiter; `None` disables quoting.
     pub quote: Option<char>,
-    /// Makes the next character an ordinary one.
+    /// Escapes the next character; `None` disables escaping.
     pub escape: Option<char>,
     /// Whether a line that begins with `#` is a comment.
     pub allows_comments: bool,
@@ -33,10 +35,10 @@ pub struct CsvFormat {
     pub null_literal: Option<String>,
     /// Whether a bad or missing field is null, and a record that is malformed is skipped.
     pub ignore_parse_errors: bool,
-    /// Whether fields are read as databases and spreadsheets export them: an empty one without
-    /// quotes is null, and any text that `CAST` accepts or a time of ISO 8601 is a value.
+    /// Whether to accept CSV as databases and spreadsheets export it: an unquoted empty field is
+    /// null, and a value can be any string that `CAST` accepts or an ISO 8601 time.
     pub is_export: bool,
-    /// Whether a plain decimal is written without trailing zeros, as by Flink 1.20.
+    /// Whether a plain decimal is written without trailing zeros, as in Flink 1.20.
     pub trims_decimals: bool,
 }
 
@@ -57,10 +59,13 @@ impl Default for CsvFormat {
 }
 
 impl CsvFormat {
+    /// Converts one field, which is `None` if it is empty and unquoted. Returns `None` if it does
+    /// not fit the type.
     #[inline(never)]
     pub(crate) fn parse_field(&self, field: Option<&str>, ty: SqlType) -> Option<Value> {
         match field {
-            // Flink 2.3 splits the field first, so the null literal is its one element.
+            // Flink 2.3 splits such a field before it looks for the null literal, so the literal
+            // becomes the only element instead of a null value.
             Some(field)
                 if !self.is_export
                     && (matches!(ty, SqlType::Array(_))
@@ -80,7 +85,7 @@ impl CsvFormat {
         }
     }
 
-    /// A shortcut for `parse_field` that builds the most common values in their place.
+    /// A fast path for `parse_field` that builds the most common values in place.
     #[inline(always)]
     pub(crate) fn push_plain(
         &self,
@@ -104,8 +109,8 @@ impl CsvFormat {
     #[inline(never)]
     fn parse_nested(&self, field: &str, ty: SqlType) -> Option<Value> {
         let parts = field.split(&self.element_delimiter).filter(|_| !field.is_empty());
-        let item = |(at, part): (usize, &str)| {
-            let value = self.parse_field(Some(part), ty.item_type(at));
+        let item = |(index, part): (usize, &str)| {
+            let value = self.parse_field(Some(part), ty.item_type(index));
             value.or(self.ignore_parse_errors.then_some(Value::Null))
         };
         let mut items = parts.enumerate().map(item).collect::<Option<Vec<_>>>()?;
@@ -127,7 +132,7 @@ impl CsvFormat {
         self.quote == Some('"') && self.escape.is_none()
     }
 
-    /// Splits the first line of a text with other rules for quotes than those of RFC 4180.
+    /// Splits the first line of `text` into fields when the quoting rules differ from RFC 4180.
     #[cold]
     fn split(&self, text: &str) -> Outcome<Vec<Option<Cow<'static, str>>>> {
         let (mut fields, mut field, mut is_quoted) = (Vec::new(), None::<String>, false);
@@ -135,6 +140,7 @@ impl CsvFormat {
         while let Some(letter) = letters.next() {
             let is_quote = Some(letter) == self.quote;
             match letter {
+                // A quote ends the quoted text, unless it is doubled.
                 _ if is_quote && is_quoted && letters.next_if_eq(&letter).is_none() => {
                     is_quoted = false;
                 }
@@ -200,7 +206,7 @@ impl CsvFormat {
             row.resize(start + columns.len(), Value::Null);
         } else if found != columns.len() {
             let columns = columns.len();
-            return error(format!("it has {found} values, but {columns} columns"));
+            return error(format!("wrong number of values: found {found}, expected {columns}"));
         }
         Ok(())
     }
@@ -210,7 +216,7 @@ impl CsvFormat {
         match value {
             Value::Null => self.null_literal.clone().unwrap_or_default(),
             Value::List(items) => {
-                let item = |(at, item)| self.unquoted(item, ty.item_type(at));
+                let item = |(index, item)| self.unquoted(item, ty.item_type(index));
                 items.iter().enumerate().map(item).collect::<Vec<_>>().join(&self.element_delimiter)
             }
             _ if self.trims_decimals && matches!(ty, SqlType::Decimal(_, 1..)) => {
@@ -299,6 +305,8 @@ impl RowFormat for CsvFormat {
         let field = |(column, value): (&FormatColumn, &Value)| {
             let text = self.unquoted(value, column.ty);
             let Some(quote) = self.quote.filter(|_| *value != Value::Null) else { return text };
+            // Jackson's conservative rule: any character up to the quote or the delimiter, in code
+            // order, needs quotes.
             let needs_quotes = text.len() > MAX_UNQUOTED
                 || text.chars().any(|letter| letter <= quote.max(self.delimiter.into()))
                 || text.contains(self.escape.unwrap_or('\\'))

@@ -1,4 +1,4 @@
-//! Debezium's change events in JSON.
+//! The `debezium-json` format: Debezium's change events in JSON.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -8,8 +8,10 @@ use crate::json::{JsonFormat, find_fields, names_in};
 use crate::{DecodedRows, FormatColumn, RowFormat, error, utf8};
 
 /// Flink's `debezium-json` format. A snapshot row (`r`) and a create (`c`) are inserts, an update
-/// (`u`) is two rows, and a delete (`d`) is one. A tombstone has no row; neither has the text
-/// `null`, which stands for it in a file.
+/// (`u`) is two rows, and a delete (`d`) is one. A tombstone yields no row, and neither does the
+/// text `null`, which represents a tombstone in a file.
+///
+/// As in `DebeziumJsonDeserializationSchema` of Flink 2.3.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DebeziumJsonFormat {
     /// Whether each event is the field `payload` of an envelope that also has its `schema`.
@@ -53,8 +55,8 @@ impl DebeziumJsonFormat {
                 rows.extend([(RowKind::UpdateBefore, before()?), (RowKind::UpdateAfter, after()?)]);
             }
             Some("d") => rows.push((RowKind::Delete, before()?)),
-            Some(op) => return error(format!("its `op` is `{op}`, which is none of r, c, u, d")),
-            None => return error("it has no `op`, so it is no change event of Debezium"),
+            Some(op) => return error(format!("its `op` is `{op}`, not r, c, u or d")),
+            None => return error("it is not a Debezium change event: it has no `op`"),
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Calls of user-defined functions in JSON, for code in other languages.
+//! Encodes calls of user-defined functions as JSON, for implementations in other languages.
 
 use std::fmt::Debug;
 
@@ -11,16 +11,20 @@ use stormglass_sql_functions::user_function::{FunctionCode, UserFunction};
 
 use crate::json::JsonFormat;
 
-/// Code that computes functions. A result must depend only on the name and the arguments.
+/// An implementation of user-defined functions that exchanges JSON. A result must depend only on
+/// the function name and the arguments.
 pub trait JsonFunctions: Debug + Send + Sync {
-    /// Returns the result as JSON. `arguments` is a JSON list of pairs of a type and a value. A
-    /// type is its name, or a list of `ARRAY`, `MAP` or `ROW` and the types of the parts.
+    /// Calls the function `name` and returns its result as JSON.
+    ///
+    /// `arguments` is a JSON array of `[type, value]` pairs. A type is its name, or an array that
+    /// holds `ARRAY`, `MAP` or `ROW` followed by the nested types.
     ///
     /// # Errors
-    /// A message that fails the job.
+    /// Returns a message if the call fails. The message fails the job.
     fn call(&self, name: &str, arguments: &str) -> Result<String, String>;
 }
 
+/// Adapts [`JsonFunctions`] to [`FunctionCode`]: encodes the arguments and decodes the result.
 #[derive(Debug)]
 pub struct JsonCode(pub Box<dyn JsonFunctions>);
 
@@ -38,12 +42,13 @@ impl FunctionCode for JsonCode {
         let json = json.map_err(|why| ComponentError(format!("function `{name}`: {why}")))?;
         read(&json, *result).ok_or_else(|| {
             ComponentError(format!(
-                "function `{name}` has returned {json:.100}, which is no {result}"
+                "function `{name}` returned {json:.100}, which is not a valid {result}"
             ))
         })
     }
 }
 
+/// Returns a type in the JSON form that `JsonFunctions::call` documents.
 fn describe(ty: SqlType) -> serde_json::Value {
     let name = match ty {
         SqlType::Array(_) => "ARRAY",
@@ -56,17 +61,18 @@ fn describe(ty: SqlType) -> serde_json::Value {
 
 /// Reads a result. A row is a list of its fields, or its only field.
 fn read(json: &str, ty: SqlType) -> Option<Value> {
-    // Only `null` starts with an `n`.
+    // In JSON, only `null` starts with an `n`.
     match (ty, serde_json::from_str::<Vec<&RawValue>>(json)) {
         (SqlType::Row(row), Ok(items)) if items.len() != row.fields.len() => None,
         (SqlType::Row(_) | SqlType::Array(_), Ok(items)) => {
             let items =
-                items.iter().enumerate().map(|(at, item)| read(item.get(), ty.item_type(at)));
+                items.iter().enumerate().map(|(index, item)| read(item.get(), ty.item_type(index)));
             items.collect::<Option<Vec<_>>>().map(cast::list)
         }
         (SqlType::Row(row), _) if row.fields.len() == 1 && !json.starts_with(['{', 'n']) => {
             Some(cast::list([read(json, ty.item_type(0))?]))
         }
+        // Reject a fraction for an integer type, and a non-string for a text type.
         _ if ty.is_integer() && json.contains('.')
             || ty.is_text() && !json.starts_with(['"', 'n']) =>
         {

@@ -1,4 +1,4 @@
-//! JSON objects.
+//! Flink's `json` format.
 
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};
@@ -18,31 +18,38 @@ use crate::{DecodedRows, FormatColumn, RowFormat, error, text, utf8};
 /// Flink's `json` format: a record is an object, or an array of objects. A column is the field with
 /// exactly its name; other fields are left out. Numbers and strings are converted to the column's
 /// type. A tombstone and an empty record have no row.
+///
+/// As in `JsonParserRowDataDeserializationSchema` of Flink 2.3.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JsonFormat {
     /// Whether a missing field is an error. Otherwise it is null.
     pub fail_on_missing_field: bool,
-    /// Whether a bad field is null, and a record that is no object is skipped.
+    /// Whether a bad field becomes null, and a record that is not an object is skipped.
     pub ignore_parse_errors: bool,
+    /// Whether timestamps are in SQL or ISO 8601 form (`json.timestamp-format.standard`).
     pub timestamps: TimestampStyle,
     /// Whether a decimal is written as `100.00` instead of `1E+2`.
     pub has_plain_decimals: bool,
-    /// Whether a plain decimal is written without trailing zeros, as by Flink 1.20.
+    /// Whether a plain decimal is written without trailing zeros, as in Flink 1.20.
     pub trims_decimals: bool,
     /// Whether nulls are left out of the objects that are written.
     pub omits_nulls: bool,
+    /// How to write a map entry whose key is null.
     pub null_keys: NullMapKeys,
-    /// Whether the last of several fields with one name always counts, as in Flink's tree decoder.
+    /// Whether the last of several fields with the same name always wins, as in Flink's tree
+    /// decoder.
     pub reads_all_fields: bool,
 }
 
-/// The way in which a map's entry is written if its key is null.
+/// How to write a map entry whose key is null (`json.map-null-key.mode`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum NullMapKeys {
+    /// Fails to encode the row.
     #[default]
     Fail,
+    /// Omits the entry.
     Drop,
-    /// The key is this text.
+    /// Uses this string as the key.
     Literal(String),
 }
 
@@ -78,7 +85,7 @@ fn visit_fields<'a>(json: &'a str, visit: impl FnMut(&str, &'a str)) -> Outcome 
 #[cold]
 fn malformed(error: serde_json::Error) -> ComponentError {
     let reason = error.to_string().replace(" at line 1 column ", " at column ");
-    ComponentError(format!("it is no JSON object: {reason}"))
+    ComponentError(format!("it is not a JSON object: {reason}"))
 }
 
 /// Returns the fields with these names, as they are written. Ignores what follows the object.
@@ -87,9 +94,10 @@ pub(crate) fn find_fields<'a, const N: usize>(
     names: [&str; N],
 ) -> Outcome<[Option<&'a str>; N]> {
     let fields = find_first_fields(json, names.into_iter(), usize::MAX)?;
-    Ok(std::array::from_fn(|at| fields[at]))
+    Ok(std::array::from_fn(|index| fields[index]))
 }
 
+/// Like `find_fields`, but ignores all fields after the first `limit` whose names match.
 pub(crate) fn find_first_fields<'a, 'n>(
     json: &'a str,
     names: impl ExactSizeIterator<Item = &'n str> + Clone,
@@ -189,6 +197,8 @@ impl JsonFormat {
         }
     }
 
+    /// Returns the JSON text of each column's field, and resolves repeated names as the configured
+    /// Flink decoder does.
     fn find_columns<'a, 'n>(
         &self,
         json: &'a str,

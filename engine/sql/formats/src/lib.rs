@@ -1,9 +1,9 @@
 //! Formats turn the value of a record into rows of typed, named columns, and back.
 //!
 //! [`csv`], [`json`], [`raw`], [`debezium`] and [`binlog`] (Canal and Maxwell) follow Flink's
-//! formats; they share the conversions in `text`. [`options`] chooses one by name. A
-//! [`table`] spreads its columns over key, value and metadata of a record, or writes lines with
-//! `print`. [`function_calls`] encodes calls of functions as JSON. A spout can also use a format:
+//! formats; they share the conversions in `text`. [`options`] chooses one by name. A [`table`] maps
+//! its columns to the key, value and metadata of a record, or formats rows like the `print`
+//! connector. [`function_calls`] encodes calls of functions as JSON. A spout can also use a format:
 //!
 //! ```
 //! use stormglass_api::operators::changes::RowKind;
@@ -17,6 +17,8 @@
 //! let value = format.encode(&columns, RowKind::Insert, &rows[0].1).unwrap();
 //! assert_eq!(value.unwrap(), br#"{"id":7,"to":"Oslo"}"#);
 //! ```
+
+#![warn(missing_docs)]
 
 use std::fmt::Debug;
 
@@ -43,28 +45,31 @@ mod text;
 /// A column of the rows that a format reads or writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormatColumn {
+    /// The name by which JSON formats find the field; case-sensitive.
     pub name: String,
+    /// The type to which the field is converted.
     pub ty: SqlType,
     /// Whether the value is needed. If not, it is null, and a bad value is no error.
     pub is_read: bool,
 }
 
 impl FormatColumn {
+    /// Returns a column whose value is read.
     pub fn new(name: &str, ty: SqlType) -> FormatColumn {
         FormatColumn { name: name.to_string(), ty, is_read: true }
     }
 
-    /// Returns the error for a field that is no value of this column.
+    /// Returns the error for a field that cannot be converted to this column's type.
     #[cold]
     fn mismatch(&self, field: &str, hint: &str) -> ComponentError {
         ComponentError(format!("`{}` is {}, not `{field}`{hint}", self.name, self.ty))
     }
 }
 
-/// Rows with their kinds of change. Each has one value per column.
+/// Decoded rows, each with its row kind and one value per column.
 pub type DecodedRows = Vec<(RowKind, Vec<Value>)>;
 
-/// An encoding of rows in the values of records. A value of `None` is a tombstone.
+/// Converts between rows and record values. A record value of `None` is a tombstone.
 pub trait RowFormat: Debug + Send + Sync {
     /// Appends the rows of one record, which can be none or several.
     ///
@@ -85,13 +90,13 @@ pub trait RowFormat: Debug + Send + Sync {
         self.decode(columns, Some(text.as_bytes()), rows)
     }
 
-    /// A shortcut that allocates no row: appends the values of the one insert that
-    /// [`RowFormat::decode`] would return. With `None`, the caller drops them and calls `decode`.
+    /// A fast path for [`RowFormat::decode`] that allocates no row: appends the values of the
+    /// record's single insert. If it returns `None`, the caller discards them and calls `decode`.
     fn scan(&self, _columns: &[FormatColumn], _text: &str, _values: &mut Vec<Value>) -> Option<()> {
         None
     }
 
-    /// Returns the value of the record for a row. Only a format with changes writes `kind`.
+    /// Encodes a row as a record value. Only a changelog format writes `kind`.
     ///
     /// # Errors
     /// If the format cannot represent these columns.
@@ -102,7 +107,8 @@ pub trait RowFormat: Debug + Send + Sync {
         row: &[Value],
     ) -> Outcome<Option<Vec<u8>>>;
 
-    /// Returns the one event in which a database reports an update; `None` if the format has none.
+    /// Encodes an update as a single change event, as a database reports it. Returns `None` if the
+    /// format has no such event.
     ///
     /// # Errors
     /// As [`RowFormat::encode`].
@@ -115,8 +121,8 @@ pub trait RowFormat: Debug + Send + Sync {
         Ok(None)
     }
 
-    /// Returns how columns with these names are found in a CSV file. `None` takes its rows as they
-    /// are written.
+    /// Returns how to find the columns with these names in a CSV input file. With `None`, the
+    /// file's rows are used unchanged.
     fn record_layout(&self, _names: Vec<String>) -> Option<RecordLayout> {
         None
     }
@@ -126,7 +132,7 @@ pub trait RowFormat: Debug + Send + Sync {
         None
     }
 
-    /// Whether the record of a file goes beyond this text and the end of its line.
+    /// Whether a record in a file is incomplete after `text`, and continues on the next line.
     fn continues(&self, _text: &str) -> bool {
         false
     }

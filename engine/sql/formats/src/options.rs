@@ -1,4 +1,4 @@
-//! Formats by the options of `CREATE TABLE`, with the names that Flink gives them.
+//! Builds a format from the options of `CREATE TABLE`, which have the same names as in Flink.
 
 use std::sync::Arc;
 
@@ -34,12 +34,12 @@ pub fn known_options(format: &str) -> impl Iterator<Item = &'static str> + Clone
     lists.into_iter().flat_map(str::split_whitespace)
 }
 
-/// Returns the format of records as databases and spreadsheets export them.
+/// Returns the format for CSV as databases and spreadsheets export it.
 pub(crate) fn exported_csv() -> Arc<dyn RowFormat> {
     Arc::new(CsvFormat { is_export: true, ..CsvFormat::default() })
 }
 
-/// The options that were set so far, of whichever format.
+/// The options that have been set so far, for all formats.
 #[derive(Default)]
 struct FormatOptions {
     csv: CsvFormat,
@@ -119,7 +119,7 @@ impl FormatOptions {
     }
 }
 
-/// Reads a delimiter, which may be an escape sequence of Java.
+/// Parses a delimiter, which may be a Java escape sequence.
 fn delimiter(text: &str) -> Result<u8, &'static str> {
     let escaped = text.strip_prefix("\\u").and_then(|digits| u8::from_str_radix(digits, 16).ok());
     let byte = match text.as_bytes() {
@@ -153,7 +153,7 @@ pub(crate) fn build_format(
     Ok(options.build(format.name))
 }
 
-/// Whether a type is or contains a map whose keys are no strings.
+/// Whether a type is or contains a map whose keys are not strings.
 fn has_other_keys(ty: SqlType) -> bool {
     matches!(ty, SqlType::Map((key, _)) if !key.is_text())
         || ty.parts().into_iter().any(has_other_keys)
@@ -174,7 +174,7 @@ pub(crate) fn check_columns(
             let help = "declare one STRING column, and compute the others from it";
             return RawFormat::layout(columns).map(drop).map_err(|why| (why.0, help));
         }
-        "csv" => (is_too_deep, "use json: csv has only arrays and rows of simple types"),
+        "csv" => (is_too_deep, "use json: csv supports only arrays and rows of simple types"),
         _ if format.ends_with("json") => (has_other_keys, "the keys of a map must be strings"),
         _ => return Ok(()),
     };
@@ -182,6 +182,6 @@ pub(crate) fn check_columns(
     refused.map_or(Ok(()), |column| {
         let help = if column.ty.is_opaque() { "declare a STRING, and convert it" } else { help };
         let FormatColumn { name, ty, .. } = column;
-        Err((format!("`{name}` is {ty}, which the format {format} does not have"), help))
+        Err((format!("`{name}` is {ty}, which the {format} format does not support"), help))
     })
 }

@@ -1,4 +1,4 @@
-//! Rows as Flink's `print` connector shows them, which is by Java's `toString`.
+//! Formats rows like Flink's `print` connector, which uses Java's `toString`.
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;

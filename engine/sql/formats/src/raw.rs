@@ -1,4 +1,4 @@
-//! The bytes of a record as a single value.
+//! Flink's `raw` format: the bytes of a record as a single value.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -9,13 +9,15 @@ use crate::{DecodedRows, FormatColumn, RowFormat, error, utf8};
 
 /// Flink's `raw` format, for one column. A string is UTF-8, a number is binary and big-endian,
 /// bytes stay as they are, and a tombstone is null.
+///
+/// As in `RawFormatDeserializationSchema` of Flink 2.3.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RawFormat;
 
 impl RawFormat {
     /// Returns the type of the only column, and the size of its values unless they are strings.
     pub(super) fn layout(columns: &[FormatColumn]) -> Outcome<(SqlType, Option<usize>)> {
-        let refuse = |what| error(format!("the format raw has {what}"));
+        let refuse = |what| error(format!("the raw format supports {what}"));
         let [FormatColumn { ty, .. }] = columns else {
             return refuse(format!("one column, not {}", columns.len()));
         };
@@ -25,7 +27,7 @@ impl RawFormat {
             SqlType::SmallInt => Some(2),
             SqlType::Int | SqlType::Float => Some(4),
             SqlType::BigInt | SqlType::Double => Some(8),
-            _ => return refuse(format!("strings, booleans, integers and floats, but no {ty}")),
+            _ => return refuse(format!("strings, booleans, integers and floats, but not {ty}")),
         };
         Ok((*ty, size))
     }
@@ -44,8 +46,8 @@ impl RowFormat for RawFormat {
             (Some(bytes), None) if ty == SqlType::Bytes => Value::Bytes(bytes.into()),
             (Some(bytes), None) => Value::from(utf8(bytes)?),
             (Some(bytes), Some(size)) if bytes.len() != size => {
-                let found = bytes.len();
-                return error(format!("it has {found} bytes, but {ty} has {size}"));
+                let length = bytes.len();
+                return error(format!("its length is {length}, but {ty} needs {size} bytes"));
             }
             (Some(bytes), Some(_)) => {
                 let bits = bytes.iter().fold(0, |bits, byte| bits << 8 | u64::from(*byte));

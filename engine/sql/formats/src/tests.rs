@@ -1,4 +1,4 @@
-//! The expected values were recorded from Flink 2.3.0.
+//! Tests of the formats. The expected values were recorded from Flink 2.3.0.
 
 use proptest::proptest;
 use stormglass_api::operators::changes::RowKind;
@@ -75,7 +75,7 @@ fn a_json_record_has_any_number_of_rows() {
         (r#"[{"id":1},{"n":2}]"#, r#"{"id":1,"n":null}{"id":null,"n":2}"#),
         (" ", ""),
         (r#"{"id":"x"}"#, r#"`id` is INT, not `"x"`"#),
-        (r#"{"id":8,}"#, "it is no JSON object: trailing comma at column 9"),
+        (r#"{"id":8,}"#, "it is not a JSON object: trailing comma at column 9"),
     ] {
         assert_eq!(read(&JsonFormat::default(), "id INT; n INT", record), rows);
     }
@@ -92,7 +92,7 @@ fn csv_follows_flink_unless_it_is_an_export() {
     for (format, record, rows) in [
         (&flink, ", 9 ,", r#"{"s":"","n":9}"#),
         (&flink, "a,", "`n` is INT, not ``; `'csv.null-literal' = ''` reads it as NULL"),
-        (&flink, "a,1,extra", "it has 3 values, but 2 columns"),
+        (&flink, "a,1,extra", "wrong number of values: found 3, expected 2"),
         (&flink, "h,1\ni,2", r#"{"s":"h","n":1}"#),
         (&lenient, "b", r#"{"s":"b","n":null}"#),
         (&lenient, "\"f,g\",1.9", r#"{"s":"f,g","n":null}"#),
@@ -114,7 +114,7 @@ fn debezium_events_are_changes() {
         (&bare, r#"{"before":{"n":1},"after":{"n":2},"op":"u"}"#, r#"-U{"n":1}+U{"n":2}"#),
         (&bare, r#"{"before":{"n":1},"after":null,"op":"d"}"#, r#"-D{"n":1}"#),
         (&bare, r#"{"after":{},"op":"u"}"#, "its `before` is null; use REPLICA IDENTITY FULL"),
-        (&bare, r#"{"op":"t"}"#, "its `op` is `t`, which is none of r, c, u, d"),
+        (&bare, r#"{"op":"t"}"#, "its `op` is `t`, not r, c, u or d"),
         (&bare, "null", ""),
         (&bare, envelope, "it has a `payload`; set 'debezium-json.schema-include' = 'true'"),
         (&wrapped, envelope, r#"+I{"n":1}"#),
@@ -152,7 +152,7 @@ fn csv_has_other_quotes_and_escapes() {
 #[test]
 fn raw_numbers_are_binary() {
     assert_eq!(read(&RawFormat, "n INT", "1234"), r#"{"n":825373492}"#);
-    assert_eq!(read(&RawFormat, "n INT", "12"), "it has 2 bytes, but INT has 4");
+    assert_eq!(read(&RawFormat, "n INT", "12"), "its length is 2, but INT needs 4 bytes");
     let write = |value| RawFormat.encode(&columns("n INT"), RowKind::Insert, &[value]).unwrap();
     assert_eq!([write(258.into()), write(Value::Null)], [Some(vec![0, 0, 1, 2]), None]);
 }

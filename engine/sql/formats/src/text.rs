@@ -1,17 +1,20 @@
-//! Values as text, by the rules that Flink's formats share. They are stricter than `CAST`. Source:
-//! `TimeFormats` and `JsonParserToRowDataConverters` in Flink.
+//! Converts values to and from text by the rules that Flink's formats share, which are stricter
+//! than `CAST`. Source: `TimeFormats` and `JsonParserToRowDataConverters` in Flink.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_functions::{cast, datetime, decimal};
 
+/// How a format writes timestamps.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum TimestampStyle {
+    /// `2026-01-31 10:00:00`.
     #[default]
     Sql,
+    /// ISO 8601: `2026-01-31T10:00:00`.
     Iso,
-    /// Reads both, and an offset from UTC. No format of Flink does that.
+    /// Reads both styles, and a UTC offset. No Flink format does this.
     Any,
 }
 
@@ -22,6 +25,7 @@ impl TimestampStyle {
     }
 }
 
+/// Parses a scalar value. Returns `None` if the text does not fit the type.
 pub(super) fn parse(text: &str, ty: SqlType, style: TimestampStyle) -> Option<Value> {
     Some(match ty {
         ty if ty.is_text() => Value::from(text),
@@ -78,7 +82,7 @@ fn parse_clamped_date(text: &str) -> Option<i64> {
     })
 }
 
-/// Returns the remedy for a text that is no value of a timestamp type.
+/// Returns a hint for a string that cannot be parsed as a timestamp of this type.
 pub(super) fn hint(ty: SqlType, style: TimestampStyle) -> String {
     let separator = style.separator();
     let zone = match ty {
@@ -100,6 +104,7 @@ pub(super) fn write(value: &Value, ty: SqlType, style: TimestampStyle) -> String
         SqlType::Boolean => return value.to_string(),
         _ => return cast::to_text(value, ty),
     };
+    // Only times and timestamps get here. Drop the trailing zeros of their fraction.
     let text = text.trim_end_matches('0').trim_end_matches('.');
     let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
     text.replace(' ', &style.separator().to_string()) + zone

@@ -1,4 +1,8 @@
 //! Aggregate functions, with support for retraction.
+//!
+//! Each call has one accumulator, called its *state*, which is a `Value` that starts as null. A row
+//! is added with a `delta` of 1, and retracted with -1. `update_one` first tries the fast paths in
+//! `update_in_place`; `update_call` is the general case.
 
 use std::sync::Arc;
 
@@ -45,7 +49,7 @@ pub enum Aggregate {
     /// `PERCENTILE` of numbers, or of rows of a number and its frequency. The second argument is a
     /// literal: a fraction, or an array of them.
     Percentile,
-    /// `BITMAP_OR_AGG`, `BITMAP_OR_CARDINALITY_AGG` and their like.
+    /// `BITMAP_OR_AGG`, `BITMAP_OR_CARDINALITY_AGG` and the related functions.
     Bitmap {
         merge: BitmapMerge,
         is_cardinality: bool,
@@ -157,7 +161,7 @@ impl Aggregate {
         matches!(self, ArrayAgg | Collect | JsonArray | JsonObject)
     }
 
-    /// Whether the accumulator has the number of copies of each value, also without retractions.
+    /// Whether the accumulator counts the occurrences of each value, even without retractions.
     pub fn counts_values(self) -> bool {
         matches!(self, Aggregate::Percentile | Aggregate::Bitmap { .. })
     }
@@ -230,21 +234,23 @@ fn update_count(counts: &mut Vec<Value>, value: &Value, ty: SqlType, delta: i64)
             high = middle;
         }
     }
-    let at = 2 * low;
-    if counts.get(at).is_none_or(|found| cast::compare(found, value, ty).is_ne()) {
-        counts.splice(at..at, [value.clone(), delta.into()]);
+    let index = 2 * low;
+    if counts.get(index).is_none_or(|stored| cast::compare(stored, value, ty).is_ne()) {
+        counts.splice(index..index, [value.clone(), delta.into()]);
         return delta;
     }
-    let count = counts[at + 1].as_int().unwrap_or(0) + delta;
+    let count = counts[index + 1].as_int().unwrap_or(0) + delta;
     if count == 0 {
-        counts.drain(at..at + 2);
+        counts.drain(index..index + 2);
     } else {
-        counts[at + 1] = count.into();
+        counts[index + 1] = count.into();
     }
     count
 }
 
-/// Counts a value of `MIN` or `MAX`. See [`Accumulators::store_result`] for an odd last item.
+/// Adds or retracts a value of `MIN` or `MAX` in a list of (value, count) pairs. If the list has an
+/// odd length, its last item is the `[result, size]` that [`Accumulators::store_result`] appends,
+/// which is updated too.
 fn update_extreme(call: &AggregateCall, counts: &mut Vec<Value>, value: &Value, delta: i64) {
     let stored = if counts.len() % 2 == 1 { counts.pop() } else { None };
     let count = update_count(counts, value, call.args[0].ty, delta);
@@ -260,7 +266,7 @@ fn update_extreme(call: &AggregateCall, counts: &mut Vec<Value>, value: &Value, 
     } else if count == 0 {
         size -= 1;
         if order.is_some_and(|order| order.is_eq()) {
-            // Flink also takes a value with a negative count.
+            // Flink also returns a value whose count is negative.
             match counts.get(if is_minimum { 0 } else { counts.len().saturating_sub(2) }) {
                 Some(next) => result = next.clone(),
                 None => size = 0,
@@ -308,6 +314,8 @@ impl Accumulators {
             Some(arg) => arg.as_column().map_or(&Value::Null, |at| &row[at]),
             None => &Value::Bool(true),
         };
+        // The fast path needs a non-null column, or no argument as in `COUNT(*)`. Any other
+        // expression reads as null here, and is evaluated in the slow path.
         let is_plain = call.filter.is_none() && !call.distinct && !matches!(value, Value::Null);
         match is_plain && self.update_in_place(call, state, value, if adds { 1 } else { -1 }) {
             true => Ok(()),
@@ -315,6 +323,8 @@ impl Accumulators {
         }
     }
 
+    /// The slow path of `update_one`: evaluates the filter and the argument, and handles
+    /// `DISTINCT`.
     #[inline(never)]
     fn update_evaluated(
         &self,
@@ -365,11 +375,12 @@ impl Accumulators {
         if monotonic.is_empty() {
             return self.update(states, row, adds);
         }
-        for (at, (call, state)) in self.calls.iter().zip(states).enumerate() {
-            let is_monotonic = monotonic.contains(&at);
+        for (index, (call, state)) in self.calls.iter().zip(states).enumerate() {
+            let is_monotonic = monotonic.contains(&index);
             if adds || !is_monotonic {
                 self.update_one(call, state, row, adds)?;
             }
+            // Without retractions only the extreme value matters, so drop the other counts.
             if is_monotonic && state.items().len() > 2 {
                 *state = cast::list([self.result(call, state), 1.into()]);
             }
@@ -396,7 +407,8 @@ impl Accumulators {
         true
     }
 
-    /// As [`Self::update_in_place`], for the first value, `SUM` and `AVG`.
+    /// As [`Self::update_in_place`], for states that are not integers: a new accumulator, and those
+    /// of `SUM` and `AVG`.
     fn update_other(
         &self,
         call: &AggregateCall,
@@ -436,7 +448,8 @@ impl Accumulators {
                 *count += delta;
                 *sum = call.sum_type().wrap(sum.wrapping_add(new.wrapping_mul(delta)));
             }
-            // The sum has the scale of its terms, and more digits than any `i64`.
+            // A decimal sum with the scale of its terms and at least 19 digits: any result that
+            // fits an `i64` also fits the type.
             (Aggregate::Sum | Aggregate::Average, Value::List(fields), Value::Int(new))
                 if matches!((call.sum_type(), call.args[0].ty),
                     (SqlType::Decimal(19.., a), SqlType::Decimal(_, b)) if a == b) =>
@@ -453,6 +466,7 @@ impl Accumulators {
         true
     }
 
+    /// Adds (`delta` is 1) or retracts (-1) one value, for any function.
     fn update_call(
         &self,
         call: &AggregateCall,
@@ -478,15 +492,15 @@ impl Accumulators {
             }
             Aggregate::Variance { .. } => {
                 // Welford's algorithm: count, mean, and sum of squared deviations from the mean.
-                let (value, by) = (cast::to_float(&value, arg_type), delta as f64);
+                let (value, weight) = (cast::to_float(&value, arg_type), delta as f64);
                 let fields = list_mut(state);
                 fields.resize(3, 0.0.into());
                 let [count, old_mean, squares] =
-                    [0, 1, 2].map(|at| fields[at].as_float().unwrap_or(0.0));
-                let count = count + by;
+                    [0, 1, 2].map(|index| fields[index].as_float().unwrap_or(0.0));
+                let count = count + weight;
                 let difference = value - old_mean;
-                let mean = if count == 0.0 { 0.0 } else { old_mean + by * difference / count };
-                let squares = squares + by * difference * (value - mean);
+                let mean = if count == 0.0 { 0.0 } else { old_mean + weight * difference / count };
+                let squares = squares + weight * difference * (value - mean);
                 *fields = vec![count.into(), mean.into(), squares.into()];
             }
             Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
@@ -510,8 +524,8 @@ impl Accumulators {
                 }
                 if delta > 0 {
                     values.push(value);
-                } else if let Some(at) = values.iter().position(|other| *other == value) {
-                    values.remove(at);
+                } else if let Some(index) = values.iter().position(|other| *other == value) {
+                    values.remove(index);
                 }
             }
             Aggregate::FirstValue if *state != Value::Null => {}
@@ -532,7 +546,8 @@ impl Accumulators {
     pub fn merge(&self, states: &mut [Value], others: &[Value]) -> Outcome {
         let int = |value: &Value| value.as_int().unwrap_or(0);
         for ((call, state), other) in self.calls.iter().zip(states).zip(others) {
-            // The value of `COUNT` is a number of rows. `MIN` and `MAX` ignore that number.
+            // Fast path for integer states. `other` serves as both the value, for `MIN` and `MAX`,
+            // and the delta, for `COUNT`.
             if let (Value::Int(_), &Value::Int(rows)) = (&*state, other)
                 && self.update_in_place(call, state, other, rows)
             {
@@ -597,8 +612,8 @@ impl Accumulators {
             _ if call.distinct => list_mut(&mut list_mut(state)[1]),
             _ => list_mut(state),
         };
-        if let Some(at) = counts.chunks_exact(2).position(|pair| pair[0] == *value) {
-            counts.drain(2 * at..2 * at + 2);
+        if let Some(index) = counts.chunks_exact(2).position(|pair| pair[0] == *value) {
+            counts.drain(2 * index..2 * index + 2);
         }
     }
 
@@ -628,9 +643,9 @@ impl Accumulators {
 
     #[inline(always)]
     fn push_result(&self, call: &AggregateCall, state: &Value, row: &mut Vec<Value>) {
-        let at = row.len();
+        let index = row.len();
         Value::Int(0).push_to(row);
-        self.write_result(call, state, &mut row[at]);
+        self.write_result(call, state, &mut row[index]);
     }
 
     #[inline(always)]
@@ -642,6 +657,7 @@ impl Accumulators {
         }
     }
 
+    /// Writes the result of a state that is not a plain integer.
     #[inline(never)]
     fn write_derived(&self, call: &AggregateCall, state: &Value, result: &mut Value) {
         match state {
@@ -686,6 +702,7 @@ impl Accumulators {
         Ok(())
     }
 
+    /// Computes the result of a call from its state, which excludes the counts of `DISTINCT`.
     fn result(&self, call: &AggregateCall, state: &Value) -> Value {
         let values = state.items();
         match call.function {
@@ -785,7 +802,7 @@ impl AggregateCall {
         matches!(self.function, Count | Sum | Average | Minimum | Maximum)
     }
 
-    /// Whether Flink builds each result from the stored values, so that it lacks the expired ones.
+    /// Whether Flink computes each result from the stored values, so that expired values drop out.
     pub fn lists_state(&self, has_retractions: bool) -> bool {
         let is_list = self.function == Aggregate::ListAgg && has_retractions;
         !self.distinct && (is_list || self.function == Aggregate::Collect)
@@ -796,6 +813,7 @@ impl AggregateCall {
         !matches!(self.function, Aggregate::FirstValue | Aggregate::LastValue)
     }
 
+    /// Returns the type in which `SUM` or `AVG` accumulates its sum.
     pub fn sum_type(&self) -> SqlType {
         match (self.function, self.args[0].ty) {
             (Aggregate::Average, ty) if ty.is_integer() => SqlType::BigInt,

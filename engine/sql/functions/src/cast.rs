@@ -1,4 +1,7 @@
 //! Casts and comparisons of SQL values.
+//!
+//! A decimal is represented by its `units`, the unscaled integer. `SqlType` describes how the other
+//! types are stored in a `Value`.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -9,6 +12,7 @@ use stormglass_api::value::Value;
 use crate::types::{MAX_VARCHAR, SqlType};
 use crate::{datetime, decimal};
 
+/// Whether `CAST` allows this pair of types.
 pub fn can_cast(from: SqlType, to: SqlType) -> bool {
     let is_number_or_bool = |ty: SqlType| ty.is_number() || ty == SqlType::Boolean;
     from == to
@@ -30,6 +34,7 @@ pub fn list(items: impl IntoIterator<Item = Value>) -> Value {
     Value::List(Arc::new(items.into_iter().collect()))
 }
 
+/// Returns the keys and values of a map.
 pub fn entries(map: &Value) -> impl Iterator<Item = (&Value, &Value)> {
     map.items().iter().filter_map(|entry| match entry.items() {
         [key, value] => Some((key, value)),
@@ -37,7 +42,7 @@ pub fn entries(map: &Value) -> impl Iterator<Item = (&Value, &Value)> {
     })
 }
 
-/// Builds a map. Of several entries with one key, the last value counts.
+/// Builds a map. If several entries have the same key, the last value wins.
 pub fn map_of(entries: impl IntoIterator<Item = (Value, Value)>) -> Value {
     let mut distinct: Vec<[Value; 2]> = Vec::new();
     for (key, value) in entries {
@@ -67,6 +72,7 @@ pub fn to_float(value: &Value, ty: SqlType) -> f64 {
     }
 }
 
+/// Converts a double to a numeric type, as a Java cast does. A decimal that overflows becomes null.
 pub fn from_float(number: f64, ty: SqlType) -> Value {
     match ty {
         SqlType::BigInt => Value::Int(number as i64),
@@ -102,7 +108,8 @@ pub fn from_exact(units: impl Into<I256>, scale: impl Into<i32>, ty: SqlType) ->
 
 /// As [`from_exact`] for `a / b` with this scale. `b` is not 0.
 pub fn from_quotient(a: i128, b: i128, scale: i32, ty: SqlType) -> Value {
-    // With operands of 64 bits, rounding to 38 digits first cannot change the result.
+    // Fast path. The general case first rounds the quotient to 38 digits, which cannot change the
+    // result for operands of 64 bits.
     if let SqlType::Decimal(_, to) = ty
         && let Some(factor) = u8::try_from(i32::from(to) - scale).ok().and_then(decimal::pow10)
         && let Some(Ok(dividend)) = a.checked_mul(factor).map(|a| u64::try_from(a.unsigned_abs()))
@@ -126,12 +133,15 @@ pub(crate) fn float_text(number: f64) -> String {
 /// than are needed: it only rounds off those below a quarter of the distance to the next float.
 fn whole_float_text(number: f64, mantissa_bits: u32) -> Option<String> {
     let whole = number.abs() as u64;
+    // Floats are 2^(excess + 1) apart here. `unit` is the largest power of ten up to a quarter of
+    // that, and at least 1.
     let excess = whole.checked_ilog2().filter(|bits| *bits < 63)?.checked_sub(mantissa_bits)?;
     let unit = 10_u64.pow((1_u64 << excess.saturating_sub(1)).ilog10());
     let rounded = i128::from((whole + unit / 2) / unit * unit) * number.signum() as i128;
     Some(java_exponent(&format!("{rounded:e}")))
 }
 
+/// Formats a number with the fewest digits that identify it, in Java's notation.
 fn shortest_text(number: f64) -> String {
     if !number.is_finite() {
         return number.to_string().replace("inf", "Infinity");
@@ -142,12 +152,14 @@ fn shortest_text(number: f64) -> String {
     java_exponent(&format!("{number:e}"))
 }
 
-/// Corrects the shortest text of a number that lies halfway between two: of 0.625, Rust keeps 0.63
-/// and Java 0.62. Below a power of two, floats are denser, so the lower text would be another one.
+/// Corrects the shortest text of a number that lies halfway between two candidates: for 0.625, Rust
+/// picks 0.63 and Java 0.62. Just below a power of two, floats are denser, so the lower candidate
+/// would denote a different float.
 fn tie_to_even(mut text: String, number: f64) -> String {
     let (digits, exponent) = text.split_once('E').unwrap_or((&text, "0"));
     let (end, point) = (digits.len(), digits.find('.').unwrap_or(0));
-    // A fraction has as many binary as decimal places. A tie has one more than its text.
+    // A tie has exactly `places` decimal places, one more than the text shows. A float has as many
+    // binary as decimal places, so a tie times 2^places is an odd integer.
     let places = (end - point) as i32 - exponent.parse::<i32>().unwrap_or(0);
     if digits.ends_with('3') && places > 1 {
         let units = libm::ldexp(number.abs(), places);
@@ -181,7 +193,7 @@ fn nested_text(value: &Value, ty: SqlType) -> String {
         }
         _ => {
             let parts = value.items().iter().enumerate();
-            let parts = parts.map(|(at, item)| text(item, ty.item_type(at))).collect();
+            let parts = parts.map(|(index, item)| text(item, ty.item_type(index))).collect();
             if matches!(ty, SqlType::Row(_)) { (parts, '(', ')') } else { (parts, '[', ']') }
         }
     };
@@ -263,8 +275,8 @@ pub(crate) fn parse_double(text: &str) -> Option<f64> {
     number.parse().ok().filter(|_| is_name || !number.ends_with(char::is_alphabetic))
 }
 
-/// Parses the texts that `CAST` also takes in Flink 2.3: dates and times without their last parts,
-/// 30 February, and short decimals that end in one other character, such as `5k`.
+/// Parses the additional strings that `CAST` accepts in Flink 2.3: dates and times without their
+/// last parts, 30 February, and short decimals that end in one other character, such as `5k`.
 pub(crate) fn parse_incomplete(text: &str, ty: SqlType) -> Option<Value> {
     let completed = |rest: &&str| parse(&format!("{text}{rest}"), ty);
     match ty {
@@ -311,7 +323,7 @@ pub fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
             map_of(entries(value).map(entry).collect::<Option<Vec<_>>>()?)
         }
         (Value::List(items), to) => {
-            let item = |(at, item)| cast(item, from.item_type(at), to.item_type(at));
+            let item = |(index, item)| cast(item, from.item_type(index), to.item_type(index));
             list(items.iter().enumerate().map(item).collect::<Option<Vec<_>>>()?)
         }
         (Value::Bool(flag), to) if to.is_float() => Value::Float(u8::from(*flag).into()),
@@ -367,7 +379,7 @@ fn compare_slow(a: &Value, b: &Value, ty: SqlType) -> Ordering {
     }
 }
 
-/// Compares item by item. The order of a map's entries does not count.
+/// Compares element by element. The order of a map's entries is ignored.
 #[cold]
 fn compare_nested(a: &[Value], b: &[Value], ty: SqlType) -> Ordering {
     if let SqlType::Map(_) = ty {
@@ -377,7 +389,7 @@ fn compare_nested(a: &[Value], b: &[Value], ty: SqlType) -> Ordering {
         return a.cmp(&b);
     }
     let mut orders =
-        a.iter().zip(b).enumerate().map(|(at, (a, b))| compare(a, b, ty.item_type(at)));
+        a.iter().zip(b).enumerate().map(|(index, (a, b))| compare(a, b, ty.item_type(index)));
     orders.find(|order| order.is_ne()).unwrap_or(a.len().cmp(&b.len()))
 }
 
@@ -395,6 +407,7 @@ pub fn format_value(value: &mut Value, ty: SqlType) {
     }
 }
 
+/// The slow path of `format_value`.
 #[inline(never)]
 fn format_other(value: &mut Value, ty: SqlType) {
     *value = match &*value {
@@ -402,14 +415,14 @@ fn format_other(value: &mut Value, ty: SqlType) {
         Value::Float(_) if ty == SqlType::Float => {
             to_text(value, ty).parse().map_or(Value::Null, Value::Float)
         }
-        Value::List(items) => list(items.iter().enumerate().map(|(at, item)| {
+        Value::List(items) => list(items.iter().enumerate().map(|(index, item)| {
             let mut item = item.clone();
             match (ty, &mut item) {
                 (SqlType::Map((key, value)), Value::List(entry)) => {
                     let parts = Arc::make_mut(entry).iter_mut().zip([key, value]);
                     parts.for_each(|(part, ty)| format_value(part, *ty));
                 }
-                (_, item) => format_value(item, ty.item_type(at)),
+                (_, item) => format_value(item, ty.item_type(index)),
             }
             item
         })),

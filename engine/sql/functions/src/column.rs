@@ -1,4 +1,4 @@
-//! The columns of rows.
+//! The name, type and time-attribute role of a column.
 
 use crate::types::SqlType;
 

@@ -1,4 +1,7 @@
-//! Dates and times without a time zone. The module `zone` converts instants to these.
+//! Dates and times without a time zone. The `zone` module converts instants to such local times.
+//!
+//! A timestamp is milliseconds since 1970, a date is days since 1970, and a time is milliseconds
+//! since midnight. The hot paths format and parse eight ASCII bytes at a time in a `u64`.
 
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time, date};
@@ -20,8 +23,8 @@ pub const MAX_TIME_MS: i64 = 1_000_000 * 365 * DAY;
 pub const FOUR_DIGIT_YEARS: std::ops::Range<i64> = -719_528 * DAY..2_932_897 * DAY;
 
 const EPOCH: Date = date(1970, 1, 1);
-/// Number of days in 400 years, after which dates and weekdays repeat. `jiff` ends with the year
-/// 9999, so it gets a date of the first such cycle after 1970.
+/// Number of days in 400 years, after which dates and weekdays repeat. `jiff` supports no year
+/// after 9999, so dates are mapped into the first such cycle after 1970 before it sees them.
 const CYCLE_DAYS: i64 = 146_097;
 const CYCLE_MONTHS: i64 = 400 * 12;
 
@@ -212,6 +215,7 @@ impl TimestampFormatter {
             (minutes, MinuteText::new(time.div_euclid(DAY), time.rem_euclid(DAY) as u32 / 60_000))
         });
         let millis = time.rem_euclid(60_000) as u32;
+        // Fast path for the usual form, `2026-01-31 10:00:00.000`, which has 23 bytes.
         if digits == 3 && (0..=9_999).contains(&start.year) {
             let bytes = start.bytes(millis);
             return text
@@ -221,7 +225,8 @@ impl TimestampFormatter {
     }
 }
 
-/// The text `2026-01-31 10:00` as words, because a load of single bytes just stored would stall.
+/// The text `2026-01-31 10:00` as machine words: loading a word that was just stored byte by byte
+/// would stall the processor.
 #[derive(Clone, Debug)]
 struct MinuteText {
     year: i64,
@@ -245,7 +250,8 @@ impl MinuteText {
         MinuteText { year, words }
     }
 
-    /// Appends the seconds with twelve decimal places.
+    /// Returns the 32 bytes of the whole text: this minute, followed by the seconds with twelve
+    /// decimal places.
     #[inline(always)]
     fn bytes(&self, millis: u32) -> [[u8; 8]; 4] {
         let second = u64::from_le_bytes(*b":00.0000")
@@ -271,7 +277,7 @@ impl MinuteText {
         let text = &str::from_utf8(bytes.as_flattened()).expect("digits are ASCII")[..end];
         match (ty, year) {
             (SqlType::Time(_), _) => text[11..].into(),
-            // A copy of constant length needs no call.
+            // The same as the next arm, but a copy of constant length is inlined.
             (_, 0..=9_999) if end == 23 => SmolStr::new_inline(&text[..23]),
             (_, 0..=9_999) => text.into(),
             _ => format!("{year:04}{}", &text[4..]).into(),
@@ -300,7 +306,7 @@ pub(crate) fn interval_text(value: i64, ty: SqlType) -> String {
     }
 }
 
-/// Returns the digits of a number below 100 as the bytes of a word, from byte `at` on.
+/// Returns the two digits of a number below 100 as bytes of a machine word, starting at byte `at`.
 #[inline(always)]
 fn two_digits(number: u32, at: u32) -> u64 {
     u64::from((number / 10) | ((number % 10) << 8)) << (8 * at)
@@ -310,11 +316,13 @@ fn two_digits(number: u32, at: u32) -> u64 {
 #[inline]
 pub fn parse_padded_timestamp(text: &[u8]) -> Option<i64> {
     const HIGH_BITS: u64 = u64::from_le_bytes([0x80; 8]);
-    /// Checks eight bytes against their lowest and highest characters. Returns for each the number
-    /// of two digits that begins there.
+    /// Checks that each of eight bytes lies between `lowest` and `highest`. Returns the two-digit
+    /// number that begins at each byte.
     #[inline(always)]
     fn pairs(text: &[u8], lowest: &[u8; 8], highest: &[u8; 8]) -> Option<[u8; 8]> {
         let lowest = u64::from_le_bytes(*lowest);
+        // The XOR turns each digit into its value, and each correct separator into 0. Adding `room`
+        // sets the high bit of any byte above its maximum.
         let digits = u64::from_le_bytes(*text.first_chunk()?) ^ lowest;
         let room = !HIGH_BITS - (u64::from_le_bytes(*highest) ^ lowest);
         let is_valid = (digits.wrapping_add(room) | digits) & HIGH_BITS == 0;
@@ -340,11 +348,13 @@ pub fn parse_padded_timestamp(text: &[u8]) -> Option<i64> {
     Some(days * DAY + seconds * 1_000 + millis)
 }
 
-/// As [`days_from_civil`] for a year of four digits, but mostly without a call.
+/// A fast path for [`days_from_civil`], for four-digit years.
 #[inline(always)]
 fn plain_days(year: u32, month: u8, day: u8) -> Option<i64> {
     const MONTH_STARTS: [u16; 13] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334, 365];
     let &[start, end] = MONTH_STARTS.get(usize::from(month).checked_sub(1)?..)?.first_chunk()?;
+    // In these years every fourth is a leap year. Other years, 29 February and invalid dates take
+    // the general path.
     if !(1970..2100).contains(&year) || !(1..=end - start).contains(&u16::from(day)) {
         return days_from_civil(year.into(), month as i8, day as i8);
     }
@@ -352,6 +362,7 @@ fn plain_days(year: u32, month: u8, day: u8) -> Option<i64> {
     Some(((year - 1970) * 365 + leap_days + u32::from(start) + u32::from(day) - 1).into())
 }
 
+/// Parses 1 to `max_len` ASCII digits, without a sign.
 #[inline]
 fn parse_digits(text: &str, max_len: usize) -> Option<i64> {
     let digit = |byte: u8| byte.is_ascii_digit().then(|| i64::from(byte - b'0'));
@@ -363,8 +374,8 @@ fn parse_digits(text: &str, max_len: usize) -> Option<i64> {
 /// times as fast as `str::split_once`.
 #[inline]
 fn split(text: &str, separator: u8) -> Option<(&str, &str)> {
-    let at = text.bytes().position(|byte| byte == separator)?;
-    Some((&text[..at], &text[at + 1..]))
+    let index = text.bytes().position(|byte| byte == separator)?;
+    Some((&text[..index], &text[index + 1..]))
 }
 
 /// Parses a date such as `2026-01-31` into days since 1970. A trailing time is ignored.
@@ -411,8 +422,8 @@ pub fn parse_timestamp(text: &str) -> Option<i64> {
     Some(parse_date(date)? * DAY + parse_time(time)?)
 }
 
-/// Like [`parse_timestamp`], but each month has 31 days. A day after the end of its month lies in
-/// the next month if it `carries`, and else is the last day.
+/// Like [`parse_timestamp`], but accepts days up to 31 in every month. A day past the end of the
+/// month rolls over into the next month if `carries` is set, and is clamped otherwise.
 pub(crate) fn parse_loose_timestamp(text: &str, carries: bool) -> Option<i64> {
     parse_timestamp(text).or_else(|| {
         let (year, rest) = split(text, b'-')?;

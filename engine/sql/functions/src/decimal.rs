@@ -42,6 +42,7 @@ pub(crate) fn unpack_wide(value: &Value) -> I256 {
 /// Maximum number of digits of an intermediate result.
 const WIDE_PRECISION: u32 = 76;
 
+/// Whether an unscaled number has at most this many digits.
 pub fn fits(units: I256, digits: u8) -> bool {
     pow10_wide(digits.into()).is_some_and(|limit| units.abs() < limit)
 }
@@ -102,6 +103,8 @@ pub fn to_text(units: i128, scale: u8) -> String {
 
 /// As [`to_text`], without an allocation. Returns `None` if the text could be too long for that.
 pub(crate) fn write_short_text(units: i64, scale: u8, value: &mut Value) -> Option<()> {
+    // Write the digits from the right. The buffer is filled with `-`, so a negative number only
+    // needs to start one byte earlier.
     let mut text = [b'-'; 23];
     let point = text.len().checked_sub(1 + usize::from(scale)).filter(|point| *point >= 2)?;
     let (mut rest, mut start) = (units.unsigned_abs(), text.len());
@@ -147,8 +150,8 @@ pub(crate) fn parse_wide(text: &str) -> Option<(I256, i32)> {
         return None;
     }
     let mut significant = digits.bytes().chain(fraction.bytes()).skip_while(|digit| *digit == b'0');
-    let kept = significant.by_ref().take(WIDE_PRECISION as usize);
-    let units = kept.fold(I256::ZERO, |units, digit| units * 10 + i128::from(digit - b'0'));
+    let leading = significant.by_ref().take(WIDE_PRECISION as usize);
+    let units = leading.fold(I256::ZERO, |units, digit| units * 10 + i128::from(digit - b'0'));
     let scale = i32::try_from(fraction.len() as i64 - significant.count() as i64).ok()?;
     Some((if whole.starts_with('-') { -units } else { units }, scale.checked_sub(exponent)?))
 }

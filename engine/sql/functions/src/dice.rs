@@ -1,5 +1,8 @@
-//! Random numbers outside of a run: a hash of the seed, the purpose and the number of the draw.
-//! The distributions of `rand` may change with its version, and saved cases must not.
+//! Seeded random numbers for use outside of a simulation. Each is a hash of the seed, the purpose
+//! and the number of the draw.
+//!
+//! The `rand` crate is not used: its distributions may change between versions, and saved cases
+//! must keep reproducing.
 
 use stormglass_sim::hash::Mixer;
 

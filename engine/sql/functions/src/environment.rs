@@ -12,7 +12,7 @@ pub trait Environment {
     fn random(&self) -> u64;
 }
 
-/// The environment outside of a task, where nothing may depend on the clock or on chance.
+/// The environment outside of a task, where nothing may depend on the clock or on random numbers.
 pub struct FixedEnvironment;
 
 impl Environment for FixedEnvironment {
@@ -24,7 +24,7 @@ impl Environment for FixedEnvironment {
     }
 }
 
-/// The environment of one row in a task. The engine records its answers for the oracle.
+/// The environment of one row in a task. The engine records the values it returns, for the oracle.
 pub struct TaskEnvironment<'a, C: ?Sized> {
     collector: RefCell<&'a mut C>,
     /// The clock is read at most once per row.

@@ -16,7 +16,7 @@ use crate::environment::{Environment, FixedEnvironment, Reading};
 use crate::scalar::{Argument, BoundFunction};
 use crate::types::{Arithmetic, SqlType};
 use crate::user_function::UserFunction;
-use crate::{cast, decimal, regex, stand_in};
+use crate::{cast, decimal, regex, stub};
 
 /// An expression with resolved names and types.
 #[derive(Clone, PartialEq, Debug)]
@@ -74,19 +74,19 @@ pub enum Operation {
         zone: Zone,
         to_local: bool,
     },
-    /// A user-defined function. Its type is `NULL` until the context gives it one.
-    StandIn(Box<UserCall>),
-    /// `TRY_CAST` of a text that is to equal a number, as Flink did until 1.12. Holds the
-    /// error that later releases see.
+    /// A call of a user-defined function. Its type is `NULL` until it is inferred from the context.
+    Stub(Box<UserCall>),
+    /// `TRY_CAST` of a string that is tested for equality with a number, which Flink allowed until
+    /// 1.12. Holds the error that later releases report.
     TextAsNumber(Box<SettingsError>),
 }
 
-/// A call of a user-defined function. The location does not count in comparisons.
+/// A call of a user-defined function. Equality ignores the location.
 #[derive(Clone, Debug)]
 pub struct UserCall {
     pub name: String,
     pub location: Range<usize>,
-    /// `None` if a stand-in computes the result.
+    /// `None` if a stub computes the result.
     pub function: Option<Arc<UserFunction>>,
 }
 
@@ -96,6 +96,7 @@ impl PartialEq for UserCall {
     }
 }
 
+/// Maximum number of nodes in an expression.
 pub const MAX_EXPRESSION_SIZE: usize = 50_000;
 
 pub const EQUAL: Operation = Operation::Compare([false, true, false]);
@@ -129,7 +130,7 @@ impl Expression {
     }
     /// Returns a reference to each column of a row.
     pub fn columns(row: &[Column]) -> Vec<Expression> {
-        row.iter().enumerate().map(|(at, column)| Expression::column(at, column.ty)).collect()
+        row.iter().enumerate().map(|(index, column)| Expression::column(index, column.ty)).collect()
     }
 
     pub fn null(ty: SqlType) -> Expression {
@@ -158,7 +159,7 @@ impl Expression {
         if self.ty == to {
             return self;
         }
-        // Implicit casts do not pad strings.
+        // Implicit casts do not pad strings. A `COALESCE` of one argument changes only the type.
         if self.ty.is_text() && to.is_text() {
             return Expression::call(Operation::Coalesce, vec![self], to);
         }
@@ -246,7 +247,7 @@ impl Expression {
     /// Rewrites the expression over a row of `keys`. Returns `None` if it reads another column.
     pub fn over_keys(&self, keys: &[Expression]) -> Option<Expression> {
         match (keys.iter().position(|key| key == self), &self.node) {
-            (Some(at), _) => Some(Expression::column(at, self.ty)),
+            (Some(index), _) => Some(Expression::column(index, self.ty)),
             (None, Node::Call(operation, args)) => {
                 let args = args.iter().map(|arg| arg.over_keys(keys)).collect::<Option<_>>()?;
                 Some(Expression::call(operation.clone(), args, self.ty))
@@ -265,6 +266,7 @@ impl Expression {
         self.any_part(&|part| part.as_column().is_some_and(is_wanted))
     }
 
+    /// Whether `predicate` is true for the expression or any of its subexpressions.
     pub fn any_part(&self, predicate: &dyn Fn(&Expression) -> bool) -> bool {
         predicate(self)
             || matches!(&self.node, Node::Call(_, args)
@@ -274,14 +276,14 @@ impl Expression {
     pub fn is_deterministic(&self) -> bool {
         !self.any_part(&|part| matches!(part.node, Node::Call(Operation::Read(_), _)))
     }
-    /// Whether the expression needs no clock, no random number and no function of the user.
+    /// Whether the expression uses no clock, random number or user-defined function.
     pub fn is_pure(&self) -> bool {
         !self.any_part(&|part| {
-            matches!(part.node, Node::Call(Operation::Read(_) | Operation::StandIn(_), _))
+            matches!(part.node, Node::Call(Operation::Read(_) | Operation::Stub(_), _))
         })
     }
-    /// Whether the outermost call converts between an instant and a local time. Until
-    /// `resolve` has inserted the zone of the session, it does so in UTC.
+    /// Whether the outermost call converts between an instant and a local time. It does so in UTC
+    /// until the planner's `resolve` step has inserted the session's time zone.
     pub fn needs_zone(&self) -> bool {
         let is_instant = |ty| matches!(ty, SqlType::TimestampLtz(_));
         match &self.node {
@@ -308,7 +310,7 @@ impl Expression {
             Operation::And | Operation::Or | Operation::Coalesce => nulls.all(|is_null| is_null),
             Operation::IsNull | Operation::Is(_) | Operation::IsDistinct | Operation::Case => false,
             Operation::Function(function) if !function.is_strict() => false,
-            Operation::Read(_) | Operation::StandIn(_) | Operation::TextAsNumber(_) => false,
+            Operation::Read(_) | Operation::Stub(_) | Operation::TextAsNumber(_) => false,
             Operation::Not
             | Operation::Field(_)
             | Operation::Shift { .. }
@@ -335,6 +337,8 @@ impl Expression {
             }
             Node::Call(operation @ (Operation::And | Operation::Or), args) => {
                 let mut parts = args.iter().map(|arg| arg.cannot_be(truth, null_columns));
+                // A true `AND` and a false `OR` need every operand to have that value, so one
+                // operand can rule it out.
                 match (*operation == Operation::And) == truth {
                     true => parts.any(|cannot| cannot),
                     false => parts.all(|cannot| cannot),
@@ -354,7 +358,7 @@ impl Expression {
         if self.needs_zone()
             || matches!(
                 operation,
-                Operation::Read(_) | Operation::StandIn(_) | Operation::TextAsNumber(_)
+                Operation::Read(_) | Operation::Stub(_) | Operation::TextAsNumber(_)
             )
         {
             return Ok(self);
@@ -409,7 +413,8 @@ impl Expression {
         }
     }
 
-    /// Like [`Expression::eval_in`], but copies no column or literal. Another result is in `spare`.
+    /// Like [`Expression::eval_in`], but borrows a column or literal. Any other result is stored in
+    /// `spare`.
     #[inline(always)]
     pub fn eval_ref<'a>(
         &'a self,
@@ -511,7 +516,7 @@ impl Expression {
                     None if *is_try => Value::Null,
                     None => {
                         let text = cast::to_text(&value, args[0].ty);
-                        return Err(error(format!("'{text}' is no {}", self.ty)));
+                        return Err(error(format!("'{text}' is not a valid {}", self.ty)));
                     }
                 }
             }
@@ -538,7 +543,7 @@ impl Expression {
                     value.set(eval(arg)?);
                 }
                 let values = &values[..args.len()];
-                let text = |at: usize| values.get(at).and_then(Value::as_str);
+                let text = |index: usize| values.get(index).and_then(Value::as_str);
                 let escape = text(2).map(regex::escape_character).transpose().map_err(error)?;
                 match (text(0), text(1)) {
                     (Some(text), Some(pattern)) if !values.contains(&Value::Null) => {
@@ -547,8 +552,8 @@ impl Expression {
                     _ => Value::Null,
                 }
             }
-            Operation::Field(at) => {
-                eval(&args[0])?.items().get(*at).cloned().unwrap_or(Value::Null)
+            Operation::Field(index) => {
+                eval(&args[0])?.items().get(*index).cloned().unwrap_or(Value::Null)
             }
             Operation::Read(reading) => reading.read(environment),
             Operation::Shift { zone, to_local } => match eval(&args[0])? {
@@ -556,14 +561,14 @@ impl Expression {
                 Value::Int(local) => zone.to_instant(local).into(),
                 _ => Value::Null,
             },
-            // Only constant rows are computed before `resolve` has replaced this.
-            Operation::TextAsNumber(mistake) => return Err(error(&mistake.message)),
-            Operation::StandIn(call) => {
+            // Only constant rows are evaluated before `resolve` has replaced this operation.
+            Operation::TextAsNumber(problem) => return Err(error(&problem.message)),
+            Operation::Stub(call) => {
                 let values = args.iter().map(|arg| Ok((eval(arg)?, arg.ty)));
                 let values = values.collect::<Outcome<Vec<_>>>()?;
                 match &call.function {
                     Some(function) => function.eval(&values)?,
-                    None => stand_in::eval(&call.name.to_lowercase(), &values, self.ty),
+                    None => stub::eval(&call.name.to_lowercase(), &values, self.ty),
                 }
             }
             Operation::Function(function) => {
@@ -578,6 +583,7 @@ impl Expression {
                     }
                     function.eval(values, self.ty).map_err(error)
                 };
+                // Avoid a heap allocation for up to three arguments.
                 return match args.len() {
                     1 => call(&mut [UNSET]),
                     count @ ..=3 => call(&mut [UNSET; 3][..count]),
@@ -599,6 +605,7 @@ pub fn eval_arithmetic(
     ty: SqlType,
 ) -> Outcome<Value> {
     let by_zero = || error("division by zero");
+    // The cases, in order: floats, times and intervals, integers, and decimals.
     if ty.is_float() {
         let narrow =
             |number: f64| if ty == SqlType::Float { f64::from(number as f32) } else { number };

@@ -1,4 +1,4 @@
-//! The values of SQL, and everything that computes one value from others.
+//! SQL types, values, expressions and built-in functions.
 //!
 //! Results are those of Apache Flink. They depend only on the arguments and on the [`environment`].
 //!
@@ -7,8 +7,8 @@
 //! * An [`expression`] is a typed tree of operations. It calls [`scalar`] functions, which match
 //!   patterns with `regex`.
 //! * [`aggregate`] functions fold rows into accumulators.
-//! * A [`user_function`] runs its code, or else a `stand_in`.
-//! * [`dice`] are random numbers outside of a run.
+//! * A [`user_function`] calls the user's implementation, or a `stub` if there is none.
+//! * [`dice`] provides seeded random numbers outside of a simulation.
 
 pub mod aggregate;
 pub mod cast;
@@ -20,9 +20,9 @@ pub mod environment;
 pub mod expression;
 mod regex;
 pub mod scalar;
-mod stand_in;
+mod stub;
 pub mod types;
 pub mod user_function;
 
-/// Expressions with the values that Flink gave them, one on a line: `EXPRESSION => VALUE`.
+/// Expressions and the values that Flink computed for them, one per line: `EXPRESSION => VALUE`.
 pub const FLINK_EXPRESSIONS: &str = include_str!("flink_expressions.txt");

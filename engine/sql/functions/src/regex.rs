@@ -32,7 +32,7 @@ pub(crate) struct Regex {
 /// Properties of a pattern that are found while it is translated.
 #[derive(Default)]
 struct PatternFacts {
-    /// Per group of the source, from 1: its number in the translation.
+    /// For each group of the original pattern, counted from 1: its number in the translation.
     groups: Vec<usize>,
     /// Numbers of the groups that [`END`] adds.
     end_marks: Vec<usize>,
@@ -50,7 +50,7 @@ impl Regex {
             regex_lite::Regex::new(&translator.out).map_err(|error| error.to_string())
         });
         let compiled = compiled.map_err(|why| {
-            format!("'{pattern}' is no regular expression that Stormglass can run: {why}")
+            format!("'{pattern}' is not a regular expression that Stormglass can run: {why}")
         })?;
         Ok(Regex { source: pattern.to_string(), compiled, facts: translator.facts })
     }
@@ -65,9 +65,11 @@ impl Regex {
     pub(crate) fn split<'a>(&self, text: &'a str, limit: usize) -> Result<Vec<&'a str>, String> {
         self.check(text)?;
         let (mut parts, mut start) = (Vec::new(), 0);
-        for found in self.compiled.find_iter(text).filter(|found| found.end() > 0).take(limit - 1) {
-            parts.push(&text[start..found.start()]);
-            start = found.end();
+        for separator in
+            self.compiled.find_iter(text).filter(|separator| separator.end() > 0).take(limit - 1)
+        {
+            parts.push(&text[start..separator.start()]);
+            start = separator.end();
         }
         parts.push(&text[start..]);
         Ok(parts)
@@ -100,7 +102,7 @@ impl Regex {
     /// Returns the range of a group of the translation, without a terminator consumed by `$`.
     fn range(&self, captures: &CaptureLocations, group: usize) -> Option<Range<usize>> {
         let mark = self.facts.end_marks.iter().find_map(|mark| captures.get(*mark));
-        let limit = mark.map_or(usize::MAX, |(at, _)| at);
+        let limit = mark.map_or(usize::MAX, |(mark_start, _)| mark_start);
         captures.get(group).map(|(start, end)| start.min(limit)..end.min(limit))
     }
 
@@ -252,6 +254,7 @@ impl<'a> RegexTranslator<'a> {
         self.facts.groups.len() + self.facts.end_marks.len() + 1
     }
 
+    /// Translates sequences that are separated by `|`, up to a `)` or the end of the pattern.
     fn alternatives(&mut self) -> Result<PartShape, String> {
         let mut shape = CHARACTER;
         loop {
@@ -271,9 +274,10 @@ impl<'a> RegexTranslator<'a> {
         }
     }
 
+    /// Translates one anchor, group, class or character.
     fn atom(&mut self) -> Result<PartShape, String> {
         if let Some(sign) = ["*", "+", "?", "{"].into_iter().find(|sign| self.at(sign)) {
-            return Err(format!("`{sign}` has nothing to repeat; write `\\{sign}` for the sign"));
+            return Err(format!("`{sign}` has nothing to repeat; write `\\{sign}` to match it"));
         }
         if let Some(same) =
             ["^", r"\A", r"\z", r"\b", r"\B"].into_iter().find(|anchor| self.eat(anchor))
@@ -311,7 +315,9 @@ impl<'a> RegexTranslator<'a> {
         } else if self.eat("{") {
             let counts = self.until('}')?;
             if !counts.bytes().all(|byte| byte.is_ascii_digit() || byte == b',') {
-                return Err(format!("`{{{counts}}}` is no count; write {{2}}, {{2,}} or {{2,5}}"));
+                return Err(format!(
+                    "`{{{counts}}}` is not a count; write {{2}}, {{2,}} or {{2,5}}"
+                ));
             }
             _ = write!(self.out, "{{{counts}}}");
         } else {
@@ -351,8 +357,8 @@ impl<'a> RegexTranslator<'a> {
             if let Some(flag) = flags.chars().find(|flag| !"is-".contains(*flag)) {
                 return unsupported(&format!("the flag `{flag}`"), "the flags are i and s");
             }
-            if let Some(at) = flags.rfind('s') {
-                self.dot_matches_all = !flags[..at].contains('-');
+            if let Some(position) = flags.rfind('s') {
+                self.dot_matches_all = !flags[..position].contains('-');
             }
             self.rest = &self.rest[end..];
             let delimiter = self.next_char()?;
@@ -378,7 +384,7 @@ impl<'a> RegexTranslator<'a> {
         self.out += opening;
         loop {
             if ["[", "&&", r"\P"].into_iter().any(|syntax| self.at(syntax)) {
-                let remedy = "list the characters in one class, and write `\\[` for the sign";
+                let remedy = "list the characters in one class, and escape `[` as `\\[`";
                 return unsupported("`[`, `&&` or `\\P` within a class", remedy);
             }
             // The first item can be a `]`.
@@ -388,7 +394,7 @@ impl<'a> RegexTranslator<'a> {
                     self.push_literal(first);
                     if !self.at("-]") && !self.at("-[") && self.eat("-") {
                         let ClassItem::Literal(last) = self.item()? else {
-                            return Err(format!("the range `{first}-` ends with no character"));
+                            return Err(format!("the range `{first}-` must end with a character"));
                         };
                         self.out.push('-');
                         self.push_literal(last);
@@ -440,11 +446,12 @@ impl<'a> RegexTranslator<'a> {
         }))
     }
 
+    /// Reads a character code with this number of digits.
     fn code_point(&mut self, digits: usize, radix: u32) -> Result<char, String> {
         let (digits, rest) = self.rest.split_at_checked(digits).unwrap_or_default();
         self.rest = rest;
         let code = u32::from_str_radix(digits, radix).ok().and_then(char::from_u32);
-        code.ok_or_else(|| format!("`{digits}` is no code of a character; write \\x{{1F600}}"))
+        code.ok_or_else(|| format!("`{digits}` is not a character code; write \\x{{1F600}}"))
     }
 
     /// Translates the name after `\p`.
@@ -495,7 +502,11 @@ pub(crate) fn from_similar(pattern: &str, escape: Option<char>) -> Result<String
                 next @ Some(sign) if next == escape || "[]()|^-+*_%?{}".contains(sign) => {
                     _ = write!(java, "\\x{{{:x}}}", u32::from(sign));
                 }
-                _ => return Err(format!("in '{pattern}', no special sign follows the ESCAPE")),
+                _ => {
+                    return Err(format!(
+                        "in '{pattern}', a special character must follow the ESCAPE"
+                    ));
+                }
             },
             Some('%') if !in_class => java += "(?s:.*)",
             Some('_') if !in_class => java.push('.'),
@@ -528,6 +539,7 @@ pub(crate) fn matches_like(text: &str, pattern: &str, escape: Option<char>) -> b
             Some('_') => text.next().is_some(),
             letter => text.next() == letter,
         };
+        // On a mismatch, let the latest `%` match one more character, and try again from there.
         if !matches {
             let Some((rest, after)) = &mut retry else { return false };
             if rest.next().is_none() {

@@ -1,4 +1,8 @@
-//! The scalar functions. In their tables, `a` stands for the arguments and `t` for their types.
+//! The built-in scalar functions. In the function tables, `a` is the arguments and `t` their types.
+//!
+//! A table entry gives the name, the minimum and maximum number of arguments, a rule for the result
+//! type, and the body. A `strict` function returns null for any null argument without being called;
+//! a `lenient` one handles nulls itself.
 
 use std::fmt;
 use std::sync::Arc;
@@ -58,7 +62,7 @@ type CompileFn = fn(Option<&str>) -> Result<CompiledFn, String>;
 /// Computes the result with a compiled pattern, given all arguments.
 type CompiledFn = Arc<dyn Fn(&[Argument]) -> Result<Value, String> + Send + Sync>;
 
-/// A function within one call.
+/// A scalar function as bound to one call site.
 #[derive(Clone)]
 pub struct BoundFunction {
     function: &'static ScalarFunction,
@@ -77,15 +81,16 @@ impl ScalarFunction {
         ScalarFunction { name, arity, is_strict: true, coerces_args: false, result_type, body }
     }
 
-    /// Returns the types of the arguments and of the result, or `None` if the former are invalid.
-    /// `NULL` stands for any type that the function takes.
+    /// Returns the argument types and the result type, or `None` if the arguments are invalid.
+    /// `NULL` stands for any type that the function accepts.
     pub fn signature(&self, types: &[SqlType]) -> Option<(Vec<SqlType>, SqlType)> {
         const CANDIDATES: [SqlType; 3] = [STRING, SqlType::Int, SqlType::Timestamp(3)];
-        // All combinations of candidates for three arguments. Further ones get that of the third.
+        // Try all combinations of candidate types for three arguments. Later arguments use the
+        // third's type.
         let choices = (0..27).map(|choice| [choice % 3, choice / 3 % 3, choice / 9]);
         let with_choice = |choice: [usize; 3]| {
-            let typed = types.iter().enumerate().map(|(at, ty)| match ty {
-                SqlType::Null => CANDIDATES[choice[at.min(2)]],
+            let typed = types.iter().enumerate().map(|(index, ty)| match ty {
+                SqlType::Null => CANDIDATES[choice[index.min(2)]],
                 ty => *ty,
             });
             typed.collect()
@@ -101,6 +106,8 @@ impl ScalarFunction {
         NAMES.split(' ').any(|name| name == self.name)
     }
 
+    /// Binds the function to a call site, and compiles its pattern if that is a literal or left
+    /// out.
     pub fn bind(&'static self, args: &[Expression]) -> BoundFunction {
         let compiled = match (&self.body, args.get(1).map(Expression::as_literal)) {
             (FunctionBody::WithPattern(compile), None) => compile(None).ok(),
@@ -129,7 +136,8 @@ impl BoundFunction {
         self.function.name == UNIX_TIMESTAMP && args.len() == 2
     }
 
-    /// Whether a call that fails with sample values beside its literals fails for every row.
+    /// Whether a call fails for every row if it fails with sample values for its non-literal
+    /// arguments. Constant folding then reports the error early.
     pub(crate) fn fails_regardless_of_rows(&self, args: &[Expression]) -> bool {
         let are_options_fixed = args.iter().skip(1).all(|arg| arg.as_literal().is_some());
         match self.function.name {
@@ -183,6 +191,7 @@ pub fn has_offset(pattern: &str) -> bool {
     pattern.is_ok_and(|pattern| "XxZ".chars().any(|letter| pattern.has_letter(letter)))
 }
 
+/// Returns the result type for these argument types, or `None` if they are invalid.
 type TypeRule = fn(&[SqlType]) -> Option<SqlType>;
 
 const fn strict(
@@ -194,7 +203,7 @@ const fn strict(
     ScalarFunction::new(name, arity, result_type, FunctionBody::Plain(eval))
 }
 
-/// Declares a function that also takes nulls.
+/// Declares a function that is also called with null arguments.
 const fn lenient(
     name: &'static str,
     arity: (usize, usize),
@@ -204,6 +213,7 @@ const fn lenient(
     ScalarFunction { is_strict: false, ..strict(name, arity, result_type, eval) }
 }
 
+/// Declares a strict function whose second argument is a pattern to compile.
 const fn with_pattern(
     name: &'static str,
     arity: (usize, usize),
@@ -221,19 +231,22 @@ const fn time_field(name: &'static str, result_type: TypeRule, unit: Unit) -> Sc
     ScalarFunction::new(name, (1, 1), result_type, FunctionBody::TimeField(unit))
 }
 
-fn string_arg(args: &[Argument], at: usize) -> &str {
-    args.get(at).and_then(|(value, _)| value.as_str()).unwrap_or_default()
+fn string_arg(args: &[Argument], index: usize) -> &str {
+    args.get(index).and_then(|(value, _)| value.as_str()).unwrap_or_default()
 }
-fn int_arg(args: &[Argument], at: usize) -> i64 {
-    args.get(at).and_then(|(value, _)| value.as_int()).unwrap_or_default()
+fn int_arg(args: &[Argument], index: usize) -> i64 {
+    args.get(index).and_then(|(value, _)| value.as_int()).unwrap_or_default()
 }
-fn float_arg(args: &[Argument], at: usize) -> f64 {
-    args.get(at).map_or(0.0, |(value, ty)| cast::to_float(value, *ty))
+fn float_arg(args: &[Argument], index: usize) -> f64 {
+    args.get(index).map_or(0.0, |(value, ty)| cast::to_float(value, *ty))
 }
 
 /// Whether the first `count` types are strings and the rest are integers.
 fn texts_then_ints(count: usize, types: &[SqlType]) -> bool {
-    types.iter().enumerate().all(|(at, ty)| if at < count { ty.is_text() } else { ty.is_integer() })
+    types
+        .iter()
+        .enumerate()
+        .all(|(index, ty)| if index < count { ty.is_text() } else { ty.is_integer() })
 }
 const TEXT_TO_TEXT: TypeRule = |types| texts_then_ints(types.len(), types).then_some(STRING);
 const TEXT_INT_TO_TEXT: TypeRule = |types| texts_then_ints(1, types).then_some(STRING);
@@ -253,19 +266,20 @@ const ROUNDED: TypeRule = |types| match types {
     }
     _ => None,
 };
+/// Result type of `FLOOR` and `CEIL`: a decimal loses its fraction.
 const SCALE_ZERO: TypeRule = |types| match types.first()? {
     SqlType::Decimal(digits, _) => Some(SqlType::Decimal(*digits, 0)),
     ty => Some(*ty).filter(|ty| ty.is_number()),
 };
 const TIME_TO_INT: TypeRule = |types| types.first()?.is_time().then_some(SqlType::BigInt);
 
-/// For the fields that intervals have, too.
+/// The type rule for the fields that intervals also have.
 const MONTHS_TO_INT: TypeRule =
     |t| TIME_TO_INT(t).or((t[0] == SqlType::Months).then_some(SqlType::BigInt));
 const DURATION_TO_INT: TypeRule =
     |t| TIME_TO_INT(t).or((t[0] == SqlType::Interval).then_some(SqlType::BigInt));
 
-/// Converts a string of Java. Half of a surrogate pair becomes `?`.
+/// Converts a Java string. An unpaired surrogate becomes `?`.
 fn from_utf16(units: impl Iterator<Item = u16>) -> String {
     char::decode_utf16(units).map(|letter| letter.unwrap_or('?')).collect()
 }
@@ -361,10 +375,10 @@ fn split_index(args: &[Argument]) -> Result<Value, String> {
         _ => string_arg(args, 1),
     };
     let text = string_arg(args, 0);
-    let at = usize::try_from(int_arg(args, 2)).ok().filter(|_| !text.is_empty());
-    let part = at.and_then(|at| match separator {
-        "" => text.split(char::is_whitespace).nth(at),
-        _ => text.split(separator).nth(at),
+    let index = usize::try_from(int_arg(args, 2)).ok().filter(|_| !text.is_empty());
+    let part = index.and_then(|index| match separator {
+        "" => text.split(char::is_whitespace).nth(index),
+        _ => text.split(separator).nth(index),
     });
     Ok(part.map_or(Value::Null, Value::from))
 }
@@ -405,6 +419,7 @@ enum Side {
     Right,
 }
 
+/// `LPAD` and `RPAD`. Lengths count UTF-16 units, as in Java.
 fn pad(args: &[Argument], side: Side) -> Result<Value, String> {
     let (text, length, fill) = (string_arg(args, 0), int_arg(args, 1), string_arg(args, 2));
     let Ok(length) = usize::try_from(length) else { return Ok(Value::Null) };
@@ -438,6 +453,7 @@ fn instr(args: &[Argument], _: SqlType) -> Result<Value, String> {
     if occurrence < 1 {
         return Err(format!("INSTR counts occurrences from 1, not from {occurrence}"));
     }
+    // Search backwards by reversing both strings. The position is mirrored back at the end.
     let [text, needle] = [0, 1].map(|at| match start {
         ..0 => string_arg(args, at).chars().rev().collect(),
         _ => string_arg(args, at).to_string(),
@@ -654,7 +670,7 @@ const FUNCTIONS: &[ScalarFunction] = &[
         "PRINTF",
         (1, MANY),
         |t| {
-            // Java would print the addresses of the others.
+            // For the other types, Java would print an object address.
             let is_plain = |ty: &SqlType| !ty.is_nested() && *ty != SqlType::Bytes;
             (t[0].is_text() && t.iter().all(is_plain)).then_some(STRING)
         },

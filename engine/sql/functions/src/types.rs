@@ -21,7 +21,7 @@ pub const MAX_PRECISION: u8 = 38;
 /// a list of its elements, and a map a list of `[key, value]` lists with distinct keys.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum SqlType {
-    /// Not drawn: only the literal `NULL` has it, which is no key.
+    /// Not drawn: only the literal `NULL` has this type, and it is never a key.
     Null,
     Boolean,
     TinyInt,
@@ -88,7 +88,9 @@ pub const STRING: SqlType = Varchar(MAX_VARCHAR);
 /// Rejects a string longer than [`MAX_RESULT_LENGTH`].
 pub(crate) fn check_length(length: usize) -> Result<(), String> {
     match length > MAX_RESULT_LENGTH {
-        true => Err(format!("a text would have a length of {length}: at most {MAX_RESULT_LENGTH}")),
+        true => {
+            Err(format!("a string of length {length} exceeds the limit of {MAX_RESULT_LENGTH}"))
+        }
         false => Ok(()),
     }
 }
@@ -119,11 +121,11 @@ impl SqlType {
         Row(ROWS.intern(RowType { fields: fields.into_iter().collect() }))
     }
     /// Returns the type of an array's elements, or of a row's field with this index.
-    pub fn item_type(self, at: usize) -> SqlType {
+    pub fn item_type(self, index: usize) -> SqlType {
         match self {
             Array(element) => *element,
             Bitmap => Int,
-            Row(row) => row.fields.get(at).map_or(Null, |(_, ty)| *ty),
+            Row(row) => row.fields.get(index).map_or(Null, |(_, ty)| *ty),
             _ => Null,
         }
     }
@@ -144,13 +146,13 @@ impl SqlType {
 
     /// Whether both are arrays, maps, or rows of one length, and each pair of their parts `fits`.
     pub fn parts_fit(self, other: SqlType, fits: fn(SqlType, SqlType) -> bool) -> bool {
-        let (own, others) = (self.parts(), other.parts());
+        let (parts, other_parts) = (self.parts(), other.parts());
         matches!((self, other), (Array(_), Array(_)) | (Map(_), Map(_)) | (Row(_), Row(_)))
-            && own.len() == others.len()
-            && own.into_iter().zip(others).all(|(a, b)| fits(a, b))
+            && parts.len() == other_parts.len()
+            && parts.into_iter().zip(other_parts).all(|(a, b)| fits(a, b))
     }
-    /// Whether this is or contains a `VARIANT` or a `BITMAP`. These have no order, and no format
-    /// of Flink holds them.
+    /// Whether this is or contains a `VARIANT` or a `BITMAP`. Such values cannot be ordered, and no
+    /// Flink format can store them.
     pub fn is_opaque(self) -> bool {
         matches!(self, Variant | Bitmap) || self.parts().into_iter().any(SqlType::is_opaque)
     }
@@ -295,8 +297,8 @@ impl SqlType {
         })
     }
 
-    /// Like [`SqlType::common_type`], for arithmetic, `CASE`, `ARRAY` and `UNION`. To these,
-    /// `FLOAT` is as wide as `DOUBLE` in Flink, and the first one wins.
+    /// Like [`SqlType::common_type`], for arithmetic, `CASE`, `ARRAY` and `UNION`. There Flink
+    /// treats `FLOAT` as being as wide as `DOUBLE`, so whichever comes first wins.
     pub fn operand_type(self, other: SqlType) -> Option<SqlType> {
         if (self, other) == (Float, Double) { Some(Float) } else { self.common_type(other) }
     }

@@ -1,4 +1,4 @@
-//! User-defined functions whose code is given.
+//! User-defined functions whose implementation is available.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -6,10 +6,11 @@ use std::sync::Arc;
 use stormglass_api::component::Outcome;
 use stormglass_api::value::Value;
 
-use crate::stand_in;
+use crate::stub;
 use crate::types::SqlType;
 
-/// Code that computes functions. A result must depend only on the name and the arguments.
+/// An implementation of user-defined functions. A result must depend only on the function name and
+/// the arguments.
 pub trait FunctionCode: Debug + Send + Sync {
     /// Returns a value of the function's result type.
     ///
@@ -33,7 +34,7 @@ impl UserFunction {
     pub fn eval(&self, args: &[(Value, SqlType)]) -> Outcome<Value> {
         match &self.code {
             Some(code) => code.call(self, args),
-            None => Ok(stand_in::eval(&self.name, args, self.result)),
+            None => Ok(stub::eval(&self.name, args, self.result)),
         }
     }
 }

@@ -1,9 +1,8 @@
-//! Scalar functions of literals have the values that Flink gave them.
+//! Tests that scalar functions of literals return the values recorded from Flink, and that fast
+//! paths agree with the general code.
 //!
-//! These are the recorded expressions that need no parser and no planner, so that a change of a
-//! function is tested at once. The crate `stormglass-reference-sql` tests all of them.
-//!
-//! Fast paths have the results of the general code.
+//! Only recorded expressions that need no parser or planner are used, so these tests build quickly.
+//! The crate `stormglass-reference-sql` tests all of them.
 
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -32,7 +31,8 @@ fn literal(text: &str) -> Expression {
     Expression::literal(cast::parse(&text, ty).unwrap(), ty)
 }
 
-/// Returns the result as text, or `None` if the function does not take these arguments as they are.
+/// Returns the result as text, or `None` if the function does not accept these arguments without a
+/// cast.
 fn call(name: &str, args: Vec<Expression>) -> Option<String> {
     let function = scalar::find(name).filter(|function| !function.coerces_args)?;
     if !(function.arity.0..=function.arity.1).contains(&args.len()) {
@@ -64,7 +64,9 @@ fn calls_with_literals_have_the_values_of_flink() {
             _ => found == expected,
         };
         compared += 1;
-        wrong.extend((!is_right).then(|| format!("{line}, not {found}")));
+        if !is_right {
+            wrong.push(format!("{line}, not {found}"));
+        }
     }
     assert!(wrong.is_empty(), "of {compared}:\n{}", wrong.join("\n"));
     assert!(compared >= 200, "only {compared} calls were compared");

@@ -1,7 +1,11 @@
-//! Operators as bolts.
+//! Runs SQL operators as bolts.
 //!
 //! A tuple is a change: the row kind followed by the row. Each bolt runs one `StreamOperator`,
 //! followed by the stateless steps chained to it.
+//!
+//! A `Cell` is one keyed state of an operator, and its *slot* is its number. Operators keep rows in
+//! cells as lists of values. `bug(..)` tells whether a planted bug, which exists to test the
+//! checkers, is enabled.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -106,6 +110,7 @@ pub struct SqlBolt {
     /// The `BoltDefinition` from which the other fields are derived.
     pub(crate) definition: Arc<dyn Any + Send + Sync>,
     pub(crate) operator: Arc<dyn StreamOperator>,
+    /// The operator input that each subscription feeds.
     pub(crate) sides: Arc<[usize]>,
     pub(crate) steps: Chain,
     /// See `OperatorContext::with_buffer`.
@@ -118,6 +123,7 @@ pub struct SqlBolt {
 }
 
 impl SqlBolt {
+    /// Borrows the operator, and its context for one call.
     #[inline(always)]
     fn split<'a>(
         &'a mut self,
@@ -159,7 +165,7 @@ impl Bolt for SqlBolt {
 pub struct OperatorContext<'a> {
     pub bolt: &'a mut dyn BoltContext,
     steps: &'a mut Chain,
-    /// `None` while it is lent, as is `scratch`.
+    /// `None` while it is lent out. The same holds for `scratch`.
     buffer: Option<&'a mut Vec<Value>>,
     scratch: Option<&'a mut Vec<Value>>,
     pool: &'a mut ListPool,
@@ -181,6 +187,7 @@ impl OperatorContext<'_> {
             held.push((change, row.to_vec()));
             return Ok(());
         }
+        // If this execution is audited, record the row before the chained steps change it.
         if let Some(effects) = self.bolt.audited() {
             effects.push_intermediate(encode_kind(change), row);
         }
@@ -206,8 +213,8 @@ impl OperatorContext<'_> {
         self.buffer = Some(buffer);
         outcome
     }
-    /// Lends `len` values that are left from the last call. For results of a fixed length, it is
-    /// cheaper to overwrite them than to fill and clear a buffer.
+    /// Lends `len` values left over from the previous call. For results of a fixed length,
+    /// overwriting them is cheaper than filling and clearing a buffer.
     #[inline(always)]
     pub(crate) fn with_scratch(
         &mut self,
@@ -241,6 +248,8 @@ impl OperatorContext<'_> {
     pub fn set_timer(&mut self, at: i64) {
         self.bolt.set_timer(at);
     }
+    /// Declares the first and the last timer whose results will include the current row. This only
+    /// improves the lineage that `explain` shows.
     pub fn feeds_timers(&mut self, times: impl Fn() -> [i64; 2]) {
         self.bolt.feeds_timers(&|| {
             let [first, last] = times();
@@ -263,22 +272,22 @@ impl OperatorContext<'_> {
         cell: &ValueState,
         change: impl FnOnce(&mut Vec<Value>) -> T,
     ) -> T {
-        let mut new = None;
+        let mut new_list = None;
         let value = match self.bolt.value_mut(cell) {
             Some(value) => value,
-            None => new.insert(Value::List(self.pool.take())),
+            None => new_list.insert(Value::List(self.pool.take())),
         };
         let items = list_mut(value);
-        let before = items.len();
+        let old_len = items.len();
         let result = change(items);
-        let after = items.len();
-        if after == 0 {
+        let new_len = items.len();
+        if new_len == 0 {
             self.pool.release(value);
             self.unset(cell);
-        } else if let Some(Value::List(list)) = new {
+        } else if let Some(Value::List(list)) = new_list {
             self.store(cell, Some(list));
-        } else if after > before {
-            self.bolt.count_added_items(after - before);
+        } else if new_len > old_len {
+            self.bolt.count_added_items(new_len - old_len);
         }
         result
     }
@@ -290,8 +299,8 @@ impl OperatorContext<'_> {
         self.bolt
             .update(cell, &mut |value| value.set(list.take().map_or(Value::Null, Value::List)));
     }
-    /// As `update_list`, for a change that can fail. Only an error is moved: the copy of a whole
-    /// outcome would wait for all writes to the list.
+    /// Like `update_list`, for a change that can fail. Only an error is moved out: copying a whole
+    /// `Outcome` would stall the processor until all writes to the list are done.
     #[inline(always)]
     pub(crate) fn try_update_list(
         &mut self,
@@ -323,6 +332,7 @@ impl OperatorContext<'_> {
     }
 }
 
+/// Copies a row into a single list value.
 pub fn pack_row(row: &[Value]) -> Value {
     let mut values = Vec::with_capacity(row.len());
     push_row(&mut values, row);

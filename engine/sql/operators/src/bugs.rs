@@ -1,11 +1,11 @@
 //! Planted bugs of the SQL operators.
 
 stormglass_api::planted_bugs! {
-    RETRACTION_IGNORED = "retraction-ignored" from "an aggregate for streams that only grow":
+    RETRACTION_IGNORED = "retraction-ignored" from "an aggregate for append-only streams":
         "a SQL aggregation ignores retractions",
     LONELY_ROW_KEPT = "lonely-row-kept" from "an outer join without its retraction":
         "a SQL outer join does not retract its null-padded row when a match arrives",
-    RANK_FORGETS_OTHERS = "rank-forgets-others" from "a ranking for streams that only grow":
+    RANK_FORGETS_OTHERS = "rank-forgets-others" from "a ranking for append-only streams":
         "a SQL ranking keeps only the rows that it emits, so that none replaces a retracted one",
     FIRST_ROW_BY_ARRIVAL = "first-row-by-arrival" from "a deduplication by arrival":
         "a SQL deduplication emits the row of a key that arrived first, not the earliest",
@@ -26,12 +26,12 @@ stormglass_api::planted_bugs! {
     PEERS_SPLIT = "peers-split" from "a frame of rows":
         "rows with the same time are missing from the SQL RANGE frames of each other",
     LATER_FRAMES_STALE = "later-frames-stale" from "an OVER for rows in order":
-        "a SQL OVER does not update the rows behind a new one",
+        "a SQL OVER does not update the rows after a new one",
     NULL_KEYS_JOINED = "null-keys-joined" from "a hash table in which null equals null":
         "a SQL join matches rows whose keys are null",
     EQUAL_ROWS_STORED_ONCE = "equal-rows-stored-once" from "a set in place of a multiset":
         "a SQL join keeps one of several equal rows",
-    PADDING_NOT_RESTORED = "padding-not-restored" from "an outer join for streams that only grow":
+    PADDING_NOT_RESTORED = "padding-not-restored" from "an outer join for append-only streams":
         "a SQL outer join emits no null-padded row when the last match is retracted",
     SEMI_MATCH_NOT_COUNTED = "semi-match-not-counted"
         from "a semi join that is derived from an inner join":
@@ -45,13 +45,13 @@ stormglass_api::planted_bugs! {
         "a temporal SQL join drops the version that is still valid",
     FILTERED_ANSWER_COUNTS = "filtered-answer-counts"
         from "a condition that is applied after the join":
-        "an outer SQL look-up loses a row whose answer fails the condition",
+        "an outer SQL look-up loses a row whose match fails the condition",
     DISPLACED_ROW_KEPT = "displaced-row-kept" from "a ranking for sinks that are keyed by rank":
         "a SQL ranking does not delete a row that leaves the top",
     TIE_KEEPS_OLDER_ROW = "tie-keeps-older-row" from "a strict comparison of times":
         "a SQL deduplication keeps the first of the latest rows with equal times",
     SORTED_BY_TIME_ONLY = "sorted-by-time-only" from "a sort that relies on its timers":
-        "a SQL sort by event time ignores its further keys",
+        "a SQL sort by event time ignores its secondary sort keys",
     MEASURE_IGNORES_VARIABLE = "measure-ignores-variable" from "a match as one list of rows":
         "a measure of MATCH_RECOGNIZE reads the rows of all variables",
     EARLIER_ROW_NOT_RESTORED = "earlier-row-not-restored" from "upserts without a materializer":

@@ -18,11 +18,11 @@ use crate::upserts::is_same_row;
 
 /// The row that the sink has for the key.
 const WRITTEN: ValueState = ValueState::new(0, "written");
-/// The changes since the watermark last rose, as a flat list of (kind, row) pairs.
+/// The changes since the watermark last advanced, as a flat list of (kind, row) pairs.
 const WAITING: ValueState = ValueState::new(1, SqlCell::Waiting.name());
 
-/// Holds the changes of a sink's key until the watermark rises, and then writes their net effect.
-/// Of several live rows the first wins, and the others are forgotten.
+/// Buffers the changes of a sink key until the watermark advances, and then writes their net
+/// effect. If the key has several live rows, the first wins and the others are discarded.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FirstRowWins {
     /// The upsert key of the input, if it has one. Without it, equal rows count separately.
@@ -49,21 +49,24 @@ impl StreamOperator for FirstRowWins {
 
     fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let written = cx.bolt.get(WRITTEN).cloned().filter(|row| *row != Value::Null);
+        // Apply the buffered changes to the written row, to find the rows that the key has now.
         let mut live = Vec::from_iter(written.clone());
         for [kind, packed] in cx.take_list(&WAITING).as_chunks().0 {
             let row = unpack_row(packed);
-            let known =
+            let position =
                 live.iter().position(|other| is_same_row(self.row_key.as_deref(), other, row));
-            match (known, decode_kind(kind).adds()) {
-                (Some(at), true) if self.row_key.is_some() => live[at] = packed.clone(),
-                (Some(at), false) => drop(live.remove(at)),
+            match (position, decode_kind(kind).adds()) {
+                (Some(index), true) if self.row_key.is_some() => live[index] = packed.clone(),
+                (Some(index), false) => drop(live.remove(index)),
                 (_, true) => live.push(packed.clone()),
                 (None, false) => {}
             }
         }
-        if let Some((table, columns)) = self.fails.as_ref().filter(|_| live.len() > 1) {
-            let shown = |(at, column): &(usize, Column)| {
-                let value = &unpack_row(&live[0])[*at];
+        if let Some((table, columns)) = self.fails.as_ref()
+            && live.len() > 1
+        {
+            let shown = |(index, column): &(usize, Column)| {
+                let value = &unpack_row(&live[0])[*index];
                 format!("{} = {}", column.name, cast::to_text(value, column.ty))
             };
             let key: Vec<String> = columns.iter().map(shown).collect();

@@ -26,8 +26,8 @@ pub struct KeepLastRow {
     pub filter: Option<Expression>,
     /// Whether an equal row is emitted as an update, which renews a time to live downstream.
     pub repeats: bool,
-    /// Whether that holds from the first update of a key on. Flink's heap state then has a row of
-    /// the kind `+U`, which equals no insert.
+    /// Whether equal rows are emitted once the key has been updated. Flink's heap state then holds
+    /// a `+U` row, which never equals an insert.
     pub repeats_after_update: bool,
     /// The columns in which equal rows may differ. Flink does not store them.
     pub ignored: Vec<usize>,
@@ -60,16 +60,21 @@ impl StreamOperator for KeepLastRow {
             return cx.emit(RowKind::Insert, row);
         };
         let stored_len = unpack_row(before).len();
+        // By event time, a stored row that is newer wins. By arrival, an equal row is dropped
+        // unless it must be repeated.
         let keeps_previous = match self.time {
-            Some(at) if unpack_row(before)[at] == row[at] => cx.bolt.bug(bugs::TIE_KEEPS_OLDER_ROW),
-            Some(at) => unpack_row(before)[at] > row[at],
+            Some(column) if unpack_row(before)[column] == row[column] => {
+                cx.bolt.bug(bugs::TIE_KEEPS_OLDER_ROW)
+            }
+            Some(column) => unpack_row(before)[column] > row[column],
             None => {
                 let mut pairs = unpack_row(before).iter().zip(row).enumerate();
                 let is_updated = self.repeats_after_update
                     && cx.bolt.get(IS_UPDATED) == Some(&Value::Bool(true));
                 !self.repeats
                     && !is_updated
-                    && pairs.all(|(at, (old, new))| old == new || self.ignored.contains(&at))
+                    && pairs
+                        .all(|(column, (old, new))| old == new || self.ignored.contains(&column))
             }
         };
         if keeps_previous {
@@ -78,6 +83,7 @@ impl StreamOperator for KeepLastRow {
         if self.repeats_after_update {
             cx.bolt.put(IS_UPDATED, true.into());
         }
+        // Swap the old row out of state, which avoids an allocation, and retract it.
         cx.with_scratch(stored_len, |cx, before| {
             cx.update_list(&ROW, |stored| {
                 before.swap_with_slice(stored);
@@ -96,6 +102,7 @@ impl StreamOperator for KeepLastRow {
 /// it.
 #[derive(Clone, PartialEq, Debug)]
 pub struct KeepFirstRow {
+    /// The event-time column that orders rows; `None` for arrival order.
     pub time: Option<usize>,
 }
 
@@ -123,6 +130,7 @@ impl StreamOperator for KeepFirstRow {
             return cx.emit(RowKind::Insert, row);
         };
         let Some(time) = time else { return Ok(()) };
+        // Replace the waiting row, and its timer, only with an earlier one.
         if let Some(earliest) = before.as_ref().and_then(|row| unpack_row(row)[column].as_int()) {
             if earliest <= time || cx.bolt.bug(bugs::FIRST_ROW_BY_ARRIVAL) {
                 return Ok(());

@@ -1,7 +1,11 @@
-//! The settings of a bolt as plain data.
+//! The configuration of a SQL bolt or spout as plain data.
 //!
-//! A [`SqlBolt`] can only be built from a definition. The audit builds the bolt's specification
-//! from the same value, so a new kind of operator does not compile without one.
+//! A [`SqlBolt`] can only be built from a definition. The operator audit, which checks a bolt's
+//! output, builds its specification from the same value, so a new kind of operator does not compile
+//! without a specification.
+//!
+//! A step is a stateless operation, such as a filter, that is chained after an operator or a
+//! source.
 
 use std::sync::Arc;
 
@@ -68,7 +72,7 @@ pub struct OperatorDefinition {
     pub kind: SqlOperator,
     pub ttl: Option<KeyTtl>,
     pub batch: Option<BatchLimits>,
-    /// Whether Flink's checkpoints have the operator's watermark, as for `WindowAggOperator`.
+    /// Whether Flink stores the operator's watermark in checkpoints, as `WindowAggOperator` does.
     pub saves_watermark: bool,
 }
 

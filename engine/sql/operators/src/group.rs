@@ -1,4 +1,4 @@
-//! `GROUP BY`, without windows or with windows that cannot be sliced.
+//! `GROUP BY` aggregation, without windows or with windows that cannot be sliced.
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
@@ -20,6 +20,8 @@ const GROUP: ValueState = ValueState::new(0, SqlCell::Group.name());
 const DEADLINES: MapState = MapState::new(1, SqlCell::Values.name());
 
 /// Aggregates the rows of each key.
+///
+/// As in `GroupAggFunction` of Flink 2.3.
 #[derive(Clone, PartialEq, Debug)]
 pub struct GroupAggregate {
     pub keys: Vec<usize>,
@@ -31,7 +33,7 @@ pub struct GroupAggregate {
     pub zone: Option<Zone>,
     /// Time to live of each stored value. With one, unchanged results are emitted too.
     pub ttl: Option<Span>,
-    /// Whether a retraction for no group makes its count negative, as it does in Flink's two-phase
+    /// Whether a retraction for a missing group makes its count negative, as in Flink's two-phase
     /// aggregation. Otherwise it is ignored.
     pub is_two_phase: bool,
     /// The calls of `MIN` and `MAX` that ignore retractions, because an update only improves them.
@@ -39,7 +41,8 @@ pub struct GroupAggregate {
 }
 
 impl GroupAggregate {
-    /// Whether a row changes the sums of a variance. Flink emits these sums, and then divides them.
+    /// Whether a row changes the sums of a variance. Flink's aggregate emits these sums, and a
+    /// later step divides them, so it emits an update even if the variance stays the same.
     pub fn feeds_variance(&self, row: &[Value]) -> Outcome<bool> {
         for call in self.calls.calls.iter() {
             if matches!(call.function, Aggregate::Variance { .. })
@@ -58,15 +61,15 @@ impl GroupAggregate {
     fn write_output(&self, row: &[Value], states: &[Value], output: &mut [Value]) {
         if self.window_end.is_none() {
             let (key, results) = output.split_at_mut(self.keys.len());
-            for (value, at) in key.iter_mut().zip(&self.keys) {
-                value.clone_from(&row[*at]);
+            for (value, column) in key.iter_mut().zip(&self.keys) {
+                value.clone_from(&row[*column]);
             }
             self.calls.write_results(states, results);
         }
     }
 
-    /// Forgets the expired values that a row would meet, and renews those that it writes. A
-    /// distinct value of inserts is written only once.
+    /// Removes the expired values that processing this row would read, and renews the time to live
+    /// of those it writes. Without retractions, a distinct value is written only once.
     #[inline(never)]
     fn expire_values(
         &self,
@@ -77,6 +80,8 @@ impl GroupAggregate {
     ) -> Outcome {
         let (now, retracts) = (cx.bolt.stamp(), self.calls.has_retractions);
         for (index, call) in self.calls.calls.iter().enumerate() {
+            // Only calls that store individual values are affected: `DISTINCT`, `MIN` and `MAX`
+            // with retractions, and those computed from a list.
             let is_extreme = matches!(call.function, Aggregate::Minimum | Aggregate::Maximum);
             let stores_values = if is_extreme { retracts && !call.distinct } else { call.distinct };
             let is_listed = call.lists_state(retracts);
@@ -86,22 +91,25 @@ impl GroupAggregate {
             {
                 continue;
             }
+            // Applies a change to this call's accumulator.
             let change = |cx: &mut OperatorContext<'_>, change: &dyn Fn(&mut Value)| {
                 cx.update_list(&GROUP, |state| {
-                    state.get_mut(index + 1).into_iter().for_each(change)
+                    if let Some(value) = state.get_mut(index + 1) {
+                        change(value);
+                    }
                 });
             };
             if is_extreme {
                 change(cx, &|state| self.calls.store_result(call, state));
             }
-            let own = pack_row(&[Value::Int(index as i64), call.args[0].eval(row)?]);
+            let row_entry = pack_row(&[Value::Int(index as i64), call.args[0].eval(row)?]);
             // Only a retraction makes MIN or MAX look at its other values.
-            let met: Vec<Value> = match is_listed || is_extreme && !adds {
+            let read_entries: Vec<Value> = match is_listed || is_extreme && !adds {
                 true => DEADLINES.entries(cx.bolt).map(|(entry, _)| entry.clone()).collect(),
-                false => vec![own.clone()],
+                false => vec![row_entry.clone()],
             };
-            let is_of_call = |entry: &&Value| unpack_row(entry)[0] == unpack_row(&own)[0];
-            for entry in met.iter().filter(is_of_call) {
+            let is_of_call = |entry: &&Value| unpack_row(entry)[0] == unpack_row(&row_entry)[0];
+            for entry in read_entries.iter().filter(is_of_call) {
                 if DEADLINES.get(cx.bolt, entry).is_some_and(|deadline| has_passed(deadline, now)) {
                     change(cx, &|state| self.calls.forget(call, state, &unpack_row(entry)[1]));
                     DEADLINES.remove(cx.bolt, entry);
@@ -112,9 +120,9 @@ impl GroupAggregate {
                     DEADLINES.put(cx.bolt, entry.clone(), deadline.into());
                 }
             }
-            if retracts || is_listed || DEADLINES.get(cx.bolt, &own).is_none() {
+            if retracts || is_listed || DEADLINES.get(cx.bolt, &row_entry).is_none() {
                 let deadline = deadline_after(ttl, cx);
-                DEADLINES.put(cx.bolt, own, deadline.into());
+                DEADLINES.put(cx.bolt, row_entry, deadline.into());
             }
         }
         Ok(())
@@ -139,7 +147,7 @@ impl StreamOperator for GroupAggregate {
         }
         let end = self
             .window_end
-            .map(|at| window_deadline(row[at].as_int().unwrap_or(i64::MAX), self.zone));
+            .map(|column| window_deadline(row[column].as_int().unwrap_or(i64::MAX), self.zone));
         if let Some(end) = end.filter(|end| *end <= cx.watermark()) {
             cx.drop_late(row, end);
             return Ok(());
@@ -156,6 +164,7 @@ impl StreamOperator for GroupAggregate {
             self.expire_values(ttl, change.adds(), row, cx)?;
         }
         let (keys, width) = (self.keys.len(), self.keys.len() + self.calls.calls.len());
+        // Update the accumulators, and compute the output row before and after the change.
         cx.with_scratch(2 * width, |cx, outputs| {
             let (before, after) = outputs.split_at_mut(width);
             let mut is_new = false;
@@ -186,6 +195,7 @@ impl StreamOperator for GroupAggregate {
             } else if rows == 0 && !cx.bolt.bug(bugs::EMPTY_GROUP_KEPT) {
                 return cx.emit(RowKind::Delete, before);
             }
+            // Suppress an update that changes nothing, where Flink does.
             if rows_equal(&before[keys..], &after[keys..])
                 && self.ttl.is_none()
                 && !self.feeds_variance(row)?

@@ -1,4 +1,7 @@
 //! Regular, semi, anti and window joins.
+//!
+//! `side` is 0 for the left input and 1 for the right. A join type *keeps* a side if it emits that
+//! side's unmatched rows, padded with nulls.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -42,7 +45,7 @@ impl JoinSpec {
     /// Whether a row can match at all: none of its keys is null, except null-safe ones.
     pub(crate) fn can_match(&self, side: usize, row: &[Value]) -> bool {
         let mut keys = self.keys[side].iter().zip(&self.null_safe);
-        keys.all(|(at, is_null_safe)| *is_null_safe || row[*at] != Value::Null)
+        keys.all(|(column, is_null_safe)| *is_null_safe || row[*column] != Value::Null)
     }
 
     /// Concatenates two rows, left side first. A missing row is padded with nulls.
@@ -95,7 +98,7 @@ pub struct JoinSide {
     rows: MapState,
     /// The upsert key, if a change can differ from the stored row that it replaces.
     pub row_key: Option<Vec<usize>>,
-    /// The columns by which Flink finds a row. They decide the order of matches.
+    /// The columns that form the key of Flink's state map. Their hash decides the order of matches.
     pub hashed: Vec<(usize, SqlType)>,
     /// Whether Flink knows no unique key of the rows.
     pub is_keyless: bool,
@@ -129,20 +132,20 @@ impl JoinSide {
         self.rows.ttl
     }
 
-    /// Returns the place of a row in the order of matches, if its key has `count` rows.
+    /// Returns a row's position in the order of matches, if its key has `count` rows.
     pub fn bucket(&self, row: &[Value], count: usize) -> usize {
         let is_ordered = (2..=MAX_ORDERED).contains(&count) && !self.hashed.is_empty();
         if is_ordered { bucket(row_hash(row, &self.hashed), count) } else { 0 }
     }
 
-    /// Whether rows expire together with their twins, and a retraction can remove a twin.
-    pub fn has_twins(&self) -> bool {
+    /// Whether rows expire together with their duplicates, and a retraction can remove a duplicate.
+    pub fn has_duplicates(&self) -> bool {
         (self.ttl().is_some() || self.is_unstable) && self.is_keyless && self.row_key.is_none()
     }
 
     /// Whether two rows differ only in unread columns, so that Flink has one entry for both.
-    pub fn is_twin(&self, row: &[Value], other: &[Value]) -> bool {
-        self.hashed.iter().all(|(at, _)| row[*at] == other[*at])
+    pub fn is_duplicate(&self, row: &[Value], other: &[Value]) -> bool {
+        self.hashed.iter().all(|(column, _)| row[*column] == other[*column])
     }
 
     /// Removes and returns the stored row with the upsert key of `row`.
@@ -155,10 +158,12 @@ impl JoinSide {
     }
 }
 
-/// The numbers that a join stores with a row, in one integer.
+/// The counts that a join stores with a row, packed into one integer.
 #[derive(Clone, Copy)]
 struct RowCounts {
+    /// Number of equal rows.
     copies: i64,
+    /// Number of matching rows on the other side, where the join needs it.
     matches: i64,
 }
 
@@ -211,28 +216,32 @@ fn update_state(
     cx: &mut OperatorContext<'_>,
 ) {
     let mut key = pack_row(input);
-    if side.has_twins() {
-        let twins = side.rows.entries(cx.bolt).filter(|(row, _)| side.is_twin(row.items(), input));
-        let twins =
-            Vec::from_iter(twins.map(|(row, counts)| (row.clone(), RowCounts::unpack(counts))));
-        if !adds && twins.iter().all(|(row, _)| *row != key) {
-            key = twins.iter().map(|(row, _)| row).min().cloned().unwrap_or(key);
+    // Flink has one entry for all duplicates. So a retraction without an exact match removes a
+    // duplicate, and all duplicates are written again together.
+    if side.has_duplicates() {
+        let duplicates =
+            side.rows.entries(cx.bolt).filter(|(row, _)| side.is_duplicate(row.items(), input));
+        let duplicates = Vec::from_iter(
+            duplicates.map(|(row, counts)| (row.clone(), RowCounts::unpack(counts))),
+        );
+        if !adds && duplicates.iter().all(|(row, _)| *row != key) {
+            key = duplicates.iter().map(|(row, _)| row).min().cloned().unwrap_or(key);
         }
-        for (row, counts) in twins {
+        for (row, counts) in duplicates {
             let matches = if adds { match_count } else { counts.matches };
             side.rows.put(cx.bolt, row, RowCounts { matches, ..counts }.pack());
         }
     }
-    let known = side.rows.get(cx.bolt, &key).map(RowCounts::unpack);
-    match (known, adds) {
+    let stored = side.rows.get(cx.bolt, &key).map(RowCounts::unpack);
+    match (stored, adds) {
         (None, false) => {}
         (Some(counts), false) if counts.copies <= 1 => side.rows.remove(cx.bolt, &key),
         (Some(counts), false) => {
             side.rows.put(cx.bolt, key, RowCounts { copies: counts.copies - 1, ..counts }.pack())
         }
         (Some(_), true) if cx.bolt.bug(bugs::EQUAL_ROWS_STORED_ONCE) => {}
-        (known, true) => {
-            let copies = known.map_or(1, |counts| counts.copies + 1);
+        (stored, true) => {
+            let copies = stored.map_or(1, |counts| counts.copies + 1);
             side.rows.put(cx.bolt, key, RowCounts { copies, matches: match_count }.pack());
         }
     }
@@ -259,6 +268,8 @@ impl MatchedRow {
 }
 
 /// Unbounded inner or outer join, which stores all rows of both sides.
+///
+/// As in `StreamingJoinOperator` of Flink 2.3.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RegularJoin {
     pub spec: JoinSpec,
@@ -269,6 +280,7 @@ pub struct RegularJoin {
 }
 
 impl RegularJoin {
+    /// Returns how a mini-batch may fold this join's changes.
     pub fn batch_result(&self) -> KeyResult {
         KeyResult::Rows { folds: self.sides.each_ref().map(|side| side.is_keyless) }
     }
@@ -284,6 +296,7 @@ impl StreamOperator for RegularJoin {
         (0..2).for_each(|side| report_expired_entries(self.sides[side].rows, side, cx));
         let (spec, other) = (&self.spec, 1 - side);
         let replaced = self.sides[side].take_version(row, cx);
+        // An upsert delete may have only its key, so retract the stored row instead.
         let row = match &replaced {
             _ if change.adds() || !self.takes_upserts => row,
             Some(stored) => unpack_row(stored),
@@ -306,12 +319,15 @@ impl StreamOperator for RegularJoin {
         }
         let padded = |matched: &MatchedRow| spec.concat(other, unpack_row(&matched.row), None);
         for matched in &matches {
-            // A new version of a row is no further match. Flink counts it (FLINK-40681).
+            // A new version of a row is not an additional match. Flink counts it as one
+            // (FLINK-40681).
             let is_new_version = replaced.is_some()
                 && matched.counts.matches > 0
                 && (self.takes_upserts || self.sides[side].ttl().is_none());
             let count = matched.counts.matches
                 + if change.adds() { i64::from(!is_new_version) } else { -1 };
+            // The other row's null-padded result is retracted at its first match, and restored when
+            // it loses its last.
             let ends_padding = keeps_other
                 && change.adds()
                 && matched.counts.matches == 0
@@ -338,6 +354,8 @@ impl StreamOperator for RegularJoin {
 }
 
 /// Semi or anti join: emits the left rows that have a match, or those that have none.
+///
+/// As in `StreamingSemiAntiJoinOperator` of Flink 2.3.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SemiJoin {
     pub spec: JoinSpec,
@@ -383,6 +401,8 @@ const WINDOW: [ListState; 2] =
     [ListState::new(0, SqlCell::Left.name()), ListState::new(1, SqlCell::Right.name())];
 
 /// Joins rows within the same window, which is part of the key.
+///
+/// As in `WindowJoinOperator` of Flink 2.3.
 #[derive(Clone, PartialEq, Debug)]
 pub struct WindowJoin {
     pub spec: JoinSpec,
@@ -416,15 +436,16 @@ impl StreamOperator for WindowJoin {
             return Ok(());
         }
         let spec = &self.spec;
+        // A nested-loop join. A right join loops over the right rows first.
         let (side, outer, inner) =
             if self.join_type == JoinType::Right { (1, right, left) } else { (0, left, right) };
         let (mut joined, mut buffer) = (vec![false; inner.len()], Vec::new());
         for packed_row in &outer {
             let (row, mut is_unmatched) = (unpack_row(packed_row), true);
-            for (at, other) in inner.iter().enumerate() {
+            for (index, other) in inner.iter().enumerate() {
                 let other = unpack_row(other);
                 if spec.can_match(side, row) && spec.matches(side, row, other, &mut buffer)? {
-                    (is_unmatched, joined[at]) = (false, true);
+                    (is_unmatched, joined[index]) = (false, true);
                     if self.join_type.has_right_columns() {
                         cx.emit(RowKind::Insert, &spec.concat(side, row, Some(other)))?;
                     }

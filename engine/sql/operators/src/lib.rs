@@ -1,14 +1,16 @@
 //! The spouts and bolts that run SQL queries: all code that a row passes through.
 //!
 //! Each operator emits the changes that Flink's operator of the same kind emits. The planner only
-//! configures them. No type here is generic, so that all of them are compiled with this crate.
+//! configures them. No type here is generic, so all operator code is compiled with this crate.
 //!
 //! * A [`table_source`] decodes records, which the [`segment_cache`] parses only once.
-//! * A [`bolt`] runs one operator, and then a chain of [`stateless`] steps, by its [`definition`].
+//! * A [`bolt`] runs one operator, and then a chain of [`stateless`] steps, as its [`definition`]
+//!   specifies.
 //! * The operators are [`group`], [`window`], [`join`], [`over`], [`rank`], [`deduplicate`],
-//!   [`sort`], and [`match_recognize`] with its [`pattern`]. [`upserts`] and [`conflicts`] stand in
-//!   front of sinks.
-//! * [`mini_batch`] wraps an operator. [`state`] has time to live and the layouts of stored rows.
+//!   [`sort`], and [`match_recognize`] with its [`pattern`]. [`upserts`] and [`conflicts`] precede
+//!   sinks.
+//! * [`mini_batch`] wraps an operator. [`state`] implements time to live and the layouts of stored
+//!   rows.
 //! * `bugs` declares the planted bugs.
 
 pub mod bolt;

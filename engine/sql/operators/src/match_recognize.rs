@@ -1,5 +1,7 @@
 //! `MATCH_RECOGNIZE`: configures the engine's pattern bolt, and computes the measures of its
 //! matches.
+//!
+//! A *stage* is one pattern variable with its condition and its quantifier.
 
 use std::sync::Arc;
 
@@ -13,23 +15,26 @@ use crate::bugs;
 use crate::pattern::{MatchSpec, stage_name};
 
 impl MatchSpec {
-    fn stage_name(&self, at: usize) -> String {
-        stage_name(&self.stages[at].name)
+    fn stage_name(&self, index: usize) -> String {
+        stage_name(&self.stages[index].name)
     }
 
     /// Builds the bolt that detects the pattern. `fields` are its input fields: the row kind, then
     /// the columns.
     pub fn pattern_bolt(&self, fields: &[String]) -> PatternBolt {
         let columns: Arc<[String]> = fields[1..].into();
-        let names: Arc<[String]> = (0..self.stages.len()).map(|at| self.stage_name(at)).collect();
+        let names: Arc<[String]> =
+            (0..self.stages.len()).map(|index| self.stage_name(index)).collect();
         let mut pattern: Option<Pattern> = None;
-        for (at, stage) in self.stages.iter().enumerate() {
+        for (index, stage) in self.stages.iter().enumerate() {
             let (condition, columns) = (stage.condition.clone(), Arc::clone(&columns));
-            let (names, name) = (Arc::clone(&names), self.stage_name(at));
-            let test = move |event: &Candidate<'_>| {
+            let (names, name) = (Arc::clone(&names), self.stage_name(index));
+            let is_match = move |event: &Candidate<'_>| {
                 let Some(condition) = &condition else { return true };
                 let current: Vec<Value> =
                     columns.iter().map(|name| event.get(name).clone()).collect();
+                // Returns the rows that a variable has matched so far, or all variables for `None`.
+                // The current row counts for this stage.
                 let rows = |variable: Option<usize>| {
                     let mut matched = Vec::new();
                     for (number, name) in names.iter().enumerate() {
@@ -37,7 +42,7 @@ impl MatchSpec {
                             matched.extend(matched_rows(event, name, &columns));
                         }
                     }
-                    if variable.is_none_or(|wanted| wanted == at) {
+                    if variable.is_none_or(|wanted| wanted == index) {
                         matched.push(current.clone());
                     }
                     matched
@@ -46,8 +51,8 @@ impl MatchSpec {
                 value.map_err(|error| event.fail(error.0)) == Ok(Value::Bool(true))
             };
             let next = match pattern {
-                None => Pattern::begin(&name, test),
-                Some(before) => before.next(&name, test),
+                None => Pattern::begin(&name, is_match),
+                Some(before) => before.next(&name, is_match),
             };
             let repeated = match stage.times {
                 (1, Some(1)) => next,
@@ -57,6 +62,7 @@ impl MatchSpec {
                 (least, Some(most)) => next.times_between(least, most).consecutive(),
             };
             let (least, most) = stage.times;
+            // Greediness matters only for a loop with a variable number of repetitions.
             let loops = stage.greedy && most != Some(1) && most != Some(least);
             pattern = Some(if loops { repeated.greedy() } else { repeated });
         }
@@ -65,7 +71,7 @@ impl MatchSpec {
             pattern = pattern.within(Span::millis(within.max(0) as u64));
         }
         let pattern = pattern.skip(self.skip.clone());
-        let keys: Vec<&str> = self.key_fields().map(|at| fields[at].as_str()).collect();
+        let keys: Vec<&str> = self.key_fields().map(|index| fields[index].as_str()).collect();
         let columns: Vec<&str> = columns.iter().map(String::as_str).collect();
         let bolt = pattern.detect(&keys, &fields[self.time_column + 1], &columns);
         if self.is_event_time { bolt } else { bolt.processing_time() }
@@ -76,6 +82,8 @@ impl MatchSpec {
     pub fn key_fields(&self) -> impl Iterator<Item = usize> {
         [0].into_iter().chain(self.partition.iter().map(|at| at + 1))
     }
+    /// Returns the pattern bolt's output fields: the keys, the time of the match, and the rows of
+    /// each stage.
     pub fn output_fields(&self, fields: &[String]) -> Vec<String> {
         let keys = self.key_fields().map(|at| fields[at].clone());
         let stages = (0..self.stages.len()).map(|at| self.stage_name(at));
@@ -87,11 +95,11 @@ impl MatchSpec {
 fn matched_rows(event: &Candidate<'_>, stage: &str, columns: &[String]) -> Vec<Vec<Value>> {
     let mut rows: Vec<Vec<Value>> = Vec::new();
     for column in columns {
-        for (at, value) in event.taken(stage, column).enumerate() {
-            if rows.len() == at {
+        for (index, value) in event.taken(stage, column).enumerate() {
+            if rows.len() == index {
                 rows.push(Vec::new());
             }
-            rows[at].push(value.clone());
+            rows[index].push(value.clone());
         }
     }
     rows
@@ -119,7 +127,7 @@ impl StreamOperator for MatchMeasures {
         let rows = |variable: Option<usize>| -> Vec<Vec<Value>> {
             let variable = variable.filter(|_| !reads_all);
             let stages = stages.iter().enumerate();
-            let stages = stages.filter(|(at, _)| variable.is_none_or(|wanted| wanted == *at));
+            let stages = stages.filter(|(index, _)| variable.is_none_or(|wanted| wanted == *index));
             stages.flat_map(|(_, events)| unpack_row(events).iter().map(event)).collect()
         };
         let mut result = keys.to_vec();

@@ -18,10 +18,10 @@ use crate::bugs;
 
 type RowChange = (RowKind, Vec<Value>);
 
-/// The result of an operator for one key.
+/// The shape of an operator's result for one key, which decides how a batch's changes are netted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyResult {
-    /// The rows of a join. On a side that folds, opposite changes of equal rows cancel each other.
+    /// The rows of a join. On a side with `folds` set, opposite changes of equal rows cancel out.
     Rows { folds: [bool; 2] },
     /// At most one row. With a time to live, an update is emitted even if the row stays the same.
     OneRow { repeats: bool },
@@ -38,6 +38,7 @@ pub struct BatchLimits {
     pub result: KeyResult,
 }
 
+/// Wraps an operator, and buffers its input rows by key.
 #[derive(Clone, Debug)]
 pub(crate) struct MiniBatch {
     operator: Arc<dyn StreamOperator>,
@@ -50,12 +51,12 @@ pub(crate) struct MiniBatch {
 fn net_changes(changes: Vec<RowChange>) -> Vec<RowChange> {
     let mut added: BTreeMap<&[Value], Vec<usize>> = BTreeMap::new();
     let mut is_kept = vec![true; changes.len()];
-    for (at, (change, row)) in changes.iter().enumerate() {
+    for (index, (change, row)) in changes.iter().enumerate() {
         let additions = added.entry(row).or_default();
         if change.adds() {
-            additions.push(at);
+            additions.push(index);
         } else if let Some(addition) = additions.pop() {
-            (is_kept[addition], is_kept[at]) = (false, false);
+            (is_kept[addition], is_kept[index]) = (false, false);
         }
     }
     changes.into_iter().zip(is_kept).filter_map(|(change, keep)| keep.then_some(change)).collect()
@@ -81,9 +82,13 @@ impl MiniBatch {
         MiniBatch { operator, limits, buffer }
     }
 
+    /// Runs the operator on the current key's buffered rows, holds its output back, and emits the
+    /// net changes.
     fn flush(&self, cx: &mut OperatorContext<'_>) -> Outcome {
         cx.held = Some(Vec::new());
         let (buffer, mut inputs) = (cx.take_list(&self.buffer), Vec::<InputChange<'_>>::new());
+        // First cancel opposite input changes, where allowed. There is nothing to search for until
+        // a retraction has occurred.
         let mut can_cancel = false;
         for [side, kind, row] in buffer.as_chunks().0 {
             let side = side.as_int().unwrap_or(0) as usize;
@@ -95,9 +100,9 @@ impl MiniBatch {
             };
             if folds
                 && can_cancel
-                && let Some(at) = inputs.iter().rposition(is_opposite)
+                && let Some(index) = inputs.iter().rposition(is_opposite)
             {
-                inputs.remove(at);
+                inputs.remove(index);
             } else {
                 inputs.push(InputChange { side, change, row });
             }
@@ -135,6 +140,7 @@ impl StreamOperator for MiniBatch {
         if rows >= self.limits.size {
             return self.flush(cx);
         }
+        // The first row sets a timer for the next multiple of the latency.
         if rows == 1 {
             let latency = self.limits.latency.as_millis().max(1);
             let now = cx.processing_time();

@@ -1,4 +1,4 @@
-//! `OVER`: aggregates over the rows up to each row.
+//! `OVER` aggregation: aggregates each row together with the rows that precede it.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -25,12 +25,12 @@ pub struct Frame {
 /// Rows that wait for the watermark, as [`PagedRows`] in the order of time.
 const WAITING: ValueState = ValueState::new(0, SqlCell::Pending.name());
 /// State of a partition: row count, number of distinct times, accumulators of an unbounded frame,
-/// and the last emitted time. For each row that is still needed follow its time and its values.
+/// and the last emitted time. Then come the time and values of each row that is still needed.
 const PARTITION: ValueState = ValueState::new(1, SqlCell::Seen.name());
 /// Number of values in `PARTITION` before the rows.
 pub const HEADER: usize = 4;
 
-/// The place of a row in its partition. Peers are rows that are equal in the order.
+/// The position of a row in its partition. Peers are rows with equal sort keys.
 struct Ranking {
     /// Number of rows before the row's peers.
     rows: i64,
@@ -54,7 +54,7 @@ fn fill_rankings<'a>(
             Aggregate::DenseRank => (groups + 1).into(),
             Aggregate::Lag(offset) => match earlier(offset) {
                 Some(row) => call.args[0].eval(row)?,
-                None => earlier(0).map_or(Ok(Value::Null), |own| call.lag_default(own))?,
+                None => earlier(0).map_or(Ok(Value::Null), |current| call.lag_default(current))?,
             },
             _ => continue,
         };
@@ -89,21 +89,22 @@ impl OverTime {
         cx.insert_all(rows, self.width + self.calls.calls.len())
     }
 
-    /// Adds rows with the time `at` to their partition, and replaces them by the output.
-    fn add_peers(&self, at: i64, rows: &mut Vec<Value>, partition: &mut Vec<Value>) -> Outcome {
+    /// Adds rows with the same `time` to their partition, and replaces the contents of `rows` with
+    /// the output: each row followed by its results.
+    fn add_peers(&self, time: i64, rows: &mut Vec<Value>, partition: &mut Vec<Value>) -> Outcome {
         if partition.is_empty() {
             let states = pack_row(&self.calls.initial_states());
-            partition.extend([0.into(), 0.into(), states, at.into()]);
+            partition.extend([0.into(), 0.into(), states, time.into()]);
         }
         let stride = 1 + self.width;
-        let old = (partition.len() - HEADER) / stride;
-        let mut total = old;
+        let old_count = (partition.len() - HEADER) / stride;
+        let mut total_count = old_count;
         for row in rows.chunks(self.width) {
-            Value::Int(at).push_to(partition);
+            Value::Int(time).push_to(partition);
             push_row(partition, row);
-            total += 1;
+            total_count += 1;
         }
-        // The first row is in its place already.
+        // Reuse `rows` for the output, which starts with the first row.
         truncate_row(rows, self.width);
         let [Value::Int(count), Value::Int(groups), states, Value::Int(last), history @ ..] =
             &mut partition[..]
@@ -116,20 +117,22 @@ impl OverTime {
             _ => 0,
         });
         let (lag, Frame { by_rows, mut preceding }) = (lags.max().unwrap_or(0), self.frame);
-        // As in Flink, the whole last frame is stored, and one that was saved longer stays so.
-        if by_rows && old > lag {
-            preceding = preceding.map(|rows| rows.max(old as i64 - 1));
+        // As in Flink, the whole last frame is stored, and a longer frame from a savepoint keeps
+        // its length.
+        if by_rows && old_count > lag {
+            preceding = preceding.map(|rows| rows.max(old_count as i64 - 1));
         }
         let is_in_range = |index: &usize| {
             preceding
-                .is_some_and(|range| history[index * stride] >= at.saturating_sub(range).into())
+                .is_some_and(|range| history[index * stride] >= time.saturating_sub(range).into())
         };
+        // A `RANGE` frame includes all peers, so add them all before computing any result.
         if !by_rows && preceding.is_none() {
-            (old..total)
+            (old_count..total_count)
                 .try_for_each(|peer| self.calls.update(list_mut(states), row(peer), true))?;
         }
-        for peer in old..total {
-            if peer > old {
+        for peer in old_count..total_count {
+            if peer > old_count {
                 push_row(rows, row(peer));
             }
             let first_result = rows.len();
@@ -145,20 +148,24 @@ impl OverTime {
                     let frame = history[first * stride..(peer + 1) * stride].chunks_exact(stride);
                     self.calls.push_results_over(frame.map(|timed| &timed[1..]), rows)?;
                 }
-                Some(_) => {
-                    self.calls.push_results_over((0..total).filter(is_in_range).map(row), rows)?
-                }
+                Some(_) => self
+                    .calls
+                    .push_results_over((0..total_count).filter(is_in_range).map(row), rows)?,
             }
             let earlier = |offset: usize| peer.checked_sub(offset).map(row);
-            let ranking = Ranking { rows: *count, groups: *groups, peer_index: peer - old };
+            let ranking = Ranking { rows: *count, groups: *groups, peer_index: peer - old_count };
             fill_rankings(&self.calls, &mut rows[first_result..], ranking, &earlier)?;
         }
+        // Drop the stored rows that neither the frame nor `LAG` needs any more.
         let in_frame = match preceding {
             Some(before) if by_rows => before as usize + 1,
-            _ => (0..total).filter(is_in_range).count(),
+            _ => (0..total_count).filter(is_in_range).count(),
         };
-        (*count, *groups, *last) = (*count + (total - old) as i64, *groups + 1, at);
-        remove_values(partition, HEADER..HEADER + total.saturating_sub(in_frame.max(lag)) * stride);
+        (*count, *groups, *last) = (*count + (total_count - old_count) as i64, *groups + 1, time);
+        remove_values(
+            partition,
+            HEADER..HEADER + total_count.saturating_sub(in_frame.max(lag)) * stride,
+        );
         Ok(())
     }
 }
@@ -192,8 +199,8 @@ impl StreamOperator for OverTime {
         } else {
             cx.update_list(&WAITING, |pages| {
                 let mut rows = PagedRows { pages, width: self.width };
-                let at = rows.search_near_end(|other| other[column].as_int() <= Some(time));
-                rows.insert(at, row);
+                let position = rows.search_near_end(|other| other[column].as_int() <= Some(time));
+                rows.insert(position, row);
             });
             cx.set_timer(time);
             cx.feeds_timers(|| [time; 2]);
@@ -276,22 +283,23 @@ impl StreamOperator for OverValue {
         if change.adds() {
             let precedes =
                 |other: &Value| compare_rows(&self.order, unpack_row(other), row).is_le();
-            let at = rows.partition_point(precedes);
-            rows.insert(at, pack_row(row));
-            inserted_at = Some(at);
-            old.insert(at, Vec::new());
-        } else if let Some(at) = rows.iter().position(|other| unpack_row(other) == row) {
-            rows.remove(at);
-            let results = old.remove(at);
+            let index = rows.partition_point(precedes);
+            rows.insert(index, pack_row(row));
+            inserted_at = Some(index);
+            old.insert(index, Vec::new());
+        } else if let Some(index) = rows.iter().position(|other| unpack_row(other) == row) {
+            rows.remove(index);
+            let results = old.remove(index);
             cx.emit(RowKind::Delete, &[row, &results].concat())?;
         } else {
             cx.put_list(&ROWS, rows);
             return Ok(());
         }
+        // Recompute all results, and emit those that changed. `old` is aligned with the new rows.
         let after = self.results(&rows)?;
-        for (at, (old, new)) in old.iter().zip(&after).enumerate() {
-            let current = unpack_row(&rows[at]);
-            if inserted_at == Some(at) {
+        for (index, (old, new)) in old.iter().zip(&after).enumerate() {
+            let current = unpack_row(&rows[index]);
+            if inserted_at == Some(index) {
                 cx.emit(change, &[current, new].concat())?;
             } else if old != new && !cx.bolt.bug(bugs::LATER_FRAMES_STALE) {
                 cx.emit(RowKind::UpdateBefore, &[current, old].concat())?;

@@ -14,13 +14,14 @@ pub struct MatchSpec {
     /// False if rows are matched in processing time.
     pub is_event_time: bool,
     pub stages: Vec<Stage>,
-    /// Names variables by [`stage_name`].
+    /// The `AFTER MATCH SKIP` strategy. It refers to variables by [`stage_name`].
     pub skip: Skip,
     /// Maximum duration of a match in milliseconds.
     pub within: Option<i64>,
     pub measures: Vec<MatchExpr>,
 }
 
+/// One variable of the `PATTERN`, with its quantifier and its condition.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Stage {
     pub name: String,
@@ -67,11 +68,12 @@ impl MatchExpr {
     ) -> Outcome<Value> {
         for reference in &self.refs {
             let matched = rows(reference.variable);
-            let eval_at =
-                |at: Option<usize>, expr: &Expression| match at.and_then(|at| matched.get(at)) {
-                    Some(row) => expr.eval(row),
-                    None => Ok(Value::Null),
-                };
+            let eval_at = |index: Option<usize>, expr: &Expression| match index
+                .and_then(|index| matched.get(index))
+            {
+                Some(row) => expr.eval(row),
+                None => Ok(Value::Null),
+            };
             current.push(match &reference.selector {
                 MatchSelector::First(after, expr) => eval_at(Some(*after), expr)?,
                 MatchSelector::Last(before, expr) => {

@@ -1,4 +1,9 @@
-//! Top-N.
+//! The top-N operator: `ROW_NUMBER` with a bound on the row number, or `ORDER BY` with `LIMIT`.
+//!
+//! A change takes one of three paths in `TopN::apply`: `update` for the sorted rows alone,
+//! `update_indexed` for a large key whose rows are all stored, and `update_expiring`, which
+//! imitates Flink's state under a time to live. Each appends its output changes to `tuples`. A
+//! *tie* is a group of rows with equal sort values.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -22,30 +27,32 @@ use crate::state::ties::{TIE_SUFFIX, TiedRows};
 /// The stored rows of a key, as sorted [`PagedRows`]. If the key has an [`INDEX`], these are only
 /// its first rows (more than N, if it has as many), and each is followed by its arrival number.
 const ROWS: ValueState = ValueState::new(0, SqlCell::Ranked.name());
-/// All rows of a key that has had many, as a [`RowIndex`]. Most changes of such a key are far from
-/// the top, and need no sorting.
+/// All rows of a key that has grown large, as a [`RowIndex`]. Most changes of such a key are far
+/// from the top, and need no sorting.
 const INDEX: ValueState = ValueState::new(1, SqlCell::AllRows.name());
 /// With retractions and a time to live: the ties of [`TiedRows`].
 const TIES: ValueState = ValueState::new(2, SqlCell::SortValues.name());
 /// Without retractions: the deadline of each entry of Flink's state. See [`TopN::entry`].
 const DEADLINES: MapState = MapState::new(2, SqlCell::Values.name());
-/// The deadline of Flink's cache of a key. Its rows expire only when they are loaded again.
+/// When the key leaves Flink's cache. Its rows expire only when they are loaded from state again.
 const CACHE: ValueState = ValueState::new(3, SqlCell::Cache.name());
 
 /// Number of rows above which a strategy that stores all of them uses an index.
 const MAX_UNINDEXED: usize = 32;
-/// Number of indexed rows for each row that is sorted beyond the top N. When those have run out,
-/// the whole index is read, so this is the mean cost in rows of a retraction from the top.
+/// For every this many indexed rows, one spare row beyond the top N is kept sorted. When the spares
+/// run out, the whole index is read, so this is the mean number of rows read per retraction from
+/// the top.
 const ROWS_PER_SPARE: usize = 32;
 
 /// Top-N strategy. The kinds of changes in the input determine which rows must be stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RankStrategy {
-    /// The input has only inserts. Stores the top N.
+    /// The input has only inserts. Stores the top N, as `AppendOnlyTopNFunction` of Flink 2.3 does.
     AppendOnly,
-    /// Any row can be retracted. Stores all rows.
+    /// Any row can be retracted. Stores all rows, as `RetractableTopNFunction` of Flink 2.3 does.
     Retract,
-    /// Rows are updated by this key, only move up, and are never deleted. Stores the top N.
+    /// Rows are updated by this key, only move up, and are never deleted. Stores the top N, as
+    /// `UpdatableTopNFunction` of Flink 2.3 does.
     UpdateFast(Vec<usize>),
     /// Like `UpdateFast`, but a row can move down when a null becomes a value. Stores all rows.
     UpdateStoreAll(Vec<usize>),
@@ -74,6 +81,7 @@ pub struct TopN {
 }
 
 impl TopN {
+    /// Whether each change of a row's rank is emitted.
     fn is_numbered(&self) -> bool {
         self.needs_row_number || self.from > 1
     }
@@ -83,9 +91,9 @@ impl TopN {
         let columns = match &self.strategy {
             _ if self.to == 1 => Vec::new(),
             RankStrategy::UpdateFast(key) => key.clone(),
-            _ => self.order.iter().map(|by| by.column).collect(),
+            _ => self.order.iter().map(|sort_key| sort_key.column).collect(),
         };
-        pack_row(&Vec::from_iter(columns.into_iter().map(|at| row[at].clone())))
+        pack_row(&Vec::from_iter(columns.into_iter().map(|column| row[column].clone())))
     }
 
     /// Removes the expired rows, unless Flink has them in its cache.
@@ -130,13 +138,15 @@ impl TopN {
             }),
             _ => None,
         };
-        // A top-1 ignores a version of its row that repeats, or has started again after an expiry.
+        // A top-1 ignores a version of its row that is a repeat, or that restarted after state
+        // expired.
         let is_stale =
             |last: &[Value]| last == input || compare_rows(&self.order, input, last).is_gt();
         if !enters && (old.is_none() || self.to == 1 && last.is_some_and(is_stale)) {
             return Vec::new();
         }
         let mut written = Vec::from_iter((enters || self.to > 1).then(|| self.entry(input)));
+        // Without row numbers, the new row simply displaces the last one.
         if !self.is_numbered() && old.is_none() {
             written.extend(last.map(|last| self.entry(last)));
             self.push_change(RowKind::Delete, last, 0, tuples);
@@ -157,6 +167,7 @@ impl TopN {
         written
     }
 
+    /// Applies a change under a time to live.
     #[inline(never)]
     fn update_expiring(
         &self,
@@ -199,6 +210,7 @@ impl TopN {
         }
     }
 
+    /// Returns N, the highest rank that is emitted.
     fn limit(&self) -> usize {
         usize::try_from(self.to).unwrap_or(usize::MAX)
     }
@@ -238,11 +250,14 @@ impl TopN {
         matches!(self.strategy, RankStrategy::Retract | RankStrategy::UpdateStoreAll(_))
     }
 
-    /// Returns the position at which a row belongs, or at which it is if it has its number.
+    /// Returns the position at which to insert a row or, if it has an arrival number, its current
+    /// position.
     fn place(&self, rows: &PagedRows<'_>, row: &[Value]) -> RowCursor {
         rows.search(RowCursor::default(), |other| self.is_before(other, row))
     }
 
+    /// Whether `stored` ranks before `row`. Ties are broken by arrival number if the rows have one,
+    /// and otherwise by `newest_first`.
     #[inline]
     fn is_before(&self, stored: &[Value], row: &[Value]) -> bool {
         let order = compare_rows(&self.order, stored, row);
@@ -334,7 +349,8 @@ impl TopN {
         let (width, adds) = (self.width + 1, change.adds());
         let (old, new) = numbered.split_at(numbered.len() - if adds { width } else { 0 });
         let last = rows_in(cx.list(&ROWS), width).next_back();
-        // Whether a row is among the first ones, which `ROWS` has in sorted order.
+        // Whether a row is among the first ones, which `ROWS` keeps sorted. If neither the old nor
+        // the new row is, the top N is unchanged.
         let is_sorted = |row: &&[Value]| {
             !row.is_empty()
                 && (count.saturating_sub(1) <= self.limit()
@@ -386,16 +402,17 @@ impl TopN {
     #[inline(always)]
     fn find_version(&self, key: &[usize], page: &[Value], row: &[Value]) -> Option<usize> {
         match *key {
-            [at] if let Value::Int(id) = row[at] => {
-                let mut place = at;
-                while !matches!(page.get(place)?, Value::Int(other) if *other == id) {
-                    place += self.width;
+            // Fast path for a key that is one integer.
+            [column] if let Value::Int(id) = row[column] => {
+                let mut offset = column;
+                while !matches!(page.get(offset)?, Value::Int(other) if *other == id) {
+                    offset += self.width;
                 }
-                Some(place / self.width)
+                Some(offset / self.width)
             }
             _ => page
                 .chunks(self.width)
-                .position(|other| key.iter().all(|at| other[*at] == row[*at])),
+                .position(|other| key.iter().all(|column| other[*column] == row[*column])),
         }
     }
 
@@ -408,25 +425,30 @@ impl TopN {
         tuples: &mut Vec<Value>,
     ) {
         let (to, mut removed) = (self.limit(), Vec::new());
-        let old_index = old.map(|at| rows.index_of(at, to));
-        let old_row = old.and_then(|at| rows.get(at));
-        if let (Some(at), Some(index), Some(old_row), Some(new)) = (old, old_index, old_row, new)
-            && (self.fits_at(rows, at, new) || compare_rows(&self.order, old_row, new).is_eq())
+        let old_index = old.map(|cursor| rows.index_of(cursor, to));
+        let old_row = old.and_then(|cursor| rows.get(cursor));
+        // An update that keeps its rank is applied in place.
+        if let (Some(cursor), Some(index), Some(old_row), Some(new)) =
+            (old, old_index, old_row, new)
+            && (self.fits_at(rows, cursor, new) || compare_rows(&self.order, old_row, new).is_eq())
         {
             if self.window_end.is_none() {
                 self.push_change(RowKind::UpdateBefore, Some(old_row), index, tuples);
                 self.push_change(RowKind::UpdateAfter, Some(new), index, tuples);
             }
-            return rows.replace(at, new);
+            return rows.replace(cursor, new);
         }
-        old.into_iter().for_each(|at| rows.remove(at, &mut removed));
+        if let Some(cursor) = old {
+            rows.remove(cursor, &mut removed);
+        }
         let new_index = new.map(|new| {
-            let at = self.place(rows, new);
-            let index = rows.index_of(at, to);
-            rows.insert(at, new);
+            let cursor = self.place(rows, new);
+            let index = rows.index_of(cursor, to);
+            rows.insert(cursor, new);
             index
         });
-        // The rows at an index after and before the change.
+        // These return the row at an index after and before the change. The earlier order is
+        // reconstructed by undoing the insertion and the removal.
         let after = |index: usize| rows.get(rows.nth(index));
         let before = |index: usize| {
             let others = index - usize::from(old_index.is_some_and(|old| old < index));
@@ -441,36 +463,39 @@ impl TopN {
             _ if self.window_end.is_some() => {}
             _ if self.is_numbered() => {
                 // Each rank between the old and the new position gets another row.
-                let (was, is) = (old_index.unwrap_or(to), new_index.unwrap_or(to));
+                let (old_rank, new_rank) = (old_index.unwrap_or(to), new_index.unwrap_or(to));
                 // A row that moves up is retracted before its new version is emitted.
-                let moves_up = is < was && was < to;
-                for index in was.min(is)..was.max(is).saturating_add(1).min(to) {
+                let moves_up = new_rank < old_rank && old_rank < to;
+                for index in
+                    old_rank.min(new_rank)..old_rank.max(new_rank).saturating_add(1).min(to)
+                {
                     match (before(index), after(index)) {
                         (None, None) => break,
                         (before, None) => push(RowKind::Delete, before, index),
                         (None, after) => push(RowKind::Insert, after, index),
                         (before, after) => {
-                            if !moves_up || index < was {
+                            if !moves_up || index < old_rank {
                                 push(RowKind::UpdateBefore, before, index);
                             }
-                            if moves_up && index == is {
-                                push(RowKind::UpdateBefore, Some(&removed), was);
+                            if moves_up && index == new_rank {
+                                push(RowKind::UpdateBefore, Some(&removed), old_rank);
                             }
                             push(RowKind::UpdateAfter, after, index);
                         }
                     }
                 }
             }
-            (Some(was), Some(is)) if was < to && is < to => {
-                push(RowKind::UpdateBefore, Some(&removed), was);
-                push(RowKind::UpdateAfter, new, is);
+            // Without row numbers, a row is updated within the top N, enters it, or leaves it.
+            (Some(old_rank), Some(new_rank)) if old_rank < to && new_rank < to => {
+                push(RowKind::UpdateBefore, Some(&removed), old_rank);
+                push(RowKind::UpdateAfter, new, new_rank);
             }
-            (_, Some(is)) if is < to => {
+            (_, Some(new_rank)) if new_rank < to => {
                 push(RowKind::Delete, before(to - 1), to - 1);
-                push(RowKind::Insert, new, is);
+                push(RowKind::Insert, new, new_rank);
             }
-            (Some(was), _) if was < to => {
-                push(RowKind::Delete, Some(&removed), was);
+            (Some(old_rank), _) if old_rank < to => {
+                push(RowKind::Delete, Some(&removed), old_rank);
                 push(RowKind::Insert, after(to - 1), to - 1);
             }
             _ => {}

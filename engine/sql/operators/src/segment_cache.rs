@@ -1,4 +1,7 @@
-//! Parses the records of a table segment by segment, once for the tasks and the oracles.
+//! Parses the records of a table one segment at a time, and caches the rows for tasks and oracles.
+//!
+//! A segment is a block of consecutive records of one partition. An oracle computes the expected
+//! output from the same records. A `Root` is the partition and offset of a record.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -32,15 +35,15 @@ impl TupleBlock {
         width: usize,
         mut heap_columns: impl Iterator<Item = usize>,
     ) -> Self {
-        let has_heap_values =
-            heap_columns.any(|at| values.chunks_exact(width).any(|tuple| tuple[at].owns_memory()));
+        let has_heap_values = heap_columns
+            .any(|column| values.chunks_exact(width).any(|tuple| tuple[column].owns_memory()));
         TupleBlock { values, width, has_heap_values }
     }
 
     /// Returns a tuple, and prefetches one that comes a few later.
     #[inline(always)]
-    fn get(&self, at: usize) -> Option<&[Value]> {
-        let tuple = self.values.get(at * self.width..)?.get(..self.width)?;
+    fn get(&self, index: usize) -> Option<&[Value]> {
+        let tuple = self.values.get(index * self.width..)?.get(..self.width)?;
         prefetch_later_tuple(tuple);
         Some(tuple)
     }
@@ -86,6 +89,7 @@ impl ParsedSegment {
             let start = tuples.len();
             prefetch_later_tuple(&tuples[start..]);
             push_new(&mut tuples, || encode_kind(RowKind::Insert));
+            // Try the fast path, which gives exactly one insert, and otherwise decode in full.
             if !is_plain || table.scan_row(record, &mut tuples).is_none() {
                 tuples.truncate(start);
                 if table.decode(record, root, &FixedEnvironment, &mut rows).is_err() {
@@ -120,16 +124,19 @@ impl ParsedSegment {
     /// Returns the tuples of a record, if it is one of this segment and was parsed.
     #[inline]
     pub fn tuples_of(&self, record: &Record, offset: u64) -> Option<&[Value]> {
-        let at = self.index_of(record, offset)?;
-        let Some(later) = at.checked_sub(self.regular) else { return self.tuples.get(at) };
-        let [start, end] = *self.starts.get(later..)?.first_chunk()?;
+        let index = self.index_of(record, offset)?;
+        let Some(irregular_index) = index.checked_sub(self.regular) else {
+            return self.tuples.get(index);
+        };
+        let [start, end] = *self.starts.get(irregular_index..)?.first_chunk()?;
         Some(&self.tuples.values[start..end])
     }
 
+    /// Returns the index of a record in the segment, if it is the very same object.
     #[inline(always)]
     fn index_of(&self, record: &Record, offset: u64) -> Option<usize> {
-        let at = offset.wrapping_sub(self.first.offset()) as usize;
-        std::ptr::eq(record, self.records.get(at)?).then_some(at)
+        let index = offset.wrapping_sub(self.first.offset()) as usize;
+        std::ptr::eq(record, self.records.get(index)?).then_some(index)
     }
 }
 
@@ -148,11 +155,11 @@ type Shared<T> = Arc<std::sync::Mutex<T>>;
 pub struct RowCache(Shared<VecDeque<ParsedSegment>>);
 
 impl RowCache {
-    /// Returns the parsed segment of some records. The clock and random numbers read as 0.
+    /// Returns the parsed segment that contains `records`. The clock and random numbers read as 0.
     pub fn get(&self, table: &Table, partition: Partition, records: &RecordRange) -> ParsedSegment {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(found) = lock().iter().find(|rows| rows.contains(partition, records)) {
-            return found.clone();
+        if let Some(segment_hit) = lock().iter().find(|rows| rows.contains(partition, records)) {
+            return segment_hit.clone();
         }
         let (offset, segment) = records.segment();
         let parsed = ParsedSegment::new(table, Root::new(partition, offset), Arc::clone(segment));

@@ -1,4 +1,4 @@
-//! The order of rows, and the sort by event time.
+//! Sort keys, and the operator that sorts by event time.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -20,33 +20,34 @@ pub struct Order {
     pub nulls_first: bool,
 }
 
+/// Compares two rows by their sort keys, with a fast path for a first key that is an integer.
 #[inline]
 pub fn compare_rows(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Ordering {
-    if let Some(by) = order.first()
-        && let (Value::Int(a), Value::Int(b)) = (&a[by.column], &b[by.column])
+    if let Some(key) = order.first()
+        && let (Value::Int(a), Value::Int(b)) = (&a[key.column], &b[key.column])
         && a != b
     {
-        return if by.descending { b.cmp(a) } else { a.cmp(b) };
+        return if key.descending { b.cmp(a) } else { a.cmp(b) };
     }
     compare_all_columns(order, a, b)
 }
 
 #[inline(never)]
 fn compare_all_columns(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Ordering {
-    for by in order {
-        let (a, b) = (&a[by.column], &b[by.column]);
+    for key in order {
+        let (a, b) = (&a[key.column], &b[key.column]);
         if let (Value::Int(a), Value::Int(b)) = (a, b) {
             if a == b {
                 continue;
             }
-            return if by.descending { b.cmp(a) } else { a.cmp(b) };
+            return if key.descending { b.cmp(a) } else { a.cmp(b) };
         }
         let ordering = match (matches!(a, Value::Null), matches!(b, Value::Null)) {
             (false, false) => {
-                let ascending = cast::compare(a, b, by.ty);
-                if by.descending { ascending.reverse() } else { ascending }
+                let ascending = cast::compare(a, b, key.ty);
+                if key.descending { ascending.reverse() } else { ascending }
             }
-            (a_is_null, b_is_null) if by.nulls_first => b_is_null.cmp(&a_is_null),
+            (a_is_null, b_is_null) if key.nulls_first => b_is_null.cmp(&a_is_null),
             (a_is_null, b_is_null) => a_is_null.cmp(&b_is_null),
         };
         if ordering.is_ne() {
@@ -61,6 +62,8 @@ const WAITING: ValueState = ValueState::new(0, SqlCell::Waiting.name());
 /// Time of the last emitted rows.
 const LAST_EMITTED: ValueState = ValueState::new(1, "last");
 
+/// Buffers rows until the watermark reaches their time, and then emits them in order. A row is
+/// dropped as late if rows with the same or a later time have been emitted.
 #[derive(Clone, PartialEq, Debug)]
 pub struct EventTimeSort {
     /// Sort keys. The first is the event time.
@@ -88,12 +91,12 @@ impl StreamOperator for EventTimeSort {
         Ok(())
     }
 
-    fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
-        let is_due = |row: &Value| unpack_row(row)[self.order[0].column] <= Value::Int(at);
+    fn on_timer(&self, time: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let is_due = |row: &Value| unpack_row(row)[self.order[0].column] <= Value::Int(time);
         let (mut due, waiting): (Vec<_>, Vec<_>) =
             cx.take_list(&WAITING).into_iter().partition(is_due);
         cx.put_list(&WAITING, waiting);
-        cx.bolt.put(LAST_EMITTED, at.into());
+        cx.bolt.put(LAST_EMITTED, time.into());
         if due.len() > 1 && !cx.bolt.bug(bugs::SORTED_BY_TIME_ONLY) {
             due.sort_by(|a, b| compare_rows(&self.order, unpack_row(a), unpack_row(b)));
         }

@@ -1,4 +1,4 @@
-//! The state of operators: its time to live, and layouts for many rows under one key.
+//! Operator state: its cell names, time to live, and layouts for many rows under one key.
 
 use stormglass_api::state::cell::Cell;
 use stormglass_sim::units::Names;
@@ -9,7 +9,7 @@ pub mod paged_rows;
 pub mod row_index;
 pub mod ties;
 
-/// The cells whose layout the model of an upgrade knows.
+/// The state cells whose layout the job-upgrade model knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 pub enum SqlCell {
     /// The one row of a deduplication.

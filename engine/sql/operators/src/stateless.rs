@@ -1,5 +1,5 @@
-//! Stateless steps, which a [`chain`] applies to each row. A step keeps the kind of a change, so
-//! the functions of [`changelog`] are operators.
+//! Stateless steps, which a [`chain`] applies to each row. A step never changes the row kind, so
+//! the [`changelog`] functions are operators instead.
 
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ pub fn drops_update_before(steps: &[Step]) -> bool {
     steps.iter().any(|step| matches!(step, Step::DropUpdateBefore))
 }
 
-/// The table in whose formats a sink writes. Only clones are equal.
+/// The table whose formats a sink uses for encoding. Compared by identity.
 #[derive(Clone, Debug)]
 pub struct SinkEncoder(pub Arc<Table>);
 

@@ -1,4 +1,7 @@
-//! Tables as spouts: the table's format decodes each record.
+//! The spout that reads a table, decoding each record with the table's format.
+//!
+//! A record's rows come from a cache of parsed segments if possible, and are otherwise decoded one
+//! record at a time. A `Root` is the partition and offset of a record.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -44,10 +47,12 @@ impl TableSpout {
         !self.definition.steps.is_empty()
     }
 
-    /// Refuses a row without an event time, which a window would drop before the task sees it.
+    /// Rejects a row without an event time. A chained window would drop it before the task could
+    /// notice.
     #[inline]
     fn check_event_time(&self, row: &[Value]) -> Outcome {
-        let has_windows = || self.definition.steps.iter().any(|it| matches!(it, Step::Windows(..)));
+        let has_windows =
+            || self.definition.steps.iter().any(|step| matches!(step, Step::Windows(..)));
         match self.table.watermark {
             Some((time, _)) if row[time].as_int().is_none() && has_windows() => {
                 Err(ComponentError::no_event_time(&self.fields[1 + time], &row[time]))
@@ -61,6 +66,8 @@ impl TableSpout {
         self.has_steps() && position.offset() % 4 == 3 && out.bug(bugs::SOURCE_CHAIN_SKIPS_ROWS)
     }
 
+    /// Returns the values that identify the row in a line of input, by which its partition is
+    /// chosen.
     #[inline(never)]
     fn decode_key(&self, text: &str) -> Option<Vec<Value>> {
         let (table, mut rows) = (&self.table, Vec::new());
@@ -71,7 +78,7 @@ impl TableSpout {
         // then has two identities, so all records share a partition.
         Some(match table.key.is_empty() && !table.format.has_changes() {
             true => row,
-            false => table.key.iter().map(|at| row[*at].clone()).collect(),
+            false => table.key.iter().map(|column| row[*column].clone()).collect(),
         })
     }
 }
@@ -90,7 +97,7 @@ impl Spout for TableSpout {
         }
         let names = table.stored.iter().map(|column| column.name.clone());
         match table.format.has_changes() {
-            // A database names the columns of its change events after these.
+            // A database uses these names for the columns of its change events.
             true => Some(RecordLayout::Columns(names.collect())),
             false => table.format.record_layout(names.collect()),
         }
@@ -106,18 +113,19 @@ impl Spout for TableSpout {
         self.table.empty_columns(records)
     }
     fn read_ahead(&mut self, partition: Partition, records: &RecordRange) {
-        let (Some(cache), at) = (&self.cache, usize::from(partition.0)) else { return };
-        if let Some(Some(parsed)) = self.parsed.get(at)
+        let (Some(cache), index) = (&self.cache, usize::from(partition.0)) else { return };
+        if let Some(Some(parsed)) = self.parsed.get(index)
             && parsed.contains(partition, records)
         {
             return;
         }
         let parsed = cache.get(&self.table, partition, records);
-        self.parsed.resize(self.parsed.len().max(at + 1), None);
-        self.parsed[at] = Some(parsed);
+        self.parsed.resize(self.parsed.len().max(index + 1), None);
+        self.parsed[index] = Some(parsed);
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let position = out.position();
+        // Fast path: `read_ahead` has parsed this record already.
         if let Some(Some(parsed)) = self.parsed.get(usize::from(position.partition().0))
             && let Some(tuples) = parsed.tuples_of(record, position.offset())
         {
@@ -134,17 +142,17 @@ impl Spout for TableSpout {
             return tuples.try_for_each(|tuple| self.steps.forward(tuple, out));
         }
         self.table.decode(record, position, &TaskEnvironment::new(out), &mut self.rows)?;
-        let timed = self.rows.iter().try_for_each(|(_, row)| self.check_event_time(row));
-        timed.inspect_err(|_| self.rows.clear())?;
+        let time_check = self.rows.iter().try_for_each(|(_, row)| self.check_event_time(row));
+        time_check.inspect_err(|_| self.rows.clear())?;
         if self.splits_key_changes
             && let [(first, before), (second, after)] = &mut self.rows[..]
             && *first == RowKind::UpdateBefore
-            && self.table.key.iter().any(|at| before[*at] != after[*at])
+            && self.table.key.iter().any(|column| before[*column] != after[*column])
         {
             (*first, *second) = (RowKind::Delete, RowKind::Insert);
         }
         if let Some(effects) = out.audited() {
-            // The readings so far belong to computed columns, not to the steps.
+            // The clock and random readings so far belong to computed columns, not to the steps.
             effects.readings.clear();
             for (kind, row) in &self.rows {
                 effects.push_intermediate(encode_kind(*kind), row);

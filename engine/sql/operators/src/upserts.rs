@@ -27,7 +27,7 @@ pub struct Upserts {
 /// Whether two rows have the same upsert key or, without one, are equal.
 pub(crate) fn is_same_row(key: Option<&[usize]>, packed: &Value, row: &[Value]) -> bool {
     let other = unpack_row(packed);
-    key.map_or_else(|| other == row, |key| key.iter().all(|at| other[*at] == row[*at]))
+    key.map_or_else(|| other == row, |key| key.iter().all(|column| other[*column] == row[*column]))
 }
 
 impl StreamOperator for Upserts {
@@ -44,7 +44,7 @@ impl StreamOperator for Upserts {
             if self.materializes {
                 cx.update_list(&ROWS, |rows| {
                     match self.row_key.as_ref().and_then(|_| rows.iter().position(is_same)) {
-                        Some(at) => rows[at] = pack_row(row),
+                        Some(index) => rows[index] = pack_row(row),
                         None => rows.push(pack_row(row)),
                     }
                 });
@@ -56,10 +56,11 @@ impl StreamOperator for Upserts {
             return if is_dropped { Ok(()) } else { cx.emit(RowKind::Delete, row) };
         }
         // Only the removal of the newest row changes the sink: the row before it, if any, returns.
+        // The result is `None` if the sink is unaffected, and `Some(None)` if no row is left.
         let replacement = cx.update_list(&ROWS, |rows| {
-            let at = rows.iter().position(is_same)?;
-            rows.remove(at);
-            (at == rows.len()).then(|| rows.last().cloned())
+            let index = rows.iter().position(is_same)?;
+            rows.remove(index);
+            (index == rows.len()).then(|| rows.last().cloned())
         });
         match replacement.filter(|_| !is_dropped) {
             Some(Some(earlier)) if !cx.bolt.bug(bugs::EARLIER_ROW_NOT_RESTORED) => {

@@ -1,7 +1,8 @@
 //! Windows: their assignment to rows, and the operators that aggregate them.
 //!
 //! Windows in event time are aggregated in [`slices`], whose bounds [`slicing`] computes.
-//! [`processing_time`] has those that follow the clock. Bounds of [`sessions`] depend on the rows.
+//! [`processing_time`] aggregates processing-time windows. The bounds of [`sessions`] depend on the
+//! rows.
 
 use stormglass_sql_functions::datetime::zone::Zone;
 
@@ -19,7 +20,8 @@ pub struct WindowAssigner {
     pub offset: i64,
     /// Whether windows share their start and grow by `step` (`CUMULATE`).
     pub is_cumulative: bool,
-    /// Whether the query has the older syntax, for which Flink has another operator.
+    /// Whether the query uses the older `GROUP BY` window syntax, which Flink runs with a different
+    /// operator.
     pub in_group_by: bool,
     /// The zone of the bounds, if the times are instants and the zone is not UTC.
     pub zone: Option<Zone>,
@@ -41,6 +43,8 @@ impl WindowAssigner {
         let timestamp = zone.map_or(timestamp, |zone| zone.to_local(timestamp));
         let unit = if is_cumulative { size } else { step };
         let last_start = timestamp - (timestamp - offset).rem_euclid(unit);
+        // The indices of the windows: cumulative ones share `last_start` and count up by their
+        // ends, and hopping ones count back from the window that starts at `last_start`.
         let (first, count) = match is_cumulative {
             true => ((timestamp - last_start) / step, size / step),
             false if size == step => (0, 1),

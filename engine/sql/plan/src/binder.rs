@@ -53,9 +53,9 @@ impl Scope {
         Scope(columns.iter().map(|column| (table.map(str::to_string), column.clone())).collect())
     }
 
-    pub fn column(&self, at: usize) -> Expression {
-        let (_, column) = &self.0[at];
-        Expression::column(at, column.ty)
+    pub fn column(&self, index: usize) -> Expression {
+        let (_, column) = &self.0[index];
+        Expression::column(index, column.ty)
     }
 
     /// Returns a binder without an outer query and without a hook.
@@ -63,7 +63,8 @@ impl Scope {
         Binder { scope: self, outer: None, hook: &|_| None }
     }
 
-    /// Returns the merged column with this name. Unless a table is named, it hides its sources.
+    /// Returns the `USING` column with this name. It hides its two source columns from unqualified
+    /// names.
     pub fn merged(&self, name: &str) -> Option<usize> {
         self.0.iter().position(|(qualifier, other)| {
             qualifier.as_deref() == Some(Scope::MERGED) && other.name == name
@@ -75,13 +76,15 @@ impl Scope {
         let is_match = |(qualifier, column): &(Option<String>, Column)| {
             column.name == name && table.is_none_or(|table| qualifier.as_deref() == Some(table))
         };
-        if let Some(at) = self.merged(name).filter(|_| table.is_none()) {
-            return Ok(Some(at));
+        if let Some(index) = self.merged(name)
+            && table.is_none()
+        {
+            return Ok(Some(index));
         }
         let mut matches = self.0.iter().enumerate().filter(|(_, column)| is_match(column));
         match (matches.next(), matches.next()) {
             (Some(_), Some(_)) => Err(format!("`{name}` is a column of several tables")),
-            (only, _) => Ok(only.map(|(at, _)| at)),
+            (only, _) => Ok(only.map(|(index, _)| index)),
         }
     }
 }
@@ -110,6 +113,7 @@ impl Binder<'_> {
         fold_constants(bound, &expr.location)
     }
 
+    /// Binds an expression by its kind, without the hook and without folding its outermost call.
     fn bind_syntax(&self, expr: &Expr) -> SqlResult<Expression> {
         let location = &expr.location;
         let predicate = |operation, args| Ok(Expression::predicate(operation, args));
@@ -163,11 +167,15 @@ impl Binder<'_> {
                 self.bind_user_call(name, args, function.clone())
             }
             ExprKind::InQuery(..) | ExprKind::Exists(_) => {
-                let help = "connect it with others by AND, in WHERE";
-                fail_at(location, "IN and EXISTS with a query have to stand alone", help)
+                let help = "use it in WHERE, combined with other conditions only by AND";
+                fail_at(
+                    location,
+                    "an IN or EXISTS subquery cannot be nested in an expression",
+                    help,
+                )
             }
             ExprKind::Query(_) => {
-                fail_at(location, "a query is no value here", "join the query instead")
+                fail_at(location, "a subquery is not allowed here", "use a join instead")
             }
         }
     }
@@ -178,11 +186,11 @@ impl Binder<'_> {
         args: &[Expr],
         function: Option<Arc<UserFunction>>,
     ) -> SqlResult<Expression> {
-        // A stand-in takes any type.
+        // A user function or its stub accepts any type, so an untyped `NULL` can be a string.
         let args = self.bind_all(args)?.into_iter().map(|arg| arg.typed_if_null(SqlType::STRING));
         let ty = function.as_ref().map_or(SqlType::Null, |function| function.result);
         let call = UserCall { name: name.name.clone(), location: name.location.clone(), function };
-        Ok(Expression::call(Operation::StandIn(Box::new(call)), args.collect(), ty))
+        Ok(Expression::call(Operation::Stub(Box::new(call)), args.collect(), ty))
     }
 
     fn bind_negative(&self, operand: &Expr, location: &TextRange) -> SqlResult<Expression> {
@@ -192,7 +200,7 @@ impl Binder<'_> {
         let operand = self.bind_expr(operand)?;
         let ty = operand.ty;
         if !(ty.is_number() || matches!(ty, SqlType::Interval | SqlType::Months | SqlType::Null)) {
-            return fail_at(location, format!("{ty} has no sign"), CAST_HELP);
+            return fail_at(location, format!("{ty} cannot be negated"), CAST_HELP);
         }
         Ok(Expression::call(Operation::Negate, vec![operand], ty))
     }
@@ -206,7 +214,7 @@ impl Binder<'_> {
     ) -> SqlResult<Expression> {
         let operand = self.bind_expr(operand)?;
         if !cast::can_cast(operand.ty, to) {
-            let message = format!("{} cannot become {to}", operand.ty);
+            let message = format!("{} cannot be cast to {to}", operand.ty);
             return fail_at(location, message, "cast it to STRING first");
         }
         if operand.ty == SqlType::Null {
@@ -256,6 +264,7 @@ impl Binder<'_> {
         self.coerce_with(SqlType::common_type, exprs, location)
     }
 
+    /// Casts expressions to the type that the rule `common_type` gives for all of them.
     fn coerce_with(
         &self,
         common_type: fn(SqlType, SqlType) -> Option<SqlType>,
@@ -290,19 +299,20 @@ impl Binder<'_> {
     /// results to their common type.
     fn build_case(&self, args: Vec<Expression>, location: &TextRange) -> SqlResult<Expression> {
         let last = args.len() - 1;
-        let is_result = |at: usize| at % 2 == 1 || at == last;
-        let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
+        let is_result = |index: usize| index % 2 == 1 || index == last;
+        let results = args.iter().enumerate().filter(|(index, _)| is_result(*index));
         let results = results.map(|(_, expr)| expr.clone()).collect();
         let results = self.coerce_with(SqlType::operand_type, results, location)?;
         let ty = results[0].ty;
         let mut results = results.into_iter();
-        let coerced = args.into_iter().enumerate().map(|(at, arg)| match is_result(at) {
+        let coerced = args.into_iter().enumerate().map(|(index, arg)| match is_result(index) {
             true => results.next().unwrap_or(arg),
             false => arg,
         });
         Ok(Expression::call(Operation::Case, coerced.collect(), ty))
     }
 
+    /// Builds an arithmetic operation on numbers, or on times and intervals.
     fn build_arithmetic(
         &self,
         op: Arithmetic,
@@ -312,7 +322,7 @@ impl Binder<'_> {
     ) -> SqlResult<Expression> {
         if op == Arithmetic::Remainder && (a.ty.is_float() || b.ty.is_float()) {
             let message = format!("a remainder needs exact numbers, not {} and {}", a.ty, b.ty);
-            return fail_at(location, message, "cast to DECIMAL or BIGINT, as Flink demands");
+            return fail_at(location, message, "cast to DECIMAL or BIGINT, as Flink requires");
         }
         let operation = Operation::Arithmetic(op);
         let is_additive = matches!(op, Arithmetic::Plus | Arithmetic::Minus);
@@ -354,7 +364,7 @@ impl Binder<'_> {
             (a, b) => a.arithmetic_type(op, b),
         };
         let Some(ty) = ty else {
-            let message = format!("{} and {} cannot be calculated with", a.ty, b.ty);
+            let message = format!("this arithmetic is not defined for {} and {}", a.ty, b.ty);
             let help = match a.ty.is_timestamp() && b.ty.is_timestamp() {
                 true => "use TIMESTAMPDIFF(SECOND, ..., ...)",
                 false => CAST_HELP,
@@ -368,12 +378,14 @@ impl Binder<'_> {
 /// Folds constants, so that an invalid literal is rejected before the run.
 fn fold_constants(expression: Expression, location: &TextRange) -> SqlResult<Expression> {
     let is_constant = |args: &[Expression]| args.iter().all(|arg| arg.as_literal().is_some());
+    // Reject a constant time that is finer than milliseconds, which the simulation cannot
+    // represent.
     if has_fine_type(&expression)
         && fine_time_arguments(&expression).is_some_and(is_constant)
         && cuts_time(&expression, &[])
     {
         return literals::refuse_fine_time(location);
     }
-    let help = "correct the value that is written here: it would fail the job";
+    let help = "correct this literal: it would fail the job";
     expression.fold_constants().map_err(|error| error_at(location, error.0, help))
 }

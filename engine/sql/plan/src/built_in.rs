@@ -6,18 +6,24 @@ use stormglass_sql_functions::datetime::Unit;
 use stormglass_sql_functions::scalar;
 use stormglass_sql_syntax::{ExprKind, FunctionCall, Ident, SqlResult, USE_FLINK, fail_at};
 
-/// The functions that are refused: their names, separated by spaces, and the reason.
+/// The unsupported functions: their names, separated by spaces, and the reason.
 pub const REFUSED: &[(&str, &str)] = &[
-    ("APPROX_COUNT_DISTINCT CUME_DIST LEAD NTILE PERCENT_RANK", "Flink has it only in batch mode"),
+    (
+        "APPROX_COUNT_DISTINCT CUME_DIST LEAD NTILE PERCENT_RANK",
+        "Flink supports it only in batch mode",
+    ),
     ("CLASSIFIER MULTISET NEXT PREV", "Flink parses it, but cannot run it"),
     ("ML_EVALUATE ML_PREDICT VECTOR_SEARCH", "it calls a model or an index outside of the job"),
-    ("OBJECT_OF OBJECT_UPDATE", "structured types are classes of Java"),
-    ("BITMAP_FROM_BYTES BITMAP_TO_BYTES", "its bytes are those of Java's library RoaringBitmap"),
+    ("OBJECT_OF OBJECT_UPDATE", "structured types are Java classes"),
+    (
+        "BITMAP_FROM_BYTES BITMAP_TO_BYTES",
+        "it needs the binary format of Java's RoaringBitmap library",
+    ),
     ("TYPEOF", "its result shows NOT NULL, which expressions do not track here"),
     ("CURRENT_DATABASE", "expressions cannot read the catalog here"),
-    ("MATCH_PROCTIME", "a match has only the time of its last row here, which is MATCH_ROWTIME"),
-    ("ANY SOME", "only IN and EXISTS compare with the rows of a query here"),
-    ("GROUP_ID", "only GROUPING and GROUPING_ID tell grouping sets apart here"),
+    ("MATCH_PROCTIME", "only MATCH_ROWTIME, the time of a match's last row, is supported"),
+    ("ANY SOME", "only IN and EXISTS can compare with a subquery's rows"),
+    ("GROUP_ID", "only GROUPING and GROUPING_ID can identify grouping sets"),
     (
         "AGG_DECIMAL_MINUS AGG_DECIMAL_PLUS ASSIGNMENT AUXILIARY_GROUP DEFAULT \
          HIVE_AGG_DECIMAL_PLUS IS_JSON JSON_ARRAYAGG_ABSENT_ON_NULL JSON_ARRAYAGG_NULL_ON_NULL \
@@ -37,7 +43,7 @@ fn is_among(list: &str, name: &str) -> bool {
     list.split(' ').any(|other| other.eq_ignore_ascii_case(name))
 }
 
-/// Returns the reason why a function of Flink is refused, if it is.
+/// Returns why a Flink function is not supported, or `None` if it is not on the list.
 pub fn refusal(name: &str) -> Option<&'static str> {
     REFUSED.iter().find(|(list, _)| is_among(list, name)).map(|(_, reason)| *reason)
 }

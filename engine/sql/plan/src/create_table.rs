@@ -1,5 +1,5 @@
-//! Reads `CREATE TABLE`: columns, key and watermark in `declare`, and the options of the
-//! `connector`, among them those of [`datagen`] and the [`file_policy`].
+//! Reads `CREATE TABLE`. `declare` handles columns, key and watermark, and `connector` the options.
+//! [`datagen`] and [`file_policy`] read the options of generators and file sinks.
 
 pub use self::connector::{
     CONNECTORS, Declaration, FORMATS, RECORD_KEY, TopicFormats, connector_options, is_address,

@@ -1,4 +1,8 @@
 //! The logical plan of a whole script: the input of physical planning.
+//!
+//! Tables are referred to by their index in `Job::tables`. A *storage* identifies where a table's
+//! records are, so two tables with the same storage share them. The `Written` types keep the syntax
+//! as the user wrote it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -20,12 +24,14 @@ use crate::relation::upsert_keys::projection;
 use crate::relation::{Operator, Relation, is_streamed};
 use crate::settings::{FlinkVersion, ScriptSettings};
 
+/// The syntax of a query, with the tables and views that its names refer to.
 #[derive(Debug)]
 pub struct WrittenQuery {
     pub query: Query,
     /// The tables and views that it reads, by the position of their name in the script.
     pub sources: BTreeMap<usize, WrittenSource>,
-    /// Positions of the names with a database, which no common table expression hides.
+    /// Positions of the names that are qualified with a database, which a common table expression
+    /// cannot shadow.
     pub qualified: Vec<usize>,
 }
 
@@ -43,7 +49,7 @@ pub enum WrittenSource {
 #[derive(Clone, Debug)]
 pub struct WrittenInsert {
     pub query: Arc<WrittenQuery>,
-    /// The columns that the query fills; empty for all that `partition` gives no value.
+    /// The columns that the query fills. If empty, all columns that `partition` does not set.
     pub columns: Vec<Ident>,
     pub partition: Vec<(Ident, Expr)>,
 }
@@ -60,8 +66,8 @@ pub struct Insert {
     /// The query. With a target, its columns are the target's written columns.
     pub relation: Relation,
     pub written: WrittenInsert,
-    /// The type that its consumers give to each call of a function without code.
-    pub stand_in_types: Vec<(Ident, SqlType)>,
+    /// The inferred result type of each call of a stubbed function.
+    pub stub_types: Vec<(Ident, SqlType)>,
     /// Index of the target in [`Job::tables`].
     pub target: Option<usize>,
     /// Name of the sink. Inserts into the same table share it.
@@ -88,34 +94,39 @@ pub struct Job {
     /// The settings at the last insert.
     pub settings: ScriptSettings,
     pub version: FlinkVersion,
-    /// Whether each time to live is longer than any run, to find the rows that expiry changes.
+    /// Whether every time to live is made longer than any run, to find out which rows expiry
+    /// affects.
     pub suspends_expiry: bool,
 }
 
 /// Returns the columns of a relation as expressions over the rows of a table, if it only filters
-/// and projects them. Adds all such expressions in its tree to `found`.
+/// and projects them. Adds all such expressions in its tree to `collected`.
 fn over_table(
     node: &Relation,
     table: usize,
-    found: &mut Vec<Expression>,
+    collected: &mut Vec<Expression>,
 ) -> Option<Vec<Expression>> {
     let mut inputs =
-        Vec::from_iter(node.inputs.iter().map(|input| over_table(input, table, found)));
+        Vec::from_iter(node.inputs.iter().map(|input| over_table(input, table, collected)));
     let Operator::Step(step) = &node.operator else {
         return (node.operator == Operator::Table(table))
             .then(|| Expression::columns(&node.columns));
     };
     let row = inputs.pop()??;
-    let own = expressions_of(step);
-    if own.iter().any(|it| it.size_with(&|at| row[at].size()) > MAX_EXPRESSION_SIZE) {
+    let step_expressions = expressions_of(step);
+    if step_expressions
+        .iter()
+        .any(|expression| expression.size_with(&|column| row[column].size()) > MAX_EXPRESSION_SIZE)
+    {
         return None;
     }
-    let own = Vec::from_iter(own.iter().map(|expression| expression.substitute(&row)));
-    found.extend_from_slice(&own);
+    let step_expressions =
+        Vec::from_iter(step_expressions.iter().map(|expression| expression.substitute(&row)));
+    collected.extend_from_slice(&step_expressions);
     match step {
         Step::Filter(_) => Some(row),
-        Step::Project(_) => Some(own),
-        Step::Extend(_) => Some([row, own].concat()),
+        Step::Project(_) => Some(step_expressions),
+        Step::Extend(_) => Some([row, step_expressions].concat()),
         _ => None,
     }
 }
@@ -146,11 +157,11 @@ impl Insert {
 
     /// Whether two inserts have the same checkpoints, restarts, state backend and parallelism.
     pub fn has_cluster_settings_of(&self, other: &Insert) -> bool {
-        let [own, other] = [self, other].map(|insert| {
+        let [options, other] = [self, other].map(|insert| {
             let applied = insert.settings.applied.iter().filter(|option| !option.is_per_insert);
             BTreeMap::from_iter(applied.map(|option| (&option.key, &option.value)))
         });
-        own == other
+        options == other
     }
 
     /// Whether a setting or a hint gives state a time to live.
@@ -183,7 +194,7 @@ impl Insert {
 }
 
 impl Job {
-    /// Returns the job of these inserts, with its tables fitted to their use.
+    /// Builds the job of these inserts, and adapts its tables to how they are used.
     pub(crate) fn new(tables: &[Table], inserts: Vec<Insert>, version: FlinkVersion) -> Job {
         let mut job = Job {
             tables: tables.to_vec(),
@@ -192,13 +203,15 @@ impl Job {
             version,
             suspends_expiry: false,
         };
+        // `used` marks the columns that are read. `relevant`, from a stricter pass over a copy,
+        // marks those that can change a result.
         let used = prune_inserts(&mut job.inserts, tables, Pruning::Logical(tables));
         let relevant = prune_inserts(&mut job.inserts.clone(), tables, Pruning::Physical(tables));
-        for (at, (used, relevant)) in used.into_iter().zip(relevant).enumerate() {
-            job.tables[at].set_relevant_columns(relevant);
-            job.fit_watermark(at);
-            job.fit_changelog_mode(at);
-            job.tables[at].set_used_columns(used);
+        for (index, (used, relevant)) in used.into_iter().zip(relevant).enumerate() {
+            job.tables[index].set_relevant_columns(relevant);
+            job.fit_watermark(index);
+            job.fit_changelog_mode(index);
+            job.tables[index].set_used_columns(used);
         }
         job.inserts.iter().for_each(|insert| set_change_codes(&insert.relation, &mut job.tables));
         job.shorten_table_names();
@@ -211,16 +224,18 @@ impl Job {
         prune_inserts(&mut [insert.clone()], &self.tables, Pruning::Logical(&self.tables))
     }
 
-    /// Returns the jobs that can share a simulated cluster with one: those with its settings, and
-    /// those that write to one of their sinks.
+    /// Returns the jobs that can share a simulated cluster with `job`: those with the same
+    /// settings, and those that write to one of their sinks.
     pub fn jobs_beside(&self, job: usize) -> BTreeSet<usize> {
         let (mut jobs, mut unvisited) = (BTreeSet::new(), vec![job]);
         while let Some(job) = unvisited.pop() {
             if !jobs.insert(job) {
                 continue;
             }
-            for own in self.inserts.iter().filter(|insert| insert.job == job) {
-                let fits = |it: &&Insert| it.sink == own.sink || it.has_cluster_settings_of(own);
+            for member in self.inserts.iter().filter(|insert| insert.job == job) {
+                let fits = |other: &&Insert| {
+                    other.sink == member.sink || other.has_cluster_settings_of(member)
+                };
                 unvisited.extend(self.inserts.iter().filter(fits).map(|other| other.job));
             }
         }
@@ -233,15 +248,16 @@ impl Job {
         self.inserts.iter().filter(move |insert| insert.target.is_some_and(is_there))
     }
 
-    /// Returns the storages that inserts write and others read, each after those that its writers
-    /// read. A cycle, and all that follows it, is left out.
+    /// Returns the storages that one insert writes and another reads, in dependency order. Storages
+    /// in or downstream of a cycle are omitted.
     pub fn intermediate_storages(&self) -> Vec<String> {
         let is_written = |storage: &&String| self.writers(storage).next().is_some();
         let read = self.sources().into_iter().map(|table| &table.storage);
         let (mut waiting, mut order) = (BTreeSet::from_iter(read.filter(is_written)), Vec::new());
         loop {
             let is_ready = |storage: &&String| {
-                let mut read = self.writers(storage).flat_map(|it| it.relation.scanned_tables());
+                let mut read =
+                    self.writers(storage).flat_map(|insert| insert.relation.scanned_tables());
                 read.all(|at| !waiting.contains(&self.tables[at].description.storage))
             };
             let Some(next) = waiting.iter().copied().find(is_ready) else { return order };
@@ -257,13 +273,13 @@ impl Job {
 
     /// Returns the expressions that queries evaluate on single rows of the table with this name.
     pub fn expressions_over(&self, name: &str) -> Vec<Expression> {
-        let mut found = Vec::new();
+        let mut expressions = Vec::new();
         if let Some(table) = self.tables.iter().position(|table| table.name == name) {
             for insert in &self.inserts {
-                over_table(&insert.relation, table, &mut found);
+                over_table(&insert.relation, table, &mut expressions);
             }
         }
-        found
+        expressions
     }
 
     /// Whether a result can depend on the time that passes between records.
@@ -289,8 +305,8 @@ impl Job {
         self.inserts.iter().any(|insert| is_streamed(&insert.relation, table))
     }
 
-    /// Whether an operator can wait for the end of a table: in batch mode, or for its only
-    /// watermark.
+    /// Whether an operator can wait for the end of a table: in batch mode, or because the table has
+    /// no watermark before its end.
     pub fn awaits_end(&self, table: usize) -> bool {
         let waits = |part: &Relation| part.can_await_end() && is_streamed(part, table);
         self.inserts.iter().any(|insert| {
@@ -323,14 +339,14 @@ impl Job {
     }
 
     /// Removes the watermark of a table unless a reader waits for it, and sets its idle timeout.
-    fn fit_watermark(&mut self, at: usize) {
+    fn fit_watermark(&mut self, index: usize) {
         let waits = |insert: &Insert| insert.relation.uses_event_time() || insert.keeps_first_row();
-        let is_needed = self.readers(at).any(waits);
+        let is_needed = self.readers(index).any(waits);
         let is_batch = self
-            .readers(at)
-            .all(|insert| insert.settings.is_batch || !is_streamed(&insert.relation, at));
-        let idle_timeout = self.readers(at).find_map(|insert| insert.settings.idle_timeout);
-        let table = &mut self.tables[at];
+            .readers(index)
+            .all(|insert| insert.settings.is_batch || !is_streamed(&insert.relation, index));
+        let idle_timeout = self.readers(index).find_map(|insert| insert.settings.idle_timeout);
+        let table = &mut self.tables[index];
         table.idle_timeout = table.idle_timeout.or(idle_timeout);
         table.watermark = match table.watermark {
             _ if !is_needed => None,
@@ -340,37 +356,39 @@ impl Job {
         };
     }
 
-    /// Look-ups see the updates and deletes of a database, of which a scan has only a snapshot.
-    fn fit_changelog_mode(&mut self, at: usize) {
-        let is_only_looked_up = !self.is_streamed(at) && !self.is_written(at);
-        let table = &mut self.tables[at];
+    /// Makes a look-up table a changelog: look-ups see a database's updates and deletes, whereas a
+    /// scan sees only a snapshot.
+    fn fit_changelog_mode(&mut self, index: usize) {
+        let is_only_looked_up = !self.is_streamed(index) && !self.is_written(index);
+        let table = &mut self.tables[index];
         let is_database = table.description.connector == TableConnector::Jdbc;
         if is_database && !table.key.is_empty() && is_only_looked_up {
             table.mode = ChangelogMode::Upsert;
         }
     }
 
-    /// A table that is declared again swaps names with its first declaration that is not used.
+    /// Lets a redeclared table take the plain name if its first declaration is unused.
     fn shorten_table_names(&mut self) {
-        let is_used = |at: &usize| self.is_read(*at) || self.is_written(*at);
+        let is_used = |index: &usize| self.is_read(*index) || self.is_written(*index);
         let (used, mut unused): (Vec<_>, Vec<_>) = (0..self.tables.len()).partition(is_used);
-        for at in used {
-            let declared = |at: usize| &self.tables[at].description.declared_name;
-            let is_earlier = |other: &usize| *other < at && declared(*other) == declared(at);
-            let Some(found) = unused.iter().position(is_earlier) else { continue };
-            let earlier = unused.remove(found);
-            let (long, short) = (self.tables[at].name.clone(), self.tables[earlier].name.clone());
-            self.tables[at].rename(short);
+        for index in used {
+            let declared = |index: usize| &self.tables[index].description.declared_name;
+            let is_earlier = |other: &usize| *other < index && declared(*other) == declared(index);
+            let Some(position) = unused.iter().position(is_earlier) else { continue };
+            let earlier = unused.remove(position);
+            let (long, short) =
+                (self.tables[index].name.clone(), self.tables[earlier].name.clone());
+            self.tables[index].rename(short);
             self.tables[earlier].rename(long);
         }
     }
 
-    /// A sink has the name of its table, unless the table's spout has that name.
+    /// Names each sink after its table, unless the table's spout already has that name.
     fn name_sinks(&mut self) {
         for index in 0..self.inserts.len() {
-            let Some(at) = self.inserts[index].target else { continue };
-            let suffix = if self.is_read(at) { "-sink" } else { "" };
-            self.inserts[index].sink = self.tables[at].name.clone() + suffix;
+            let Some(target) = self.inserts[index].target else { continue };
+            let suffix = if self.is_read(target) { "-sink" } else { "" };
+            self.inserts[index].sink = self.tables[target].name.clone() + suffix;
         }
     }
 
@@ -394,21 +412,21 @@ fn prune_inserts(inserts: &mut [Insert], tables: &[Table], pass: Pruning<'_>) ->
 fn set_change_codes(relation: &Relation, tables: &mut [Table]) {
     if let Operator::Changelog(call, _) = &relation.operator
         && call.codes.iter().any(|(kind, _)| !kind.adds())
-        && let Some((table, at)) =
-            call.read_from.and_then(|at| scanned_column(&relation.inputs[0], at))
-        && tables[table].computed[at].is_none()
+        && let Some((table, column)) =
+            call.read_from.and_then(|column| scanned_column(&relation.inputs[0], column))
+        && tables[table].computed[column].is_none()
     {
-        tables[table].change_codes = Some((at, call.codes.clone()));
+        tables[table].change_codes = Some((column, call.codes.clone()));
     }
     relation.inputs.iter().for_each(|input| set_change_codes(input, tables));
 }
 
-/// Returns the table and its column that a column repeats through projections and filters.
-fn scanned_column(relation: &Relation, at: usize) -> Option<(usize, usize)> {
+/// Returns the table and column that a column copies through projections and filters.
+fn scanned_column(relation: &Relation, column: usize) -> Option<(usize, usize)> {
     match relation.operator {
-        Operator::Table(table) => Some((table, at)),
-        Operator::Step(Step::Filter(_)) => scanned_column(&relation.inputs[0], at),
-        _ => scanned_column(relation.inputs.first()?, projection(relation)?[at].as_column()?),
+        Operator::Table(table) => Some((table, column)),
+        Operator::Step(Step::Filter(_)) => scanned_column(&relation.inputs[0], column),
+        _ => scanned_column(relation.inputs.first()?, projection(relation)?[column].as_column()?),
     }
 }
 
@@ -424,7 +442,8 @@ fn merged_settings(inserts: &[Insert]) -> ScriptSettings {
     settings
 }
 
-/// Windows in `GROUP BY` switch off the mini-batches of their sources.
+/// Whether a relation reads a table in mini-batches. `GROUP BY` windows turn them off for their
+/// sources.
 fn reads_in_batches(relation: &Relation, table: usize) -> bool {
     match &relation.operator {
         Operator::Table(at) => *at == table,

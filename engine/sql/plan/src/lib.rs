@@ -1,4 +1,4 @@
-//! SQL over streams, as Apache Flink runs it: the planner, and the entry point of SQL.
+//! The planner for Flink SQL, and the entry point of the SQL engine.
 //!
 //! A [`Script`] declares tables and inserts into them. It becomes one topology: each table that is
 //! read is a spout, each operator with state a bolt, and each target a sink. A sink receives a
@@ -16,13 +16,13 @@
 //! assert!(topology.find("group").is_some());
 //! ```
 //!
-//! No code of this crate runs per row, and none checks a result. From text to topology:
+//! No code in this crate runs per row or checks results. The steps from text to topology are:
 //!
 //! * `script` executes parsed statements in a `session` with `settings`.
 //! * [`create_table`] reads the declaration of a table.
 //! * [`query`] reads queries, and `binder` resolves the names and types in their expressions.
-//! * A [`job`] has one tree of operators ([`relation`]) per insert.
-//! * [`built_in`] has the names of Flink's functions.
+//! * A [`job`] holds one tree of operators ([`relation`]) per insert.
+//! * [`built_in`] lists Flink's built-in functions.
 //! * [`physical`] turns the trees into spouts and bolts.
 
 pub use stormglass_sql_formats::table::description::{

@@ -1,12 +1,18 @@
 //! Physical planning: chooses the bolt for each operator and the grouping of its inputs.
 //!
-//! The planner starts at the `sinks`, of which some take `upserts`, and walks down to the `scans`.
-//! On the way it collects stateless steps, and chains them to the next operator below:
-//! `aggregates`, `rankings`, `joins` with their `join_conditions`, `lookups` or `patterns`. Each
-//! adds `bolts`, with the `retention` that the settings ask for. The result has the topology and
-//! [`facts`] about it. [`state_fields`] and `state_types` describe state, `explain` the plan.
-//! [`stages`] names the fields that each component emits, and `origins` its part of the script.
-//! In `batch` mode, rows that could change wait for the end of the input.
+//! The planner starts at the `sinks` (see also `upserts`) and walks down to the `scans`. On the way
+//! it collects stateless steps, and chains them to the next operator below: `aggregates`,
+//! `rankings`, `joins` with their `join_conditions`, `lookups` or `patterns`. Each of these adds
+//! `bolts`, with the time to live and mini-batch settings from `retention`. In `batch` mode, rows
+//! that could change wait for the end of the input.
+//!
+//! The result is the topology and [`facts`] about it. [`state_fields`] and `state_types` describe
+//! operator state, and `explain` prints the plan. [`stages`] names the fields that each component
+//! emits, and `origins` maps the component to its part of the script.
+//!
+//! A *materializer* is Flink's `SinkUpsertMaterializer`. A *caveat* is a property of a plan that
+//! can make a sink differ from the batch result. The changelog *traits* of a stream say which kinds
+//! of changes it has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -62,7 +68,7 @@ enum Repetition {
     Replay,
 }
 
-const NO_EVENT_TIME_HELP: &str = "join by an interval, in windows, or with FOR SYSTEM_TIME AS OF";
+const NO_EVENT_TIME_HELP: &str = "use an interval join, a window join, or FOR SYSTEM_TIME AS OF";
 
 type PlanResult = SqlResult<Stream>;
 
@@ -85,7 +91,7 @@ struct PhysicalPlanner<'a> {
     fields: BTreeMap<String, Vec<String>>,
     /// Components whose watermarks no bolt waits for.
     untimed: BTreeSet<String>,
-    /// Whether a keyed sink gets the change events of a table, with only stateless steps between.
+    /// Whether a keyed sink receives a table's change events with only stateless steps in between.
     sinks_change_events: bool,
     /// Whether the results depend on the arrival order of rows.
     is_order_sensitive: bool,
@@ -98,12 +104,14 @@ struct PhysicalPlanner<'a> {
     origins: Vec<Origin>,
     /// Whether an operator of the current insert processes mini-batches.
     has_mini_batch: bool,
+    /// The name of the current insert's materializer, if it has one.
     materializer: Option<String>,
     notes: Vec<ScriptNote>,
     caveats: Vec<Caveat>,
     stateful_bolts: Vec<StatefulBolt>,
     event_time_calls: Vec<OverCallSite>,
-    /// Whether only the traits of a stream are wanted. Slicing does not change them.
+    /// Whether this is a *probe*: a trial plan that only derives the changelog traits of a stream.
+    /// They are the same whether or not windows are sliced.
     is_probe: bool,
     /// Set for `EXPLAIN`.
     explanation: Option<PlanText>,
@@ -140,9 +148,7 @@ impl Stream {
         if self.changes.follows_watermark {
             return Ok(());
         }
-        let message = format!(
-            "{subject} has no event time after an aggregate or a join without a limit of time"
-        );
+        let message = format!("{subject} has no event time after an aggregate or a regular join");
         fail_at(&(0..0), message, NO_EVENT_TIME_HELP)
     }
 }
@@ -217,7 +223,8 @@ impl<'a> PhysicalPlanner<'a> {
         self.notes.push(kind.at(&self.insert.location, text));
     }
 
-    /// Refuses what only Flink cannot stream. Unless a release is chosen, that is a note.
+    /// Rejects a construct that Stormglass can stream but Flink cannot. Unless a Flink release is
+    /// chosen, this is only a note.
     fn refuse_as_flink(&mut self, location: &TextRange, message: &str, help: &str) -> SqlResult {
         if !self.insert.settings.is_batch {
             self.notes.push(self.job.version.tolerate(error_at(location, message, help))?);
@@ -228,8 +235,8 @@ impl<'a> PhysicalPlanner<'a> {
     /// Refuses updates as the input of an operator that takes only inserts in Flink.
     fn refuse_updates(&mut self, subject: &str, location: &TextRange) -> SqlResult {
         let message =
-            format!("{subject} takes only inserts, but its input updates or deletes rows");
-        let help = "read rows that are not updated, or aggregate them in windows first";
+            format!("{subject} accepts only inserts, but its input updates or deletes rows");
+        let help = "use an append-only input, or aggregate in windows first";
         self.refuse_as_flink(location, &message, help)
     }
 
@@ -237,6 +244,8 @@ impl<'a> PhysicalPlanner<'a> {
         self.insert.target.map(|at| &self.tables[at].description)
     }
 
+    /// Returns the values that can differ when rows are computed again, and that matter for the
+    /// `compared` columns.
     fn unstable_values(
         &self,
         query: &Relation,
@@ -252,6 +261,7 @@ impl<'a> PhysicalPlanner<'a> {
         check.found
     }
 
+    /// Records that a component emits the rows of `relation` after `steps`.
     fn add_emitter(&mut self, component: &str, relation: &Relation, steps: &[Step]) {
         if !self.is_probe {
             let (component, relation) = (component.to_string(), relation.clone());
@@ -270,12 +280,14 @@ impl<'a> PhysicalPlanner<'a> {
     /// As [`Self::plan`], but passes on each change that the last operator emits.
     fn plan_changes(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
         let is_step = matches!(relation.operator, Operator::Step(_));
+        // For `EXPLAIN`, reserve this operator's line above those of its inputs.
         let line = if is_step { None } else { self.begin_line() };
-        // More tasks than Flink has would race when they wake from idleness, and lose rows.
+        // With more tasks than Flink uses, tasks would race when they resume from idleness, and
+        // lose rows.
         let is_single = relation.is_global_in_time() && relation.can_be_idle(self.tables);
-        let outer = std::mem::replace(&mut self.is_single, is_single);
+        let was_single = std::mem::replace(&mut self.is_single, is_single);
         let stream = self.plan_operator(relation, steps)?;
-        self.is_single = outer;
+        self.is_single = was_single;
         self.record_facts(relation, &stream, steps);
         self.record_operator_origins(&relation.operator);
         if let Some(line) = line {
@@ -290,24 +302,23 @@ impl<'a> PhysicalPlanner<'a> {
         }
         self.check_clock_windows(relation)?;
         match &relation.operator {
-            Operator::Table(at) if self.insert.settings.normalizes(&self.tables[*at]) => {
-                Ok(self.plan_normalized(*at, steps))
+            Operator::Table(index) if self.insert.settings.normalizes(&self.tables[*index]) => {
+                Ok(self.plan_normalized(*index, steps))
             }
-            Operator::Table(at) => {
-                let table = &self.tables[*at];
+            Operator::Table(index) => {
+                let table = &self.tables[*index];
                 if self.insert.settings.cdc_events_duplicate && table.mode == ChangelogMode::All {
                     let name = &table.description.declared_name;
-                    let message = format!("`{name}` has no key by which to find repeated events");
+                    let message =
+                        format!("`{name}` has no key by which to detect duplicate events");
                     let help = "declare a PRIMARY KEY, or unset 'cdc-events-duplicate'";
                     self.refuse_as_flink(&self.insert.location.clone(), &message, help)?;
                 }
-                Ok(self.plan_scan(*at, steps))
+                Ok(self.plan_scan(*index, steps))
             }
-            Operator::Values(_) => fail_at(
-                &(0..0),
-                "rows that are written down are no stream",
-                "join them with a table",
-            ),
+            Operator::Values(_) => {
+                fail_at(&(0..0), "literal rows are not a stream", "join them with a table")
+            }
             Operator::Step(step) => {
                 let stream = self.plan(&relation.inputs[0], &prepend(step, steps))?;
                 if matches!(step, Step::Windows(..)) && !stream.changes.follows_watermark {
@@ -342,6 +353,7 @@ impl<'a> PhysicalPlanner<'a> {
         for input in &relation.inputs {
             let stream = self.plan(input, steps)?;
             for emitter in stream.emitters {
+                // A component that feeds the union twice needs a relay bolt for the second time.
                 let is_known = emitters.contains(&emitter);
                 emitters.push(if is_known { self.add_relay(&emitter) } else { emitter });
             }
@@ -357,20 +369,21 @@ impl<'a> PhysicalPlanner<'a> {
         if !windows.any(&|part| matches!(part.operator, Operator::Join { .. })) {
             return Ok(());
         }
-        let message = "a window has no event time after a join without a limit of time";
+        let message = "a window has no event time after a regular join";
         let error = error_at(&self.insert.location, message, NO_EVENT_TIME_HELP);
         self.notes.push(self.job.version.tolerate(error)?);
         if let Operator::Step(Step::Windows(time, _)) = windows.operator
             && windows.inputs[0].columns[time].role == Role::Rowtime
         {
-            let text = "Flink refuses a window after a join without a limit of time; here its \
-                        results are updated, and no row is late";
+            let text = "Flink rejects a window after a regular join; here its results are \
+                        updated, and no row is late";
             self.add_note(ScriptNoteKind::Version, text.into());
         }
         Ok(())
     }
 
-    /// Records what references, checks and upgrades need to know about a planned operator.
+    /// Records what the reference, the checks and job upgrades need to know about a planned
+    /// operator.
     fn record_facts(&mut self, relation: &Relation, stream: &Stream, steps: &[Step]) {
         use Operator::{Group, Match, Over, Rank, Sessions, Sort, Union};
         let component = &stream.emitters[0];

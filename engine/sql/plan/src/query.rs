@@ -42,6 +42,7 @@ mod using;
 mod values;
 mod windows;
 
+/// Plans queries against the tables and views that are in scope.
 #[derive(Clone, Copy)]
 pub struct Planner<'a> {
     pub tables: &'a [Table],
@@ -74,7 +75,7 @@ struct SelectBlock<'a> {
     select: &'a Select,
     order: &'a [SortKey],
     scope: &'a Scope,
-    /// The columns of the query around.
+    /// The columns of the outer query.
     outer: Option<&'a Scope>,
 }
 
@@ -107,8 +108,8 @@ fn check_uncorrelated(expression: &Expression, location: &TextRange) -> SqlResul
     if !expression.is_correlated() {
         return Ok(());
     }
-    let message = "a column of the query around is not supported here";
-    fail_at(location, message, or_use_flink("it can stand in a comparison in WHERE, or use a join"))
+    let message = "a column of the outer query is not supported here";
+    fail_at(location, message, or_use_flink("use it in a comparison in WHERE, or use a join"))
 }
 
 /// Rejects comparing whole rows if they have a processing-time column.
@@ -121,8 +122,8 @@ fn check_comparable(relation: &Relation, location: &TextRange) -> SqlResult {
     fail_at(location, message, "select the other columns")
 }
 
-fn to_order(relation: &Relation, column: usize, by: &SortKey) -> Order {
-    let SortKey { descending, nulls_first, .. } = *by;
+fn to_order(relation: &Relation, column: usize, key: &SortKey) -> Order {
+    let SortKey { descending, nulls_first, .. } = *key;
     Order { column, ty: relation.columns[column].ty, descending, nulls_first }
 }
 

@@ -1,9 +1,10 @@
 //! The logical plan: a tree of relational operators.
 //!
-//! Two rewrites apply to it: `filters` move towards the tables, and `pruning` drops unread columns.
-//! Aggregates go with their columns, see `redundancy`.
-//! In batch mode, `totals` get a row for an empty input, and `final_rows` wait for its end.
-//! The other modules derive its properties, find its windows, and compute its `constants`.
+//! Two rewrites apply to it: `filters` pushes conditions towards the tables, and `pruning` drops
+//! unread columns. `redundancy` removes aggregates whose results are unread. In batch mode,
+//! `totals` gives a global aggregate a row for an empty input, and `final_rows` finds the operators
+//! that wait for the end of the input. The other modules derive properties of the plan, find its
+//! windows, and compute its `constants`.
 
 use std::sync::Arc;
 
@@ -56,6 +57,7 @@ pub enum Operator {
     /// Scan of the declared table with this index.
     Table(usize),
     Values(Arc<[Vec<Value>]>),
+    /// A stateless operation, such as a filter or a projection.
     Step(Step),
     Union,
     Join {
@@ -65,7 +67,7 @@ pub enum Operator {
         as_of: Option<AsOf>,
         /// Whether the right side is written as a subquery that reads columns of the left.
         is_correlated: bool,
-        /// Time to live of each side's state, from the hint `STATE_TTL`. Zero is for ever.
+        /// Time to live of each side's state, from the `STATE_TTL` hint. Zero means no expiry.
         ttl: [Option<Span>; 2],
         /// The columns of both sides that the conditions or later operators read. Set by `pruning`.
         read: Vec<usize>,
@@ -82,11 +84,12 @@ pub enum Operator {
     Group {
         keys: Vec<usize>,
         calls: Vec<AggregateCall>,
-        /// Time to live of the state, from the hint `STATE_TTL`. Zero is for ever.
+        /// Time to live of the state, from the `STATE_TTL` hint. Zero means no expiry.
         ttl: Option<Span>,
-        /// The keys of the groups that take all rows: one for each empty grouping set.
+        /// The keys of the groups that aggregate all rows: one for each empty grouping set.
         total_keys: Vec<Vec<Value>>,
-        /// The columns of the calls that `pruning` has removed. Flink's input keeps them.
+        /// The input columns of the calls that `pruning` has removed. In Flink, the input still has
+        /// these columns.
         unused_args: Vec<usize>,
         location: TextRange,
     },
@@ -124,7 +127,7 @@ pub enum Operator {
         partition: Vec<usize>,
         time: usize,
         gap: i64,
-        /// Whether the query has the older syntax.
+        /// Whether the query uses the older `GROUP BY` window syntax.
         in_group_by: bool,
         location: TextRange,
     },
@@ -197,7 +200,8 @@ impl Relation {
         predicate(self) || self.inputs.iter().any(|input| input.any(predicate))
     }
 
-    /// Places the joins without a clause of their own, as those of subqueries, at a statement.
+    /// Gives joins without a clause of their own, such as those for subqueries, the location of
+    /// `statement`.
     pub(crate) fn locate_joins(&mut self, statement: &TextRange) {
         if let Operator::Join { location, .. } = &mut self.operator
             && location.start == location.end
@@ -207,8 +211,8 @@ impl Relation {
         self.inputs.iter_mut().for_each(|input| input.locate_joins(statement));
     }
 
-    /// Removes the sort of a query that ends in `ORDER BY` without a limit. It lies below the
-    /// projection that drops its key.
+    /// Removes the sort of a query that ends in `ORDER BY` without a limit. The sort lies directly
+    /// below the final projection.
     pub(crate) fn remove_final_sort(&mut self) {
         if let [input] = &mut self.inputs[..]
             && matches!(input.operator, Operator::Sort(_))
@@ -258,10 +262,12 @@ impl Relation {
         waits || self.inputs.iter().any(Relation::uses_event_time)
     }
 
-    /// Returns the zone of the bounds of the nearest windows in the tree, unless it is UTC.
+    /// Returns the time zone in which the nearest windows in the tree are bounded, or `None` for
+    /// UTC.
     pub fn window_zone(&self) -> Option<Zone> {
         match (&self.operator, self.inputs.first().map(|input| &input.operator)) {
             (Operator::Step(Step::Windows(_, windows)), _) => windows.zone,
+            // Sessions store no zone. It is found in the projection that converts their bounds.
             (Operator::Step(Step::Project(exprs)), Some(Operator::Sessions { .. })) => {
                 exprs.iter().zip(&self.columns).find_map(|(bound, column)| match bound.node {
                     Node::Call(Operation::Shift { zone, .. }, _)
@@ -383,6 +389,6 @@ pub fn is_below_changelog(relation: &Relation, table: usize) -> bool {
 }
 
 pub fn count_scans(relation: &Relation, table: usize) -> usize {
-    let own = usize::from(relation.operator == Operator::Table(table));
-    own + relation.inputs.iter().map(|input| count_scans(input, table)).sum::<usize>()
+    let scans_here = usize::from(relation.operator == Operator::Table(table));
+    scans_here + relation.inputs.iter().map(|input| count_scans(input, table)).sum::<usize>()
 }

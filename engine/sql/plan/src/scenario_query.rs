@@ -1,4 +1,4 @@
-//! The query of a scenario.
+//! Plans the single SQL query of a scenario (`topology.sql`).
 
 use stormglass_sim::settings::{SettingsError, suggest};
 use stormglass_sql_syntax::SqlResult;
@@ -47,11 +47,13 @@ impl SqlPlan {
             }
         };
         insert.sink = "publish".into();
+        // A target that the query does not also read gets a topic of its own name.
         let target = insert.target.filter(|at| !insert.relation.scanned_tables().contains(at));
         let tables = &mut job.tables;
         if let Some(at) = target {
             tables[at].topic = Some(tables[at].name.clone());
         }
+        // Tell each table without a format which such tables share its topic, itself included.
         for at in 0..tables.len() {
             let readers = tables.iter().filter(|table| table.topic == tables[at].topic);
             let readers = readers

@@ -1,4 +1,8 @@
-//! A whole Flink SQL script.
+//! Parses, validates and plans a whole Flink SQL script.
+//!
+//! `reader` executes the statements against the catalogs in `namespace`, after `secrets` has
+//! redacted the text. The result is a `Script`: the job, plus *notes* on where the simulation
+//! differs from what the script says.
 
 use stormglass_api::component::Record;
 use stormglass_api::ids::Root;
@@ -31,9 +35,9 @@ mod secrets;
 #[derive(Clone, Debug, Default)]
 pub struct ScriptOptions {
     pub flink_version: FlinkVersion,
-    /// Without one, `SET` is refused.
+    /// Interprets `SET` statements. Without a reader, `SET` is rejected.
     pub reader: Option<std::sync::Arc<dyn OptionReader>>,
-    /// The user-defined functions that need no stand-in.
+    /// The user-defined functions that need no stub.
     pub functions: Vec<UserFunction>,
     /// Number of a job. If set, the script has only [the jobs beside it](Job::jobs_beside).
     pub job: Option<usize>,
@@ -66,7 +70,7 @@ pub struct ScriptOutput<'a> {
     pub statement: usize,
 }
 
-/// The answer to `EXPLAIN`, `DESCRIBE` or `SHOW`.
+/// The output of `EXPLAIN`, `DESCRIBE` or `SHOW`.
 #[derive(Clone, Debug)]
 pub struct Explanation {
     /// Number of the statement, from 1.
@@ -81,9 +85,9 @@ pub struct Script {
     /// The classes of user-defined functions, by name.
     pub functions: std::collections::BTreeMap<String, String>,
     pub job: Job,
-    /// The storages whose records other inserts write, each after those that its writers read.
+    /// The storages that one insert writes and another reads, in dependency order.
     pub intermediate_storages: Vec<String>,
-    /// The inserts of the whole script, also in a part of it.
+    /// The inserts of the whole script, even if this value covers only a part of it.
     pub all_inserts: std::sync::Arc<[Insert]>,
     /// Each `QUALIFY` whose call is not selected, with the number of selected columns.
     pub qualify_clauses: Vec<(std::ops::Range<usize>, usize)>,
@@ -106,7 +110,7 @@ impl Script {
     /// Parses, validates and plans a script.
     ///
     /// # Errors
-    /// All mistakes, in the order of the script.
+    /// All errors, in the order of the script.
     pub fn parse(text: &str, options: &ScriptOptions) -> Result<Script, Vec<ScriptError>> {
         let (mut script, mut errors) = Script::read(text, options, None);
         script.notes.extend(script.cycles());
@@ -130,8 +134,8 @@ impl Script {
         if errors.is_empty() { Ok(script) } else { Err(errors) }
     }
 
-    /// Executes the statements, and returns the script of those without a mistake. `scenario` has
-    /// the formats of the topics, if the script is the query of a scenario.
+    /// Executes the statements. Returns the script made of the valid ones, and the errors of the
+    /// others. `scenario` has the formats of the topics, if the script is the query of a scenario.
     pub fn read(
         text: &str,
         options: &ScriptOptions,
@@ -145,7 +149,7 @@ impl Script {
         let statements = stormglass_sql_syntax::parse(&text, is_user_function, &options.functions);
         statements.iter().for_each(|parsed| reader.note_uses_of_storage(parsed));
         for parsed in statements {
-            if let Err(Refusal::Mistake(error)) = reader.read(&parsed) {
+            if let Err(Refusal::Invalid(error)) = reader.read(&parsed) {
                 let mut refused = parsed
                     .findings
                     .refused_by_flink
@@ -189,7 +193,7 @@ impl Script {
         )
     }
 
-    /// Returns notes on the tables that are written and read in a cycle of inserts, or behind one.
+    /// Returns notes about the tables that are in, or downstream of, a cycle of inserts.
     fn cycles(&self) -> Vec<ScriptNote> {
         let is_cyclic = |table: &&TableDescription| {
             self.job.writers(&table.storage).next().is_some()
@@ -197,10 +201,10 @@ impl Script {
         };
         let note = |table: &TableDescription| {
             let text = format!(
-                "table `{}`: its input stands in for the rows that a cycle of inserts writes to it",
+                "table `{}`: its input replaces the rows that a cycle of inserts writes to it",
                 table.declared_name
             );
-            ScriptNoteKind::StandIn.at(&table.location, text)
+            ScriptNoteKind::Stub.at(&table.location, text)
         };
         self.sources().into_iter().filter(is_cyclic).map(note).collect()
     }
@@ -210,7 +214,8 @@ impl Script {
         &self.job.settings
     }
 
-    /// Settings and options that were passed over, stand-ins, and refusals of other releases.
+    /// Notes about ignored settings and options, stubs, and constructs that a Flink release
+    /// rejects.
     pub fn notes(&self) -> &[ScriptNote] {
         &self.notes
     }
@@ -273,14 +278,18 @@ impl Script {
         (!inserts.is_empty()).then_some(script)
     }
 
-    /// Returns the script in which some inserts are a job of their own, unless there are none.
+    /// Returns a script whose job consists of the inserts selected by `is_own`, or `None` if there
+    /// are none.
     pub fn job_of(&self, is_own: impl Fn(&Insert) -> bool) -> Option<Script> {
         let Job { tables, mut inserts, version, .. } = self.job.clone();
         inserts.retain(is_own);
         let sinks = Vec::from_iter(inserts.iter().map(|insert| insert.sink.clone()));
         let mut job = Job::new(&tables, inserts, version);
         // Tables and sinks keep the names that they have in the whole script.
-        job.tables.iter_mut().zip(tables).for_each(|(own, table)| own.rename(table.name));
+        job.tables
+            .iter_mut()
+            .zip(tables)
+            .for_each(|(job_table, table)| job_table.rename(table.name));
         job.inserts.iter_mut().zip(sinks).for_each(|(insert, sink)| insert.sink = sink);
         (!job.inserts.is_empty()).then(|| Script { job, ..self.clone() })
     }
@@ -331,25 +340,27 @@ impl Job {
         physical::build_job(name, self)
     }
 
-    /// Returns the plan of a job that has inserts, or the mistake of each insert.
+    /// Returns the plan of a job that has inserts, or the error of each insert.
     fn validate(&self) -> Result<Option<PlannedJob>, Vec<ScriptError>> {
         let Some(last) = self.inserts.last() else { return Ok(None) };
         let error = match self.plan("job") {
             Ok(planned) => return Ok(Some(planned)),
             Err(error) => error,
         };
-        let alone = |insert: &Insert| {
+        // Plan each insert alone to find out which statements are at fault.
+        let error_when_alone = |insert: &Insert| {
             let job = Job { inserts: vec![insert.clone()], ..self.clone() };
             Some(ScriptError::of_plan(insert.statement, job.plan("job").err()?))
         };
-        let mut errors: Vec<ScriptError> = self.inserts.iter().filter_map(alone).collect();
+        let mut errors: Vec<ScriptError> =
+            self.inserts.iter().filter_map(error_when_alone).collect();
         if errors.is_empty() {
             errors.push(ScriptError::of_plan(last.statement, error));
         }
         Err(errors)
     }
 
-    /// Returns the mistakes in the options of the `datagen` and `faker` tables that are read.
+    /// Returns the errors in the options of the `datagen` and `faker` tables that are read.
     fn generator_errors(&self) -> Vec<ScriptError> {
         let error = |(at, table): (usize, &Table)| {
             let error = generator_rows(&table.description).err()?;
@@ -360,9 +371,10 @@ impl Job {
 
     fn batch_notes(&self) -> Vec<ScriptNote> {
         let note = |Insert { sink, location, .. }: &Insert| {
-            let text =
-                format!("the batch job runs as a stream: `{sink}` can receive rows before its end");
-            ScriptNoteKind::StandIn.at(location, text)
+            let text = format!(
+                "the batch job runs as a stream: `{sink}` can receive rows before the input ends"
+            );
+            ScriptNoteKind::Stub.at(location, text)
         };
         self.inserts.iter().filter(|insert| insert.settings.is_batch).map(note).collect()
     }

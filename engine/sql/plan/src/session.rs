@@ -1,4 +1,4 @@
-//! The state of a script that its queries are planned in.
+//! The session in which a script's queries are planned: its settings, functions and resolved names.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ pub struct ResolvedName {
 #[derive(Clone, Debug, Default)]
 pub struct Session {
     pub version: FlinkVersion,
-    /// Whether a note can take the place of a mistake: notes are shown, and no release is chosen.
+    /// Whether a note can take the place of an error: notes are shown, and no release is chosen.
     pub is_lenient: bool,
     pub settings: ScriptSettings,
     /// See [`crate::Script::qualify_clauses`].

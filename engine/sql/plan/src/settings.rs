@@ -1,6 +1,7 @@
-//! The settings of the planner, and notes on how a script is run.
+//! Planner settings, and notes about how a script is run.
 //!
-//! The planner knows no option of Flink. It hands each `SET` to an [`OptionReader`].
+//! The planner does not interpret Flink's options itself. It passes each `SET` to an
+//! [`OptionReader`].
 
 use std::ops::Range;
 
@@ -17,7 +18,7 @@ pub const SCRIPT_EPOCH: Span = Span::secs(20_454 * 86_400);
 /// Maximum duration. A quarter of the range leaves room for sums of times.
 const MAX_NANOS: u64 = u64::MAX / 4;
 
-/// The release of Flink whose refusals apply.
+/// The Flink release whose validation rules apply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum FlinkVersion {
     /// Accepts what either release accepts, with a note where 2.3 would refuse it.
@@ -28,7 +29,7 @@ pub enum FlinkVersion {
 }
 
 impl FlinkVersion {
-    /// Handles a mistake that does not keep the job from running: it is only a note, unless a
+    /// Handles an error that does not keep the job from running: it is only a note, unless a
     /// release is chosen.
     pub fn tolerate(self, error: SettingsError) -> SqlResult<ScriptNote> {
         if self != FlinkVersion::Any {
@@ -44,8 +45,8 @@ pub enum ScriptNoteKind {
     /// A setting, option, hint or statement has no effect here.
     PassedOver,
     /// A connector, format or function is replaced.
-    StandIn,
-    /// A value is cut to a limit of the simulated cluster.
+    Stub,
+    /// A value is capped at a limit of the simulated cluster.
     Cut,
     /// A release of Flink refuses this.
     Version,
@@ -79,16 +80,16 @@ pub struct ScriptNote {
 pub enum NoteTopic {
     /// Options of one table that need no simulation, or that its real connector refuses.
     TableOptions,
-    /// A stand-in for a part of a table, described without the table's name.
+    /// A stub for a part of a table, described without the table's name.
     TablePart(String),
     /// An insert that lacks `ON CONFLICT`.
     OnConflict,
-    /// A setting that is misspelt, or does not apply where it stands; or swapped columns.
-    LikelyMistake,
+    /// A setting that is misspelled or has no effect at its position, or columns that look swapped.
+    LikelyError,
     Other,
 }
 
-/// A part of a script that has no effect here, and may have one on Flink's result.
+/// A part of a script that is ignored here, but may affect Flink's result.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum IgnoredInput {
     Hint {
@@ -114,8 +115,10 @@ pub enum UpsertMaterialize {
     Force,
 }
 
-/// The meaning of the options that a script can `SET`.
+/// Interprets the options that a script can `SET`.
 pub trait OptionReader: std::fmt::Debug + Send + Sync {
+    /// Validates a `SET` statement, and returns its effect.
+    ///
     /// # Errors
     /// If the value is invalid.
     fn check_set(&self, set: &TableOption) -> SqlResult<SetEffect>;
@@ -123,15 +126,17 @@ pub trait OptionReader: std::fmt::Debug + Send + Sync {
     fn settings(&self, sets: &[TableOption]) -> ScriptSettings;
     /// Returns the reason why `set` has no effect, if it is in force among these statements.
     fn why_void(&self, set: &TableOption, sets: &[TableOption]) -> Option<String>;
+    /// Validates the settings for the query at `location`.
+    ///
     /// # Errors
-    /// If the settings do not fit together for the query at `location`.
+    /// If the settings are inconsistent.
     fn check_query(&self, settings: &ScriptSettings, location: &Range<usize>) -> SqlResult;
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SetEffect {
     Applied,
-    /// Applied with this number in place of a larger one.
+    /// Applied, but capped at this number.
     Cut(i64),
     /// Without effect on a run. `meant` is a key with nearly the same spelling.
     PassedOver {
@@ -153,15 +158,15 @@ pub struct AppliedOption {
 pub struct ScriptSettings {
     pub parallelism: Option<u16>,
     pub is_batch: bool,
-    /// `None` is UTC.
+    /// The session's time zone. `None` is UTC.
     pub time_zone: Option<String>,
-    /// Never zero.
+    /// Time to live of operator state; never zero.
     pub state_ttl: Option<Span>,
     /// Time after which a quiet partition no longer holds back the watermark; never zero.
     pub idle_timeout: Option<Span>,
     /// Whether change events may repeat.
     pub cdc_events_duplicate: bool,
-    /// Use [`ScriptSettings::mini_batch`].
+    /// The raw option. [`ScriptSettings::mini_batch`] tells whether mini-batches take effect.
     pub has_mini_batch: bool,
     pub mini_batch_latency: Option<Span>,
     pub mini_batch_size: Option<u64>,
@@ -171,12 +176,12 @@ pub struct ScriptSettings {
     pub try_resolve: bool,
     pub upsert_materialize: UpsertMaterialize,
     pub allows_missing_on_conflict: bool,
-    /// Whether a sink drops a row with a null in a column `NOT NULL`, in place of failing.
+    /// Whether a sink drops a row with a null in a `NOT NULL` column, instead of failing.
     pub drops_nulls: bool,
     pub length_enforcer: LengthEnforcer,
     /// The options that take effect, including those of the cluster and of checkpoints.
     pub applied: Vec<AppliedOption>,
-    /// The statements `SET` that are in force, with or without an effect.
+    /// The `SET` statements in force, whether or not they have an effect.
     pub sets: Vec<TableOption>,
 }
 

@@ -1,4 +1,4 @@
-//! The columns of a table are in the keys, values and metadata of its records.
+//! Tests that a table's columns round-trip through the key, value and metadata of its records.
 
 use stormglass_api::ids::Root;
 use stormglass_sim::time::Instant;

@@ -1,4 +1,7 @@
 //! Parser for the arguments of `TO_CHANGELOG` and `FROM_CHANGELOG`.
+//!
+//! These functions convert between a changelog and append-only rows with an `op` column. A *code*
+//! is the text in that column that stands for one kind of change.
 
 use stormglass_sim::settings::suggest;
 use stormglass_sim::units::Names;
@@ -58,6 +61,8 @@ impl Parser<'_> {
         }
     }
 
+    /// Returns the parameter of the next argument: by its name, which is consumed, or else by
+    /// `position`.
     fn changelog_parameter(&mut self, has_names: bool, position: usize) -> SqlResult<&'static str> {
         if has_names != (*self.peek_second() == Token::Symbol("=>")) {
             return fail_at(&self.location(), "only some arguments have names", "name all or none");
@@ -81,7 +86,7 @@ impl Parser<'_> {
             None => return self.expected("TABLE or a query"),
         };
         if self.at_keyword("PARTITION BY") || self.at_keyword("ORDER BY") {
-            let message = "this function takes each row by itself";
+            let message = "this function processes each row independently";
             return fail_at(&self.location(), message, "remove PARTITION BY and ORDER BY");
         }
         Ok(TableRef { kind, alias: None, columns: Vec::new(), location: self.range_from(start) })
@@ -95,13 +100,15 @@ impl Parser<'_> {
     /// Checks the identifier of the operator's state, of which these functions have none.
     fn uid(&mut self) -> SqlResult {
         let uid = self.expect_text()?;
-        let is_letter = |sign: char| sign.is_ascii_alphabetic() || sign == '_';
-        let is_fit = |sign: char| is_letter(sign) || sign.is_ascii_digit() || sign == '-';
-        if uid.starts_with(is_letter) && uid.chars().all(is_fit) {
+        let is_letter = |character: char| character.is_ascii_alphabetic() || character == '_';
+        let is_allowed = |character: char| {
+            is_letter(character) || character.is_ascii_digit() || character == '-'
+        };
+        if uid.starts_with(is_letter) && uid.chars().all(is_allowed) {
             return Ok(());
         }
         let help = "write a letter, and then letters, digits, `-` or `_`";
-        fail_at(&self.last_location(), format!("'{uid}' is no uid"), help)
+        fail_at(&self.last_location(), format!("'{uid}' is not a valid uid"), help)
     }
 
     /// Parses a map from kinds to codes, or the reverse. A key can list several, with commas.
@@ -115,29 +122,31 @@ impl Parser<'_> {
             Ok((key, parser.expect_text()?))
         })?;
         self.expect_symbol("]")?;
-        let (location, mut all) = (self.range_from(start), <[Vec<String>; 4]>::default());
+        let (location, mut codes_by_kind) = (self.range_from(start), <[Vec<String>; 4]>::default());
         let reads_codes = direction == Direction::FromChangelog;
         for (key, value) in entries {
             let keys = Vec::from_iter(key.split(',').map(|part| part.trim().to_string()));
             let (kinds, codes) =
                 if reads_codes { (vec![value], keys) } else { (keys, vec![value]) };
-            for code in codes.iter().filter(|_| reads_codes) {
-                Self::reject_duplicate(all.concat().contains(code), &location, code)?;
+            if reads_codes {
+                for code in codes.iter() {
+                    Self::reject_duplicate(codes_by_kind.concat().contains(code), &location, code)?;
+                }
             }
             for kind in kinds {
                 let Some(at) = KINDS.iter().position(|known| *known == kind.trim()) else {
                     let message = format!("unknown kind of change '{kind}'");
                     return fail_at(&location, message, suggest(&kind, KINDS, "kinds"));
                 };
-                Self::reject_duplicate(!all[at].is_empty(), &location, &kind)?;
-                all[at].clone_from(&codes);
+                Self::reject_duplicate(!codes_by_kind[at].is_empty(), &location, &kind)?;
+                codes_by_kind[at].clone_from(&codes);
             }
         }
-        let [_, before, after, _] = &all;
+        let [_, before, after, _] = &codes_by_kind;
         if reads_codes && before.is_empty() && !after.is_empty() {
             let message = "`op_mapping` has UPDATE_AFTER without UPDATE_BEFORE";
             return fail_at(&location, message, "add a code for the old rows of updates");
         }
-        Ok(all)
+        Ok(codes_by_kind)
     }
 }

@@ -31,7 +31,8 @@ impl Parser<'_> {
         Ok(ty)
     }
 
-    /// Parses `value AS type`. The type of bytes has no length, so a call applies it.
+    /// Parses `value AS type`. `SqlType::Bytes` has no length, so a cast to `BINARY(n)` or
+    /// `VARBINARY(n)` is wrapped in a call that applies the length.
     pub(super) fn cast_arguments(
         &mut self,
         is_try: bool,
@@ -87,6 +88,8 @@ impl Parser<'_> {
         Ok(SqlType::row(fields.into_iter().map(|(name, ty)| (name.name, ty))))
     }
 
+    /// Parses a type without element types. Its words are collected in a normalized text for
+    /// `SqlType::parse`.
     fn scalar_type(&mut self) -> SqlResult<SqlType> {
         let start = self.location().start;
         let Token::Word(word) = self.peek() else { return self.expected("a type") };

@@ -11,7 +11,8 @@ use crate::{ColumnDef, CreateTable, Ident, SqlResult, error_at, fail_at, unsuppo
 const FEATURES: [&str; 7] =
     ["CONSTRAINTS", "PARTITIONS", "DISTRIBUTION", "GENERATED", "METADATA", "OPTIONS", "WATERMARKS"];
 
-/// Likely names of columns that Flink reserves, although this parser has no need to.
+/// Words that Flink reserves and that are likely column names. This parser does not need to reserve
+/// them.
 const RESERVED_BY_FLINK: &str = "AVG CLOSE COMMENT CONDITION COUNT CURRENT DATE DAY DEFAULT DELETE \
     FILTER FUNCTION HOUR INSERT INTERVAL LANGUAGE MATCH MAX MEMBER METHOD MIN MINUTE MODULE MONTH \
     NEW OLD OPEN PARTITION PERIOD POSITION POWER RANGE RANK RESULT ROW ROWS SECOND SET START SUM \
@@ -73,6 +74,8 @@ impl Parser<'_> {
                 self.expect_keyword("AS")?;
                 let class = self.expect_text()?;
                 self.functions.push(name.name.name.clone());
+                // If the caller has supplied a function under the simple name of the class, the new
+                // name refers to that function too.
                 let code = class.rsplit('.').next().and_then(|last| self.given_function(last));
                 self.given.extend(code.map(|code| (name.name.name.clone(), code)));
                 self.clause("LANGUAGE", Self::expect_ident)?;
@@ -134,7 +137,7 @@ impl Parser<'_> {
             self.expect_symbol("=")?;
             if !self.eat_keyword("FROM_BEGINNING") && !self.eat_keyword("RESUME_OR_FROM_BEGINNING")
             {
-                return unsupported(&self.location(), "a START_MODE after the beginning");
+                return unsupported(&self.location(), "a START_MODE other than FROM_BEGINNING");
             }
         }
         let freshness = self.clause("FRESHNESS", Self::freshness)?;
@@ -169,7 +172,7 @@ impl Parser<'_> {
         let help = "write a positive whole number of SECOND, MINUTE, HOUR or DAY";
         let span =
             count.zip(seconds).map(|(count, seconds)| Span::secs(u64::from(count) * seconds));
-        span.ok_or_else(|| error_at(&unit.location, "this interval is no FRESHNESS", help))
+        span.ok_or_else(|| error_at(&unit.location, "this interval is not a valid FRESHNESS", help))
     }
 
     /// Parses a table from its columns to its options.
@@ -214,6 +217,7 @@ impl Parser<'_> {
         Ok(Definition::Table { table, like, query })
     }
 
+    /// Parses the rest of a `LIKE` clause. Returns the base table and the excluded `FEATURES`.
     fn like(&mut self) -> SqlResult<(ObjectName, Vec<&'static str>)> {
         let (name, mut excluded) = (self.object_name()?, Vec::new());
         let has_options = self.eat_symbol("(");
@@ -327,22 +331,22 @@ impl Parser<'_> {
                 Some((key, value)) => Ok(TableOption { key, value, location }),
                 None => {
                     let help = "write 'topic' = 'prices'";
-                    fail_at(&location, "an option and its value are texts", help)
+                    fail_at(&location, "an option and its value must be quoted strings", help)
                 }
             }
         })?;
         // As in Flink, the last value of a key counts.
-        let mut kept: Vec<TableOption> = Vec::new();
+        let mut distinct: Vec<TableOption> = Vec::new();
         for option in options {
-            for old in kept
+            for old in distinct
                 .extract_if(.., |old| old.key == option.key)
                 .filter(|old| old.value != option.value)
             {
                 let text = format!("the first value of `{}`, which is given twice", old.key);
                 self.findings.passed_over.push((old.location, text));
             }
-            kept.push(option);
+            distinct.push(option);
         }
-        Ok(kept)
+        Ok(distinct)
     }
 }

@@ -1,4 +1,9 @@
 //! Parser for expressions.
+//!
+//! It is a recursive descent parser with one method per precedence level, loosest first: `expr`
+//! (`OR`), `and_expr`, `not_expr` with `comparison`, `sum`, `product`, `unary` and `primary`.
+//! Special syntax, such as `a || b`, often becomes a plain function call. `nested` and `chain`
+//! limit the depth of the tree.
 
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
 
@@ -17,7 +22,7 @@ pub(super) fn plain_call(name: &str, location: &TextRange, args: Vec<Expr>) -> E
 
 /// Converts an interval of several units, such as `'1 02:30' DAY TO MINUTE`, to the last unit.
 fn in_last_unit(text: &str, first: &str, last: &str) -> Option<String> {
-    // Each unit with the number that makes one of the unit before it.
+    // Each unit, with how many of it make up the unit before it.
     const UNITS: [(&str, u64); 6] =
         [("YEAR", 0), ("MONTH", 12), ("DAY", 0), ("HOUR", 24), ("MINUTE", 60), ("SECOND", 60)];
     let index = |name: &str| UNITS.iter().position(|unit| unit.0.eq_ignore_ascii_case(name));
@@ -39,9 +44,11 @@ fn period(expr: &Expr) -> SqlResult<&[Expr]> {
         ExprKind::Call(row) if row.name.name.eq_ignore_ascii_case("ROW") && row.args.len() == 2 => {
             Ok(&row.args)
         }
-        _ => {
-            fail_at(&expr.location, "this is no period", "write (start, end) or (start, interval)")
-        }
+        _ => fail_at(
+            &expr.location,
+            "this is not a time period",
+            "write (start, end) or (start, interval)",
+        ),
     }
 }
 
@@ -112,7 +119,7 @@ impl Parser<'_> {
             return Ok(Some(ExprKind::Compare(*orders, Box::new([left.clone(), self.sum()?]))));
         }
         if self.eat_keyword("IS") {
-            let not = self.eat_keyword("NOT");
+            let has_not = self.eat_keyword("NOT");
             let operand = || Box::new(left.clone());
             let kind = if self.eat_keyword("NULL") || self.eat_keyword("UNKNOWN") {
                 ExprKind::IsNull(operand())
@@ -130,10 +137,11 @@ impl Parser<'_> {
             } else {
                 return self.expected("NULL, TRUE, FALSE or DISTINCT FROM");
             };
-            return Ok(Some(negated(kind, not)));
+            return Ok(Some(negated(kind, has_not)));
         }
         let negations = ["NOT BETWEEN", "NOT IN", "NOT LIKE", "NOT SIMILAR"];
-        let not = negations.iter().any(|words| self.at_keyword(words)) && self.eat_keyword("NOT");
+        let has_not =
+            negations.iter().any(|words| self.at_keyword(words)) && self.eat_keyword("NOT");
         let kind = if self.eat_keyword("BETWEEN") {
             self.between(left)?
         } else if self.eat_keyword("OVERLAPS") {
@@ -156,7 +164,7 @@ impl Parser<'_> {
         } else {
             return Ok(None);
         };
-        Ok(Some(negated(kind, not)))
+        Ok(Some(negated(kind, has_not)))
     }
 
     fn between(&mut self, value: &Expr) -> SqlResult<ExprKind> {
@@ -301,6 +309,7 @@ impl Parser<'_> {
             return Ok(ExprKind::Exists(Box::new(self.in_parens(Self::query)?)));
         }
         if let Token::Text(text) = self.peek_second().clone() {
+            // A typed literal. Its fractional digits give the precision of a time.
             let digits = text.trim().split_once('.').map_or(0, |(_, rest)| rest.len().min(9) as u8);
             for (word, ty) in [
                 ("X", SqlType::Bytes),
@@ -343,6 +352,7 @@ impl Parser<'_> {
         let (number, (unit, precision)) = (number.trim(), self.interval_unit()?);
         let leading = number.trim_start_matches(['+', '-', '0']);
         let digits = leading.bytes().take_while(u8::is_ascii_digit).count();
+        // SQL allows two leading digits unless a precision is given.
         let precision = precision.unwrap_or(2);
         if digits > precision && matches!(token, Token::Text(_)) {
             let name = &unit.name;
@@ -357,7 +367,7 @@ impl Parser<'_> {
         match in_last_unit(number, &unit.name, &last.name) {
             Some(number) => Ok(ExprKind::Interval(number, last)),
             None => {
-                let message = format!("'{number}' is no {} TO {}", unit.name, last.name);
+                let message = format!("'{number}' is not a valid {} TO {}", unit.name, last.name);
                 let help = "write, for example, '1 02:30:00' DAY TO SECOND or '1-6' YEAR TO MONTH";
                 fail_at(&location, message, help)
             }
@@ -409,7 +419,8 @@ impl Parser<'_> {
         if !self.is_user_call(&name) {
             return self.built_in_call(name, location);
         }
-        // The stand-in of a user-defined aggregate takes the count of its first argument.
+        // The arguments are parsed as those of `COUNT`. With `DISTINCT`, `FILTER` or `OVER`, the
+        // function must be an aggregate, and its stub receives the count of its first argument.
         let count = Ident { name: "COUNT".into(), ..name.clone() };
         let args = match self.built_in_call(count, location.clone())? {
             ExprKind::Call(mut call)
@@ -480,6 +491,7 @@ impl Parser<'_> {
         } else if !self.eat_symbol(")") {
             function.distinct = !self.eat_keyword("ALL") && self.eat_keyword("DISTINCT");
             function.args.push(self.expr()?);
+            // The keywords that can separate this function's arguments in place of commas.
             let words: &[&str] = match upper.as_str() {
                 "SUBSTRING" | "SUBSTR" => &["FROM", "FOR"],
                 "FLOOR" | "CEIL" | "CEILING" => &["TO"],
@@ -491,6 +503,7 @@ impl Parser<'_> {
             {
                 function.args.push(self.expr()?);
             }
+            // `IGNORE NULLS` becomes a filter on the argument.
             if upper == "ARRAY_AGG"
                 && !self.eat_keyword("RESPECT NULLS")
                 && self.eat_keyword("IGNORE NULLS")
@@ -500,13 +513,13 @@ impl Parser<'_> {
                 function.filter = Some(self.finish_expr(location.start, ExprKind::Not(is_null)));
             }
             if self.at_keyword("ORDER") || self.at_keyword("ON") {
-                let message = format!("{upper} takes only values");
-                return fail_at(&self.location(), message, "remove what follows them");
+                let message = format!("{upper} supports no ORDER BY or ON clause");
+                return fail_at(&self.location(), message, "remove the clause");
             }
             self.expect_symbol(")")?;
         }
         if self.at_keyword("WITHIN GROUP") {
-            let help = "sort in a query below it";
+            let help = "sort in a subquery";
             return fail_at(&self.location(), "WITHIN GROUP is not supported", help);
         }
         if self.at_keyword("FILTER") && matches!(self.peek_second(), Token::Symbol("(")) {
@@ -561,12 +574,12 @@ impl Parser<'_> {
     }
 
     pub(super) fn sort_key(&mut self) -> SqlResult<SortKey> {
-        let by = self.expr()?;
+        let key = self.expr()?;
         let descending = self.eat_keyword("DESC");
         let _ = !descending && self.eat_keyword("ASC");
         // By default, null is the smallest value.
         let nulls_first =
             self.eat_keyword("NULLS FIRST") || !self.eat_keyword("NULLS LAST") && !descending;
-        Ok(SortKey { expr: by, descending, nulls_first })
+        Ok(SortKey { expr: key, descending, nulls_first })
     }
 }

@@ -31,6 +31,7 @@ impl Parser<'_> {
         }
     }
 
+    /// Parses one item of `GROUP BY`, appends its keys to `keys`, and returns its grouping sets.
     fn grouping_element(&mut self, keys: &mut Vec<Expr>) -> SqlResult<Sets> {
         if self.eat_keyword("GROUPING SETS") {
             let elements =
@@ -44,6 +45,7 @@ impl Parser<'_> {
             return Ok(vec![self.grouping_set(keys)?]);
         }
         let mut sets = vec![Vec::new()];
+        // `CUBE` forms all subsets of its arguments, and `ROLLUP` all prefixes, longest first.
         for set in self.paren_list(|parser| parser.grouping_set(keys))? {
             if is_cube {
                 sets = product(&sets, &vec![set, Vec::new()], &location)?;

@@ -10,7 +10,8 @@ fn call(name: &str, location: &TextRange, args: Vec<Expr>) -> Expr {
     Expr { kind: plain_call(name, location, args), location: location.clone() }
 }
 
-/// Converts a value to its JSON text. The text is null only if nulls are to be absent.
+/// Converts a value to its JSON text. A null becomes the text `null` if `keeps_null` is set, and
+/// otherwise stays null.
 fn to_json(value: Expr, keeps_null: bool) -> Expr {
     let location = value.location.clone();
     let builds_json = |name: &str| {
@@ -77,6 +78,7 @@ impl Parser<'_> {
         (keeps || self.eat_keyword("ABSENT ON NULL")).then_some(keeps)
     }
 
+    /// Parses the arguments of `JSON_VALUE`, `JSON_QUERY` or `JSON_EXISTS`.
     fn json_path_call(&mut self, name: &str, location: &TextRange) -> SqlResult<ExprKind> {
         let expr = |kind| Expr { kind, location: location.clone() };
         let text = |text: &str| ExprKind::Text(text.into());
@@ -85,7 +87,8 @@ impl Parser<'_> {
         self.expect_symbol(",")?;
         args.push(self.expr()?);
         let default = if name == "JSON_EXISTS" { ExprKind::Bool(false) } else { ExprKind::Null };
-        // Each case has two arguments: its result, and whether it fails instead.
+        // `ON EMPTY` and `ON ERROR` each become two arguments: the result, and whether the call
+        // fails instead.
         let mut on_empty = [default, ExprKind::Bool(false)];
         let mut on_error = on_empty.clone();
         let returned = self.clause("RETURNING", Self::data_type)?;

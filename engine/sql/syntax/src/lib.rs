@@ -1,13 +1,13 @@
 //! The SQL syntax tree, and its parser.
 //!
 //! The parser reads `tokens`, and then `statements`: `definitions` with their `data_types`, and
-//! `queries` with their `group_by`, `expressions`, `json_calls` and `changelog_calls`. It resolves
-//! no name. The rest of Flink's grammar is `unsupported`.
+//! `queries` with their `group_by`, `expressions`, `json_calls` and `changelog_calls`. It does not
+//! resolve names. `unsupported` recognizes the rest of Flink's grammar, to report it by name.
 //!
-//! `sqlparser` 0.64 with a small dialect reads 96 % of real queries, but not `ON CONFLICT DO
-//! DEDUPLICATE` and a quarter of the tables; its errors are texts without a range or a remedy, and
-//! a long chain of `OR` overflows the stack. It would replace about 1,500 lines by a conversion of
-//! an estimated 1,100, which does not make up for that.
+//! Why not `sqlparser`? Version 0.64 with a small dialect reads 96 % of real queries, but not
+//! `ON CONFLICT DO DEDUPLICATE` and a quarter of the table definitions; its errors are strings
+//! without a range or a remedy, and a long chain of `OR` overflows the stack. It would replace
+//! about 1,500 lines by a conversion of an estimated 1,100, which does not make up for that.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ pub enum ExprKind {
     Call(Box<FunctionCall>),
     /// A field of a row that is no plain column, as in `items[1].sku`.
     Field(Box<Expr>, Ident),
-    /// A call of a function that the script has declared.
+    /// A call of a user-defined function, with its implementation if one was supplied.
     UserCall(Ident, Vec<Expr>, Option<Arc<UserFunction>>),
 }
 
@@ -386,8 +386,9 @@ impl CreateTable {
     }
 }
 
-/// Parses statements separated by semicolons. `is_user_function` tells the names of user-defined
-/// functions that need no declaration.
+/// Parses statements separated by semicolons. `is_user_function` recognizes the names of
+/// user-defined functions that need no declaration. `given` are the functions whose implementation
+/// is available.
 pub fn parse(
     text: &str,
     is_user_function: Option<fn(&str) -> bool>,

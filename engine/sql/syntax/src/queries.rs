@@ -202,12 +202,13 @@ impl Parser<'_> {
             let cross = self.eat_keyword("CROSS");
             let (keeps_left, keeps_right) = if cross { (false, false) } else { self.kept_sides() };
             if !self.eat_keyword("JOIN") {
+                // Without `JOIN`, the list ends here, unless a word such as `LEFT` was consumed.
                 return match self.location() == start {
                     true => Ok(clauses),
                     false => self.expected("JOIN"),
                 };
             }
-            // Databases disagree on whether the comma or the join comes first.
+            // Databases disagree on whether the comma or the join binds more tightly.
             if has_comma && keeps_right {
                 let message = "RIGHT JOIN and FULL JOIN are not supported after a comma";
                 return fail_at(
@@ -277,19 +278,25 @@ impl Parser<'_> {
         } else {
             let name = self.table_name()?;
             let time = self.clause("FOR SYSTEM_TIME AS OF", Self::expr)?;
-            self.findings.read_as_of.extend(time.is_some().then(|| name.clone()));
+            if time.is_some() {
+                self.findings.read_as_of.push(name.clone());
+            }
             TableRefKind::Table(name, time)
         };
         Ok(TableRef { kind, alias: None, columns: Vec::new(), location: self.range_from(start) })
     }
 
+    /// Parses a window function, a changelog function or a user-defined table function. The last is
+    /// represented as an `UNNEST` of its call.
     fn table_function(&mut self) -> SqlResult<TableRefKind> {
         let name = self.expect_ident()?;
         let (function, location) = (name.name.to_ascii_uppercase(), name.location.clone());
         if ["TUMBLE", "HOP", "CUMULATE", "SESSION"].contains(&&*function) {
             return self.window_arguments(name);
         }
-        if let Some(&direction) = Direction::ALL.iter().find(|it| it.name() == function) {
+        if let Some(&direction) =
+            Direction::ALL.iter().find(|direction| direction.name() == function)
+        {
             return self.changelog_arguments(direction);
         }
         if !self.is_user_call(&name) {
@@ -402,6 +409,7 @@ impl Parser<'_> {
         Ok(MatchRecognize { partition, order, measures, skip, pattern, within, define })
     }
 
+    /// Parses a pattern variable with its quantifier, such as `A`, `B+?` or `C{1,3}`.
     fn variable(&mut self) -> SqlResult<Variable> {
         for (symbol, construct) in
             [("(", "groups are"), ("|", "alternatives are"), ("{-", "`{-` is")]

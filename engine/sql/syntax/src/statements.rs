@@ -1,4 +1,4 @@
-//! Parser for statements. After a mistake it resumes at the next semicolon.
+//! Parser for statements. After an error it resumes at the next semicolon.
 
 use stormglass_sim::settings::{SettingsError, nearest};
 use stormglass_sql_formats::table::description::TableOption;
@@ -72,13 +72,13 @@ pub enum Statement {
     Describe(ObjectName),
     /// `SHOW TABLES` or `SHOW VIEWS`.
     Show(ObjectKind),
-    /// A statement that does not change the job, by its first words.
+    /// A statement that does not affect the job, identified by its first words.
     PassedOver(&'static str),
     /// The beginning or the end of a statement set.
     Delimiter,
 }
 
-/// A statement or its first mistake, with what was found in it on the way.
+/// A statement or its first error, with the by-products of parsing it.
 #[derive(Clone, Debug)]
 pub struct ParsedStatement {
     /// Number from 1. The inserts of `EXECUTE STATEMENT SET` share one.
@@ -113,14 +113,15 @@ pub struct ParserFindings {
     pub new_types: Vec<Ident>,
     /// Parts that have no effect.
     pub passed_over: Vec<(TextRange, String)>,
-    /// Mistakes that only Flink's parser refuses.
+    /// Errors that only Flink's parser reports.
     pub refused_by_flink: Vec<SettingsError>,
     /// Constructs that came after Flink 1.20.
     pub refused_by_flink_1: Vec<SettingsError>,
-    /// Mistakes that only the validator of Flink refuses.
+    /// Errors that only Flink's validator reports.
     pub tolerated: Vec<SettingsError>,
 }
 
+/// The first words of the statements that do not affect the job.
 const PASSED_OVER: [&str; 10] = [
     "ADD JAR",
     "REMOVE JAR",
@@ -137,6 +138,7 @@ const EXPLAIN_DETAILS: [&str; 5] =
     ["PLAN FOR", "CHANGELOG_MODE", "ESTIMATED_COST", "JSON_EXECUTION_PLAN", "PLAN_ADVICE"];
 
 impl Parser<'_> {
+    /// Parses the whole text. Each statement has its own result, so one error hides no other.
     pub(super) fn statements(mut self) -> Vec<ParsedStatement> {
         let (mut statements, mut number) = (Vec::<ParsedStatement>::new(), 0);
         // Index of the statement that has begun a set, until its `END`.
@@ -280,7 +282,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Parses the rest of `SET 'key' = 'value'`. Older releases take both without quotes.
+    /// Parses the rest of `SET 'key' = 'value'`. Older releases accept both without quotes.
     fn set(&mut self) -> SqlResult<Statement> {
         if self.at_statement_end() {
             return Ok(Statement::PassedOver("SET"));

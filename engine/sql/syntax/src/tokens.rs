@@ -1,4 +1,7 @@
 //! The lexer, and the parser's token-level helpers.
+//!
+//! The whole text is tokenized up front. `at_*` methods test the next tokens, `eat_*` consume them
+//! if they match, and `expect_*` fail if they do not.
 
 use std::sync::Arc;
 
@@ -17,7 +20,7 @@ pub(super) enum Token {
     /// A string literal in single quotes.
     Text(String),
     Symbol(&'static str),
-    /// Text that is no token. The parser has its error.
+    /// Text that is not a valid token. The parser stores its error.
     Invalid,
     End,
 }
@@ -106,13 +109,14 @@ pub(super) struct Parser<'a> {
     depth: usize,
     /// Number of binary operators above the deepest operand so far, within the current nesting.
     height: usize,
+    /// The error of each `Token::Invalid`, in order.
     invalid: Vec<SettingsError>,
     /// The hints that no statement has taken yet.
     hints: Vec<Hint>,
     pub(super) findings: ParserFindings,
     /// Names of the user-defined functions that have been declared.
     pub(super) functions: Vec<String>,
-    /// The functions with code, under each of their names.
+    /// The user-defined functions whose implementation was supplied, under each of their names.
     pub(super) given: Vec<(String, Arc<UserFunction>)>,
     pub(super) is_user_function: Option<fn(&str) -> bool>,
 }
@@ -142,7 +146,7 @@ fn lex_token(text: &str, offset: usize) -> SqlResult<(Token, usize)> {
     {
         let (location, help) =
             (offset..offset + length + 2, "write \\ and four hexadecimal digits");
-        let invalid = || error_at(&location, "this text has an invalid Unicode escape", help);
+        let invalid = || error_at(&location, "this string has an invalid Unicode escape", help);
         return Ok((Token::Text(unescape_unicode(&escaped).ok_or_else(invalid)?), length + 2));
     }
     let prefix_len =
@@ -169,7 +173,7 @@ fn lex_token(text: &str, offset: usize) -> SqlResult<(Token, usize)> {
             Some((contents, length)) if first == '`' => Ok((Token::Quoted(contents), length)),
             Some((contents, length)) => Ok((Token::Text(contents), length)),
             None => {
-                let message = format!("this {first} has no partner");
+                let message = format!("this {first} is not closed");
                 fail_at(&(offset..offset + 1), message, format!("add a second {first}"))
             }
         };
@@ -178,7 +182,7 @@ fn lex_token(text: &str, offset: usize) -> SqlResult<(Token, usize)> {
         Some(sign) => Ok((Token::Symbol(sign), sign.len())),
         None => {
             let help = match first {
-                '"' => "texts stand in 'single quotes', names in `backticks`",
+                '"' => "strings go in 'single quotes', names in `backticks`",
                 _ => "remove it",
             };
             let location = offset..offset + first.len_utf8();
@@ -205,13 +209,17 @@ fn unescape_unicode(mut rest: &str) -> Option<String> {
 
 /// Returns the length of the comment at the start of `text`, if there is one.
 fn comment_length(text: &str, before: &str) -> SqlResult<Option<usize>> {
-    // An address without quotes, after `SET`, has two slashes too.
+    // An unquoted URL after `SET` also contains two slashes.
     if text.starts_with("--") || text.starts_with("//") && !before.ends_with([':', '/']) {
         return Ok(Some(text.find('\n').unwrap_or(text.len())));
     }
     let Some(rest) = text.strip_prefix("/*") else { return Ok(None) };
     rest.find("*/").map(|end| Some(end + "/**/".len())).ok_or_else(|| {
-        error_at(&(before.len()..before.len() + 2), "this comment has no end", "close it with */")
+        error_at(
+            &(before.len()..before.len() + 2),
+            "this comment is not closed",
+            "close it with */",
+        )
     })
 }
 
@@ -275,7 +283,7 @@ impl<'a> Parser<'a> {
                 Err(error) => Err(error),
             };
             let (token, length) = lexed.unwrap_or_else(|error| {
-                // An open quote or comment takes the rest of the text.
+                // An unclosed quote or comment extends to the end of the text.
                 let is_open = rest.starts_with(['\'', '`', '/']);
                 let length = if is_open { rest.len() } else { error.span.len() };
                 parser.invalid.push(error);
@@ -295,7 +303,7 @@ impl<'a> Parser<'a> {
         while let (Token::Word(name), _) = inner.next() {
             let start = inner.position;
             let (name, options) = (name.to_ascii_uppercase(), inner.options());
-            // Other hints have lists of names.
+            // Hints without `key = value` options have a list of names, which is skipped.
             if options.is_err() {
                 inner.position = start;
                 if inner.eat_symbol("(") {
@@ -330,7 +338,7 @@ impl<'a> Parser<'a> {
         Some(text)
     }
     pub(super) fn expect_text(&mut self) -> SqlResult<String> {
-        self.eat_text().map_or_else(|| self.expected("a text in single quotes"), Ok)
+        self.eat_text().map_or_else(|| self.expected("a string in single quotes"), Ok)
     }
 
     pub(super) fn peek(&self) -> &Token {
@@ -544,13 +552,15 @@ impl<'a> Parser<'a> {
         found.map(|(_, function)| Arc::clone(function))
     }
 
-    /// Whether a call is that of a user-defined function. One without a declaration is recorded.
+    /// Whether `name` is a user-defined function. An undeclared one is recorded in `findings`.
     pub(super) fn is_user_call(&mut self, name: &Ident) -> bool {
         if self.functions.iter().any(|declared| declared.eq_ignore_ascii_case(&name.name)) {
             return true;
         }
         let is_undeclared = self.is_user_function.is_some_and(|accepts| accepts(&name.name));
-        self.findings.undeclared.extend(is_undeclared.then(|| name.name.to_lowercase()));
+        if is_undeclared {
+            self.findings.undeclared.push(name.name.to_lowercase());
+        }
         is_undeclared
     }
 }

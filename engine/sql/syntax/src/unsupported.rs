@@ -1,4 +1,4 @@
-//! Names the parts of Flink's grammar at which the parser fails.
+//! Recognizes unsupported parts of Flink's grammar, so that a parse error can name the construct.
 
 use stormglass_sim::settings::SettingsError;
 
@@ -25,8 +25,9 @@ const STATEMENTS: &[&str] = &[
     "UPDATE|DELETE|MERGE|UPSERT|CALL|TABLE",
 ];
 
-/// Tokens around an error, and the name of their construct. `^` precedes the token of the error;
-/// without it, the error is at the first token or later. `_` is any token, and `'` any text.
+/// Patterns of the tokens around a parse error, each with the name of its construct. `^` marks the
+/// token at which the error is reported; without it, the pattern may start anywhere up to the
+/// error. `_` matches any token, and `'` any string literal.
 const CONSTRUCTS: &[(&str, &str)] = &[
     ("TABLESAMPLE BERNOULLI|SYSTEM|SUBSTITUTE", "TABLESAMPLE"),
     ("PIVOT (", "PIVOT"),
@@ -36,10 +37,10 @@ const CONSTRUCTS: &[(&str, &str)] = &[
     ("BETWEEN SYMMETRIC", "BETWEEN SYMMETRIC"),
     ("^OVERLAPS", "OVERLAPS"),
     ("MULTISET [", "the constructor MULTISET"),
-    ("ARRAY|MAP|MULTISET ( ^SELECT", "a collection of the rows of a query"),
+    ("ARRAY|MAP|MULTISET ( ^SELECT", "a collection built from a subquery"),
     ("N|E|_UTF8|_UTF16|_LATIN1|DECIMAL ^'", "a literal with this prefix"),
     ("TIMESTAMP WITH LOCAL TIME ZONE '", "a literal WITH LOCAL TIME ZONE"),
-    ("^{ FN|D|T|TS", "the escape syntax of JDBC"),
+    ("^{ FN|D|T|TS", "JDBC escape syntax"),
     ("IGNORE|RESPECT ^NULLS", "IGNORE NULLS or RESPECT NULLS"),
     ("GROUP BY ^DISTINCT|ALL _", "GROUP BY with DISTINCT or ALL"),
     ("FINAL|RUNNING ^_ (", "FINAL or RUNNING"),
@@ -48,7 +49,7 @@ const CONSTRUCTS: &[(&str, &str)] = &[
     ("FROM|JOIN ( ^TABLE", "TABLE as a query"),
     ("FROM|JOIN ( ^_ JOIN|INNER|LEFT|RIGHT|FULL|CROSS|AS", "a join in parentheses"),
     ("FROM|JOIN ( ^_ _ JOIN|INNER|LEFT|RIGHT|FULL|CROSS", "a join in parentheses"),
-    (". _ ^(", "a call of a function with its database"),
+    (". _ ^(", "a function name qualified by a database"),
     ("(|, _ ^=>", "a named argument of this function"),
     ("RAW ( ^'", "the type RAW"),
     ("TABLE _ ( _ ^,", "a list of columns without types"),
@@ -82,20 +83,20 @@ fn matched(pattern: &str, tokens: &[(Token, TextRange)]) -> Option<TextRange> {
 }
 
 impl Parser<'_> {
-    /// Refuses the statement that has been read from `start` by the name of the construct that has
-    /// caused its error. Returns that error if Flink has no such construct.
+    /// Rejects the statement that began at `start`, naming the unsupported construct that caused
+    /// `error`. Returns `error` itself if the tokens match no Flink construct.
     pub(super) fn name_error<T>(&self, start: usize, error: SettingsError) -> SqlResult<T> {
         let tokens = self.tokens_from(start);
         if let Some(location) = STATEMENTS.iter().find_map(|words| matched(words, tokens)) {
             let words = Vec::from_iter(self.text[location.clone()].split_whitespace());
             return unsupported(&location, &words.join(" ").to_ascii_uppercase());
         }
-        let failed = tokens.partition_point(|(_, at)| at.start < error.span.start);
+        let error_index = tokens.partition_point(|(_, at)| at.start < error.span.start);
         for (pattern, name) in CONSTRUCTS {
-            let from = |first: usize| matched(pattern, &tokens[first..]);
+            let match_at = |first: usize| matched(pattern, &tokens[first..]);
             let found = match pattern.split(' ').position(|part| part.starts_with('^')) {
-                Some(before) => failed.checked_sub(before).and_then(from),
-                None => (0..=failed).find_map(from),
+                Some(before) => error_index.checked_sub(before).and_then(match_at),
+                None => (0..=error_index).find_map(match_at),
             };
             if let Some(location) = found {
                 return unsupported(&location, name);

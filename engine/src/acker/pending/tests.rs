@@ -22,7 +22,7 @@ fn the_position_is_the_lowest_record_that_is_not_done() {
 }
 
 #[test]
-fn a_record_fails_in_the_second_turn_after_it_was_read() {
+fn a_record_fails_in_the_second_rotation_after_it_was_read() {
     let mut pending = with_emitted(0, 0..2);
     assert!(pending.rotate().is_empty());
     pending.on_emitted(root(2));

@@ -90,7 +90,7 @@ fn a_pause_that_is_acceptable_only_shifts() {
     else {
         unreachable!()
     };
-    let patient = Detector::Phi {
+    let tolerant = Detector::Phi {
         threshold_milli,
         window,
         min_deviation,
@@ -98,7 +98,7 @@ fn a_pause_that_is_acceptable_only_shifts() {
         acceptable_pause: pause,
     };
     let beats = heartbeats_at(&PHI, &[1_000, 1_900, 3_000]);
-    assert_eq!(beats.deadline(&patient), beats.deadline(&PHI) + pause);
+    assert_eq!(beats.deadline(&tolerant), beats.deadline(&PHI) + pause);
 }
 
 #[test]

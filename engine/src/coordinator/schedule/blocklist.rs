@@ -1,8 +1,10 @@
-//! Keeps tasks away from workers that send heartbeats, but cannot reach a process or their disk.
+//! Blocklist: keeps tasks away from workers that still send heartbeats but cannot reach another
+//! process or their own disk.
 //!
-//! A worker reports what it cannot reach. The leader then connects to that process itself, because
-//! moving tasks does not help if the process is down. A block expires, and each further block of
-//! the same link lasts twice as long. A link without further reports is forgotten.
+//! A worker reports each process that it cannot reach. The leader then probes that process itself,
+//! because moving tasks does not help if the process is down. A block expires after a while, and
+//! each further block of the same link lasts twice as long. A link without further reports is
+//! forgotten.
 
 use alloc::vec::Vec;
 
@@ -11,22 +13,24 @@ use stormglass_sim::node::{ConnId, MachineId, NodeId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-/// Number of confirmed reports that block a link. The first may be about a process that has just
-/// returned.
+/// Number of confirmed reports after which a link is blocked. The first report may be about a
+/// process that has only just come back.
 const CONFIRMATIONS: u32 = 3;
+/// Duration of the first block of a link.
 const FIRST_BLOCK: Span = Span::mins(1);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Blocklist {
-    /// By the machines of the worker and of what it cannot reach.
+    /// Reported links, keyed by the machines of the reporting worker and of the unreachable
+    /// process.
     links: SortedMap<(MachineId, MachineId), ReportedLink>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct ReportedLink {
-    /// Whether the link is needless once either of its ends has no tasks.
+    /// Whether the link connects two workers, and so is not needed once either has no tasks.
     is_between_workers: bool,
-    /// The leader's own attempt to connect.
+    /// The leader's own connection attempt to the unreachable process.
     probe: Option<ConnId>,
     probed_at: Instant,
     confirmations: u32,
@@ -35,6 +39,8 @@ struct ReportedLink {
 }
 
 impl Blocklist {
+    /// Records that the worker `from` cannot reach `peer`, and starts a probe unless one is open.
+    /// `is_worker` tells whether `peer` is a worker.
     pub(crate) fn on_report(&mut self, from: NodeId, peer: NodeId, is_worker: bool, cx: &mut Cx) {
         let link = self.links.entry((from.machine, peer.machine)).or_default();
         link.is_between_workers = is_worker && from.machine != peer.machine;
@@ -45,7 +51,7 @@ impl Blocklist {
         self.links.values().filter_map(|link| link.probe)
     }
 
-    /// Handles the end of an attempt to connect. Other connections are ignored.
+    /// Handles the success or failure of a probe. Ignores connections that are not probes.
     pub(crate) fn on_probe_ended(&mut self, conn: ConnId, has_opened: bool, now: Instant) {
         let Some(link) = self.links.values_mut().find(|link| link.probe == Some(conn)) else {
             return;
@@ -61,7 +67,7 @@ impl Blocklist {
         }
     }
 
-    /// Ends the blocks whose time is over, and returns whether there were any.
+    /// Lifts the blocks that have expired, and returns whether there were any.
     pub(crate) fn expire(&mut self, now: Instant) -> bool {
         let mut has_expired = false;
         for link in self.links.values_mut() {
@@ -73,23 +79,27 @@ impl Blocklist {
         has_expired
     }
 
+    /// Whether no link is blocked.
     pub(crate) fn is_empty(&self) -> bool {
         self.links.values().all(|link| link.blocked_until.is_none())
     }
 
-    /// Whether a worker lacks a service or its disk.
+    /// Whether a worker is blocked because it cannot reach a service or its disk.
     pub(crate) fn is_cut_off(&self, worker: NodeId) -> bool {
         self.links.iter().any(|((from, _), link)| {
             *from == worker.machine && link.blocked_until.is_some() && !link.is_between_workers
         })
     }
 
-    /// Returns workers that need no blocked link, in their order. At least one remains.
+    /// Returns the subset of `workers` that needs no blocked link, in the same order. At least one
+    /// worker remains.
     pub(crate) fn allowed(&self, workers: &[NodeId]) -> Vec<NodeId> {
         let mut allowed = workers.to_vec();
         if !workers.iter().all(|worker| self.is_cut_off(*worker)) {
             allowed.retain(|worker| !self.is_cut_off(*worker));
         }
+        // Drop the machine with the most blocked links until none is left between the remaining
+        // machines.
         loop {
             let is_used = |machine| allowed.iter().any(|worker| worker.machine == machine);
             let mut blocked_links = SortedMap::<MachineId, u32>::new();

@@ -1,4 +1,7 @@
-//! Storm's `EvenScheduler` and `DefaultScheduler`.
+//! Round-robin scheduling, as in `EvenScheduler` and `DefaultScheduler` of Storm 2.8.
+//!
+//! A slot is the address at which a worker can run. `alive` holds the slot of each executor, or
+//! `None` if it must be placed.
 
 use alloc::vec::Vec;
 
@@ -28,8 +31,8 @@ pub(super) fn even(request: &ScheduleRequest<'_>, mut alive: Vec<Option<NodeId>>
     if targets.is_empty() {
         targets = interleaved(&used);
     }
-    let mut open = targets.iter().cycle();
-    let mut place = |slot: Option<NodeId>| slot.or_else(|| open.next().copied());
+    let mut next_targets = targets.iter().cycle();
+    let mut place = |slot: Option<NodeId>| slot.or_else(|| next_targets.next().copied());
     alive.into_iter().map(|slot| place(slot).expect("a worker at least")).collect()
 }
 
@@ -44,12 +47,16 @@ pub(super) fn default(request: &ScheduleRequest<'_>) -> Vec<NodeId> {
     let has_dead = alive.iter().any(Option::is_none);
     if has_dead || used.len() != workers {
         let (size, larger) = integer_divided(request.executors.len(), workers);
+        // Each quota is a number of executors per slot, and how many more slots may have it.
         let mut quotas = [(size, workers - larger), (size + 1, larger)];
         for (slot, count) in used {
             let quota = quotas.iter_mut().find(|(size, left)| *size == count && *left > 0);
             match quota {
                 Some((_, left)) => *left -= 1,
-                None => alive.iter_mut().filter(|at| **at == Some(slot)).for_each(|at| *at = None),
+                None => alive
+                    .iter_mut()
+                    .filter(|placed| **placed == Some(slot))
+                    .for_each(|placed| *placed = None),
             }
         }
     }

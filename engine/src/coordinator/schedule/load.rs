@@ -52,6 +52,8 @@ struct Layout {
 }
 
 impl Layout {
+    /// Chooses the workers, and leaves each executor on its slot if that slot is among them. Slots
+    /// in use come first, most loaded first, and then free ones.
     fn new(request: &ScheduleRequest<'_>) -> Self {
         let alive = request.live_slots();
         let loads: Vec<u64> = match request.loads {
@@ -115,16 +117,17 @@ impl Layout {
     /// below that load.
     fn move_one(&mut self) -> bool {
         let loads = self.worker_loads();
-        let worker = (0..loads.len()).max_by_key(|worker| (loads[*worker], Reverse(*worker)));
-        let from = worker.expect("a worker at least");
-        let movable = |executor: &usize| self.worker_of[*executor] == Some(from);
+        let index = (0..loads.len()).max_by_key(|index| (loads[*index], Reverse(*index)));
+        let busiest = index.expect("a worker at least");
+        let movable = |executor: &usize| self.worker_of[*executor] == Some(busiest);
         let executors = (0..self.worker_of.len()).filter(movable);
         let moves = executors.flat_map(|executor| (0..loads.len()).map(move |to| (executor, to)));
         let peak_after = |executor: usize, to: usize| {
-            (loads[from] - self.loads[executor]).max(loads[to] + self.loads[executor])
+            (loads[busiest] - self.loads[executor]).max(loads[to] + self.loads[executor])
         };
-        let lowers =
-            |&(executor, to): &(usize, usize)| to != from && peak_after(executor, to) < loads[from];
+        let lowers = |&(executor, to): &(usize, usize)| {
+            to != busiest && peak_after(executor, to) < loads[busiest]
+        };
         let Some((executor, to)) =
             moves.filter(lowers).min_by_key(|(executor, to)| peak_after(*executor, *to))
         else {

@@ -77,9 +77,10 @@ fn machine_affinity(
     placed: &[Option<NodeId>],
     machine: MachineId,
 ) -> u64 {
-    let there = placed.iter().enumerate();
-    let there = there.filter(|(_, at)| at.is_some_and(|at| at.machine == machine));
-    there.map(|(other, _)| matrix.between(executor, other)).sum()
+    let on_machine = placed.iter().enumerate();
+    let on_machine =
+        on_machine.filter(|(_, slot)| slot.is_some_and(|slot| slot.machine == machine));
+    on_machine.map(|(other, _)| matrix.between(executor, other)).sum()
 }
 
 /// Returns the workers in use with their executor counts, grouped by machine. Machines, and workers
@@ -116,7 +117,7 @@ impl TrafficMatrix {
             for (from, senders) in executors_with(edge.from) {
                 for (to, receivers) in executors_with(edge.to) {
                     let pairs = u128::from(senders * receivers);
-                    // At most the weight, in 2^-16: 48 bits.
+                    // The share is at most the weight in units of 2^-16, which fits in 48 bits.
                     sent[from][to] += ((u128::from(edge.weight) << 16) * pairs / all_pairs) as u64;
                 }
             }
@@ -125,8 +126,8 @@ impl TrafficMatrix {
     }
 
     /// Returns the traffic in both directions; 0 for an executor and itself.
-    fn between(&self, one: usize, other: usize) -> u64 {
-        if one == other { 0 } else { self.0[one][other] + self.0[other][one] }
+    fn between(&self, first: usize, second: usize) -> u64 {
+        if first == second { 0 } else { self.0[first][second] + self.0[second][first] }
     }
 }
 
@@ -135,6 +136,7 @@ fn task_count((first, last): (TaskId, TaskId)) -> u64 {
     u64::from(last.0 - first.0) + 1
 }
 
+/// Returns how many tasks of an executor lie in the inclusive range `first` to `last`.
 fn overlap(executor: Executor, (first, last): (TaskId, TaskId)) -> u64 {
     let (from, to) = (executor.first.max(first), executor.last.min(last));
     if from <= to { task_count((from, to)) } else { 0 }

@@ -1,4 +1,6 @@
 //! The input of a scheduler, and the steps that several schedulers share.
+//!
+//! A slot is the address (machine and port) at which a worker can run.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -10,12 +12,14 @@ use stormglass_sim::sorted::{SortedMap, ascending};
 /// A thread of a worker, and the tasks of one component that it runs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Executor {
+    /// First task.
     pub first: TaskId,
     /// Last task, inclusive.
     pub last: TaskId,
 }
 
 impl Executor {
+    /// Returns the executor's tasks in ascending order.
     pub fn tasks(self) -> impl DoubleEndedIterator<Item = TaskId> + Clone {
         (self.first.0..=self.last.0).map(TaskId)
     }
@@ -95,7 +99,7 @@ pub fn interleaved(slots: &[NodeId]) -> Vec<NodeId> {
     let rounds = order.first().map_or(0, |most| machines[*most].len());
     let mut sorted = Vec::with_capacity(slots.len());
     for round in 0..rounds {
-        sorted.extend(order.iter().filter_map(|at| machines[*at].get(round)));
+        sorted.extend(order.iter().filter_map(|machine| machines[*machine].get(round)));
     }
     sorted
 }
@@ -103,7 +107,7 @@ pub fn interleaved(slots: &[NodeId]) -> Vec<NodeId> {
 /// Returns the indexes of `weights`, heaviest first. Equal weights keep their order.
 pub(super) fn heaviest_first(weights: impl Iterator<Item = u64>) -> Vec<usize> {
     let order = ascending(weights.map(Reverse).zip(0..));
-    order.into_iter().map(|(_, at)| at).collect()
+    order.into_iter().map(|(_, index)| index).collect()
 }
 
 /// Splits `sum` into `pieces` that differ by at most one. Returns the smaller size and the number

@@ -1,4 +1,4 @@
-//! Planted bugs of checkpoints with barriers.
+//! Planted bugs in barrier-based checkpointing.
 
 stormglass_api::planted_bugs! {
     UNKNOWN_OUTCOME_DELETED = "unknown-outcome-deleted" from "FLINK-22494":

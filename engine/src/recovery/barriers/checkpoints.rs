@@ -1,6 +1,6 @@
 //! Bookkeeping of the checkpoint coordinator: requested, pending and aborted checkpoints.
 //!
-//! The rules follow Flink.
+//! The rules follow these classes of Flink 1.20:
 //!
 //! * Requests (`CheckpointRequestDecider`): one id is reserved at a time. Savepoints come first,
 //!   then immediate checkpoints, then periodic ones. The minimum pause starts at the last
@@ -69,6 +69,7 @@ pub enum CheckpointRequest {
     /// The generation is about to be replaced. Ignores the minimum pause, but not the limit on
     /// concurrent checkpoints.
     Immediate,
+    /// The checkpoint interval has elapsed.
     Periodic,
 }
 
@@ -89,9 +90,13 @@ struct PendingCheckpoint {
 /// A task's report that its snapshot for a checkpoint is durable.
 #[derive(Clone, Debug)]
 pub struct CheckpointAck {
+    /// The acknowledged checkpoint.
     pub checkpoint: CheckpointId,
+    /// Generation in which the task took the snapshot.
     pub generation: Generation,
+    /// Execution attempt that took the snapshot.
     pub attempt: Attempt,
+    /// Handle of the task's snapshot.
     pub part: Arc<SnapshotHandle>,
 }
 
@@ -102,6 +107,7 @@ pub enum AcknowledgeResult {
     Discarded,
     /// The task is unknown, or its generation or attempt is not the checkpoint's.
     Unknown,
+    /// The task has already acknowledged this checkpoint.
     Duplicate,
     /// The snapshot refers to a shared file that may be deleted, so the checkpoint must be
     /// declined.
@@ -113,6 +119,7 @@ pub enum AcknowledgeResult {
 }
 
 impl AcknowledgeResult {
+    /// Whether the acknowledgement counted towards the checkpoint.
     #[must_use]
     pub const fn is_accepted(&self) -> bool {
         matches!(self, AcknowledgeResult::Accepted | AcknowledgeResult::Last(..))
@@ -122,10 +129,13 @@ impl AcknowledgeResult {
 /// A checkpoint that ended without completing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AbortedCheckpoint {
+    /// Id of the checkpoint.
     pub checkpoint: CheckpointId,
+    /// Generation in which it was triggered.
     pub generation: Generation,
     /// Client that waits for this savepoint, if any.
     pub requester: Option<ClientRequestId>,
+    /// Why it was aborted.
     pub reason: AbortReason,
     /// Whether the job must fail over: too many checkpoints have failed, or the sources have
     /// stopped for this savepoint.
@@ -162,6 +172,8 @@ impl CheckpointRegistry {
             _ if full => None,
             Some(_) => Some(self.last_trigger),
             None => {
+                // A periodic checkpoint waits for the latest of three times: the interval, the
+                // minimum pause, and the backlog interval, where zero disables checkpoints.
                 let by_interval =
                     self.flink_timer.next_tick().unwrap_or(self.last_trigger + settings.interval);
                 let by_pause = self.last_completion.map(|at| at + settings.min_pause);
@@ -175,8 +187,8 @@ impl CheckpointRegistry {
         }
     }
 
-    /// Handles the report of a source. Returns whether any source still reads the backlog. The
-    /// next checkpoint comes one interval after its end.
+    /// Handles a source's report of whether it is still reading the initial backlog. Returns
+    /// whether any source is. The next checkpoint is due one interval after the backlog ends.
     pub(super) fn on_backlog(
         &mut self,
         task: TaskId,
@@ -189,7 +201,9 @@ impl CheckpointRegistry {
             self.flink_timer.move_to(now + interval);
         }
         self.backlog_readers.retain(|reader| *reader != task);
-        self.backlog_readers.extend(is_reading.then_some(task));
+        if is_reading {
+            self.backlog_readers.push(task);
+        }
         !self.backlog_readers.is_empty()
     }
 
@@ -213,7 +227,8 @@ impl CheckpointRegistry {
         !self.has_pending() && !self.has_requests() && self.reserving.is_none()
     }
 
-    /// Returns the schedule, whose period includes the pause and the time to reserve an id.
+    /// Describes the checkpoint timer for skipping quiet time. Its period includes the minimum
+    /// pause and the time to reserve an id.
     pub(super) fn timer_role(&self, settings: &CheckpointSettings) -> TimerRole {
         match self.next_trigger_time(settings).zip(self.last_due) {
             Some((due, last)) if due > last => {
@@ -232,6 +247,7 @@ impl CheckpointRegistry {
         }
     }
 
+    /// Queues an immediate checkpoint, unless one is already requested.
     pub fn request_immediate(&mut self) {
         let is_requested = self.queue.contains(&CheckpointRequest::Immediate)
             || self.reserving == Some(CheckpointRequest::Immediate);
@@ -242,11 +258,14 @@ impl CheckpointRegistry {
 
     /// Queues an operator's savepoint request; a retry has no effect. Returns false if the queue is
     /// full.
+    ///
+    /// # Panics
+    /// If `kind` is not a savepoint.
     #[must_use]
     pub fn request_savepoint(&mut self, kind: CheckpointKind, requester: ClientRequestId) -> bool {
-        assert!(kind.is_savepoint(), "nobody asks for a plain checkpoint");
+        assert!(kind.is_savepoint(), "operators request only savepoints");
         let is_from_requester = |request: &CheckpointRequest| match request {
-            CheckpointRequest::Savepoint(_, by) => *by == requester,
+            CheckpointRequest::Savepoint(_, queued_requester) => *queued_requester == requester,
             CheckpointRequest::Immediate | CheckpointRequest::Periodic => false,
         };
         let is_retry = self.queue.iter().chain(&self.reserving).any(is_from_requester)
@@ -297,6 +316,10 @@ impl CheckpointRegistry {
 
     /// Starts a checkpoint with the reserved id and returns its barrier. `base` is the latest
     /// completed checkpoint that is not a savepoint.
+    ///
+    /// # Panics
+    /// If no id was requested, the id is not newer than `base` and all pending checkpoints, or a
+    /// savepoint is pending.
     pub fn begin(
         &mut self,
         checkpoint: CheckpointId,
@@ -304,7 +327,7 @@ impl CheckpointRegistry {
         base: Option<Arc<CompletedCheckpoint>>,
         now: Instant,
     ) -> Barrier {
-        let request = self.reserving.take().expect("an id is asked for before it is there");
+        let request = self.reserving.take().expect("a checkpoint id was requested");
         let (kind, requester) = match request {
             CheckpointRequest::Savepoint(kind, requester) => (kind, Some(requester)),
             CheckpointRequest::Immediate | CheckpointRequest::Periodic => {
@@ -336,6 +359,7 @@ impl CheckpointRegistry {
         barrier
     }
 
+    /// Returns the kind of a checkpoint; `None` if it is not pending.
     pub fn pending_kind(&self, checkpoint: CheckpointId) -> Option<CheckpointKind> {
         self.position(checkpoint).map(|at| self.pending[at].barrier.kind)
     }
@@ -404,9 +428,11 @@ impl CheckpointRegistry {
     }
 
     /// Returns the files that must not be deleted: those of retained checkpoints, of acknowledged
-    /// snapshots, and of the bases of pending checkpoints. They ascend, and each occurs once.
+    /// snapshots, and of the bases of pending checkpoints. The result is sorted and has no
+    /// duplicates.
     pub fn referenced_files(&self, retained: &[Arc<CompletedCheckpoint>]) -> Vec<FileId> {
-        let mut files = Vec::with_capacity(retained.iter().map(|kept| kept.parts.len()).sum());
+        let mut files =
+            Vec::with_capacity(retained.iter().map(|checkpoint| checkpoint.parts.len()).sum());
         if self.has_pending() {
             files.extend(self.acknowledged_files());
         }
@@ -423,13 +449,13 @@ impl CheckpointRegistry {
     /// Returns the files that are referenced only by the bases of pending checkpoints.
     pub fn base_only_files(&self, retained: &[Arc<CompletedCheckpoint>]) -> BTreeSet<FileId> {
         let bases = self.pending.iter().filter_map(|pending| pending.base.as_ref());
-        let mut only: BTreeSet<FileId> = bases.flat_map(|base| base.files()).collect();
-        if !only.is_empty() {
+        let mut base_files: BTreeSet<FileId> = bases.flat_map(|base| base.files()).collect();
+        if !base_files.is_empty() {
             let acknowledged = self.acknowledged_files();
-            let kept = retained.iter().flat_map(|completed| completed.files());
-            kept.chain(acknowledged).for_each(|file| _ = only.remove(&file));
+            let retained_files = retained.iter().flat_map(|completed| completed.files());
+            retained_files.chain(acknowledged).for_each(|file| _ = base_files.remove(&file));
         }
-        only
+        base_files
     }
 
     /// Returns the files of all acknowledged snapshots of pending checkpoints.

@@ -1,9 +1,13 @@
 //! Checkpoint coordinator: triggers checkpoints, collects acknowledgements, completes and notifies.
+//!
+//! `CheckpointRegistry` does the bookkeeping; this file connects it to timers, messages and the
+//! replicated metadata. Trident-style *micro-batches* use the same code, with one checkpoint per
+//! batch. If checkpoints are off, periodic ones begin only after all input is read.
 
 use alloc::vec::Vec;
 
 use stormglass_api::ids::{Addressee, Attempt, CheckpointId, Generation, TaskId};
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_api::topology::{Component, Grouping};
 use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::message::{Message, not_to};
@@ -35,6 +39,7 @@ mod savepoints;
 
 const TRIGGER_TIMER: u64 = TimerKind::CheckpointDue.token();
 const TIMEOUT_TIMER: u64 = TimerKind::CheckpointTimeout.token();
+/// Lets a rebalance proceed without a checkpoint, when checkpoints are off.
 const REPLACE_TIMER: u64 = TimerKind::Covered.token();
 
 /// Coordinator half of barrier checkpoints, for the current generation.
@@ -206,7 +211,8 @@ impl CoordinatorRecovery for CheckpointCoordinator {
                 env.cx.probe(Probe::CompletionOvertaken);
                 return self.abort(completed.checkpoint, AbortReason::Finalize, env).1;
             }
-            // The operator has sent a newer request since.
+            // The savepoint's requester has sent a newer request since, so the completion was not
+            // applied.
             (ApplyResult::Duplicate(_), Command::Complete(completed)) => {
                 return self.abort(completed.checkpoint, AbortReason::Finalize, env).1;
             }
@@ -215,8 +221,13 @@ impl CoordinatorRecovery for CheckpointCoordinator {
         CoordinatorAction::Nothing
     }
 
-    fn on_savepoint_request(&mut self, kind: CheckpointKind, by: ClientRequestId, env: &mut Env) {
-        self.request_savepoint(kind, by, env);
+    fn on_savepoint_request(
+        &mut self,
+        kind: CheckpointKind,
+        requester: ClientRequestId,
+        env: &mut Env,
+    ) {
+        self.request_savepoint(kind, requester, env);
     }
 
     fn referenced_files(&self, metadata: &Metadata) -> Vec<FileId> {
@@ -237,8 +248,9 @@ impl CoordinatorRecovery for CheckpointCoordinator {
 }
 
 impl CheckpointCoordinator {
-    /// Describes the start that has just ended. Of several tasks, the first runs as soon as it is
-    /// deployed, because a source has next to no state. Flink runs a chain as one task.
+    /// Returns when the tasks of the current generation started to run. If there are several, the
+    /// first runs as soon as it is deployed, because a source has almost no state to restore. An
+    /// operator chain counts as one task, as in Flink.
     fn task_start(&self, env: &Env) -> TaskStart {
         let topology = &env.cluster().topology;
         let is_restarted = |task: &TaskId| env.job.survivors.spared.get(*task).is_none();
@@ -247,7 +259,8 @@ impl CheckpointCoordinator {
             let tasks = component.tasks().filter(is_restarted).count();
             let is_chained = component.inputs.iter().all(|input| match input.grouping {
                 Grouping::Forward => true,
-                // The readers of a hosted source, and the steps of a query that have no key.
+                // Flink chains the readers of a hosted source, and the unkeyed operators of a SQL
+                // query.
                 Grouping::Custom(_) if component.is_hosted() => true,
                 Grouping::Global | Grouping::Shuffle if topology.is_sql() => true,
                 _ => component.is_sink(),
@@ -255,11 +268,11 @@ impl CheckpointCoordinator {
             sources += if component.inputs.is_empty() { tasks } else { 0 };
             is_chain &= tasks <= usize::from(is_chained);
         }
-        let (all, costs) = (env.cx.now(), env.cluster().control.replacement);
+        let (all_running, costs) = (env.cx.now(), env.cluster().control.replacement);
         let deployed = self.replaced_at + costs.deploy_cpu + costs.init_time;
         TaskStart {
-            first: if is_chain && sources == 1 { all } else { deployed.min(all) },
-            all,
+            first: if is_chain && sources == 1 { all_running } else { deployed.min(all_running) },
+            all: all_running,
             goal_version: env.metadata().assignment().map_or(0, |current| current.goal_version),
         }
     }
@@ -267,7 +280,9 @@ impl CheckpointCoordinator {
     /// Sets the timer for the next checkpoint, if it may begin.
     fn schedule(&mut self, env: &mut Env) {
         let due = self.checkpoints.next_trigger_time(&env.checkpoint_settings());
-        if let Some(due) = due.filter(|_| !self.is_held_back(env)) {
+        if let Some(due) = due
+            && !self.is_held_back(env)
+        {
             env.set_timer(due.since(env.cx.now()), TRIGGER_TIMER);
         }
     }
@@ -320,14 +335,15 @@ impl CheckpointCoordinator {
         env.send_to_tasks(|component| component.is_spout(), &trigger);
         self.commit_next_batch(env);
         clean_up_early(env);
-        let tenths = if env.cx.rare(RareEvent::CheckpointHurried) { 1 } else { 10 };
+        // A buggify point shortens the timeout to a tenth.
+        let tenths = if env.cx.buggify(BuggifyPoint::CheckpointHurried) { 1 } else { 10 };
         let timeout: Span = env.cluster().checkpoint.timeout.scale(tenths, 10);
         env.set_timer(timeout, TIMEOUT_TIMER | u64::from(checkpoint.0));
         self.schedule(env);
     }
 
-    /// Orders the sinks to write the oldest micro-batch, if its predecessor is complete (Trident's
-    /// `MasterBatchCoordinator`).
+    /// Orders the sinks to write the oldest micro-batch, if its predecessor is complete (as in
+    /// Trident's `MasterBatchCoordinator`, Storm 2.8).
     fn commit_next_batch(&mut self, env: &mut Env) {
         if !env.cluster().has_commit_phase() || self.committing.is_some() {
             return;
@@ -408,7 +424,7 @@ impl CheckpointCoordinator {
             notify_aborted(aborted, env);
         }
         self.discard_unreferenced(completed.checkpoint, env);
-        if env.cx.rare(RareEvent::LeadershipPassedOn) {
+        if env.cx.buggify(BuggifyPoint::LeadershipPassedOn) {
             // No transfer if this is the only voter or one is in progress.
             let _ = env.log.replica.transfer(env.cx);
         }
@@ -419,7 +435,7 @@ impl CheckpointCoordinator {
         CoordinatorAction::CheckpointCompleted
     }
 
-    /// Sends the stores the files to keep of all checkpoints up to `up_to`. A planted bug keeps
+    /// Tells the stores which files of the checkpoints up to `up_to` to keep. A planted bug keeps
     /// only savepoint files after a savepoint, although tasks build on other files.
     fn discard_unreferenced(&self, up_to: CheckpointId, env: &mut Env) {
         let newest = env.metadata().latest().map(|latest| latest.kind);
@@ -443,14 +459,14 @@ impl CheckpointCoordinator {
     /// Planted bug: checkpoints aborted with their generation release their file references late,
     /// so that files which the next generation uses are deleted.
     fn discard_late(&self, env: &mut Env) {
-        let referred = self.checkpoints.acknowledged_files();
+        let acknowledged = self.checkpoints.acknowledged_files();
         let latest = env.metadata().latest().map(|latest| latest.checkpoint);
         if let Some(latest) = latest
-            && !referred.is_empty()
+            && !acknowledged.is_empty()
             && env.cx.bug(bugs::DISCARD_OUTLIVES_RESTART)
         {
             let mut keep = self.referenced_files(env.metadata());
-            keep.retain(|file| !referred.contains(file));
+            keep.retain(|file| !acknowledged.contains(file));
             env.discard_files_except(keep, latest);
         }
     }
@@ -531,7 +547,7 @@ fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
         "sinks commit only what the metadata has as complete"
     );
     let permit = CommitPermit::mint(checkpoint, generation, attempt);
-    let notices = if env.cx.rare(RareEvent::NoticeTwice) { 2 } else { 1 };
+    let notices = if env.cx.buggify(BuggifyPoint::NoticeTwice) { 2 } else { 1 };
     for _ in 0..notices {
         let complete = Message::Complete { permit, to: Addressee::AllTasks };
         let awaits = |component: &Component| {

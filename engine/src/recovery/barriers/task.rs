@@ -5,6 +5,10 @@
 //! With unaligned checkpoints, the main thread collects arriving data, and a snapshot is complete
 //! only when all of its in-flight data has arrived. A batch cannot be interrupted, like a record in
 //! Flink.
+//!
+//! *In-flight data* is the batches that an unaligned barrier overtakes. A *hosted* bolt runs in an
+//! external runtime, such as a JVM, which is told of each checkpoint. `Observation::Cut` tells the
+//! checkers at which point of its input a task took its snapshot.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -41,6 +45,7 @@ pub(crate) struct TaskCheckpointer {
     /// Snapshot that still waits for in-flight data or for its barriers to leave.
     pending: Option<PendingSnapshot>,
     alignment_timer: Option<(CheckpointId, TimerId)>,
+    /// The savepoint with which the job stops, once this task has taken its snapshot for it.
     stop_savepoint: Option<CheckpointId>,
     /// Checkpoint that the task was restored from, if it belongs to this job.
     restored_from: Option<Arc<CompletedCheckpoint>>,
@@ -55,7 +60,8 @@ pub(crate) struct TaskCheckpointer {
 struct PendingSnapshot {
     barrier: Barrier,
     snapshot: Snapshot,
-    /// Last sink transaction that the receiver must pre-commit before the snapshot is acknowledged.
+    /// Last sink transaction that the sink system must pre-commit before the snapshot is
+    /// acknowledged.
     awaited_precommit: Option<CheckpointId>,
     /// Whether data that arrives before the remaining barriers belongs to the snapshot.
     collects_input: bool,
@@ -129,6 +135,8 @@ impl TaskRecovery for TaskCheckpointer {
             sink.connector().restore(&snapshot, env);
             return true;
         }
+        // Without a checkpoint, a source that commits its offsets automatically first asks for the
+        // committed ones.
         if env.restored.is_none() && auto_commit(id, env).is_some() {
             self.on_source_retry(runtime, env);
             return true;
@@ -166,7 +174,7 @@ impl TaskRecovery for TaskCheckpointer {
             Message::AbortCheckpoint { .. } => true,
             Message::Complete { .. } => match &runtime.role {
                 Role::Source(source) => source.awaits_checkpoints,
-                // Under barriers, only a hosted bolt has a start.
+                // With barrier checkpoints, only a hosted bolt gets a start call.
                 Role::Bolt(bolt) => bolt.has_started,
                 Role::Sink(_) => true,
             },
@@ -249,6 +257,7 @@ impl TaskRecovery for TaskCheckpointer {
         let TaskTimer::Alignment = timer else { return Ok(false) };
         let Some((checkpoint, _)) = self.alignment_timer.take() else { return Ok(false) };
         env.cx.probe(Probe::AlignmentTimedOut);
+        // The barrier is waiting either in this task's input, or in its output behind queued data.
         let waiting = runtime.inputs().and_then(|inputs| inputs.time_out_alignment(checkpoint));
         if waiting.is_some() {
             self.before_batch(runtime, env)?;
@@ -367,7 +376,9 @@ impl TaskCheckpointer {
         if source.begin_batch(barrier.base, env) {
             // End the batch still being read, unless it must repeat the same records.
             let may_end = !env.cluster.recovery.repeats_batches();
-            if let Some(previous) = self.batch_barrier.replace(barrier).filter(|_| may_end) {
+            if let Some(previous) = self.batch_barrier.replace(barrier)
+                && may_end
+            {
                 self.snapshot_source(previous, runtime, env);
             }
             runtime.poll(env);
@@ -463,6 +474,8 @@ impl TaskCheckpointer {
         }
     }
 
+    /// Uploads the pending snapshot once its barriers have left the output queues and all its
+    /// in-flight input has arrived.
     fn upload_if_complete(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let Some(&PendingSnapshot { barrier, collects_input, .. }) = self.pending.as_ref() else {
             return;
@@ -497,6 +510,8 @@ impl TaskCheckpointer {
         env.reserve(Site::InFlight, runtime.id, 0);
     }
 
+    /// Keeps the alignment timer set for the checkpoint whose barrier is waiting, in the input or
+    /// the output, and cancels it if there is none.
     fn update_alignment_timer(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
         let BarrierMode::Unaligned { timeout } = env.cluster.barriers else { return };
         let aligning = runtime.inputs().and_then(|inputs| inputs.alignment_deadline(timeout));
@@ -534,6 +549,8 @@ impl TaskCheckpointer {
     }
 }
 
+/// Returns the interval at which a source commits its offsets regardless of checkpoints, if it
+/// does.
 fn auto_commit(task: TaskId, env: &Env) -> Option<Span> {
     env.cluster.auto_commits.get(&env.component(task).id).copied()
 }
@@ -579,13 +596,13 @@ fn reserve_in_flight(pending: &PendingSnapshot, runtime: &mut TaskRuntime, env: 
 /// Emits one observation per channel for a snapshot's in-flight data.
 fn observe_in_flight(task: TaskId, checkpoint: CheckpointId, pieces: &[InFlight], env: &mut Env) {
     let generation = env.generation;
-    for (at, &InFlight { from, to, .. }) in pieces.iter().enumerate() {
+    for (index, &InFlight { from, to, .. }) in pieces.iter().enumerate() {
         let is_on_channel = |piece: &InFlight| (piece.from, piece.to) == (from, to);
-        if pieces[..at].iter().rev().any(is_on_channel) {
+        if pieces[..index].iter().rev().any(is_on_channel) {
             continue;
         }
         let (mut ids, mut tuples, mut bytes) = (Mixer::new(), 0, 0);
-        for piece in pieces[at..].iter().filter(|piece| is_on_channel(piece)) {
+        for piece in pieces[index..].iter().filter(|piece| is_on_channel(piece)) {
             piece.batch.iter().for_each(|(head, _)| ids.pair(head.root.0, head.child.0.into()));
             tuples += piece.batch.len() as u32;
             bytes += env.in_flight_bytes(piece);

@@ -1,13 +1,17 @@
 //! Bolts and sinks with acking instead of barriers: they ack tuples and forward checkpoint tuples,
 //! and keyed bolts prepare, commit and roll back their state.
 //!
-//! Follows Storm's `BaseStatefulBoltExecutor`, `StatefulBoltExecutor` and
-//! `CheckpointTupleForwarder`. A task executes a step once it has arrived from every upstream task.
-//! Inputs are not blocked meanwhile, so tuples that overtake the step count twice after a rollback.
-//! A stateful bolt acks executed tuples only when their transaction commits.
+//! Follows Storm 2.8's `BaseStatefulBoltExecutor`, `StatefulBoltExecutor` and
+//! `CheckpointTupleForwarder`. A task executes a *step* (init-state, prepare, commit or rollback)
+//! once it has arrived from every upstream task. Inputs are not blocked meanwhile, so tuples that
+//! overtake the step count twice after a rollback. A stateful bolt acks executed tuples only when
+//! their transaction commits.
 //!
 //! `txids` checks the order of transactions, [`versions`] holds the state versions of a keyed
 //! task, and this file applies both to a task.
+//!
+//! The coordinator's *checkpoint spout* issues each step as a checkpoint tuple. An `Emission`
+//! identifies one attempt to issue it.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -59,15 +63,16 @@ pub(crate) struct StepExecutor {
     /// A sink's writes that are not visible yet, each with the acks to send when it is.
     pending_writes: VecDeque<(u32, Vec<Ack>)>,
     write_count: u32,
-    /// By source task: its last tick whose marks are in no committed state.
+    /// For each source task, its last tick whose effects are not in a committed state yet.
     ticks: SortedMap<TaskId, UncommittedTick>,
 }
 
-/// Marks that a source has sent without a record, so that no replay repeats them.
+/// A tick: watermarks or an idle status that a source emitted without a record. Replaying records
+/// does not repeat them.
 #[derive(Clone, Copy, Debug)]
 struct UncommittedTick {
     root: Root,
-    /// The last transaction that does not include them.
+    /// The last transaction that does not include the tick.
     after: Txid,
     is_undone: bool,
 }
@@ -87,8 +92,8 @@ impl StepExecutor {
         }
     }
 
-    /// Records a keyed task's restored state: the last prepared version if it is to be committed,
-    /// and otherwise the last committed one.
+    /// Records a keyed task's restored state, which is the last prepared version if it is to be
+    /// committed, and otherwise the last committed one.
     pub(crate) fn on_restored(
         &mut self,
         states: &mut States,
@@ -103,6 +108,8 @@ impl StepExecutor {
         self.observe_version(version, StateVersionChange::Restored, states, env);
     }
 
+    /// Reports to the checkers that the state was restored, prepared or rolled back, with its
+    /// fingerprint.
     fn observe_version(
         &self,
         version: Option<CheckpointId>,
@@ -111,8 +118,9 @@ impl StepExecutor {
         env: &mut Env,
     ) {
         // Exclude the watermark from the fingerprint if a restore forgets it.
-        let clock = env.component(self.task).timing.watermark_slot;
-        let print = states.fingerprint(clock.filter(|_| !env.cluster.checkpoint.event_time));
+        let watermark_slot = env.component(self.task).timing.watermark_slot;
+        let print =
+            states.fingerprint(watermark_slot.filter(|_| !env.cluster.checkpoint.event_time));
         let (task, generation) = (self.task, env.generation);
         if let Some(version) = version
             && change != StateVersionChange::Prepared
@@ -137,7 +145,7 @@ impl StepExecutor {
         }
     }
 
-    /// Remembers a source's tick in an executed batch, if a rollback can undo it.
+    /// Remembers the last source tick in an executed batch, if a rollback could undo it.
     pub(crate) fn note_ticks(&mut self, data: &Data, env: &Env) {
         let timing = &env.component(data.from).timing;
         let is_tick = |head: &Head| head.tree == Tree::NONE && Some(head.stream) == timing.stream;
@@ -151,8 +159,9 @@ impl StepExecutor {
         }
     }
 
-    /// Fails the ticks that a rollback has undone, so that their sources repeat them. This waits
-    /// for the next step, because until then a task downstream could undo their results again.
+    /// Fails the ticks that a rollback has undone, so that their sources repeat them. This is
+    /// deferred to the next step, because until then a downstream task could roll back their
+    /// results again.
     fn settle_ticks(&mut self, step: &CheckpointTuple, env: &mut Env) {
         let mut failed = Vec::new();
         self.ticks.retain(|source, tick| match step.action {
@@ -172,8 +181,8 @@ impl StepExecutor {
         }
     }
 
-    /// Holds the acks for a batch that a sink has written until the receiver confirms it. Returns
-    /// the number under which to request the confirmation.
+    /// Holds the acks for a batch that a sink has written until the sink system confirms it.
+    /// Returns the number under which to request the confirmation.
     pub(crate) fn on_written(&mut self, data: &Data) -> CheckpointId {
         let (from, to) = (data.from, self.task);
         let ack = |head: &Head| {
@@ -187,7 +196,7 @@ impl StepExecutor {
         CheckpointId(self.write_count)
     }
 
-    /// Releases the acks of all writes up to `up_to`, which the receiver has made visible.
+    /// Releases the acks of all writes up to `up_to`, which the sink system has made visible.
     pub(crate) fn on_confirmed(&mut self, up_to: CheckpointId, env: &mut Env) {
         while let Some((_, acks)) = self.pending_writes.pop_front_if(|(write, _)| *write <= up_to.0)
         {
@@ -234,6 +243,7 @@ impl StepExecutor {
         }
         // Older emissions were abandoned.
         self.arrived.retain(|emission, _| *emission > step.emission);
+        // A step of an older transaction is reported as done without being executed.
         if step.txid < self.last_txid {
             self.report(&step, true, env);
             return false;

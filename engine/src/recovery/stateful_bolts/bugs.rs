@@ -6,7 +6,7 @@ stormglass_api::planted_bugs! {
     ROLLBACK_KEEPS_PREPARED = "rollback-keeps-prepared" from "Storm's contract for key-value state":
         "a rollback keeps prepared state",
     ROLLBACK_KEEPS_TXID = "rollback-keeps-txid" from "Storm's BaseStatefulBoltExecutor":
-        "after a rollback, a stateful bolt ignores steps of the transaction before",
+        "after a rollback, a stateful bolt ignores steps of the previous transaction",
     ROLLBACK_ACKS_INPUTS = "rollback-acks-inputs" from "Storm's StatefulBoltExecutor":
         "a rollback acks the inputs that it undoes, instead of failing them",
     PREPARED_BY_ONE = "prepared-by-one" from "a two-phase commit that does not wait for all":

@@ -1,8 +1,8 @@
-//! The checkpoint spout: Storm's commit of stateful bolts in three phases.
+//! The checkpoint spout: drives Storm's three-phase commit of stateful bolts.
 //!
-//! Follows Storm's `CheckpointSpout` and `CheckPointState`. The state, (txid, phase), is persisted
-//! before each step is emitted. The spout starts in recovery, and returns to it whenever a step
-//! fails:
+//! Follows `CheckpointSpout` and `CheckPointState` of Storm 2.8. The state, (txid, phase), is
+//! persisted before each step is emitted. The spout starts in recovery, and returns to it whenever
+//! a step fails:
 //!
 //! | state | normal | recovering | once acked, normal | recovering |
 //! |---|---|---|---|---|
@@ -10,8 +10,7 @@
 //! | committing n | commit | commit | committed n | committed n |
 //! | committed n | when due: preparing n+1 | init-state | - | recovery is over |
 //!
-//! Each emission of a step has its own number, so a reply to an abandoned emission counts for no
-//! other.
+//! Each emission of a step has its own number, so a late reply to an abandoned emission is ignored.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -50,6 +49,7 @@ enum StepState {
     Acked(Vec<Arc<SnapshotHandle>>),
 }
 
+/// Next action of the checkpoint spout.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SpoutDecision {
     /// Wait for the step in progress.
@@ -58,6 +58,7 @@ pub enum SpoutDecision {
     WaitUntil(Instant),
     /// Persist this state, with the snapshots that the tasks have prepared.
     Persist(TxState, Vec<Arc<SnapshotHandle>>),
+    /// Emit a checkpoint tuple with this action.
     Emit(CheckpointAction),
 }
 
@@ -99,6 +100,7 @@ impl CheckpointSpout {
     /// Returns the next action, given the persisted transaction state.
     pub fn decide(&mut self, state: TxState, now: Instant, interval: Span) -> SpoutDecision {
         if let StepState::Acked(parts) = &mut self.step {
+            // If the state does not change, the acked step was init-state, which ends recovery.
             let next = if self.recovering { state.recovered() } else { state.next() };
             let parts = core::mem::take(parts);
             if next != state {
@@ -122,12 +124,18 @@ impl CheckpointSpout {
     }
 
     /// Records that the requested state is persisted.
+    ///
+    /// # Panics
+    /// If no state was being persisted.
     pub fn on_persisted(&mut self) {
         assert!(self.step == StepState::Persisting, "only a requested state is persisted");
         self.step = StepState::Idle;
     }
 
     /// Records that a step is emitted to these tasks. Returns the emission's number.
+    ///
+    /// # Panics
+    /// If another step is in progress.
     pub fn emit(&mut self, to: SortedSet<TaskId>) -> u32 {
         assert!(self.step == StepState::Idle, "one step is emitted at a time");
         self.emissions += 1;
@@ -163,6 +171,8 @@ impl CheckpointSpout {
         }
     }
 
+    /// Records a task's reply, unless it is a duplicate or `number` is not the current emission.
+    /// Returns true if it was the last missing one.
     fn record_reply(
         &mut self,
         number: Option<u32>,

@@ -1,5 +1,9 @@
 //! Executes the steps of the checkpoint spout: persists each, emits it, and awaits every bolt and
 //! sink.
+//!
+//! In Storm, the *checkpoint spout* drives the transactions of stateful bolts. A *step* is one of
+//! its orders: init-state, prepare, commit or rollback. Here it is a state machine in the
+//! coordinator, whose state is persisted in the replicated metadata.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

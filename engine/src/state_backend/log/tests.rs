@@ -1,4 +1,4 @@
-//! Recovery returns the requested checkpoint or nothing, however the log is damaged.
+//! Recovery returns the requested checkpoint or nothing, however the log is corrupted.
 
 use std::collections::BTreeMap;
 use std::vec;
@@ -117,7 +117,7 @@ proptest! {
     /// After a truncation, a zeroed sector or a flipped bit, a checkpoint is recovered intact or
     /// not at all.
     #[test]
-    fn damage_never_becomes_state(
+    fn corrupt_data_never_becomes_state(
         at in any::<prop::sample::Index>(),
         kind in 0..3,
         bit in 0u8..8,

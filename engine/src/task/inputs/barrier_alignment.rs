@@ -1,6 +1,6 @@
 //! Barrier alignment: a task waits for the barrier of a checkpoint on all its input channels.
 //!
-//! Alignment follows Flink's `SingleCheckpointBarrierHandler`. A channel is blocked after its
+//! Alignment follows `SingleCheckpointBarrierHandler` of Flink 1.20. A channel is blocked after its
 //! barrier, and the task takes its snapshot when every channel has delivered the barrier. A barrier
 //! of a newer checkpoint aborts the older one, and a barrier of an obsolete checkpoint is ignored.
 //! At-least-once mode blocks nothing and counts the barriers of several checkpoints concurrently.
@@ -18,6 +18,7 @@ use crate::task::links::Env;
 /// Maximum number of aborted checkpoints to remember. Far fewer are ever pending at once.
 const MAX_ABORTED: usize = 128;
 
+/// The number of channels that have delivered the barrier of a checkpoint.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BarrierCount {
     checkpoint: CheckpointId,
@@ -74,8 +75,8 @@ impl Inputs {
         (arrived == self.channels.len()).then_some(checkpoint)
     }
 
-    /// Counts a barrier without blocking (Flink's `CheckpointBarrierTracker`). Returns the
-    /// checkpoint if this was its last barrier.
+    /// Counts a barrier without blocking (as in `CheckpointBarrierTracker` of Flink 1.20). Returns
+    /// the checkpoint if this was its last barrier.
     fn track(&mut self, checkpoint: CheckpointId) -> Option<CheckpointId> {
         let position = self.tracked.binary_search_by_key(&checkpoint, |tracked| tracked.checkpoint);
         let at = position.unwrap_or_else(|at| {
@@ -136,6 +137,8 @@ impl Inputs {
         );
     }
 
+    /// Returns what an alignment is waiting for: the barrier of the first channel that is not
+    /// blocked.
     pub(crate) fn wait(&self) -> Option<Wait> {
         let from = self.channels.iter().find(|channel| !channel.is_blocked)?.from;
         Some(Wait::Barrier { checkpoint: self.aligning?.checkpoint, from })

@@ -90,6 +90,8 @@ impl Inputs {
         let at = self.channel_index(data.from);
         let (from, to, barrier) = (data.from, data.to, data.barrier);
         let delivered = self.channels[at].barrier.map(|(checkpoint, _)| checkpoint);
+        // After the snapshot, data on a channel that has not delivered its barrier yet still
+        // belongs to the checkpoint.
         if let Some(pending) = &mut self.unaligned
             && let Stage::Collecting(pieces) = &mut pending.stage
             && delivered != Some(pending.barrier.checkpoint)
@@ -107,14 +109,14 @@ impl Inputs {
         }
     }
 
-    /// Handles a barrier that arrived on channel `at`.
-    fn on_unaligned_barrier(&mut self, at: usize, barrier: Barrier, env: &mut Env) {
+    /// Handles a barrier that arrived on the channel with this index.
+    fn on_unaligned_barrier(&mut self, channel: usize, barrier: Barrier, env: &mut Env) {
         let Barrier { checkpoint, alignment, .. } = barrier;
         let newest = self.unaligned.as_ref().map(UnalignedCheckpoint::checkpoint);
         let is_new = newest != Some(checkpoint);
         let is_finished = checkpoint <= self.last_finished || self.aborted.contains(&checkpoint);
         if is_new && (is_finished || newest.is_some_and(|newest| newest > checkpoint)) {
-            self.on_late_barrier(at, newest, env);
+            self.on_late_barrier(channel, newest, env);
             return;
         }
         if is_new {
@@ -133,7 +135,7 @@ impl Inputs {
             });
             self.unaligned = Some(UnalignedCheckpoint { barrier, arrived: 0, stage });
         }
-        self.channels[at].barrier = Some((checkpoint, self.next_sequence));
+        self.channels[channel].barrier = Some((checkpoint, self.next_sequence));
         let newest = self.unaligned.as_mut().expect("it is this one");
         newest.arrived += 1;
         if alignment == BarrierAlignment::Unaligned && matches!(newest.stage, Stage::Aligning(_)) {
@@ -143,11 +145,11 @@ impl Inputs {
 
     /// Ignores a barrier of a checkpoint that is taken, aborted or obsolete, except under a planted
     /// bug.
-    fn on_late_barrier(&mut self, at: usize, newest: Option<CheckpointId>, env: &mut Env) {
+    fn on_late_barrier(&mut self, channel: usize, newest: Option<CheckpointId>, env: &mut Env) {
         let Some(newest) = newest else { return };
-        let awaited = self.channels[at].barrier.is_none_or(|(seen, _)| seen != newest);
+        let awaited = self.channels[channel].barrier.is_none_or(|(seen, _)| seen != newest);
         if awaited && env.cx.bug(bugs::LATE_BARRIER_ENDS_PERSISTING) {
-            self.channels[at].barrier = Some((newest, self.next_sequence));
+            self.channels[channel].barrier = Some((newest, self.next_sequence));
         }
     }
 
@@ -206,6 +208,7 @@ impl Inputs {
                 pieces.push(InFlight { from, to, batch });
             }
         }
+        // `finish_checkpoint` would drop the entry, which is still needed for collecting.
         let mut newest = self.unaligned.take();
         self.finish_checkpoint(checkpoint);
         if let Some(newest) = &mut newest {
@@ -240,6 +243,7 @@ impl Inputs {
         let ready =
             |(_, data): &(u64, Arc<Data>)| !self.channels[self.channel_index(data.from)].is_blocked;
         let at = self.queue.iter().position(ready)?;
+        // Planted bug: new data is executed before restored in-flight data.
         let is_new_data = |entry: &(u64, Arc<Data>)| entry.1.generation != RESTORED && ready(entry);
         let newer = self.queue.iter().position(is_new_data).filter(|newer| *newer > at);
         let at = newer.filter(|_| env.cx.bug(bugs::IN_FLIGHT_BEHIND)).unwrap_or(at);

@@ -1,4 +1,4 @@
-//! Local copy of a task's changelog in an embedded store, as Kafka Streams has it in RocksDB.
+//! Local copy of a task's changelog in an embedded store, like the RocksDB store of Kafka Streams.
 //!
 //! The store has one entry per row, and a marker entry with the task's progress and its operator
 //! state. Each durable transaction is one atomic commit, for which the task's thread waits.
@@ -19,7 +19,7 @@ use stormglass_sim::payload::Payload;
 use crate::task::links::Env;
 use crate::task::states::local::MARKER_KEY;
 
-/// Value of the marker entry: all of a task's state but its rows.
+/// Value of the marker entry: all of a task's state except its rows.
 #[derive(Encode, Decode)]
 struct Marker {
     /// Fingerprint of the file's name.
@@ -81,13 +81,19 @@ impl EmbeddedCopy {
         changes: &Snapshot,
         env: &mut Env,
     ) {
-        let Some(last) = self.marker.take() else { return };
+        let Some(last_marker) = self.marker.take() else { return };
         let marker = marker_entry(file, transactions, inbox_offset, changes);
         let mut rows =
             entry_changes(changes.increment.as_ref().map_or(&[], |increment| &increment.changed));
         let (key, value) = marker.clone();
         rows.push(EntryChange { key, value: Some(value) });
-        match self.engine.commit(env.cx.blocking_disk(env.lane(task)), file, &last, &rows, &[]) {
+        match self.engine.commit(
+            env.cx.blocking_disk(env.lane(task)),
+            file,
+            &last_marker,
+            &rows,
+            &[],
+        ) {
             Ok(_) => self.marker = Some(marker),
             Err(_) => env.cx.probe(Probe::LocalStoreFailed),
         }
@@ -108,6 +114,7 @@ pub(super) fn read(
     let Marker { owner, transactions, inbox_offset, head } = Marker::decode(&marker)?;
     let head = Snapshot::decode(&Payload::new(head))?;
     let mut merger = GroupMerger::default();
+    // Reject a store that was written under another file name.
     merger.apply_entries(&entries).filter(|()| owner == fingerprint(file.as_bytes()))?;
     let snapshot = Snapshot { groups: merger.finish().into(), ..head };
     Some((transactions, TopicState { inbox_offset, snapshot }))

@@ -3,6 +3,9 @@
 //! A tuple belongs to one tree. With several anchors it starts a tree of its own, whose acker is
 //! the emitting task. That task keeps one edge open in the tree of each anchor, and acks or fails
 //! all of them when the new tree completes or fails.
+//!
+//! A `Root` identifies the input record that a tree derives from, and a `Child` a tuple derived
+//! from that record. An edge is one delivery of a tuple, as in the acker.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -35,7 +38,8 @@ pub(crate) struct EmitOptions {
 }
 
 impl Outbox {
-    /// Opens an edge in the tree of a held tuple, or else in that of the current input.
+    /// Opens an edge in the tree of the unacked input with this `number`, or else in that of the
+    /// current input. Returns the ack that closes the edge.
     pub(crate) fn link(&mut self, number: u64, current: Root) -> Ack {
         let (root, tree, edges) = match self.unacked.get_mut(&number) {
             Some(held) => (held.head.root, held.head.tree, &mut held.edges),
@@ -47,6 +51,7 @@ impl Outbox {
         Ack { root, tree, edges: Some(edge) }
     }
 
+    /// Returns the tasks to which the groupings of a stream route these values.
     pub(crate) fn choose_tasks(&mut self, stream: StreamId, values: &[Value]) -> Vec<TaskId> {
         let mut tasks = Vec::new();
         for router in self.routers.iter_mut().filter(|router| router.stream == stream) {
@@ -58,6 +63,8 @@ impl Outbox {
         tasks
     }
 
+    /// Emits a tuple to the tasks in the options, or else by its groupings. With several anchors,
+    /// it starts a new tree.
     #[cold]
     pub(crate) fn emit_with(
         &mut self,
@@ -67,20 +74,25 @@ impl Outbox {
         child: Child,
         values: &[Value],
     ) {
-        let outer = (!links.is_empty()).then(|| {
+        let previous_tree = (!links.is_empty()).then(|| {
             self.joined_trees.last_number = self.joined_trees.last_number % u16::MAX + 1;
             self.swap_tree((Tree::new(self.task, self.joined_trees.last_number), 0))
         });
         let (arity, tree) = (values.len() as u16, self.tree);
         for to in tasks.unwrap_or_else(|| self.choose_tasks(stream, values)) {
             let leads_there = |router: &Router| router.stream == stream && router.has_target(to);
-            if let Some(at) = self.routers.iter().position(leads_there) {
-                let hash = self.routers[at].key_hash(values);
-                self.add_for(at, to, Head { root, child, hash, stream, arity, tree }, values);
+            if let Some(router_index) = self.routers.iter().position(leads_there) {
+                let hash = self.routers[router_index].key_hash(values);
+                self.add_for(
+                    router_index,
+                    to,
+                    Head { root, child, hash, stream, arity, tree },
+                    values,
+                );
             }
         }
-        if let Some(outer) = outer {
-            let (_, edges) = self.swap_tree(outer);
+        if let Some(previous_tree) = previous_tree {
+            let (_, edges) = self.swap_tree(previous_tree);
             self.joined_trees.open.insert((root, tree), (0, links));
             self.on_joined_ack(&Ack { root, tree, edges: Some(edges) });
         }

@@ -1,5 +1,9 @@
 //! Credit-based flow control, as in Flink. A batch waits until its receiver has granted credit,
 //! and a task with a waiting batch takes no input. The receiver's half is in `task::inputs`.
+//!
+//! A queued batch can also be *held*: it waits for the task's asynchronous calls to complete. A
+//! channel is *stalled* only by batches that are not held. The task is *firing* while the CPU time
+//! of its fired timers is still being spent.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -21,13 +25,13 @@ impl Outbox {
     /// Sends a batch to its task or topic, or queues it until there is credit.
     pub(super) fn send(
         &mut self,
-        at: usize,
+        channel_index: usize,
         batch: Batch,
         barrier: Option<Barrier>,
         env: &mut Env,
     ) {
         let (generation, from) = (env.generation, self.task);
-        let channel = &mut self.channels[at];
+        let channel = &mut self.channels[channel_index];
         let (to, lane) = (channel.to, env.data_lane(channel.to));
         if let Some(sent) = &mut self.topic_output {
             assert!(barrier.is_none(), "topics carry no barriers");
@@ -65,7 +69,8 @@ impl Outbox {
         let at = self.channel_to[to.index()];
         let channel = &mut self.channels[usize::from(at)];
         channel.credit += i64::from(tuples) + channel.window.on_credit(tuples, env);
-        // A topic takes no credit, and a message of another worker can be forged.
+        // Check only local channels: a topic uses no credit, and a message from another worker may
+        // be forged.
         if self.topic_output.is_none() && env.location(to) == TaskLocation::Local {
             let window = i64::from(channel.window.tuples);
             assert!(channel.credit <= window, "a receiver returns only the credit that was used");
@@ -79,7 +84,9 @@ impl Outbox {
             return false;
         }
         for channel in &mut self.channels {
-            while let Some(data) = channel.queue.front().filter(|_| channel.is_stalled()) {
+            while let Some(data) = channel.queue.front()
+                && channel.is_stalled()
+            {
                 if channel.credit <= 0 && !data.batch.is_empty() {
                     break;
                 }
@@ -122,7 +129,7 @@ impl Outbox {
         })
     }
 
-    /// Whether a channel lacks the credit for a whole buffer of its tuples.
+    /// Whether a channel lacks the credit to send a whole buffer of its queued tuples.
     pub(crate) fn is_overdrawn(&self) -> bool {
         self.channels.iter().any(|channel| {
             let unsent = (channel.starved_tuples() + channel.open.len()) as i64;
@@ -153,6 +160,7 @@ impl Channel {
         Arc::clone(self.last_empty.insert(Arc::new(data)))
     }
 
+    /// Whether a queued batch is waiting for credit, as opposed to being held.
     pub(super) fn is_stalled(&self) -> bool {
         self.queue.len() > self.held.len()
     }

@@ -1,9 +1,9 @@
-//! The time that a task needs for tuples: CPU, and the call that each tuple makes.
+//! Simulates the processing time of tuples: CPU time, and the external call that each tuple makes.
 //!
-//! A blocking call makes the task's thread sleep. With asynchronous calls it sleeps only while all
-//! are in use, as in Flink's `AsyncWaitOperator`. A tuple is executed at once, and the channels
-//! *hold* its results until its call and all earlier ones have ended. An unaligned barrier saves
-//! held results as in-flight data, where Flink saves the inputs.
+//! A blocking call makes the task's thread sleep. With asynchronous calls it sleeps only while the
+//! maximum number is in flight, as in `AsyncWaitOperator` of Flink 1.20. A tuple is executed at
+//! once, and the channels *hold* its results until its call and all earlier ones have ended. An
+//! unaligned barrier saves held results as in-flight data, where Flink saves the inputs.
 
 use alloc::collections::VecDeque;
 
@@ -20,7 +20,8 @@ use crate::task::timer_tokens::TaskTimer;
 pub(super) struct PendingCalls {
     /// End of each call in flight, ascending.
     ends: VecDeque<Instant>,
-    /// Time of each timer that is set, ascending: one for the calls of each batch.
+    /// Expiry times of the pending timers, ascending. There is one timer for the calls of each
+    /// batch.
     timers: VecDeque<Instant>,
     /// Time that the thread has reached, including its sleep.
     reached: Instant,
@@ -58,7 +59,7 @@ fn draw_duration(calls: &Calls, env: &mut Env) -> Span {
 }
 
 impl Outbox {
-    /// Spends the time of the tuples that the task is about to execute.
+    /// Charges the processing time of the tuples that the task is about to execute.
     pub(crate) fn spend_on_tuples(&mut self, tuples: u64, env: &mut Env) {
         let component = env.component(self.task);
         let calls = component.calls.as_ref().filter(|_| tuples > 0);
@@ -91,14 +92,15 @@ impl Outbox {
         pending.reached.since(now + cpu * tuples) * env.cx.speed()
     }
 
-    /// Handles the end of the calls of a batch. [`Outbox::resume`] must follow.
+    /// Handles the completion of a batch's calls. The caller must then call [`Outbox::resume`].
     pub(crate) fn on_calls_ended(&mut self) {
         let end = self.calls.timers.pop_front().expect("each timer has its time");
         self.calls.reached = self.calls.reached.max(end);
         self.release_results();
     }
 
-    /// Sends the results of ended calls before their timer, which can wait behind much input.
+    /// Sends the results of completed calls without waiting for their timer, which may be queued
+    /// behind a lot of input.
     pub(super) fn send_results(&mut self, env: &mut Env) {
         if !self.calls.timers.is_empty() && !self.is_stalled() {
             self.release_results();
@@ -106,9 +108,11 @@ impl Outbox {
         }
     }
 
+    /// Stops holding the queued batches whose calls have ended.
     fn release_results(&mut self) {
         for channel in &mut self.channels {
             while channel.held.front().is_some_and(|end| *end <= self.calls.reached) {
+                // A released batch is still queued, so its channel now counts as stalled.
                 self.stalled_channels += u16::from(!channel.is_stalled());
                 channel.held.pop_front();
             }

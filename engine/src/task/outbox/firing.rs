@@ -1,4 +1,4 @@
-//! The time that a task needs to fire timers. Each timer costs the CPU time of a tuple.
+//! Simulates the time that a task spends firing timers. Each timer costs the CPU time of a tuple.
 //!
 //! All due timers are called at once, and their CPU time is then spent in slices. Meanwhile the
 //! task executes no input, and its channels hold the results. A barrier that interrupts this saves
@@ -10,7 +10,7 @@ use super::Outbox;
 use crate::task::links::{Env, tuples_per_slice};
 
 impl Outbox {
-    /// Starts to spend the CPU time of the timers that a batch or a clock has fired, if any.
+    /// Starts to charge the CPU time of the timers that a batch or the clock has fired, if any.
     pub(crate) fn on_timers_fired(&mut self, timers: u64, env: &mut Env) {
         self.has_timer_results = timers > 0;
         if timers > 0 {
@@ -19,6 +19,7 @@ impl Outbox {
         }
     }
 
+    /// Spends the CPU time of the next slice of fired timers.
     pub(crate) fn spend_timer_slice(&mut self, env: &mut Env) {
         let cpu = env.component(self.task).cpu;
         let slice = self.firing_timers.min(tuples_per_slice(cpu, u32::MAX).into());

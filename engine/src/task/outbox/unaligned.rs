@@ -40,8 +40,8 @@ impl Outbox {
         overtaken
     }
 
-    /// Lets a checkpoint's queued barriers that have an alignment timeout overtake now, and returns
-    /// the overtaken data.
+    /// Handles an alignment timeout: sends the checkpoint's queued barriers ahead of the data
+    /// before them, and returns that data.
     pub(crate) fn overtake_queued(
         &mut self,
         checkpoint: CheckpointId,
@@ -52,7 +52,9 @@ impl Outbox {
             let Some(at) = channel.barrier_index(checkpoint) else { continue };
             channel.persist(at + 1, &mut overtaken, env);
             let barrier = Arc::make_mut(&mut channel.queue[at]).barrier.take();
-            barrier.into_iter().for_each(|barrier| channel.send_ahead(self.task, barrier, env));
+            if let Some(barrier) = barrier {
+                channel.send_ahead(self.task, barrier, env);
+            }
         }
         self.assert_invariants();
         overtaken
@@ -103,8 +105,9 @@ impl Outbox {
             channel.is_stalled() && env.location(channel.to) == TaskLocation::Local
         };
         if self.channels.iter().any(has_local_data) {
-            // Posts keep their order only within a thread. Wait for the task's thread and hold it
-            // until the data has left, so that the data and a barrier cannot pass each other.
+            // Posted messages keep their order only within a thread. Wait for the task's thread and
+            // hold it until the data is sent, so that the data and a barrier cannot overtake each
+            // other.
             let lane = env.lane(self.task);
             env.cx.spend(lane, Span::ZERO);
         }
@@ -114,10 +117,10 @@ impl Outbox {
 
 /// Adds the time that a batch has waited for credit to the age of its barrier.
 pub(crate) fn add_barrier_age(data: &mut Arc<Data>, waited: Span) {
-    if let Some(Barrier { alignment: BarrierAlignment::Timed(lasted), .. }) = data.barrier
+    if let Some(Barrier { alignment: BarrierAlignment::Timed(age), .. }) = data.barrier
         && let Some(barrier) = &mut Arc::make_mut(data).barrier
     {
-        barrier.alignment = BarrierAlignment::Timed(lasted + waited);
+        barrier.alignment = BarrierAlignment::Timed(age + waited);
     }
 }
 

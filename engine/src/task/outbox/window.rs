@@ -1,8 +1,9 @@
-//! The credit window: the number of tuples that a channel holds.
+//! The credit window: the number of tuples that may be in flight on a channel.
 //!
-//! It is `flow.credits`, or the number that fits into `flow.buffers`. Debloating (FLIP-183) makes
-//! it the throughput times the target. Flink's receiver measures that and announces a buffer size;
-//! here the sender measures the credit that returns.
+//! It is `flow.credits`, or the number that fits into `flow.buffers`. With buffer debloating
+//! (FLIP-183, `BufferDebloater` of Flink 1.20) it is the throughput times the target time. Flink's
+//! receiver measures the throughput and announces a buffer size; here the sender measures the
+//! credit that returns.
 
 use stormglass_api::topology::Component;
 use stormglass_cluster::cluster::FlowSettings;
@@ -36,7 +37,8 @@ struct Debloater {
 }
 
 impl CreditWindow {
-    /// Creates the window of one of the `outputs` channels from a task of `from` to those of `to`.
+    /// Creates the window for one of the `outputs` channels from a task of component `from` to the
+    /// tasks of component `to`.
     pub(super) fn new(
         from: &Component,
         to: &Component,
@@ -47,6 +49,7 @@ impl CreditWindow {
         let Some(buffers) = &flow.buffers else {
             return CreditWindow { tuples: flow.credits, debloater: None };
         };
+        // The number of channels from `from` that end at each task of `to`.
         let inputs = outputs * usize::from(from.parallelism) / usize::from(to.parallelism);
         let tuples_per_byte = buffers.count(outputs, inputs) / buffers.tuple_bytes(to) as f64;
         let [min_tuples, first, max_tuples] = [MIN_BUFFER_BYTES, FIRST_BUFFER_BYTES, u64::MAX]

@@ -14,7 +14,7 @@ pub(super) struct HeldBatches {
     pub(super) open: Vec<SinkBatch>,
     /// Batches whose barriers have arrived, oldest first.
     ended: VecDeque<(CheckpointId, Vec<SinkBatch>)>,
-    /// Barrier of the last order. Its base is the checkpoint of the preceding batch.
+    /// Barrier of the last commit request. Its base is the checkpoint of the preceding batch.
     pub(super) order: Option<Barrier>,
 }
 
@@ -27,8 +27,8 @@ impl HeldBatches {
         self.ended.front().map(|(checkpoint, _)| *checkpoint)
     }
 
-    /// Removes the oldest batch if it is due. After a lost barrier or order none is due, until a
-    /// timeout restarts the job.
+    /// Removes the oldest batch if it is due. If a barrier or commit request was lost, no batch is
+    /// due until a timeout restarts the job.
     pub(super) fn take_due(&mut self) -> Option<(Barrier, Vec<SinkBatch>)> {
         let order = self.order?;
         let (_, rows) = self.ended.pop_front_if(|(oldest, _)| *oldest == order.checkpoint)?;

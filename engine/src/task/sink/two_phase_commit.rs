@@ -1,9 +1,12 @@
-//! Drives the [`SinkWriter`] of a connector.
+//! Two-phase commit in a sink task: drives the connector's [`SinkWriter`].
 //!
-//! Follows Flink's `SinkWriterOperator` and `CommitterOperator`. A snapshot prepares the current
-//! transaction. A completed checkpoint commits every pending one up to it, with retries. An aborted
-//! checkpoint leaves its transaction pending, to be committed with a later one. Notifications may
-//! be lost, duplicated or reordered: each subsumes all earlier ones.
+//! Follows `SinkWriterOperator` and `CommitterOperator` of Flink 1.20. A snapshot prepares the
+//! current transaction. A completed checkpoint commits every pending one up to it, with retries. An
+//! aborted checkpoint leaves its transaction pending, to be committed with a later one.
+//! Notifications may be lost, duplicated or reordered: each subsumes all earlier ones.
+//!
+//! A `Committable` is a prepared transaction. The same type also drives sinks without transactions,
+//! which only flush, and sinks that hold each micro-batch until the coordinator orders its commit.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -66,6 +69,7 @@ pub(crate) struct ConnectorSink {
     is_retry_scheduled: bool,
     /// Present if the sink writes micro-batches in their commit phase.
     held: Option<HeldBatches>,
+    /// Batches that wait for the row limit or the interval of the sink's write buffer.
     buffer: Vec<SinkBatch>,
 }
 
@@ -182,6 +186,7 @@ impl ConnectorSink {
             Some(held) => held.open.push(batch),
             None if let Some(&(rows, interval)) = env.cluster.sink_buffers.get(&component.id) => {
                 self.buffer.push(batch);
+                // The buffer has reached its row limit. A limit of 0 means that there is none.
                 if (1..=self.buffer.iter().map(SinkBatch::len).sum()).contains(&rows) {
                     self.write_buffer(env);
                 } else if !interval.is_zero() {
@@ -265,12 +270,12 @@ impl ConnectorSink {
             return self.flush(checkpoint, Some(barrier), env);
         }
         let mut pending = core::mem::take(&mut self.pending);
-        let earlier = pending.len();
+        let earlier_count = pending.len();
         let state = self.call(Some(barrier), env, |writer, cx| {
             pending.extend(committer(writer).prepare_commit(checkpoint, cx));
             committer(writer).snapshot(&pending)
         });
-        if pending.len() > earlier
+        if pending.len() > earlier_count
             || state.iter().any(|committable| committable.checkpoint == checkpoint)
         {
             self.flush_requested = checkpoint;
@@ -343,6 +348,7 @@ impl ConnectorSink {
             ClientEvent::Timer(RETRY) => self.on_retry_timer(env),
             // The writer has failed, and waits to be replaced.
             _ if self.opening.is_some() && self.is_retry_scheduled => {}
+            // The writer reports its progress as a message to its own process.
             ClientEvent::Reply { from, message } if from == env.cx.me() => {
                 let progress = *message.body()?;
                 self.on_progress(progress, env);
@@ -389,7 +395,8 @@ fn has_changes(topology: &Topology, data: &Data) -> bool {
     data.batch.heads().all(|(head, _)| streams[usize::from(head.stream.0)].fields.has_changes())
 }
 
-/// Reports the deletions among the records, whose rows a service need not have after a restart.
+/// Reports the deletions in a batch to the checkers, so that they do not expect the deleted rows
+/// after a restart.
 fn observe_deletions(batch: &SinkBatch, env: &mut Env) {
     for (id, (_, values)) in batch.ids().zip(batch.data.batch.iter()) {
         let OutputId { task, generation, sequence, key, fingerprint: print, .. } = id;

@@ -1,4 +1,8 @@
-//! Drives the [`SourceReader`] of a connector.
+//! Reads a source task's input: drives the connector's [`SourceReader`].
+//!
+//! The reader speaks the protocol of the external system; the task tells it what to fetch and
+//! commit. In a *shared queue*, tasks have no partitions of their own, and each record is acked or
+//! failed individually.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -113,6 +117,7 @@ impl Source {
         self.is_fetching = true;
         let is_replay = self.tracker.as_ref().is_some_and(|tracker| tracker.is_replaying());
         let delays_checkpoints = self.reads_backlog(env.cluster) == Some(true);
+        // These fetches hold up other progress: a replay, checkpoints, or a repeatable micro-batch.
         if is_replay || delays_checkpoints || self.batch_ends.is_some() {
             self.request(env, |reader, cx| reader.fetch_required(fetch, cx));
         } else {
@@ -179,7 +184,7 @@ impl Source {
         );
     }
 
-    /// Drops fetched records that the task cannot take now, so that they come again.
+    /// Drops fetched records that the task cannot process now, so that they are delivered again.
     pub(crate) fn reject(&mut self, records: &Records, env: &mut Env) {
         self.is_fetching = false;
         if self.shares_queue() {
@@ -188,7 +193,7 @@ impl Source {
         }
     }
 
-    /// Fails all pending records, which a shared queue has taken back.
+    /// Fails all pending records, because a shared queue has requeued them.
     pub(super) fn fail_pending(&mut self, env: &mut Env) {
         let Some(tracker) = &mut self.tracker else { return };
         // Two rotations expire every record in flight.

@@ -57,7 +57,7 @@ impl SourceState {
         }
         if component.has_partition_state {
             let values = decode_values(&mut bytes).unwrap_or_default();
-            let pairs = values.chunks(2).filter_map(|both| match both {
+            let pairs = values.chunks(2).filter_map(|pair| match pair {
                 [Value::Int(partition), value] => Some((Partition(*partition as u16), value)),
                 _ => None,
             });

@@ -1,4 +1,8 @@
 //! Watermark generation in a source task.
+//!
+//! Event time is tracked per partition. Watermarks normally follow a record. When a partition ends
+//! or becomes idle without one, a *tick* emits them instead. A `Root` identifies an input record by
+//! partition and offset; `next` is the next unread one.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -17,6 +21,7 @@ use crate::task::bugs;
 use crate::task::emitter::Emitter;
 use crate::task::links::Env;
 
+/// Event-time state of a source task.
 #[derive(Clone, Debug)]
 pub(super) struct SourceTime {
     pub(super) strategy: WatermarkStrategy,
@@ -29,15 +34,16 @@ pub(super) struct SourceTime {
     /// Event time of the slowest source task, as the coordinator last sent it.
     pub(super) slowest: i64,
     last_report_at: Option<Instant>,
-    /// The ticks that have sent marks since a record last did.
+    /// The ticks that have emitted a watermark or a status since a record last emitted one.
     last_ticks: Vec<Tick>,
-    /// Whether the end or idleness was sent in an older generation, and so may be lost.
+    /// Whether the final watermark or the idle status was sent in an older generation, and so may
+    /// have been lost.
     must_repeat_status: bool,
     /// Set by [`bugs::IDLENESS_SKIPPED`].
     hides_idleness: bool,
 }
 
-/// An execution of a source that reads no record.
+/// A source execution that reads no record, and only emits watermarks or an idle status.
 #[derive(Clone, Copy, Debug)]
 struct Tick {
     next: Root,
@@ -49,7 +55,7 @@ impl Tick {
     fn emit(&self, cx: &mut Emitter) {
         cx.begin(self.next, self.id, false);
         cx.observe_executed(Sender::BROKER, None);
-        // No record is read, so no acker expects these marks.
+        // No record is read, so these watermarks belong to no tuple tree.
         cx.outbox.begin_tree(Tree::NONE);
         self.marks.iter().flatten().for_each(|mark| cx.emit_mark(*mark));
     }
@@ -112,6 +118,7 @@ impl SourceTime {
         from.retain(|next| !self.progress.is_ahead_of(next.partition(), latest, disorder));
     }
 
+    /// Whether `next` lies past the last record of a bounded partition.
     #[inline]
     fn is_end(&self, next: Root) -> bool {
         let partition = usize::from(next.partition().0);
@@ -122,8 +129,8 @@ impl SourceTime {
         })
     }
 
-    /// Handles a fetch reply. Returns the position of a partition whose end or idleness must be
-    /// announced before any record is read.
+    /// Handles a fetch reply. Returns the position of a partition that must be announced as
+    /// finished or idle before any record is read.
     pub(super) fn on_fetch_reply(
         &mut self,
         records: &Records,
@@ -165,23 +172,26 @@ impl SourceTime {
         active.map(|(_, heard)| *heard + idle).min()
     }
 
-    /// Marks the partition of `next` as idle, and emits the resulting marks without a record.
+    /// Marks the partition of `next` as idle, and emits the resulting watermark or status without a
+    /// record.
     pub(super) fn tick(&mut self, next: Root, cx: &mut Emitter) {
         self.progress.mark_idle(next.partition());
         self.emit_tick(next, Child::tick, None, cx);
     }
 
-    /// Emits the last ticks again. They keep their ids, and so do the outputs that they repeat.
+    /// Emits the last ticks again. They keep their ids, so the outputs that they cause keep theirs.
     pub(super) fn repeat_ticks(&self, cx: &mut Emitter) {
         self.last_ticks.iter().for_each(|tick| tick.emit(cx));
     }
 
+    /// Called when the task keeps its state through a restart, which may have lost its last status.
     pub(super) fn on_continued(&mut self) {
         self.must_repeat_status = self.progress.has_sent_end() || self.progress.is_idle;
     }
 
-    /// Replaces the last ticks with one for the end or idleness, if a restart may have lost it.
-    /// Returns whether it did. The id is new, because no output of an older tick was undone.
+    /// Replaces the last ticks with one that repeats the final watermark or the idle status, if a
+    /// restart may have lost it. Returns whether it did. The tick gets a new id, because no output
+    /// of an older tick was rolled back.
     pub(super) fn renew_status(&mut self, next: Root) -> bool {
         let progress = &mut self.progress;
         let is_due = core::mem::take(&mut self.must_repeat_status)
@@ -213,11 +223,13 @@ impl SourceTime {
         positions: &[Root],
         cx: &mut Emitter,
     ) {
-        for next in positions.iter().filter(|_| !records.log.is_unbounded) {
-            let partition = next.partition();
-            let end = records.log.partitions[usize::from(partition.0)].sealed_end();
-            if end == Some(next.offset()) && !self.progress.has_ended(partition) {
-                self.end_partition(*next, cx);
+        if !records.log.is_unbounded {
+            for next in positions.iter() {
+                let partition = next.partition();
+                let end = records.log.partitions[usize::from(partition.0)].sealed_end();
+                if end == Some(next.offset()) && !self.progress.has_ended(partition) {
+                    self.end_partition(*next, cx);
+                }
             }
         }
     }
@@ -249,6 +261,8 @@ impl SourceTime {
         self.emit_tick(next, Child::end_tick, active, cx);
     }
 
+    /// Emits a tick with the watermark and status that are now due, preceded by `active` if the
+    /// source has just become active. `id` turns the tick's number into its id.
     fn emit_tick(
         &mut self,
         next: Root,
@@ -274,7 +288,7 @@ impl SourceTime {
         }
     }
 
-    /// Advances event time after a record, and emits the resulting marks.
+    /// Advances event time after a record, and emits the resulting watermark, if any.
     #[inline]
     pub(super) fn after_record(&mut self, record: Root, cx: &mut Emitter) {
         let next = Root::new(record.partition(), record.offset() + 1);

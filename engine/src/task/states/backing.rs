@@ -66,14 +66,15 @@ impl Backing {
         });
         if matches!(env.cluster.state.backend, StateBackend::Remote) {
             state.track_changes();
+            // A lazily restored task starts with an empty snapshot, and fetches its rows on demand.
             let is_partial = restored.is_some_and(|(_, snapshot)| snapshot.groups.is_empty());
             let remote = Some(RemoteState::new(task, state, origin, is_partial));
             return Backing { remote, ..Backing::default() };
         }
         let incremental = env.cluster.state.incremental;
-        let mark =
+        let marker =
             restored.map(|(completed, snapshot)| (CheckpointMarker::of(completed), snapshot));
-        let local = LocalStore::create(task, state, mark, env);
+        let local = LocalStore::create(task, state, marker, env);
         if local.is_some() || incremental {
             state.track_changes();
         }
@@ -129,11 +130,11 @@ impl Backing {
             return remote.snapshot_state(checkpoint, state, snapshot, env);
         }
         let mut keys = state.take_changes();
-        let mark =
+        let marker =
             CheckpointMarker { checkpoint, generation: env.generation, attempt: env.attempt };
         snapshot.groups = state.snapshot();
         if let Some(local) = &mut self.local {
-            self.has_diverged |= local.checkpoint(mark, &keys, state, snapshot, env);
+            self.has_diverged |= local.checkpoint(marker, &keys, state, snapshot, env);
         }
         if let Some(increments) = &mut self.increments {
             assert!(

@@ -64,6 +64,7 @@ struct RowQuery {
     row: Option<Arc<[Value]>>,
 }
 
+/// Returns the task that sent the query with this number.
 pub(crate) fn querying_task(number: u32) -> TaskId {
     TaskId((number >> 16) as u16)
 }
@@ -122,9 +123,9 @@ impl ForeignReads {
 
     /// Sends the unanswered queries, and sets the retry timer.
     pub(crate) fn send_queries(&mut self, task: TaskId, env: &mut Env) {
-        let open = self.batch.iter().flat_map(|batch| &batch.queries);
+        let queries = self.batch.iter().flat_map(|batch| &batch.queries);
         let mut has_sent = false;
-        for RowQuery { number, component, key, .. } in open.filter(|query| query.row.is_none()) {
+        for RowQuery { number, component, key, .. } in queries.filter(|query| query.row.is_none()) {
             let (number, generation, key) = (*number, env.generation, key.clone());
             let owner = owner_of(&env.cluster.topology, *component, &key);
             let query = Query { number, task: owner, generation, key };
@@ -150,14 +151,14 @@ impl ForeignReads {
         row: Option<Arc<[Value]>>,
         env: &mut Env,
     ) {
-        let mut open = self.batch.iter_mut().flat_map(|batch| &mut batch.queries);
+        let mut queries = self.batch.iter_mut().flat_map(|batch| &mut batch.queries);
         let outdated = generation < env.generation;
         if outdated && !env.cx.bug(bugs::OLD_OWNER_ANSWERS) {
             return;
         }
         let awaited =
             |query: &&mut RowQuery| query.row.is_none() && (query.number == number || outdated);
-        let Some(query) = open.find(awaited) else { return };
+        let Some(query) = queries.find(awaited) else { return };
         let Some(row) = row else {
             return self.reset_timer(Some(REFUSED_RETRY_DELAY), task, env);
         };

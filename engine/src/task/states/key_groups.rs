@@ -1,4 +1,4 @@
-//! Creation of a task's key groups, and their report to the checkers.
+//! Creates a task's keyed state, and reports its key groups to the checkers.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::state_table::KeyedState;

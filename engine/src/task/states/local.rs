@@ -1,4 +1,7 @@
 //! Task-local copy of state on the machine's disk, for local recovery.
+//!
+//! The copy is either an append-only log or an embedded key-value store. A *marker* in it names the
+//! checkpoint that it holds, and carries the snapshot's *head*: everything except the key groups.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -6,7 +9,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::codec::Decode;
 use stormglass_api::ids::{Generation, KeyGroup, TaskId};
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_api::state_table::delta::{GroupMerger, Keys, range_of};
 use stormglass_api::state_table::{GroupSnapshot, KeyedState, insert_group};
 use stormglass_api::storage_engine::{EntryChange, KeyRange, StorageError, StoredEntry};
@@ -90,15 +93,15 @@ pub(crate) fn take_snapshot(
     if !env.cluster.state.backend.is_local() {
         return None;
     }
-    if env.cx.rare(RareEvent::LocalStateForgotten) {
+    if env.cx.buggify(BuggifyPoint::LocalStateForgotten) {
         env.cx.detail(&Detail::LocalStateDropped { task });
         return None;
     }
-    // A task that restarts have spared is older than the generation of the checkpoint.
+    // A task that survived regional restarts may be from an older generation than the checkpoint.
     let oldest = if env.cluster.regions.are_several() { 1 } else { completed.generation.0 };
     let end = env.generation.0 - u32::from(env.cx.bug(bugs::LOCAL_STATE_OVERLOOKED));
     let generations = (oldest..end).rev().take(MAX_GENERATIONS);
-    let (mut has_store, mut taken) = (false, None);
+    let (mut has_store, mut restored) = (false, None);
     for generation in generations.map(Generation) {
         let file = file_name(task, generation, env);
         if !env.cluster.state.local_recovery {
@@ -107,18 +110,18 @@ pub(crate) fn take_snapshot(
         }
         match read_store(task, &file, CheckpointMarker::of(completed), env) {
             Err(StorageError::Missing) => continue,
-            Ok(snapshot) => taken = taken.or(snapshot),
+            Ok(snapshot) => restored = restored.or(snapshot),
             Err(_) => {}
         }
         has_store = true;
         env.cx.disk(env.lane(task), DiskOp::Remove { file });
     }
-    if taken.is_some() {
+    if restored.is_some() {
         env.cx.probe(Probe::LocalStateTaken);
     } else if has_store {
         env.cx.probe(Probe::LocalStateRefused);
     }
-    taken
+    restored
 }
 
 /// Reads the snapshot `wanted` from one local store. Returns `None` if the store holds another.

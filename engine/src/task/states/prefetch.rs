@@ -1,6 +1,9 @@
 //! Prefetching for a task that has remote keyed state, reads the state of other components, or
 //! makes look-ups. The task inspects queued batches, requests their rows, and executes a batch once
 //! its rows have arrived.
+//!
+//! A *row* is the keyed state of one key. A batch is identified by its sequence number in the input
+//! queue.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -21,6 +24,7 @@ use crate::task::links::Env;
 use crate::task::runtime::{Role, TaskRuntime};
 use crate::task::snapshot_upload::SnapshotUploads;
 
+/// Returns the key and key group of each fields-grouped tuple in a batch.
 pub(crate) fn batch_keys(
     data: &Data,
     component: &Component,
@@ -152,6 +156,7 @@ impl TaskRuntime {
     /// Returns the queue index of the next executable batch of a task that prefetches.
     fn next_ready_index(&mut self, env: &mut Env) -> Option<usize> {
         let Role::Bolt(bolt) = &self.role else { return None };
+        // Only a planted bug lets a batch overtake a waiting one of its channel.
         let ready = |overtakes| bolt.inputs.find_ready(|number| bolt.is_ready(number), overtakes);
         ready(false).or_else(|| ready(true).filter(|_| env.cx.bug(bugs::WAITING_BATCH_OVERTAKEN)))
     }
@@ -175,7 +180,9 @@ impl TaskRuntime {
         if let Some((remote, _)) = bolt.states.remote_mut() {
             remote.unpin_batch(number);
         }
-        bolt.lookups.iter_mut().for_each(|lookups| lookups.begin_batch(number));
+        if let Some(lookups) = &mut bolt.lookups {
+            lookups.begin_batch(number);
+        }
         Some(data)
     }
 }

@@ -49,7 +49,7 @@ use merges::Merges;
 /// Maximum number of rows evicted after one batch.
 const MAX_EVICTIONS: usize = 1_000;
 /// Time without a retry after which a refused query counts as abandoned.
-const QUERY_PATIENCE: Span = Span::secs(10);
+const QUERY_RETRY_TIMEOUT: Span = Span::secs(10);
 
 /// Remote state backend of a task: tracks which rows are cached, dirty or requested.
 #[derive(Clone, Debug, Default)]
@@ -177,7 +177,7 @@ impl RemoteState {
     /// Queues the lookup of a row, which then stays in memory until `client` has read it.
     pub(crate) fn reserve(&mut self, key: GroupedKey, client: NodeId, now: Instant) {
         self.lookups.enqueue(&key);
-        self.reserved.entry(key).or_default().insert(client, now + QUERY_PATIENCE);
+        self.reserved.entry(key).or_default().insert(client, now + QUERY_RETRY_TIMEOUT);
     }
 
     pub(crate) fn release(&mut self, key: &GroupedKey, client: NodeId) {
@@ -266,6 +266,7 @@ impl RemoteState {
         self.mark_dirty(state.take_changes());
         self.reserved.retain(|_, clients| clients.values().any(|until| env.cx.now() < *until));
         let Some(cache) = env.cluster.state.cache else { return };
+        // Evict nothing until there are files from which to read the rows back.
         if !self.has_base || self.lookups.uses_files(&[]) {
             return;
         }
@@ -281,13 +282,14 @@ impl RemoteState {
                 self.cached.remove(&key);
                 self.is_partial = true;
             } else if let Some(entry) = self.cached.get_mut(&key) {
+                // The row must stay for now, so it moves to the back of the eviction order.
                 entry.eviction_rank = 0;
                 self.try_mark_evictable(key);
             }
         }
     }
 
-    /// Reports the rows of these keys that have not changed since the last snapshot.
+    /// Reports to the checkers those rows of `keys` that are unchanged since the last snapshot.
     #[cold]
     pub(crate) fn observe_unchanged(&self, keys: &[GroupedKey], state: &KeyedState, env: &mut Env) {
         let (task, generation) = (self.task, env.generation);
@@ -299,7 +301,7 @@ impl RemoteState {
         }
     }
 
-    /// Returns the keys that the last snapshot has saved, unless it has all rows.
+    /// Returns the keys in the last snapshot, unless that was a full snapshot.
     pub(crate) fn last_partial_snapshot(&self) -> Option<&Keys> {
         self.changes.last().filter(|_| self.is_partial).map(|(_, keys)| keys)
     }
@@ -364,15 +366,17 @@ impl RemoteState {
                 origin.filter(|(version, _)| *version == base).map(|(_, files)| &files[..]);
             Some((base, uploads.files_of(base).or(origin_files)?.to_vec()))
         });
+        // Without a base checkpoint, the files that the task started from are the input of a merge.
         // A savepoint must not share files with other checkpoints.
-        let unshared = origin.map(|(_, files)| files.clone()).unwrap_or_default();
+        let initial_files = origin.map(|(_, files)| files.clone()).unwrap_or_default();
         let can_share_files = base.is_some() && !barrier.kind.is_savepoint();
         if let Some((base, _)) = &base {
             self.has_base = true;
             self.mark_clean(*base);
         }
-        let files = base.map_or(unshared, |(_, files)| files);
+        let files = base.map_or(initial_files, |(_, files)| files);
         let has_many_files = files.len() >= usize::from(env.cluster.state.max_files);
+        // With all rows cached, `snapshot` is already a full one.
         if !self.is_partial && (!can_share_files || has_many_files) {
             return;
         }
@@ -393,7 +397,8 @@ impl RemoteState {
         assert!(missing.all(|key| self.lookups.is_wanted(key)), "a missing row has a lookup");
     }
 
-    /// Derives the marks of the cache again from the batches and the changes of all snapshots.
+    /// Asserts that the cache's pins and dirty flags match the queued batches and the recorded
+    /// changes.
     fn assert_cache_is_consistent(&self, state: &KeyedState) {
         assert!(state.keys() <= self.cached.len() as u64, "each row in memory counts as cached");
         let (mut pins, mut evictable) = (0, 0);

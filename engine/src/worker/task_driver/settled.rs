@@ -1,7 +1,8 @@
 //! Invariants of a task between two events.
 //!
-//! A task is *settled* if all work that it could do is done, requested or scheduled. The next batch
-//! or a timeout would heal most omissions, so that no result shows them.
+//! A task is *settled* if all work that it could do is done, requested or scheduled. This is
+//! asserted because the next batch or a timeout would mask most missed work, so the job's results
+//! would not reveal it.
 
 use super::Task;
 use crate::task::links::{Env, TaskResult};
@@ -18,7 +19,7 @@ const TASKS_PER_GAP: u16 = 32;
 pub(super) struct CheckSchedule {
     events: u64,
     next_check: u64,
-    /// Whether a handler has stopped midway. The worker still gets events until it has exited.
+    /// Whether a handler has failed midway. The worker still receives events until it has exited.
     has_failed: bool,
 }
 
@@ -52,6 +53,7 @@ impl Task {
         }
     }
 
+    /// Asserts that a task with work to do has a timer or a wake-up pending.
     fn assert_work_is_scheduled(&mut self, env: &Env) {
         let runtime = &mut self.runtime;
         if let Role::Bolt(bolt) = &mut runtime.role {

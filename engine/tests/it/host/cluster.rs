@@ -1,4 +1,5 @@
-//! The cluster of the dialogues: two spout tasks, a counting bolt, a sink; two workers.
+//! The cluster that dialogue tests use: two spout tasks, a counting bolt and a sink, on two
+//! workers.
 //!
 //! Tasks in name order: `count` is t1, `publish` t2, `words` t3 and t4.
 
@@ -21,8 +22,8 @@ use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::cluster::state::KeyedStateSettings;
 use stormglass_cluster::cluster::wire::WireSettings;
 use stormglass_cluster::cluster::{
-    CheckpointSettings, Cluster, ControlSettings, FlowSettings, ReceiverSettings, Recovery,
-    ReplacementSettings, StoreSettings,
+    CheckpointSettings, Cluster, ControlSettings, FlowSettings, Recovery, ReplacementSettings,
+    SinkSystemSettings, StoreSettings,
 };
 use stormglass_cluster::connector::source::{BoundReader, SourceSetup};
 use stormglass_cluster::connector::{BoundConnector, Connector, ServiceSetup};
@@ -46,7 +47,7 @@ pub(crate) const NAMES: [(&str, NodeId); 17] = [
     ("coordinator", NodeId::new(0, 0)),
     ("broker", NodeId::new(1, 0)),
     ("store", NodeId::new(2, 0)),
-    ("receiver", NodeId::new(3, 0)),
+    ("sink-system", NodeId::new(3, 0)),
     ("supervisor-1", NodeId::new(4, 0)),
     ("supervisor-2", NodeId::new(5, 0)),
     ("worker-1", NodeId::new(4, 1)),
@@ -58,8 +59,8 @@ pub(crate) const NAMES: [(&str, NodeId); 17] = [
     ("client", NodeId::new(9, 0)),
     ("store-2", NodeId::new(10, 0)),
     ("store-3", NodeId::new(11, 0)),
-    ("receiver-2", NodeId::new(12, 0)),
-    ("receiver-3", NodeId::new(13, 0)),
+    ("sink-system-2", NodeId::new(12, 0)),
+    ("sink-system-3", NodeId::new(13, 0)),
 ];
 
 /// Returns the address of a named process.
@@ -104,7 +105,7 @@ impl Bolt for Count {
     }
 }
 
-/// Builds the topology of the dialogues. `broker` and `receiver` are Kafka services.
+/// Builds the topology of the dialogues. `broker` and `sink-system` are Kafka services.
 fn topology(variant: &Variant) -> Topology {
     let mut builder = TopologyBuilder::new("dialogue");
     builder.spout("words", Words, 2);
@@ -113,12 +114,12 @@ fn topology(variant: &Variant) -> Topology {
     builder.set_delivery("publish", variant.delivery);
     let mut topology = builder.max_parallelism(4).plain_key_groups().build().expect("it is right");
     let kafka = KafkaSettings { partitions: Some(1), ..KafkaSettings::default() };
-    let services = [("broker", 1), ("receiver", variant.receivers)].map(|(name, nodes)| {
+    let services = [("broker", 1), ("sink-system", variant.sink_brokers)].map(|(name, nodes)| {
         ServiceBinding::new(name, KafkaSettings::KIND, nodes, Arc::new(kafka))
     });
     let bound = topology.bind_services(services.into(), |component| match &*component.name {
         "words" => Some("broker"),
-        "publish" => Some("receiver"),
+        "publish" => Some("sink-system"),
         _ => None,
     });
     bound.expect("both services exist");
@@ -150,9 +151,9 @@ pub(crate) struct Variant {
     /// Delivery mode of the sink.
     pub(crate) delivery: Delivery,
     pub(crate) sink_tasks: u16,
-    pub(crate) receiver: ReceiverSettings,
-    /// Number of brokers of `receiver`.
-    pub(crate) receivers: u16,
+    pub(crate) sink_system: SinkSystemSettings,
+    /// Number of brokers of `sink-system`.
+    pub(crate) sink_brokers: u16,
     /// Maximum number of concurrent checkpoints.
     pub(crate) max_concurrent: u16,
     /// Maximum number of consecutive checkpoint failures.
@@ -180,8 +181,8 @@ impl Default for Variant {
             supervisor_starts_at: Instant::ZERO,
             delivery: Delivery::Transactional,
             sink_tasks: 1,
-            receiver: ReceiverSettings::default(),
-            receivers: 1,
+            sink_system: SinkSystemSettings::default(),
+            sink_brokers: 1,
             max_concurrent: 1,
             tolerated_failures: None,
             restart: None,
@@ -198,7 +199,7 @@ impl Default for Variant {
 fn cluster(variant: &Variant) -> Arc<Cluster> {
     let coordinators = ["coordinator", "coordinator-2", "coordinator-3"];
     let stores = ["store", "store-2", "store-3"];
-    let receivers = ["receiver", "receiver-2", "receiver-3"].map(address);
+    let sink_nodes = ["sink-system", "sink-system-2", "sink-system-3"].map(address);
     let topology = Arc::new(topology(variant));
     Arc::new(Cluster {
         audited_keys: stormglass_api::operators::audit::KeySample::All,
@@ -214,8 +215,8 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         brokers: vec![address("broker")],
         stores: stores[..variant.stores.0].iter().map(|name| address(name)).collect(),
         retention: None,
-        sink: variant.receiver,
-        services: vec![vec![address("broker")], receivers[..variant.receivers.into()].into()],
+        sink: variant.sink_system,
+        services: vec![vec![address("broker")], sink_nodes[..variant.sink_brokers.into()].into()],
         supervisors: vec![address("supervisor-1"), address("supervisor-2")],
         slots: 1,
         raft: ConsensusSettings {
@@ -283,12 +284,15 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
 /// Builds the initial image of a named process.
 pub(crate) fn image(name: &str, variant: &Variant) -> Node {
     let cluster = cluster(variant);
-    match name.split('-').next().expect("a name") {
+    let (role, member) = match name.rsplit_once('-') {
+        Some((role, digits)) if digits.parse::<u16>().is_ok() => (role, number(digits) as u16 - 1),
+        _ => (name, 0),
+    };
+    match role {
         "coordinator" => Node::Coordinator(Box::new(Coordinator::new(cluster))),
         "store" => Node::Store(Box::new(Store::new(cluster))),
-        kind @ ("broker" | "receiver") => {
-            let service = cluster.topology.find_service(kind).expect("it is bound");
-            let member = name.split_once('-').map_or(0, |(_, n)| number(n) as u16 - 1);
+        "broker" | "sink-system" => {
+            let service = cluster.topology.find_service(role).expect("it is bound");
             let setup = ServiceSetup { cluster: &cluster, service, member, input: &log(), seed: 0 };
             Node::Service(setup.binding().connector().process(&setup))
         }

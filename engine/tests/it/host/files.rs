@@ -68,7 +68,7 @@ pub(crate) fn format_message(message: &Message) -> Option<String> {
             let files: Vec<String> = files.iter().map(ToString::to_string).collect();
             format!("Inventory up to {up_to}: {}", files.join(", "))
         }
-        Message::ReplicaDamaged { id, store } => format!("Flawed {id} in s{store}"),
+        Message::ReplicaCorrupt { id, store } => format!("Flawed {id} in s{store}"),
         Message::Unreadable { checkpoint, generation, task } => {
             format!("Unreadable {checkpoint} of {task} in {generation}")
         }
@@ -140,7 +140,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, saved: &[Arc<PutPack
             let print = file(words.0.next().map_or(0, super::message_text::number)).checksum();
             Message::Get(Arc::new(Get { id, checksum: print, task: writer(id).0, generation }))
         }
-        "flawed" => Message::ReplicaDamaged { id, store: words.number() as u16 },
+        "flawed" => Message::ReplicaCorrupt { id, store: words.number() as u16 },
         "copy" => {
             let replicas = stores(words);
             assert!(words.accept("to"), "copy FILE [HOLDERS] to STORE VALUE");

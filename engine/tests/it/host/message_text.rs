@@ -190,12 +190,12 @@ impl<'a> LineTokens<'a> {
         let (attempt, task) = (Attempt(generation.0), self.task());
         FileId::Snapshot { checkpoint, generation, attempt, task, number: 0 }
     }
-    /// Parses a checkpoint id, an optional kind, and an optional `lasting N` or `overtaking`.
+    /// Parses a checkpoint id, an optional kind, and an optional `age N` or `overtaking`.
     fn barrier(&mut self) -> Barrier {
         let checkpoint = self.checkpoint();
         let named = CheckpointKind::ALL.iter().find(|kind| self.accept(kind.name()));
-        let pace = match self.0.next_if(|word| ["lasting", "overtaking"].contains(word)) {
-            Some("lasting") => BarrierAlignment::Timed(Span::millis(self.number().into())),
+        let pace = match self.0.next_if(|word| ["age", "overtaking"].contains(word)) {
+            Some("age") => BarrierAlignment::Timed(Span::millis(self.number().into())),
             Some(_) => BarrierAlignment::Unaligned,
             None => BarrierAlignment::Aligned,
         };

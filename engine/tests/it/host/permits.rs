@@ -16,7 +16,7 @@ pub(crate) fn permit(checkpoint: CheckpointId, generation: Generation) -> Commit
     // A single coordinator elects itself at once.
     host.wait(Span::millis(1));
     settle(&mut host);
-    for name in ["broker", "store", "receiver"] {
+    for name in ["broker", "store", "sink-system"] {
         let conn = host.conn_with(cluster::address(name));
         let peer = cluster::address(name);
         host.event(Default::default(), stormglass_sim::node::Event::Opened { conn, peer });
@@ -32,7 +32,7 @@ pub(crate) fn permit(checkpoint: CheckpointId, generation: Generation) -> Commit
             host.receive(conn, Message::Register { incarnation, generation, running });
         }
         settle(&mut host);
-        for name in ["broker", "store", "receiver"] {
+        for name in ["broker", "store", "sink-system"] {
             let conn = host.conn_with(cluster::address(name));
             host.receive(conn, Message::FenceRaised { generation: current });
         }

@@ -34,7 +34,7 @@ fn operation(number: u32) -> String {
 }
 
 fn parse_operation(word: &str) -> u32 {
-    let (incarnation, count) = word.split_once('.').expect("life.number");
+    let (incarnation, count) = word.split_once('.').expect("incarnation.number");
     number(incarnation) << 24 | number(count)
 }
 
@@ -107,7 +107,7 @@ fn entry(entry: &Entry) -> String {
 pub(crate) fn point(point: &RaftPoint) -> String {
     match *point {
         RaftPoint::Recovered { term, last } => format!("recovered t{}, log to {}", term.0, last.0),
-        RaftPoint::Campaigned { term } => format!("stands in t{}", term.0),
+        RaftPoint::Campaigned { term } => format!("campaigns in t{}", term.0),
         RaftPoint::VoteGranted { term, to } => format!("votes for {to} in t{}", term.0),
         RaftPoint::Elected { term } => format!("is elected in t{}", term.0),
         RaftPoint::SteppedDown { term } => format!("leads t{} no more", term.0),
@@ -119,7 +119,7 @@ pub(crate) fn point(point: &RaftPoint) -> String {
             let kind = if joint { "joint membership" } else { "membership" };
             format!("is under the {kind} of {}: {voters} voters", index.0)
         }
-        RaftPoint::TransferBegan { to } => format!("hands over to {to}"),
+        RaftPoint::TransferBegan { to } => format!("transfers leadership to {to}"),
         RaftPoint::Compacted { index } => format!("compacts its log to {}", index.0),
         other => format!("{other:?}"),
     }

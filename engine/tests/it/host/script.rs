@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! > be worker-1 [VARIANT]       host a process (others: coordinator, broker, store, ...)
-//! > at receiver-2               turns to a process that an earlier `be` has named
+//! > at sink-system-2            turns to a process that an earlier `be` has named
 //! > run 1s NAME NAME            these processes work and exchange datagrams; the others are paused
 //! > start                       delivers the start event
 //! > open PEER                   a requested connection opens
@@ -38,11 +38,11 @@
 //! * `packets 40`: the packet size in bytes
 //! * `compacting 5`: the number of log entries after which the log is compacted
 //! * `from 2s`: the start time of a supervisor
-//! * `timeout 10s`: the transaction timeout of the receiver
-//! * `rewriting 200`: the size in bytes at which the receiver rewrites its log
+//! * `timeout 10s`: the transaction timeout of the sink system
+//! * `rewriting 200`: the size in bytes at which the sink system rewrites its log
 //! * `idempotent` or `plain`: the sink's delivery mode
 //! * `keeping` or `changelog`: recovery by acking, with committed offsets, or from changelogs
-//! * `receivers 3`: the number of brokers of `receiver`
+//! * `sink-brokers 3`: the number of brokers of `sink-system`
 //! * `sinks 2`: the number of sink tasks, which share one partition
 //! * `asks WHAT, WHAT`: a client's requests (must come last; see `replicas`)
 //!
@@ -246,13 +246,13 @@ fn variant(mut words: LineTokens<'_>) -> Variant {
             }
             "packets" => variant.packet = number(words.word()).into(),
             "compacting" => variant.snapshot_after = number(words.word()),
-            "timeout" => variant.receiver.transaction_timeout = span(words.word()),
-            "rewriting" => variant.receiver.rewrite_after = Size(number(words.word()).into()),
+            "timeout" => variant.sink_system.transaction_timeout = span(words.word()),
+            "rewriting" => variant.sink_system.rewrite_after = Size(number(words.word()).into()),
             "idempotent" => variant.delivery = Delivery::Idempotent,
             "plain" => variant.delivery = Delivery::Plain,
             "keeping" => variant.recovery = Recovery::Acking(Default::default()),
             "changelog" => variant.recovery = Recovery::Changelog(Default::default()),
-            "receivers" => variant.receivers = words.number() as u16,
+            "sink-brokers" => variant.sink_brokers = words.number() as u16,
             "sinks" => variant.sink_tasks = words.number() as u16,
             "overlapping" => variant.max_concurrent = number(words.word()) as u16,
             "restarting" => {

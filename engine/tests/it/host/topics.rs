@@ -69,7 +69,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, offset: &mut u64) ->
     let (task, generation) = (words.task(), words.generation());
     let node = if words.accept("on") { words.word() } else { "worker-1" };
     let before = if words.accept("since") { words.number().into() } else { 0 };
-    let life = TaskIncarnation { node: Some(address(node)), first_transaction: before };
+    let incarnation = TaskIncarnation { node: Some(address(node)), first_transaction: before };
     let request = if verb == "did" {
         let (number, batches) = (words.number().into(), words.number().into());
         let mut emitted = Vec::new();
@@ -88,7 +88,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, offset: &mut u64) ->
             task,
             component: ComponentId(0),
             number,
-            incarnation: life,
+            incarnation,
             inbox_offset: InboxOffset { batches, tuples: batches },
             emitted,
             records,
@@ -100,7 +100,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, offset: &mut u64) ->
     } else {
         let held = words.accept("from").then(|| {
             let next = words.number().into();
-            RetainedTaskState { incarnation: life, transactions: next, next_batch: next }
+            RetainedTaskState { incarnation, transactions: next, next_batch: next }
         });
         ChangelogRequest::Subscribe { retained: held, standby: verb == "follow", local: false }
     };

@@ -245,7 +245,7 @@ fn format_refusal(refusal: RaftRefusal) -> String {
     match refusal {
         RaftRefusal::NotLeader(Some(leader)) => format!("{leader} leads"),
         RaftRefusal::NotLeader(None) => "nobody leads".into(),
-        RaftRefusal::Transferring => "leadership is being handed over".into(),
+        RaftRefusal::Transferring => "leadership is being transferred".into(),
         RaftRefusal::ChangePending => "the membership is not settled".into(),
         RaftRefusal::BadMembership => "no such membership".into(),
     }
@@ -309,7 +309,7 @@ fn format_write(write: &RaftWrite) -> String {
 fn format_point(point: RaftPoint) -> String {
     match point {
         RaftPoint::Recovered { term, last } => format!("recovered t{}, log to {}", term.0, last.0),
-        RaftPoint::Campaigned { term } => format!("stands in t{}", term.0),
+        RaftPoint::Campaigned { term } => format!("campaigns in t{}", term.0),
         RaftPoint::VoteGranted { term, to } => format!("votes for {to} in t{}", term.0),
         RaftPoint::Elected { term } => format!("LEADS t{}", term.0),
         RaftPoint::SteppedDown { term } => format!("leads t{} no more", term.0),
@@ -326,7 +326,7 @@ fn format_point(point: RaftPoint) -> String {
         RaftPoint::SnapshotInstalled { index, term } => {
             format!("installs the snapshot at {}/t{}", index.0, term.0)
         }
-        RaftPoint::TransferBegan { to } => format!("hands over to {to}"),
+        RaftPoint::TransferBegan { to } => format!("transfers leadership to {to}"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Arguments of `campaign` and `merge`.
+//! Command-line arguments of `campaign` and `merge`.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -12,12 +12,13 @@ use crate::command::options::FaultOption;
 use crate::help::heading;
 use crate::values;
 
+/// Arguments of the `campaign` command.
 #[derive(Clone, Debug, Args)]
 pub struct CampaignArgs {
-    /// Jobs, as for `run` [default: that of stormglass.toml, or else the general catalog]
+    /// Jobs, as for `run` [default: the job in stormglass.toml, or else the shipped scenarios]
     #[arg(value_name = "JOB")]
     pub scenarios: Vec<String>,
-    /// Seeds of each job: N or A..B [default: 100; application: 20; catalog: 10]
+    /// Seeds to run per job: N or A..B [default: 100; application: 20; catalog: 10]
     ///
     /// A..=B includes B. commit:HASH+N and day:2026-12-31+N are N seeds derived from a commit or a
     /// date.
@@ -30,7 +31,7 @@ pub struct CampaignArgs {
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
     #[arg(help_heading = heading::EXECUTION)]
     pub jobs: Option<usize>,
-    /// Write each verdict into a new run folder
+    /// Save the results in a new run folder
     #[arg(short, long, value_name = "DIR", conflicts_with = "resume")]
     #[arg(help_heading = heading::OUTPUT)]
     pub out: Option<PathBuf>,
@@ -45,14 +46,16 @@ pub struct CampaignArgs {
     #[arg(long, value_name = "TIME", value_parser = values::wall)]
     #[arg(help_heading = heading::EXECUTION)]
     pub time_limit: Option<Duration>,
-    /// Stop after this many broken runs
+    /// Stop after this many failed runs
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..), help_heading = heading::EXECUTION)]
     pub max_fail: Option<u64>,
+    /// Options for the verdict and the report.
     #[command(flatten)]
     pub report: ReportArgs,
 }
 
+/// Arguments of the `merge` command.
 #[derive(Clone, Debug, Args)]
 pub struct MergeArgs {
     /// Run folders of one campaign or sweep
@@ -61,26 +64,28 @@ pub struct MergeArgs {
     /// Write the merged results into a new run folder
     #[arg(short, long, value_name = "DIR", help_heading = heading::OUTPUT)]
     pub out: PathBuf,
+    /// Options for the verdict and the report.
     #[command(flatten)]
     pub report: ReportArgs,
 }
 
+/// Options that `campaign` and `merge` share: how to decide and report the result.
 #[derive(Clone, Debug, Args)]
 pub struct ReportArgs {
-    /// Maximum share of unjudged runs that still gives exit code 0
+    /// Maximum share of inconclusive runs that still gives exit code 0
     #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::unit::<Share>)]
     #[arg(help_heading = heading::VERDICT, hide_short_help = true)]
-    pub max_unjudged: Share,
+    pub max_inconclusive: Share,
     /// Do not shrink failures
     #[arg(long, help_heading = heading::EXECUTION, hide_short_help = true)]
     pub no_shrink: bool,
     /// Also write the results as JUnit XML
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub junit: Option<PathBuf>,
-    /// Also write the results as a page for a browser
+    /// Also write the results as an HTML report
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT, hide_short_help = true)]
     pub html: Option<PathBuf>,
-    /// Show how often each fault hit each protocol phase, and which rare events occurred
+    /// Show how often each fault hit each protocol phase, and which marked code paths (probes) ran
     #[arg(long, conflicts_with = "json", help_heading = heading::OUTPUT, hide_short_help = true)]
     pub coverage: bool,
     /// Print the results as JSON

@@ -1,4 +1,8 @@
-//! The command `campaign`.
+//! The `campaign` command: runs the seeds of each job, resumes from a run folder if there is one,
+//! and reports the results.
+//!
+//! A *row* is the result of one run. A *run folder* stores the rows, so that a campaign can be
+//! resumed, or split by seed into *shards* that are merged later.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -37,6 +41,8 @@ pub(crate) fn campaign(
     let default_seeds = jobs.iter().map(|job| job.campaign_size().seeds).min().unwrap_or(0);
     let seeds = args.seeds.clone().unwrap_or(0..default_seeds);
     for job in &jobs {
+        // A run that makes the campaign pointless, such as a fault-free run that fails, is reported
+        // instead.
         if let Some(run) = job.prepare(seeds.start)? {
             let ReportArgs { json, junit, html, .. } = args.report.clone();
             let outputs = OutputOptions { json, junit, html, ..OutputOptions::default() };
@@ -60,13 +66,13 @@ impl Campaign<'_> {
     fn run(&self, jobs: Vec<Box<dyn Job>>) -> Result<CommandResult, CommandError> {
         let options = self.options;
         let wanted = options.shard.count(&self.seeds);
-        let new = |job| JobResults::new(job, format!("{:?}", self.seeds), wanted);
-        let mut all_results = Vec::from_iter(jobs.into_iter().map(new));
+        let new_results = |job| JobResults::new(job, format!("{:?}", self.seeds), wanted);
+        let mut all_results = Vec::from_iter(jobs.into_iter().map(new_results));
         all_results.iter_mut().for_each(|results| results.tally.is_shard = options.shard.total > 1);
         let path = options.out.as_deref().or(options.resume.as_deref());
         let mut folder = path.map(|path| self.open_folder(path, &mut all_results)).transpose()?;
         let mut limits =
-            Limits::new(options, all_results.iter().map(|results| results.tally.broken).sum());
+            Limits::new(options, all_results.iter().map(|results| results.tally.failed).sum());
         self.run_pending(&mut all_results, folder.as_mut(), &mut limits)?;
         if let (Some(folder), Some(end)) = (&folder, limits.end()) {
             limits.record_write_error(folder.write_end(end));
@@ -103,8 +109,8 @@ impl Campaign<'_> {
             all_results.iter().map(|results| results.job.saved()).collect::<Result<_, _>>()?;
         let names = BTreeSet::from_iter(all_results.iter().map(|results| results.job.name()));
         if names.len() < all_results.len() {
-            let help = "give one of them another `name`";
-            return Err(format!("two of the scenarios have the same name\nhelp: {help}").into());
+            let help = "give one of them a different `name`";
+            return Err(format!("two scenarios have the same name\nhelp: {help}").into());
         }
         let shard = self.options.shard;
         let manifest = CampaignManifest::new(
@@ -128,11 +134,11 @@ impl Campaign<'_> {
         // Repeat the last stored run, to notice a change of the code since then.
         for JobResults { job, last_row, .. } in all_results {
             let Some(last) = last_row else { continue };
-            let again = job.row(last.seed)?;
-            // A run in real time has no digest, and its failure need not come again.
+            let repeated = job.row(last.seed)?;
+            // A real-time run has no digest, and its failure may not be reproducible.
             let has_changed = match last.digest.is_empty() {
-                true => again.verdict.is_failure() && !last.verdict.is_failure(),
-                false => again != *last,
+                true => repeated.verdict.is_failure() && !last.verdict.is_failure(),
+                false => repeated != *last,
             };
             if has_changed {
                 return Err(folder::changed_result::<CampaignManifest>(last));
@@ -149,7 +155,7 @@ impl Campaign<'_> {
         limits: &mut Limits,
     ) -> Result<(), CommandError> {
         let pending = |results: &JobResults| results.tally.wanted - results.tally.runs;
-        let name = if let [one] = &*all_results { one.job.name() } else { "campaign" };
+        let name = if let [only] = &*all_results { only.job.name() } else { "campaign" };
         let mut progress = Progress::new(name, all_results.iter().map(pending).sum());
         let shard = self.options.shard;
         for (jobs_left, results) in (1..=all_results.len()).rev().zip(all_results) {
@@ -177,10 +183,11 @@ impl Campaign<'_> {
         Ok(())
     }
 
+    /// Returns the command line that continues this campaign from `folder`.
     fn resume_command(&self, folder: &Path) -> String {
         let end = self.job_words.iter().position(|word| word == "--");
-        let (own, passed_on) = self.job_words.split_at(end.unwrap_or(self.job_words.len()));
-        let mut words = [&["campaign".to_string()], own].concat();
+        let (job_options, passed_on) = self.job_words.split_at(end.unwrap_or(self.job_words.len()));
+        let mut words = [&["campaign".to_string()], job_options].concat();
         words.extend(shell::options("seeds", [format!("{:?}", self.seeds)]));
         let shard = self.options.shard;
         words.extend(shell::options("shard", (shard.total > 1).then_some(shard)));

@@ -10,6 +10,7 @@ mod tests;
 pub struct RunDistribution(BTreeMap<u64, u64>);
 
 impl RunDistribution {
+    /// Records the value of one run.
     pub fn add(&mut self, number: u64) {
         *self.0.entry(number).or_default() += 1;
     }
@@ -24,9 +25,11 @@ impl RunDistribution {
             (2 * seen >= total).then_some(*number)
         })
     }
+    /// Returns the smallest value, or `None` if there are no runs.
     pub fn min(&self) -> Option<u64> {
         self.0.keys().next().copied()
     }
+    /// Returns the largest value, or `None` if there are no runs.
     pub fn max(&self) -> Option<u64> {
         self.0.keys().next_back().copied()
     }

@@ -23,7 +23,8 @@ pub(super) struct Reproducer<'a> {
     pub(super) bugs: &'a [String],
     /// Run folder to which cases and their pages are written.
     pub(super) folder: Option<&'a Path>,
-    /// Run folders whose cases stand in for the runs that cannot be repeated here.
+    /// Run folders of merged shards. Their case files are used for runs that cannot be repeated on
+    /// this machine.
     pub(super) shards: &'a [PathBuf],
     pub(super) shrinks: bool,
     pub(super) jobs: usize,
@@ -32,14 +33,15 @@ pub(super) struct Reproducer<'a> {
 }
 
 impl Reproducer<'_> {
-    /// Fills in the failures of all results. Reports problems on standard error.
+    /// Reproduces and shrinks the failures of all jobs. Reports problems on standard error.
     ///
     /// # Errors
-    /// If the runs of a job turn out to have no verdict.
-    pub(super) fn run(&self, all: &mut [JobResults]) -> Result<(), CommandError> {
-        let max_runs = all.iter().map(|results| results.job.campaign_size().shrink_runs).max();
+    /// If repeating a run shows that its job is inconclusive, for example not deterministic.
+    pub(super) fn run(&self, all_results: &mut [JobResults]) -> Result<(), CommandError> {
+        let max_runs =
+            all_results.iter().map(|results| results.job.campaign_size().shrink_runs).max();
         let mut runs_left = max_runs.filter(|_| self.shrinks).unwrap_or(0) * SHRINK_BUDGETS;
-        for JobResults { job, tally, failures, .. } in all {
+        for JobResults { job, tally, failures, .. } in all_results {
             for group in tally.failures.iter().cloned() {
                 let replay = shell::command(&job.run_arguments(group.seed));
                 let mut failure =
@@ -47,23 +49,28 @@ impl Reproducer<'_> {
                 self.attempt(|| self.reproduce(&**job, &mut failure, &mut runs_left))?;
                 add_by_name(failures, failure);
             }
-            for failure in failures.iter_mut().filter(|_| self.folder.is_some()) {
-                self.attempt(|| write_page(failure))?;
+            if self.folder.is_some() {
+                for failure in failures.iter_mut() {
+                    self.attempt(|| write_page(failure))?;
+                }
             }
         }
         Ok(())
     }
 
-    /// Runs a step unless interrupted. Only "not judged" is returned; other errors are printed.
+    /// Runs a step unless the campaign is interrupted. An error with the status "inconclusive" is
+    /// returned; other errors are only printed.
     fn attempt(&self, step: impl FnOnce() -> Result<(), CommandError>) -> Result<(), CommandError> {
         match (!(self.is_interrupted)()).then(step) {
-            Some(Err(error)) if error.status == ExitStatus::CouldNotJudge => return Err(error),
+            Some(Err(error)) if error.status == ExitStatus::Inconclusive => return Err(error),
             Some(Err(error)) => note!("{}", error.cause),
             Some(Ok(())) | None => {}
         }
         Ok(())
     }
 
+    /// Repeats the failed run, saves it as a case, shrinks it within `runs_left`, and records the
+    /// results in `failure`.
     fn reproduce(
         &self,
         job: &dyn Job,
@@ -73,20 +80,26 @@ impl Reproducer<'_> {
         let (name, seed) = (job.name(), failure.group.seed);
         let file = case_file::name(name, seed, self.bugs);
         let run = job.rerun(seed);
-        let of_shards = self.shards.iter().map(|shard| shard.join(&file));
-        let mut cases = of_shards.flat_map(|path| [case_file::shrunk_path(&path), path]);
+        // If a shard saved a case, use it for the replay command in case the rerun has failed. A
+        // shrunk case is preferred.
+        let shard_cases = self.shards.iter().map(|shard| shard.join(&file));
+        let mut cases = shard_cases.flat_map(|path| [case_file::shrunk_path(&path), path]);
         if let Some(path) = cases.find(|path| path.exists()) {
             failure.replay = shell::replay(&path);
             if run.is_err() {
-                note!("{name}: seed {seed} cannot run again, so its case is {}", path.display());
+                note!(
+                    "{name}: seed {seed} cannot be rerun here; its saved case is {}",
+                    path.display()
+                );
             }
         }
         let run = run?;
         let header = run.header();
         if header.digest != failure.group.digest || header.invariant.is_none() {
-            return Err(
-                format!("{name}: seed {seed} had another result when it was run again").into()
-            );
+            return Err(format!(
+                "{name}: seed {seed} gave a different result when it was run again"
+            )
+            .into());
         }
         let folder = self.folder.unwrap_or(RUNS_FOLDER.as_ref());
         let path = folder.join(file);
@@ -108,7 +121,7 @@ impl Reproducer<'_> {
     }
 }
 
-/// Writes the page of a failure beside its case.
+/// Writes the HTML report of a failure next to its case file.
 fn write_page(failure: &mut ReportedFailure) -> Result<(), CommandError> {
     let (Some(case), Some(run)) = (&failure.case, &failure.run) else { return Ok(()) };
     let path = case.with_extension("").with_extension("html");
@@ -117,14 +130,15 @@ fn write_page(failure: &mut ReportedFailure) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Adds a failure. Of those with the same name the smaller one stays, with the seeds of both.
+/// Adds a failure. If one with the same name exists, keeps the smaller and sums their seed counts.
 fn add_by_name(failures: &mut Vec<ReportedFailure>, failure: ReportedFailure) {
-    let Some(kept) = failures.iter_mut().find(|kept| kept.name() == failure.name()) else {
+    let Some(existing) = failures.iter_mut().find(|existing| existing.name() == failure.name())
+    else {
         return failures.push(failure);
     };
-    let seeds = kept.group.seeds + failure.group.seeds;
-    if failure.size() < kept.size() {
-        *kept = failure;
+    let seeds = existing.group.seeds + failure.group.seeds;
+    if failure.size() < existing.size() {
+        *existing = failure;
     }
-    kept.group.seeds = seeds;
+    existing.group.seeds = seeds;
 }

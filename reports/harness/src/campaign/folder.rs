@@ -1,9 +1,10 @@
-//! Run folders: the request of a campaign or sweep, and one line per run.
+//! Run folders, in which a campaign or sweep stores its parameters and one line per run.
 //!
-//! The manifest, e.g. `campaign.json`, holds the request. `rows.jsonl` holds the results, which do
-//! not depend on the machine, and `times.jsonl` the wall-clock times. `end.json` exists only if the
-//! command ended normally; without it, runs that have no row are missing. Each line is written in
-//! one piece when its run ends, so a killed process leaves at most the last line incomplete.
+//! The manifest, e.g. `campaign.json`, holds the parameters. `rows.jsonl` holds the results, which
+//! do not depend on the machine, and `times.jsonl` the wall-clock times. `end.json` exists only if
+//! the command ended normally; without it, runs that have no row count as missing. Each line is
+//! written in one piece when its run ends, so a killed process leaves at most the last line
+//! incomplete.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -17,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::exit::CommandError;
 use crate::output::{self, Unwritable};
 
-/// Version of the folder format that this program writes and reads.
+/// Version of the folder format that this build writes and reads.
 pub const VERSION: u32 = 1;
 const ROWS_FILE: &str = "rows.jsonl";
 const TIMES_FILE: &str = "times.jsonl";
@@ -26,7 +27,7 @@ const LOCK_FILE: &str = ".lock";
 /// Maximum time to wait for another process to release the folder's lock.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The request that a run folder belongs to.
+/// The parameters of the campaign or sweep that a run folder belongs to.
 pub trait Manifest: Serialize + DeserializeOwned {
     /// `campaign` or `sweep`; also the stem of the manifest's file name.
     const KIND: &'static str;
@@ -35,7 +36,7 @@ pub trait Manifest: Serialize + DeserializeOwned {
 
     /// Returns the format version; see [`VERSION`].
     fn version(&self) -> u32;
-    /// Describes the difference that prevents resuming this folder with the request `other`, if
+    /// Describes the difference that prevents resuming this folder with the parameters `other`, if
     /// any.
     fn resume_conflict(&self, other: &Self) -> Option<String>;
 
@@ -55,7 +56,7 @@ pub trait Manifest: Serialize + DeserializeOwned {
             .map_err(|error| problem(format!("not the manifest of a {}: {error}", Self::KIND)))?;
         match manifest.version() {
             VERSION => Ok(manifest),
-            other => Err(problem(format!("it has version {other}, this program reads {VERSION}"))),
+            other => Err(problem(format!("it has version {other}, this build reads {VERSION}"))),
         }
     }
 }
@@ -77,16 +78,25 @@ fn manifest_file_name<M: Manifest>() -> String {
 
 /// An append-only file with one JSON value per line.
 pub struct LineFile {
+    /// Location of the file.
     pub path: PathBuf,
     file: File,
 }
 
 impl LineFile {
+    /// Opens a file for appending, and creates it if necessary.
+    ///
+    /// # Errors
+    /// If the file cannot be opened.
     pub fn open(path: PathBuf) -> Result<LineFile, Unwritable> {
         let file = OpenOptions::new().create(true).append(true).open(&path);
         Ok(LineFile { file: file.map_err(|error| Unwritable::new(&path, &error))?, path })
     }
 
+    /// Appends a value as one line of JSON.
+    ///
+    /// # Errors
+    /// If the write fails.
     pub fn append(&mut self, value: &impl Serialize) -> Result<(), Unwritable> {
         self.append_line(&(serde_json::to_string(value).expect("rows are plain data") + "\n"))
     }
@@ -95,6 +105,10 @@ impl LineFile {
         self.file.write_all(line.as_bytes()).map_err(|error| Unwritable::new(&self.path, &error))
     }
 
+    /// Shortens the file to `len` bytes, if it is longer.
+    ///
+    /// # Errors
+    /// If the file cannot be resized.
     pub fn truncate(&self, len: u64) -> Result<(), Unwritable> {
         let unwritable = |error| Unwritable::new(&self.path, &error);
         let is_longer = self.file.metadata().map_err(unwritable)?.len() > len;
@@ -111,6 +125,8 @@ pub struct FolderLock {
 }
 
 impl FolderLock {
+    /// Locks a folder, waiting up to two seconds for another process to release it.
+    ///
     /// # Errors
     /// If the folder cannot be written, or another process keeps the lock.
     pub fn acquire(folder: &Path) -> Result<FolderLock, CommandError> {
@@ -139,6 +155,7 @@ pub struct RunFolder {
     _lock: FolderLock,
 }
 
+/// A line of `times.jsonl`.
 #[derive(Serialize, Deserialize)]
 struct RunTiming {
     scenario: String,
@@ -151,13 +168,17 @@ struct RunTiming {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CommandEnd {
+    /// All requested runs finished.
     Complete,
+    /// The time limit expired.
     TimeLimit,
-    /// The maximum number of broken runs was reached.
+    /// The maximum number of failed runs was reached.
     MaxFail,
 }
 
 impl RunFolder {
+    /// Creates a run folder, writes its manifest and locks it.
+    ///
     /// # Errors
     /// If the folder already has runs, or cannot be written.
     pub fn create<M: Manifest>(path: &Path, manifest: &M) -> Result<Self, CommandError> {
@@ -183,17 +204,18 @@ impl RunFolder {
         for shard in shards {
             read_rows(shard, |row: M::Row, line| {
                 let entry = lines.entry((row.position(), row.run_key()));
-                let (known, earlier) = entry.or_insert_with(|| (line.to_string(), shard));
-                if known != line {
+                let (first_line, earlier) = entry.or_insert_with(|| (line.to_string(), shard));
+                if first_line != line {
                     conflict.get_or_insert((row.run_key(), *earlier));
                 }
                 Ok(())
             })?;
             if let Some(((name, seed), earlier)) = conflict {
                 let earlier = earlier.display();
-                let message =
-                    format!("{name} with seed {seed} has another result here than in {earlier}");
-                let help = "the folders were written by different versions of the program";
+                let message = format!(
+                    "{name} with seed {seed} has a different result here than in {earlier}"
+                );
+                let help = "the folders were written by different versions of Stormglass";
                 return Err(refusal(shard, &message, help));
             }
         }
@@ -206,7 +228,7 @@ impl RunFolder {
     /// runs. Removes an incomplete last line.
     ///
     /// # Errors
-    /// If the folder belongs to another request, or cannot be read or written.
+    /// If the folder was created with other parameters, or cannot be read or written.
     pub fn resume<M: Manifest>(
         path: &Path,
         manifest: &M,
@@ -217,8 +239,8 @@ impl RunFolder {
         }
         let stored = M::read(path)?;
         if let Some(conflict) = stored.resume_conflict(manifest) {
-            let message = format!("this folder has another {}: {conflict}", M::KIND);
-            let help = "repeat the same request, or name another folder";
+            let message = format!("this folder contains a different {}: {conflict}", M::KIND);
+            let help = "use the original options, or another folder";
             return Err(refusal(path, &message, help));
         }
         let folder = RunFolder::open(path)?;
@@ -239,6 +261,9 @@ impl RunFolder {
     }
 
     /// Appends a row and its wall-clock time.
+    ///
+    /// # Errors
+    /// If a write fails.
     pub fn append(&mut self, row: &impl FolderRow) -> Result<(), Unwritable> {
         let after_ms = self.opened_at.elapsed().as_millis() as u64;
         let (scenario, seed) = row.run_key();
@@ -247,6 +272,9 @@ impl RunFolder {
     }
 
     /// Records that the command ended normally.
+    ///
+    /// # Errors
+    /// If `end.json` cannot be written.
     pub fn write_end(&self, end: CommandEnd) -> Result<(), Unwritable> {
         output::write(&self.path.join(END_FILE), output::to_json(&end).as_bytes())
     }
@@ -322,12 +350,13 @@ fn refusal(folder: &Path, message: &str, help: &str) -> CommandError {
     format!("{}: {message}\nhelp: {help}", folder.display()).into()
 }
 
-/// Returns the error for a recorded run, of a scenario or a cell, whose result has changed. Rows of
-/// different versions of the code must not be mixed.
+/// Returns the error for a stored run whose result differs when it is repeated. Rows from different
+/// versions of the code must not be mixed.
 pub fn changed_result<M: Manifest>(row: &M::Row) -> CommandError {
     let ((name, seed), kind) = (row.run_key(), M::KIND);
     CommandError::from(format!(
-        "{name} with seed {seed} has another result now: the code, or a file that the scenario \
-         reads, has changed since the {kind} began\nhelp: start a new {kind} in another folder"
+        "{name} with seed {seed} now gives a different result: the code, or a file that the \
+         scenario reads, has changed since the {kind} began\nhelp: start a new {kind} in another \
+         folder"
     ))
 }

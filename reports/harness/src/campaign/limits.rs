@@ -44,8 +44,8 @@ impl Limits {
         self.scenario_deadline = self.deadline.map(|until| now + share(until));
     }
 
-    pub(super) fn on_run(&mut self, is_broken: bool) -> AfterRun {
-        self.failures += u64::from(is_broken);
+    pub(super) fn on_run(&mut self, has_failed: bool) -> AfterRun {
+        self.failures += u64::from(has_failed);
         match (self.should_stop(), self.should_discard_runs()) {
             (_, true) => AfterRun::Stop,
             (true, false) => AfterRun::Drain,
@@ -91,7 +91,7 @@ impl Limits {
             Some(CommandEnd::Complete) => None,
             Some(CommandEnd::TimeLimit) => Some("stopped by the time limit".to_string()),
             Some(CommandEnd::MaxFail) => {
-                Some(format!("stopped after {}", plural(self.failures, "broken run")))
+                Some(format!("stopped after {}", plural(self.failures, "failed run")))
             }
             None if self.write_error.is_some() => Some("stopped by an error".to_string()),
             None => Some("interrupted".to_string()),

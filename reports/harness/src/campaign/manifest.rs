@@ -1,7 +1,7 @@
-//! The request of a campaign, as stored with its results.
+//! The manifest of a campaign: the jobs, settings and seeds that its run folder was created with.
 
 use serde::{Deserialize, Serialize};
-use stormglass_runner::case_header::PROGRAM;
+use stormglass_runner::case_header::NAME_AND_VERSION;
 
 use super::folder::{FolderRow, Manifest, VERSION};
 use super::row::RunRow;
@@ -14,7 +14,7 @@ mod tests;
 #[serde(deny_unknown_fields)]
 pub(super) struct CampaignManifest {
     pub(super) version: u32,
-    /// Name and version of the program that ran the campaign.
+    /// Name and version of the Stormglass build that ran the campaign.
     pub(super) program: String,
     pub(super) scenarios: Vec<SavedJob>,
     pub(super) bugs: Vec<String>,
@@ -24,18 +24,19 @@ pub(super) struct CampaignManifest {
     pub(super) shard: String,
 }
 
-/// A job of any kind, with its overrides.
+/// A job as stored in a manifest, with enough information to open it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SavedJob {
-    /// The name of its kind.
+    /// Name of the job kind, such as `sql` or `protocol`.
     pub kind: String,
+    /// Name of the job, which its rows carry as `scenario`.
     pub name: String,
     /// Name of the file from which the scenario was read.
     pub source: String,
     /// Setting overrides, as `key=value`.
     pub settings: Vec<String>,
-    /// The job in the form of its kind, such as a scenario's TOML.
+    /// The job's definition in a format that depends on its kind, such as a scenario's TOML.
     pub text: String,
 }
 
@@ -47,7 +48,7 @@ impl CampaignManifest {
         shard: String,
     ) -> Self {
         bugs.sort_unstable();
-        let (program, seeds) = (PROGRAM.to_string(), vec![seeds]);
+        let (program, seeds) = (NAME_AND_VERSION.to_string(), vec![seeds]);
         CampaignManifest { version: VERSION, program, scenarios, bugs, seeds, shard }
     }
 
@@ -58,18 +59,20 @@ impl CampaignManifest {
         };
         let in_scenario = |(ours, others): (&SavedJob, &SavedJob)| {
             let name = &ours.name;
-            let rewritten = format!("its scenario {name} is written differently");
+            let rewritten = format!("its definition of {name} differs");
             contrast(&format!("its settings of {name}"), &ours.settings, &others.settings)
                 .or((ours.text != others.text).then_some(rewritten))
         };
         let (ours, others) = (&self.program, &other.program);
         contrast("its scenarios", &names(self), &names(other))
             .or_else(|| self.scenarios.iter().zip(&other.scenarios).find_map(in_scenario))
-            .or_else(|| (ours != others).then(|| format!("it is of {ours}, not of {others}")))
+            .or_else(|| (ours != others).then(|| format!("it was run by {ours}, not by {others}")))
             .or_else(|| contrast("its planted bugs", &self.bugs, &other.bugs))
     }
 }
 
+/// Describes how two lists differ, if they do. If they share some items and each has items of its
+/// own, names only the latter.
 fn contrast(subject: &str, ours: &[String], others: &[String]) -> Option<String> {
     let text = |list: &[String]| if list.is_empty() { "none".to_string() } else { list.join(", ") };
     let only_in = |list: &[String], other: &[String]| {
@@ -77,10 +80,14 @@ fn contrast(subject: &str, ours: &[String], others: &[String]) -> Option<String>
     };
     match (only_in(ours, others), only_in(others, ours)) {
         _ if ours == others => None,
-        (one, other) if one.is_empty() || other.is_empty() || one.len() == ours.len() => {
+        (only_ours, only_others)
+            if only_ours.is_empty() || only_others.is_empty() || only_ours.len() == ours.len() =>
+        {
             Some(format!("{subject} are {}, not {}", text(ours), text(others)))
         }
-        (one, other) => Some(format!("{subject} have {}, not {}", text(&one), text(&other))),
+        (only_ours, only_others) => {
+            Some(format!("{subject} include {}, not {}", text(&only_ours), text(&only_others)))
+        }
     }
 }
 

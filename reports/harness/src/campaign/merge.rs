@@ -1,4 +1,4 @@
-//! The command `merge`: combines the run folders of a campaign that ran in shards.
+//! The `merge` command: combines the run folders of a campaign that ran in shards.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -20,14 +20,16 @@ use crate::values;
 #[cfg(test)]
 mod tests;
 
-/// The campaign that all shards together were to run.
+/// The whole campaign, reconstructed from the manifests of its shards.
 struct MergedCampaign {
     manifest: CampaignManifest,
     seeds: MergedSeeds,
-    /// Limit at which a shard stopped, if any: the time limit or the maximum number of broken runs.
+    /// Limit at which a shard stopped, if any: the time limit or the maximum number of failed runs.
     limit_reached: Option<CommandEnd>,
 }
 
+/// Merges the rows of the shards into a new run folder, and reports them as one campaign.
+///
 /// # Errors
 /// If the folders belong to different campaigns, disagree on a run, or cannot be read or written.
 pub(crate) fn merge(
@@ -62,7 +64,7 @@ pub(crate) fn merge(
         }
     }
     let stop_reason = limit_reached.map(|end| match end {
-        CommandEnd::MaxFail => "stopped at the maximum number of broken runs".to_string(),
+        CommandEnd::MaxFail => "stopped at the maximum number of failed runs".to_string(),
         _ => "stopped by the time limit".to_string(),
     });
     let mut result = page::report(&all_results, &args.report, stop_reason, Some(&args.out));
@@ -82,7 +84,7 @@ impl MergedCampaign {
             let problem = |message| format!("{}: {message}", folder.display());
             if let Some(differs) = manifest.difference(&merged) {
                 let message =
-                    format!("not of the same campaign as {}: {differs}", folders[0].display());
+                    format!("not from the same campaign as {}: {differs}", folders[0].display());
                 return Err(problem(message).into());
             }
             let shard = values::shard(&manifest.shard).map_err(problem)?;
@@ -98,7 +100,7 @@ impl MergedCampaign {
     }
 }
 
-/// Seeds that all shards together were to run.
+/// The union of the seed ranges that the shards were asked to run.
 #[derive(Clone, Debug, Default)]
 struct MergedSeeds {
     /// Sorted and disjoint.
@@ -109,9 +111,11 @@ struct MergedSeeds {
 }
 
 impl MergedSeeds {
-    /// Adds a range of seeds of which `shard` was to run its share.
+    /// Adds the seed range that was given to `shard`.
     fn add(&mut self, seeds: Range<u64>, shard: Shard, has_ended: bool) {
-        self.ended.extend(has_ended.then(|| (seeds.clone(), shard)));
+        if has_ended {
+            self.ended.push((seeds.clone(), shard));
+        }
         self.ranges.push(seeds);
         self.ranges = coalesce(std::mem::take(&mut self.ranges));
     }

@@ -1,4 +1,5 @@
-//! The results of one job of a campaign, as they are reported.
+//! Per-job results of a campaign: the tally and the reproduced failures, for the text and JSON
+//! reports.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -6,7 +7,6 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Map, Value};
-use stormglass_runner::signature::Signature;
 
 use super::folder::read_times;
 use super::row::RunRow;
@@ -32,9 +32,9 @@ pub(super) struct JobResults {
 pub(super) struct ReportedFailure {
     pub(super) group: FailureGroup,
     pub(super) replay: String,
-    /// The case file that the command replays.
+    /// The case file that the `replay` command runs.
     pub(super) case: Option<PathBuf>,
-    /// Name of the page of that case in the run folder.
+    /// File name of that case's HTML report in the run folder.
     pub(super) page: Option<String>,
     /// The shrunk or repeated run; `None` if the run could not be repeated.
     pub(super) run: Option<Box<dyn Run>>,
@@ -66,9 +66,10 @@ impl JobResults {
         JobResults { job, tally, seeds, last_row: None, time, failures: Vec::new() }
     }
 
-    /// Adds a row of a run folder to the results of its job, unless its seed is known.
-    pub(super) fn add(all: &mut [JobResults], row: RunRow) -> Result<(), serde_json::Error> {
-        if let Some(results) = all.iter_mut().find(|results| results.tally.scenario == row.scenario)
+    /// Adds a stored row to the results of its job, unless its seed was already added.
+    pub(super) fn add(jobs: &mut [JobResults], row: RunRow) -> Result<(), serde_json::Error> {
+        if let Some(results) =
+            jobs.iter_mut().find(|results| results.tally.scenario == row.scenario)
             && results.seeds.insert(row.seed)
         {
             results.tally.add(&row)?;
@@ -78,9 +79,9 @@ impl JobResults {
     }
 
     /// Adds the wall-clock times of a run folder.
-    pub(super) fn add_times(all: &mut [JobResults], folder: &Path) -> Result<(), CommandError> {
+    pub(super) fn add_times(jobs: &mut [JobResults], folder: &Path) -> Result<(), CommandError> {
         let times = read_times(folder)?;
-        for results in all {
+        for results in jobs {
             results.time += times.get(&results.tally.scenario).copied().unwrap_or_default();
         }
         Ok(())
@@ -101,19 +102,19 @@ impl JobResults {
 }
 
 impl ReportedFailure {
-    /// Returns the name of the failure: its invariant, its component and, after shrinking, the
-    /// kinds of faults that it needs. The name is the same in every campaign that finds the
+    /// Returns the name of the failure: the violated invariant, the component and, after shrinking,
+    /// the kinds of faults that it needs. The name is the same in every campaign that finds the
     /// failure.
     pub(super) fn name(&self) -> String {
         let Some(shrunk) = self.run.as_ref().and_then(|run| run.shrink_summary()) else {
             return self.group.signature.to_string();
         };
-        let name = Signature { phase: String::new(), ..self.group.signature.clone() };
+        let name = format!("{:#}", self.group.signature);
         match &Vec::from_iter(shrunk.fault_kinds)[..] {
             // Shrinking was incomplete, so some faults may be unnecessary.
-            _ if shrunk.ended_early => name.to_string(),
+            _ if shrunk.ended_early => name,
             [] => format!("{name} without faults"),
-            kinds => format!("{name} after {}", kinds.join(", ")),
+            kinds => format!("{name} after injecting {}", kinds.join(", ")),
         }
     }
 

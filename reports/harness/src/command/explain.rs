@@ -1,4 +1,4 @@
-//! `explain`: the causes of the failure of a case, or of a job with a seed.
+//! The `explain` command: shows the causes of a failure, given a case file or a job and a seed.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use crate::job::Result;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ExplainArgs {
-    /// A case file, or anything that `run` takes
+    /// A case file, or any job that `run` accepts
     #[arg(value_name = "JOB")]
     scenario: Option<String>,
     #[command(flatten)]
@@ -30,12 +30,13 @@ pub(super) fn explain(
     if !case_file::is_case(Path::new(name)) {
         return kinds.case(name, args.seed.seed, options)?.explain(args.json);
     }
+    // An option is assumed to change the run unless its help heading says otherwise.
     let changes_run = options.given.iter().any(|given| {
         let heading = given.definition.get_help_heading();
         !matches!(heading, None | Some(heading::OUTPUT | heading::GENERAL | heading::EXPLAIN))
     });
     if changes_run {
-        let help = "leave out the options that change the run, or name its job";
+        let help = "remove the options that change the run, or name the job instead of the case";
         let message = format!("{name}: a case has its own seed, settings and bugs\nhelp: {help}");
         return Err(message.into());
     }

@@ -1,4 +1,7 @@
-//! The kinds of job that a program has: which one a path or a file belongs to, and its options.
+//! The job kinds that a binary supports: finds the kind for a path or a case file, and adds each
+//! kind's options to the command line.
+//!
+//! A job kind is a type of job that the commands accept, such as a SQL script or a Flink jar.
 
 use clap::{Arg, Command};
 
@@ -7,7 +10,7 @@ use crate::case_file::CaseFile;
 use crate::exit::CommandError;
 use crate::job::{Case, Job, JobKind, Result};
 
-/// The first kind that recognises a path gets it.
+/// The supported job kinds. A path belongs to the first kind that recognises it.
 pub struct Kinds(pub Vec<Box<dyn JobKind>>);
 
 impl Kinds {
@@ -27,25 +30,26 @@ impl Kinds {
         self.0.iter().flat_map(|kind| kind.options(command)).collect()
     }
 
-    /// Returns the kind of a path or name, which is empty if the command line has none.
+    /// Returns the job kind for a path or name. `name` is empty if the command line names no job.
     ///
     /// # Errors
-    /// If no kind recognises it, or an option is given that only other kinds have.
+    /// If no kind recognises it, or a given option applies only to other kinds.
     pub fn classify(&self, name: &str, options: &Options) -> Result<&dyn JobKind> {
         match self.0.iter().find(|kind| kind.recognizes(name, options)) {
             Some(kind) => self.refuse_other_options(&**kind, options).map(|()| &**kind),
             None if name.is_empty() => Err("no job is named, and this folder has no \
                 stormglass.toml\nhelp: name a job, as the examples of -h do"
                 .into()),
-            None => Err(format!("{name}: this is no job of this program\nhelp: see -h").into()),
+            None => Err(format!("{name}: this binary cannot run such a job\nhelp: see -h").into()),
         }
     }
 
-    /// Returns the kind that a file of this program names. `source` is its path.
+    /// Returns the job kind that a case file or manifest names. `source` is the file's path, for
+    /// errors.
     pub(crate) fn named(&self, name: &str, source: &str) -> Result<&dyn JobKind> {
         let kind = self.0.iter().find(|kind| kind.name() == name).ok_or(format!(
-            "{source}: this program has no jobs of the kind `{name}`\nhelp: give the file to the \
-             program that wrote it; a protocol has a program of its own"
+            "{source}: this binary has no jobs of the kind `{name}`\nhelp: give the file to the \
+             binary that wrote it; a protocol has its own binary"
         ))?;
         Ok(&**kind)
     }
@@ -54,11 +58,11 @@ impl Kinds {
         self.classify(name, options)?.open(name, options)
     }
 
-    /// Returns the case of a seed, for a command that needs a single one.
+    /// Opens a job and returns its case for `seed`. Fails if `name` contains several jobs.
     pub(super) fn case(&self, name: &str, seed: u64, options: &Options) -> Result<Box<dyn Case>> {
         match &self.open(name, options)?[..] {
             [job] => job.case(seed),
-            _ => Err(format!("{name}: it has several jobs\nhelp: name one of them").into()),
+            _ => Err(format!("{name}: it contains several jobs\nhelp: name one of them").into()),
         }
     }
 
@@ -68,22 +72,24 @@ impl Kinds {
         kind.read_case(file, options)
     }
 
-    /// Fails if an option is given that only other kinds have.
+    /// Fails if a given option applies only to other job kinds.
     fn refuse_other_options(&self, kind: &dyn JobKind, options: &Options) -> Result<()> {
-        let has = |all: &[Arg], id: &str| all.iter().any(|option| option.get_id() == id);
-        let (own, all) = (kind.options(&options.command), self.options(&options.command));
-        match options.given.iter().find(|given| has(&all, given.id()) && !has(&own, given.id())) {
-            Some(given) => {
-                let (word, noun) = (&given.words()[0], kind.noun());
-                Err(format!("`{word}` has no effect on {noun}\nhelp: leave it out").into())
-            }
+        let contains =
+            |all_options: &[Arg], id: &str| all_options.iter().any(|option| option.get_id() == id);
+        let (kind_options, all_options) =
+            (kind.options(&options.command), self.options(&options.command));
+        match options.given.iter().find(|given| {
+            contains(&all_options, given.id()) && !contains(&kind_options, given.id())
+        }) {
+            Some(given) => Err(given.no_effect_on(kind.noun())),
             None => Ok(()),
         }
     }
 }
 
-/// Returns the error of a command that works only on the simulated cluster, for another job.
+/// Returns the error for a command that needs the simulated cluster but was given another kind of
+/// job.
 pub fn needs_cluster(command: &str, noun: &str) -> CommandError {
-    let help = "it takes a job on the simulated cluster; `run` and `campaign` take any job";
+    let help = "it needs a job on the simulated cluster; `run` and `campaign` accept any job";
     format!("`{command}` does not support {noun}\nhelp: {help}").into()
 }

@@ -1,4 +1,4 @@
-//! A parsed command line, and the options that all kinds of job share.
+//! The parsed command line, and the options that all job kinds share.
 
 use std::ffi::OsString;
 use std::io::IsTerminal;
@@ -48,12 +48,12 @@ impl GlobalOptions {
 pub(crate) struct FaultOption {
     /// Inject only this fault, e.g. "crash worker-1 at 2s", or `none`; may be repeated
     ///
-    /// FAULT is the one-line form of a table [[fault]], or such a table in braces.
+    /// FAULT is the one-line form of a [[fault]] table, or an inline TOML table.
     #[arg(long = "fault", value_name = "FAULT", help_heading = heading::FAULTS)]
     faults: Vec<String>,
 }
 
-/// The options that choose one run of a job.
+/// The options that select one run of a job: its seed and faults.
 #[derive(Clone, Debug, Args)]
 pub(super) struct SeedOptions {
     /// Seed of all random choices
@@ -66,7 +66,7 @@ pub(super) struct SeedOptions {
     faults: FaultOption,
 }
 
-/// The forms in which `run` and `replay` report a run.
+/// Output options of `run` and `replay`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct OutputOptions {
     /// Print the result as JSON
@@ -77,26 +77,26 @@ pub struct OutputOptions {
     pub timeline: bool,
     /// Print the faults, elections, restarts and recoveries as stable text
     #[arg(long, conflicts_with_all = ["json", "timeline"], help_heading = heading::OUTPUT)]
-    pub story: bool,
-    /// Compare the rows and the story with the snapshots in this folder
+    pub history: bool,
+    /// Compare the rows and the history with the snapshots in this folder
     ///
-    /// The command fails if rows.txt or story.txt differs from the run, or is missing.
+    /// The command fails if rows.txt or history.txt differs from the run, or is missing.
     #[arg(long, value_name = "DIR", help_heading = heading::OUTPUT)]
     pub snapshot: Option<PathBuf>,
-    /// With --snapshot: store the rows and the story of this run
+    /// With --snapshot: store the rows and the history of this run
     #[arg(long, requires = "snapshot", help_heading = heading::OUTPUT)]
     pub accept: bool,
-    /// Write the run as a page for a browser
+    /// Write the run as an HTML report
     ///
-    /// The page is a single file that needs no network.
+    /// The report is a single file that works offline.
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub html: Option<PathBuf>,
     /// Also write the verdict as JUnit XML
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT, hide_short_help = true)]
     pub junit: Option<PathBuf>,
-    /// Write the rows of the sinks as JSON lines; `-` is standard output
+    /// Write the sink rows as JSON lines; `-` is standard output
     ///
-    /// Each line has the sink and the fields. For a job on the simulated cluster it also has the
+    /// Each line contains the sink and the fields. On the simulated cluster it also contains the
     /// time at which the row became visible, and the kind of change.
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub rows: Option<PathBuf>,
@@ -108,22 +108,30 @@ pub struct OutputOptions {
 /// An argument that the user or a project file has given.
 #[derive(Clone, Debug)]
 pub struct GivenOption {
+    /// The `clap` definition of the argument.
     pub definition: Arg,
     /// The values as they are repeated in printed commands. Empty for a flag.
     pub values: Vec<String>,
 }
 
 impl GivenOption {
+    /// Returns the `clap` id of the argument.
     pub fn id(&self) -> &str {
         self.definition.get_id().as_str()
     }
 
+    /// Returns the error for an option that does not apply to `subject`, such as "a scenario".
+    pub fn no_effect_on(&self, subject: &str) -> CommandError {
+        format!("`{}` has no effect on {subject}\nhelp: leave it out", self.words()[0]).into()
+    }
+
+    /// Returns the argument as it is written on a command line.
     pub fn words(&self) -> Vec<String> {
         match self.definition.get_long() {
             None if self.definition.is_last_set() => [&["--".into()], &self.values[..]].concat(),
             None => self.values.clone(),
             Some(flag) if self.values.is_empty() => vec![format!("--{flag}")],
-            // Such a value would be taken for the next option.
+            // As a separate word, such a value would be parsed as the next option.
             Some(name) if self.values.iter().any(|value| value.starts_with('-')) => {
                 self.values.iter().map(|value| format!("--{name}={value}")).collect()
             }
@@ -132,12 +140,14 @@ impl GivenOption {
     }
 }
 
-/// Whether an argument describes a job, and not the seeds, the execution or the report.
+/// Whether an argument describes the job itself, as opposed to the seeds, the execution or the
+/// report.
 pub(super) fn describes_job(argument: &Arg) -> bool {
-    let is_about_seeds = ["seed", "seeds", "max_unjudged"].contains(&argument.get_id().as_str());
+    let is_about_seeds =
+        ["seed", "seeds", "max_inconclusive", "dry_run"].contains(&argument.get_id().as_str());
     match argument.get_help_heading() {
         Some(heading::OUTPUT | heading::EXECUTION | heading::EXPLAIN) => false,
-        // Of these, only the place of an installation has a value.
+        // The only general option with a value is `--flink`, which selects the engine.
         Some(heading::GENERAL) => argument.get_action().takes_values(),
         _ => !is_about_seeds,
     }
@@ -150,36 +160,49 @@ pub fn definitions<T: Args>() -> Vec<Arg> {
     T::augment_args(Command::new("")).get_arguments().cloned().collect()
 }
 
-/// The arguments of a command. Each getter takes the id of an argument, and answers as if it was
-/// not given if the command has no such argument.
+/// Returns the definition of a command, such as `run` or `import jar`.
+///
+/// # Panics
+/// If `root` has no such command.
+pub fn find_command<'a>(root: &'a Command, name: &str) -> &'a Command {
+    name.split(' ').fold(root, |parent, word| parent.find_subcommand(word).expect("it exists"))
+}
+
+/// The parsed arguments of a command. Getters look up an argument by its `clap` id, and treat an id
+/// that the command does not define as not given.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
+    /// The name of the command, such as `run` or `import jar`.
     pub command: String,
     /// The whole command line, including the keys of the project file.
     pub words: Vec<OsString>,
-    /// The matches of the program, above those of the command.
+    /// The top-level matches, above those of the command.
     pub all_matches: ArgMatches,
-    /// The arguments after `--` are last.
+    /// The arguments that were given explicitly. Those after `--` come last.
     pub given: Vec<GivenOption>,
-    /// The project file that has added arguments, if one has.
+    /// The project file that added arguments, if any.
     pub file: Option<PathBuf>,
-    /// The paths among the arguments of that file.
+    /// The paths named by that project file.
     pub file_paths: Vec<String>,
     /// Whether the process exits after this command, so that memory need not be freed.
     pub ends_process: bool,
 }
 
 impl Options {
-    /// Parses a command line whose first word is the program.
+    /// Parses a command line whose first word is the executable.
     ///
     /// # Errors
     /// If the words are invalid, or ask for help.
     pub fn parse(root: &Command, words: Vec<OsString>) -> Result<Options, clap::Error> {
         let mut root = root.clone();
         let all_matches = root.try_get_matches_from_mut(&words)?;
-        let (name, matches) = all_matches.subcommand().expect("a command is required");
-        let command = root.find_subcommand(name).expect("it has matched");
-        let mut given = Vec::new();
+        let (mut names, mut matches) = (Vec::new(), &all_matches);
+        while let Some((name, inner)) = matches.subcommand() {
+            names.push(name);
+            matches = inner;
+        }
+        let name = names.join(" ");
+        let (command, mut given) = (find_command(&root, &name), Vec::new());
         for id in matches.ids().map(|id| id.as_str()) {
             if let Some(definition) = command.get_arguments().find(|known| known.get_id() == id)
                 && matches.value_source(id) == Some(ValueSource::CommandLine)
@@ -191,18 +214,27 @@ impl Options {
             }
         }
         given.sort_by_key(|option| option.definition.is_last_set());
-        Ok(Options { command: name.into(), words, given, all_matches, ..Options::default() })
+        Ok(Options { command: name, words, given, all_matches, ..Options::default() })
     }
 
-    fn matches(&self) -> &ArgMatches {
-        self.all_matches.subcommand().map_or(&self.all_matches, |(_, matches)| matches)
+    /// Returns the matches of the command itself.
+    pub fn matches(&self) -> &ArgMatches {
+        let mut matches = &self.all_matches;
+        while let Some((_, inner)) = matches.subcommand() {
+            matches = inner;
+        }
+        matches
     }
 
-    /// Reads a group of options, all of which the command must have.
+    /// Parses a group of options.
+    ///
+    /// # Errors
+    /// If the command does not define a required argument of the group.
     pub fn parsed<T: FromArgMatches>(&self) -> Result<T, clap::Error> {
         T::from_arg_matches(self.matches())
     }
 
+    /// Whether the command line or the project file gives this argument explicitly.
     pub fn is_given(&self, id: &str) -> bool {
         self.given.iter().any(|option| option.id() == id)
     }
@@ -212,15 +244,16 @@ impl Options {
         self.matches().try_get_many(id).ok().flatten().into_iter().flatten().cloned().collect()
     }
 
+    /// Returns the last value of an argument whose parser gives a `T`.
     pub fn value<T: Clone + Send + Sync + 'static>(&self, id: &str) -> Option<T> {
         self.values(id).pop()
     }
 
-    /// Returns the lines and tables of `--fault`, which replace all faults of the job. `None`
-    /// without the option.
+    /// Returns the values of `--fault`, which replace all faults of the job, or `None` if the
+    /// option is not given.
     ///
     /// # Errors
-    /// If `none` stands beside a fault, or a table is no TOML.
+    /// If `none` is combined with a fault, or an inline table is not valid TOML.
     pub fn faults(&self) -> Result<Option<Vec<TreeNode>>, CommandError> {
         let (texts, mut faults) = (self.values::<String>("faults"), Vec::new());
         for text in without_none(&texts)? {
@@ -240,11 +273,11 @@ impl Options {
         given.flat_map(GivenOption::words).collect()
     }
 
-    /// Lets `source`, a file that the user may not have written, start a `program`. On a terminal
-    /// the user is asked.
+    /// Checks that the user allows the untrusted file `source` to start `program`. Prompts if
+    /// attached to a terminal.
     ///
     /// # Errors
-    /// Without `--allow-programs`, or the answer "y".
+    /// If `--allow-programs` is not given and the user does not answer "y".
     pub fn ask_consent(&self, source: &str, program: &str) -> Result<(), CommandError> {
         let others = self
             .file_paths

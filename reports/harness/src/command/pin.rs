@@ -1,4 +1,4 @@
-//! `pin`: saves a failure as a regression test.
+//! The `pin` command: saves a failing case as a regression test.
 
 use std::path::{Path, PathBuf};
 
@@ -29,16 +29,16 @@ pub struct PinArgs {
     name: Option<String>,
     /// Description of the bug and its fix, kept in the case
     #[arg(long, value_name = "TEXT", help_heading = heading::OUTPUT)]
-    story: Option<String>,
+    description: Option<String>,
 }
 
-/// Runs a case as the regression test will, and writes it to the folder of pinned cases.
+/// Runs a case the way the regression test will, and writes it to the folder of pinned cases.
 pub(super) fn pin(args: &PinArgs, kinds: &Kinds, options: &Options) -> Result<CommandResult> {
     let file = CaseFile::read(&args.case)?;
     let (source, header) = (&file.source, &file.header);
-    if [Verdict::Holds, Verdict::CouldNotJudge].iter().any(|known| known.name() == header.verdict) {
+    if [Verdict::Passed, Verdict::Inconclusive].iter().any(|known| known.name() == header.verdict) {
         let message = format!("there is nothing to pin: it was recorded as `{}`", header.verdict);
-        return Err(format!("{source}: {message}\nhelp: pin the case of a broken run").into());
+        return Err(format!("{source}: {message}\nhelp: pin the case of a failed run").into());
     }
     let existing = DEFAULT_FOLDERS.into_iter().find(|folder| Path::new(folder).is_dir());
     let folder = args.into.clone().unwrap_or(existing.unwrap_or(DEFAULT_FOLDERS[1]).into());
@@ -47,20 +47,24 @@ pub(super) fn pin(args: &PinArgs, kinds: &Kinds, options: &Options) -> Result<Co
     let path = case_file::pinned_path(&folder, args.name.as_deref().unwrap_or(stem))?;
 
     let result = kinds.read_case(&file, options)?.check_pinned(header)?;
-    if result.verdict == Verdict::CouldNotJudge {
+    if result.verdict == Verdict::Inconclusive {
         let message = format!("it would not work as a regression test: {}", result.reason);
-        let help = "pinned faults fire by triggers instead of fixed times; `replay` runs the case \
-                    as it was recorded";
+        let help = "pinned faults fire on triggers instead of at fixed times; `replay` runs the \
+                    case as it was recorded";
         return Err(format!("{source}: {message}\nhelp: {help}").into());
     }
-    let own_story = file.keys.get("story").and_then(|story| story.as_str());
-    let story = args.story.as_deref().or(own_story).or(result.story.as_deref());
-    case_file::write(&path, &story.map_or(file.text.clone(), |story| file.with_story(story)))?;
+    let own_description = file.keys.get("description").and_then(|description| description.as_str());
+    let description =
+        args.description.as_deref().or(own_description).or(result.description.as_deref());
+    case_file::write(
+        &path,
+        &description.map_or(file.text.clone(), |description| file.with_description(description)),
+    )?;
 
-    let mut page = Page::new(Verdict::Holds, "pinned", path.display().to_string());
+    let mut page = Page::new(Verdict::Passed, "pinned", path.display().to_string());
     page.lead.line("proved", describe_proof(header.invariant.as_deref(), &result));
-    page.lead.each("story", story);
-    // The test needs the consent and the installation that this command has needed.
+    page.lead.each("bug", description);
+    // The test needs the same `--allow-programs` and `--flink` options as this command.
     let needed =
         options.given.iter().filter(|given| ["allow_programs", "flink"].contains(&given.id()));
     let mut words = vec!["replay".to_string(), folder.display().to_string()];
@@ -73,16 +77,18 @@ pub(super) fn pin(args: &PinArgs, kinds: &Kinds, options: &Options) -> Result<Co
     Ok(CommandResult::plain(page.text(Terminal::of_stdout())))
 }
 
+/// Describes what running the case as a regression test has shown. `invariant` is the one that the
+/// case violated when it was recorded.
 fn describe_proof(invariant: Option<&str>, result: &PinnedResult) -> String {
     let bugs = result.bugs.join(", ");
     match (invariant, result.verdict, bugs.is_empty()) {
-        (Some(name), Verdict::Broken, true) => {
-            format!("breaks {name}: the test fails until the bug is fixed")
+        (Some(name), Verdict::Failed, true) => {
+            format!("violates {name}: the test fails until the bug is fixed")
         }
-        (Some(name), Verdict::Holds, false) => {
-            format!("breaks {name} with {bugs} planted, holds without")
+        (Some(name), Verdict::Passed, false) => {
+            format!("the case violates {name} with the planted bug {bugs}, and passes without it")
         }
-        (Some(_), Verdict::Holds, true) => "passes: the bug it reproduced is fixed".to_string(),
+        (Some(_), Verdict::Passed, true) => "passes: the bug it reproduced is fixed".to_string(),
         _ => result.reason.clone(),
     }
 }

@@ -1,8 +1,9 @@
-//! `stormglass.toml`: the options of a job, kept in a file.
+//! The project file `stormglass.toml`, which stores the command-line options of a job.
 //!
-//! A key is the name of an option of `campaign` that describes the job, or `seeds`. `job` is its
-//! path, and `arguments` are the words after `--`. The keys become arguments, so they have the
-//! meaning and the errors of their options. Arguments of the command line take precedence.
+//! Valid keys are the `campaign` options that describe the job, plus `seeds` and
+//! `max-inconclusive`. `job` is the job's path, and `arguments` are the words after `--`. Keys are
+//! converted to command-line arguments, so they behave and fail like the options of the same name.
+//! The command line takes precedence.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -12,22 +13,24 @@ use clap::{Arg, ArgAction, Command};
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode, suggest};
 use toml::Spanned;
 
-use super::options::{GivenOption, Options, describes_job};
+use super::options::{GivenOption, Options, describes_job, find_command};
 use crate::exit::CommandError;
 use crate::stderr::note;
 use crate::{output, shell};
 
+/// File name of the project file.
 pub const PROJECT_FILE: &str = "stormglass.toml";
-/// Ids of the arguments by which commands name their jobs.
-pub const JOB_IDS: [&str; 5] = ["scenario", "scenarios", "file", "old", "new"];
-/// The commands that read the file of the working directory if no job is named.
-pub const IMPLYING: [&str; 5] = ["run", "campaign", "explain", "fault-plan", "plot"];
-/// The commands that read two versions of a project. They take no option from its file.
-const COMPARING: [&str; 2] = ["review", "upgrade"];
-/// Ids of the options of a campaign that are keys, although they do not describe the job.
-const CAMPAIGN_IDS: [&str; 2] = ["seeds", "max_unjudged"];
+/// Ids of the positional arguments that name a command's job.
+pub const JOB_IDS: [&str; 3] = ["scenario", "scenarios", "file"];
+/// The commands that fall back to the project file in the working directory if no job is named.
+pub const IMPLYING: [&str; 4] = ["run", "campaign", "explain", "plot"];
+/// The command that compares two versions of a project. It ignores the options in their project
+/// files.
+const COMPARING: &str = "review";
+/// Ids of the `campaign` options that are valid keys although they do not describe the job.
+const CAMPAIGN_IDS: [&str; 2] = ["seeds", "max_inconclusive"];
 
-/// Returns the key that stands for an argument of `campaign`, if one does.
+/// Returns the project file key for an argument of `campaign`, if it has one.
 fn key_of(argument: &Arg) -> Option<&str> {
     let id = argument.get_id().as_str();
     match argument.get_long() {
@@ -36,22 +39,25 @@ fn key_of(argument: &Arg) -> Option<&str> {
     }
 }
 
-/// Returns the project file that a path is or has.
+/// Returns the project file at `path`, or inside the folder `path`.
 fn file_of(path: &str) -> Option<PathBuf> {
     let path = Path::new(path);
     let file = if path.ends_with(PROJECT_FILE) { path.into() } else { path.join(PROJECT_FILE) };
     file.is_file().then_some(file)
 }
 
+/// A parsed project file.
 struct ProjectFile {
     path: PathBuf,
-    /// Whether it names no `job` and no `program`, and so is itself the job.
+    /// Whether the file has neither `job` nor `program`, and so defines the job itself.
     is_own_job: bool,
-    /// The keys that stand for options, by the names of these.
+    /// Option names with their values, in file order.
     options: Vec<(String, TreeNode)>,
 }
 
 impl ProjectFile {
+    /// Reads the file and checks its keys against the options of `campaign`. `own_keys` are the
+    /// keys with which a file defines the job itself; they are skipped here.
     fn read(path: PathBuf, root: &Command, own_keys: &[&str]) -> Result<ProjectFile, String> {
         let (source, text) = (path.display(), output::read(&path)?);
         // An error does not quote its line, which may hold a secret.
@@ -62,7 +68,7 @@ impl ProjectFile {
             })?;
         let is_own_job = !["job", "program"].iter().any(|key| table.contains_key(*key));
         let own_keys = if is_own_job { own_keys } else { &[] };
-        let campaign = root.find_subcommand("campaign").expect("each program has it");
+        let campaign = root.find_subcommand("campaign").expect("each binary has it");
         let mut options = Vec::new();
         let mut entries = Vec::from_iter(&table);
         entries.sort_by_key(|(key, _)| key.span().start);
@@ -71,11 +77,12 @@ impl ProjectFile {
             if own_keys.contains(&key.as_str()) {
                 continue;
             }
-            let own_name = campaign.get_arguments().find_map(|argument| {
+            let canonical_name = campaign.get_arguments().find_map(|argument| {
                 let mut aliases = argument.get_all_aliases().into_iter().flatten();
-                key_of(argument).filter(|own| own == key || aliases.any(|alias| alias == key))
+                key_of(argument)
+                    .filter(|canonical| canonical == key || aliases.any(|alias| alias == key))
             });
-            let Some(name) = own_name else {
+            let Some(name) = canonical_name else {
                 let keys = campaign.get_arguments().filter_map(key_of).chain(own_keys.to_vec());
                 let help = suggest(key, Vec::from_iter(keys), "keys");
                 return Err(format!("{}: unknown key `{key}`\nhelp: {help}", place(offset)));
@@ -90,25 +97,32 @@ impl ProjectFile {
         &self,
         command: &Command,
         options: &Options,
+        unused: &[&str],
     ) -> Result<(Vec<GivenOption>, Vec<String>), String> {
         let parts = self.path.parent().into_iter().flat_map(Path::components);
         let folder = PathBuf::from_iter(parts.filter(|part| *part != Component::CurDir));
         let (mut expansion, mut added) =
             (Expansion { options, folder, paths: Vec::new() }, Vec::new());
         let conflicts =
-            |one: &Arg, other: &Arg| command.get_arg_conflicts_with(one).contains(&other);
+            |first: &Arg, second: &Arg| command.get_arg_conflicts_with(first).contains(&second);
         let source = self.path.display();
         for (key, value) in &self.options {
-            let option = command.get_arguments().find(|own| key_of(own) == Some(key));
+            let option = command.get_arguments().find(|argument| key_of(argument) == Some(key));
             let mut given = options.given.iter().map(|given| &given.definition);
-            match option.filter(|_| !COMPARING.contains(&command.get_name())) {
-                // Other commands have other seeds than a campaign, or none.
+            match option.filter(|argument| {
+                !unused.contains(&argument.get_id().as_str()) && options.command != COMPARING
+            }) {
+                // These keys apply only to `campaign`, and are silently ignored elsewhere.
                 _ if CAMPAIGN_IDS.contains(&&*key.replace('-', "_"))
                     && options.command != "campaign" => {}
-                Some(own) if given.any(|other| conflicts(own, other) || conflicts(other, own)) => {}
-                Some(own) => added.extend(
+                // The command line has a conflicting option, which takes precedence.
+                Some(argument)
+                    if given.any(|second| {
+                        conflicts(argument, second) || conflicts(second, argument)
+                    }) => {}
+                Some(argument) => added.extend(
                     expansion
-                        .option(own, value)
+                        .option(argument, value)
                         .map_err(|why| format!("{source}: `{key}` {why}"))?,
                 ),
                 None => note!("note: {source}: `{key}` has no effect on `{}`", options.command),
@@ -118,10 +132,12 @@ impl ProjectFile {
     }
 }
 
-/// Adds the keys of the project file that a command line names or implies, if there is one.
+/// Extends a command line with the keys of the project file that it names or implies, if any.
 ///
-/// A file that names no `job` and no `program` is itself the job, if the program has `own_keys`
-/// for that. Those keys are left to the kind that opens the file.
+/// A file with neither `job` nor `program` defines the job itself, provided that the binary
+/// supports `own_keys` for that purpose. Those keys are left for the job kind that opens the file.
+///
+/// `unused` has the ids of the options that have no effect on this command. Their keys get a note.
 ///
 /// # Errors
 /// If a file cannot be read, or a key or a value is invalid.
@@ -129,52 +145,59 @@ pub fn expand(
     options: Options,
     root: &Command,
     own_keys: &[&str],
+    unused: &[&str],
 ) -> Result<Options, CommandError> {
-    let is_comparing = COMPARING.contains(&options.command.as_str());
+    let is_comparing = options.command == COMPARING;
     let names_job = |given: &GivenOption| match is_comparing {
         true => given.definition.is_positional() && !given.definition.is_last_set(),
         false => JOB_IDS.contains(&given.id()),
     };
-    let (named, others): (Vec<_>, Vec<_>) = options.given.iter().cloned().partition(names_job);
+    let (named, other_options): (Vec<_>, Vec<_>) =
+        options.given.iter().cloned().partition(names_job);
     let mut names = Vec::from_iter(named.iter().flat_map(|given| given.values.clone()));
     let may_imply = IMPLYING.contains(&options.command.as_str());
     let is_implied = names.is_empty() && may_imply;
     let mut root = root.clone();
     root.build();
-    let command = root.find_subcommand(&options.command).expect("it has matched");
+    let command = find_command(&root, &options.command);
+    // Look for a project file at each named path, or else in the working directory.
     let paths = names.iter().map(String::as_str).chain(is_implied.then_some("")).flat_map(file_of);
-    let mut found = None;
+    let mut project = None;
     for path in Vec::from_iter(paths) {
         let file = ProjectFile::read(path, &root, own_keys)?;
-        // `--program` overrides that key. A file without it describes another job.
+        // `--program` overrides the `program` key. A file without that key describes a different
+        // job, and is skipped.
         let has_program = file.options.iter().any(|(key, _)| key == "program");
         if is_implied && options.is_given("program") && !has_program {
             continue;
         }
-        let (added, paths) = file.arguments(command, &options)?;
+        let (added, paths) = file.arguments(command, &options, unused)?;
         if names.len() > 1 && !added.is_empty() {
             let source = file.path.display();
-            return Err(
-                format!("{source}: its options are for one job\nhelp: name it alone").into()
-            );
+            return Err(format!(
+                "{source}: its options apply to a single job\nhelp: name only that job"
+            )
+            .into());
         }
-        found = Some((file, added, paths)).filter(|_| names.len() <= 1);
+        project = (names.len() <= 1).then_some((file, added, paths));
     }
-    let Some((file, mut added, file_paths)) = found.filter(|_| !is_comparing) else {
-        if may_imply && !others.iter().any(|given| describes_job(&given.definition)) {
+    let Some((file, mut added, file_paths)) = project.filter(|_| !is_comparing) else {
+        if may_imply && !other_options.iter().any(|given| describes_job(&given.definition)) {
             note_unused_file(&names, &root, own_keys);
         }
         return Ok(options);
     };
+    // Build the extended command line (job first, words after `--` last) and parse it again.
     let (source, is_changed) = (file.path.display().to_string(), !added.is_empty());
     if !file.is_own_job {
         names.clear();
     } else if is_implied && !own_keys.is_empty() {
         names.push(source.clone());
     }
-    added.extend(others);
+    added.extend(other_options);
     added.sort_by_key(|option| (option.definition.is_last_set(), !JOB_IDS.contains(&option.id())));
-    let mut words = [vec![shell::program_name(), options.command.clone()], names].concat();
+    let mut words = vec![shell::executable_name()];
+    words.extend(options.command.split(' ').map(String::from).chain(names));
     words.extend(added.iter().flat_map(GivenOption::words));
     let words = words.into_iter().map(OsString::from).collect();
     let expanded = Options::parse(&root, words).map_err(|error| {
@@ -185,7 +208,8 @@ pub fn expand(
     Ok(Options { file: is_changed.then_some(file.path), file_paths, ..expanded })
 }
 
-/// Says so if the file of the working directory has options for a job that is named without any.
+/// Prints a note if the user named the job of `./stormglass.toml` directly, which bypasses the
+/// options in that file.
 fn note_unused_file(names: &[String], root: &Command, own_keys: &[&str]) {
     let file = file_of("").and_then(|path| ProjectFile::read(path, root, own_keys).ok());
     let keys = file.map_or(Vec::new(), |file| file.options);
@@ -197,7 +221,7 @@ fn note_unused_file(names: &[String], root: &Command, own_keys: &[&str]) {
     }
 }
 
-/// Turns the values of keys into those of options.
+/// Converts project file values to option values.
 struct Expansion<'a> {
     /// The command line, which takes precedence.
     options: &'a Options,
@@ -208,14 +232,17 @@ struct Expansion<'a> {
 }
 
 impl Expansion<'_> {
-    /// Returns `None` if the key adds nothing.
+    /// Converts the value of a key to an option. Returns `None` if the key adds nothing to the
+    /// command line.
     fn option(&mut self, option: &Arg, value: &TreeNode) -> Result<Option<GivenOption>, String> {
         let (id, definition) = (option.get_id().as_str(), option.clone());
         let given = self.options.given.iter().find(|given| given.id() == id);
-        let adds_up = matches!(option.get_action(), ArgAction::Append)
+        // A repeatable option combines the values of the file and the command line. For other
+        // options, the command line replaces the file's value.
+        let is_cumulative = matches!(option.get_action(), ArgAction::Append)
             && id != "faults"
             && !option.is_last_set();
-        if given.is_some() && !adds_up && !JOB_IDS.contains(&id) {
+        if given.is_some() && !is_cumulative && !JOB_IDS.contains(&id) {
             return Ok(None);
         }
         if !option.get_action().takes_values() {
@@ -232,6 +259,7 @@ impl Expansion<'_> {
             SettingsTree::List(items) if id == "faults" => {
                 values.extend(items.iter().map(|fault| scalar(fault).unwrap_or(fault.to_string())));
             }
+            // A table becomes `NAME=VALUE` pairs, except for names that the command line sets.
             SettingsTree::Table(_) if form.contains('=') => {
                 let given = given.iter().flat_map(|given| &given.values);
                 let names = Vec::from_iter(given.filter_map(|pair| pair.split('=').next()));
@@ -259,9 +287,10 @@ impl Expansion<'_> {
         if JOB_IDS.contains(&id)
             && values.iter().any(|job| job.starts_with('-') || file_of(job).is_some())
         {
-            return Err("must name a job: no option, and no other project file".into());
+            return Err("must name a job, not an option or another project file".into());
         }
-        // A printed command names the file, and repeats its values.
+        // A printed rerun command names the project file and also repeats its values, so drop the
+        // duplicates.
         values.retain(|value| {
             given.is_none_or(|given| option.is_positional() || !given.values.contains(value))
         });
@@ -277,17 +306,19 @@ impl Expansion<'_> {
         let path = self.folder.join(&value).display().to_string();
         let is_path = match (id, value.as_str()) {
             ("flink", "auto") | ("expected", "none") => false,
-            // A shipped scenario has no file.
+            // The name of a built-in scenario is not a path.
             _ if JOB_IDS.contains(&id) => value.contains('.') || Path::new(&path).exists(),
             _ if form == "PLACE" => !value.contains(':'),
             _ => ["FILE", "DIR", "JAR", "PATH"].iter().any(|end| form.ends_with(end)),
         };
         let value = if is_path { path } else { value };
-        self.paths.extend((is_path || JOB_IDS.contains(&id)).then(|| value.clone()));
+        if is_path || JOB_IDS.contains(&id) {
+            self.paths.push(value.clone());
+        }
         value
     }
 
-    /// Returns the value of a setting as TOML. Any text in it may turn out to be a path.
+    /// Returns the value of a setting as TOML. Records every string in it as a possible path.
     fn setting(&mut self, value: &TreeNode) -> String {
         match &value.tree {
             SettingsTree::Text(text) => {
@@ -300,7 +331,7 @@ impl Expansion<'_> {
     }
 }
 
-/// Returns the word by which the help stands for the value of an option, such as `TABLE=FILE`.
+/// Returns the placeholder for an option's value in the help, such as `TABLE=FILE`.
 fn form_of(option: &Arg) -> &str {
     option.get_value_names().map_or("", |names| names[0].as_str())
 }
@@ -310,12 +341,13 @@ fn scalar(value: &TreeNode) -> Result<String, String> {
         SettingsTree::Text(text) => Ok(text.clone()),
         SettingsTree::List(_) | SettingsTree::Table(_) => Err("needs a single value here".into()),
         // TOML would read the release 1.20 as 1.2.
-        SettingsTree::Real(_) => Err("needs quotes around a number with a point".into()),
+        SettingsTree::Real(_) => Err("needs quotes around a decimal number".into()),
         _ => Ok(value.to_string()),
     }
 }
 
-/// Returns each value of nested tables with its dotted name, whose parts may need quotes in TOML.
+/// Flattens nested tables into values with dotted names. With `is_toml`, name parts are quoted
+/// where TOML requires it.
 fn flatten(table: &TreeNode, is_toml: bool) -> Vec<(String, &TreeNode)> {
     let mut pairs = Vec::new();
     for TreeEntry { key, value, .. } in table.entries() {

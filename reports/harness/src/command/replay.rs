@@ -1,4 +1,7 @@
-//! `replay`: runs a case again and compares the result with the recorded one.
+//! The `replay` command: runs a case again and compares the result with the recorded one, or runs a
+//! folder of pinned cases as regression tests.
+//!
+//! A *case* is a file that saves one run. A *pinned* case is one that is kept as a regression test.
 
 use std::path::{Path, PathBuf};
 
@@ -18,6 +21,7 @@ use crate::shell;
 use crate::text::page::Terminal;
 use crate::text::words::plural;
 
+/// Arguments of the `replay` command.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ReplayArgs {
     /// A case file, or a folder of pinned cases to run as regression tests
@@ -33,7 +37,7 @@ pub(super) fn replay(args: &ReplayArgs, kinds: &Kinds, options: &Options) -> Res
     let file = CaseFile::read(&args.case)?;
     let Replay { run, header, remark } = kinds.read_case(&file, options)?.replay(&file.header)?;
     let mut reproduction = Reproduction::new(&file.header, header);
-    reproduction.still_broken = file.header.invariant.iter().any(|name| run.violates(name));
+    reproduction.still_fails = file.header.invariant.iter().any(|name| run.violates(name));
     reproduction.remark = remark;
     let command = shell::replay(&args.case);
     RunReport { name: &file.source, run, command, reproduction: Some(reproduction) }
@@ -84,20 +88,22 @@ pub fn check_pinned(
         on_case(&name);
         let (verdict, reason) = match check(path) {
             Ok(PinnedResult { verdict, reason, .. }) => (verdict, reason),
-            Err(error) => (Verdict::CouldNotJudge, error.cause.to_string()),
+            Err(error) => (Verdict::Inconclusive, error.cause.to_string()),
         };
         verdicts.push(verdict);
-        if verdict != Verdict::Holds {
+        if verdict != Verdict::Passed {
             let mut part = PagePart::titled(&name);
             reason.lines().for_each(|line| part.paragraph(line));
-            part.urgency = if verdict.is_failure() { Urgency::Failure } else { Urgency::Unjudged };
+            part.urgency =
+                if verdict.is_failure() { Urgency::Failure } else { Urgency::Inconclusive };
             part.finding = Some(CiFinding { name, message: reason, ..CiFinding::default() });
             parts.push(part);
         }
     }
-    let (passed, all) = (paths.len() - parts.len(), plural(paths.len() as u64, "pinned case"));
+    let (passed, total) = (paths.len() - parts.len(), plural(paths.len() as u64, "pinned case"));
     let verdict = Verdict::of(verdicts);
-    let mut page = Page::new(verdict, verdict.label(), format!("{passed} of {all} passed"));
+    let text = if parts.is_empty() { total } else { format!("{passed} of {total} passed") };
+    let mut page = Page::new(verdict, verdict.name(), text);
     page.extend(parts);
     Ok(page)
 }

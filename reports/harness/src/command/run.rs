@@ -1,4 +1,5 @@
-//! `run`: one run with its verdict. `fault-plan`: the faults of that run.
+//! The `run` command: runs a job with one seed and prints the verdict, or with `--dry-run` prints
+//! only the fault plan.
 
 use std::path::{Path, PathBuf};
 
@@ -22,6 +23,11 @@ pub struct RunArgs {
     scenario: Option<String>,
     #[command(flatten)]
     seed: SeedOptions,
+    /// Print the faults that the seed would inject, without running the job
+    ///
+    /// With --json, the plan of a simulated cluster can be edited and given to --fault-plan.
+    #[arg(long, help_heading = heading::FAULTS)]
+    dry_run: bool,
     /// Write the run as a case file for `replay`
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT, hide_short_help = true)]
     case: Option<PathBuf>,
@@ -29,34 +35,27 @@ pub struct RunArgs {
     outputs: OutputOptions,
 }
 
-#[derive(Clone, Debug, Args)]
-pub struct FaultPlanArgs {
-    /// A job, as for `run`
-    #[arg(value_name = "JOB")]
-    scenario: Option<String>,
-    #[command(flatten)]
-    seed: SeedOptions,
-    /// Print the plan as JSON; that of a cluster can be edited and given to `run --fault-plan`
-    #[arg(long, help_heading = heading::OUTPUT)]
-    json: bool,
-}
-
 pub(super) fn run(args: &RunArgs, kinds: &Kinds, options: &Options) -> Result<CommandResult> {
+    if args.dry_run {
+        return dry_run(args, kinds, options);
+    }
     let jobs = kinds.open(args.scenario.as_deref().unwrap_or_default(), options)?;
     if let [job] = &jobs[..] {
         return run_job(args, &**job, options);
     }
-    let mut all = CommandResult::plain(String::new());
+    // Several jobs: concatenate their reports. The exit status is "failed" if any job failed, and
+    // otherwise the first status other than "passed".
+    let mut combined = CommandResult::plain(String::new());
     for job in &jobs {
         let CommandResult { text, exit, notes } = run_job(args, &**job, options)?;
-        let gap = if all.text.is_empty() { "" } else { "\n" };
-        all.text += &format!("{gap}{}\n{text}", job.heading());
-        all.notes += &notes;
-        if all.exit == ExitStatus::Holds || exit == ExitStatus::Broken {
-            all.exit = exit;
+        let separator = if combined.text.is_empty() { "" } else { "\n" };
+        combined.text += &format!("{separator}{}\n{text}", job.heading());
+        combined.notes += &notes;
+        if combined.exit == ExitStatus::Passed || exit == ExitStatus::Failed {
+            combined.exit = exit;
         }
     }
-    Ok(all)
+    Ok(combined)
 }
 
 fn run_job(args: &RunArgs, job: &dyn Job, options: &Options) -> Result<CommandResult> {
@@ -76,25 +75,29 @@ pub(crate) fn report(
     let has_failed = run.header().invariant.is_some();
     let name = case_file::name(job.name(), run.seed().unwrap_or(seed), &options.values("bugs"));
     let path = path.or(has_failed.then(|| Path::new(RUNS_FOLDER).join(name)));
-    let mut saved = Ok(());
+    let mut save_result = Ok(());
     if let Some(path) = &path {
-        saved = case_file::write(path, &run.case_file()?);
+        save_result = case_file::write(path, &run.case_file()?);
     }
     let command = match &path {
-        Some(path) if has_failed && saved.is_ok() && run.is_replayable() => shell::replay(path),
+        Some(path) if has_failed && save_result.is_ok() && run.is_replayable() => {
+            shell::replay(path)
+        }
         _ => shell::command(&job.run_arguments(seed)),
     };
     let report = RunReport { name: job.name(), run, command, reproduction: None };
     let mut result = report.finish(outputs)?;
-    result.record_write_error(saved);
+    result.record_write_error(save_result);
     Ok(result)
 }
 
-pub(super) fn fault_plan(
-    args: &FaultPlanArgs,
-    kinds: &Kinds,
-    options: &Options,
-) -> Result<CommandResult> {
+fn dry_run(args: &RunArgs, kinds: &Kinds, options: &Options) -> Result<CommandResult> {
+    for given in &options.given {
+        let is_output = given.definition.get_help_heading() == Some(heading::OUTPUT);
+        if is_output && given.id() != "json" {
+            return Err(given.no_effect_on("a dry run"));
+        }
+    }
     let case = kinds.case(args.scenario.as_deref().unwrap_or_default(), args.seed.seed, options)?;
-    Ok(CommandResult::plain(case.describe_plan(args.json)?))
+    Ok(CommandResult::plain(case.describe_plan(args.outputs.json)?))
 }

@@ -1,4 +1,4 @@
-//! `shrink`: the smallest run with the failure of a case.
+//! The `shrink` command: reduces a failing case to the smallest run with the same failure.
 
 use std::path::PathBuf;
 
@@ -58,7 +58,7 @@ pub(crate) fn show_progress(budget: ShrinkBudget) -> impl FnMut(ShrinkProgress) 
     let (status, signals) = (StatusLine::start(), Signals::listen());
     move |ShrinkProgress { runs, pass, faults }| {
         let faults = plural(faults as u64, "fault");
-        status.show(&format!("shrinking  {runs}/{}  {faults}, fewer {pass}", budget.runs));
+        status.show(&format!("shrinking  {runs}/{}  {faults}, reducing {pass}", budget.runs));
         if signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
     }
 }

@@ -1,4 +1,7 @@
-//! `--snapshot`: compares the rows and the story of a run with stored files, or stores them.
+//! `--snapshot`: compares the rows and the history of a run with stored files, or stores them.
+//!
+//! The rows are the final contents of the sinks. The *history* lists the run's faults and their
+//! effects, as text that stays stable under small changes to the job.
 
 use std::path::Path;
 
@@ -10,17 +13,18 @@ use crate::output::{self, Unwritable};
 use crate::report::PagePart;
 
 const ROWS: &str = "rows.txt";
-const STORY: &str = "story.txt";
+const HISTORY: &str = "history.txt";
 
 fn snapshots(run: &dyn Run) -> [(&'static str, String); 2] {
-    [(ROWS, run.rows_snapshot()), (STORY, run.story())]
+    [(ROWS, run.rows_snapshot()), (HISTORY, run.history())]
 }
 
 pub(super) fn store(run: &dyn Run, folder: &Path) -> std::result::Result<(), Unwritable> {
     snapshots(run).iter().try_for_each(|(name, text)| case_file::write(&folder.join(name), text))
 }
 
-/// Adds the differences between the run and the stored snapshots, if there are any.
+/// Adds any differences between the run and the stored snapshots to `part`, a section of the
+/// report.
 pub(super) fn compare(run: &dyn Run, folder: &Path, part: &mut PagePart) -> Result<()> {
     for (name, text) in snapshots(run) {
         let path = folder.join(name);
@@ -34,10 +38,12 @@ pub(super) fn compare(run: &dyn Run, folder: &Path, part: &mut PagePart) -> Resu
             continue;
         }
         let is_reordered = sorted(&old) == sorted(&new);
-        let how = if is_reordered { " in its order" } else { "" };
+        let how = if is_reordered { " only in line order" } else { "" };
         part.line("snapshot", format!("{} differs from this run{how}", path.display()));
-        if name == STORY || is_reordered || !run.describe_changed_rows(&old, &new, part) {
-            // A line that has only moved says nothing without its neighbours.
+        // Changed rows are described row by row if the run supports that. The rest gets a line
+        // diff.
+        if name == HISTORY || is_reordered || !run.describe_changed_rows(&old, &new, part) {
+            // A moved line is only understandable with its neighbours, so show one line of context.
             add_unified_diff(&old, &new, usize::from(is_reordered), part);
         }
     }

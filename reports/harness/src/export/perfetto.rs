@@ -1,4 +1,5 @@
-//! Collects tracks with their slices and counters, and encodes them as packets.
+//! Builds a Perfetto trace: collects slices and counter values on tracks, and encodes them as
+//! protobuf packets.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,10 +15,12 @@ use self::proto::{
 
 mod proto;
 
-/// IDs of the arrows that start or end at one observation.
+/// Ids of the Perfetto flows, drawn as arrows, that start or end at one slice.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Arrows {
+    /// Flows that start here.
     pub outgoing: Vec<u64>,
+    /// Flows that end here.
     pub incoming: Vec<u64>,
 }
 
@@ -37,6 +40,7 @@ pub struct Slice {
 }
 
 impl Slice {
+    /// Creates an instant event without annotations.
     pub const fn instant(at: Instant, name: String, arrows: Arrows) -> Slice {
         Slice { from: at, until: None, name, arrows, annotations: Vec::new() }
     }
@@ -54,7 +58,7 @@ struct Track {
 /// All tracks of a trace, by process UUID and name. UUIDs are assigned in order of first use.
 #[derive(Clone, Debug)]
 pub struct Tracks {
-    /// The exported time.
+    /// The exported time window.
     window: Range<Instant>,
     processes: Vec<(String, u64)>,
     tracks: BTreeMap<(u64, String), Track>,
@@ -62,6 +66,7 @@ pub struct Tracks {
 }
 
 impl Tracks {
+    /// Creates an empty trace that covers `window`.
     pub fn new(window: Range<Instant>) -> Tracks {
         Tracks { window, processes: Vec::new(), tracks: BTreeMap::new(), last_uuid: 0 }
     }
@@ -85,6 +90,7 @@ impl Tracks {
         })
     }
 
+    /// Adds a slice to the track `name` of a process, creating both if necessary.
     pub fn add(&mut self, process: &str, name: &str, slice: Slice) {
         self.ensure_track(process, name).slices.push(slice);
     }
@@ -100,6 +106,7 @@ impl Tracks {
         }
     }
 
+    /// Adds a sample to the counter track `name` of a process, creating both if necessary.
     pub fn add_counter_value(
         &mut self,
         process: &str,

@@ -1,4 +1,7 @@
-//! The exports of a run of a user's protocol.
+//! Exports a protocol run as JSON Lines or as a Perfetto trace.
+//!
+//! A protocol is a user's distributed system under test. The journal of its run lists messages,
+//! faults and other events.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +12,10 @@ use stormglass_sim::time::Instant;
 use super::Format;
 use super::perfetto::{Arrows, Slice, Tracks};
 use crate::protocol::report::ProtocolReport;
-use crate::text::lines::LifeLine;
+use crate::text::lines::EventLine;
 
 impl ProtocolReport<'_> {
-    /// Encodes a traced run for another program.
+    /// Encodes a traced run in an export format.
     pub fn export(&self, format: Format) -> Vec<u8> {
         let lines = self.outcome.journal.entries.iter().zip(self.lines());
         match format {
@@ -23,7 +26,7 @@ impl ProtocolReport<'_> {
         }
     }
 
-    fn json_line(&self, entry: &JournalEntry, line: &LifeLine) -> String {
+    fn json_line(&self, entry: &JournalEntry, line: &EventLine) -> String {
         let object = json!({
             "at_ns": line.at_ns,
             "process": self.process(entry.process),
@@ -36,7 +39,8 @@ impl ProtocolReport<'_> {
         format!("{object}\n")
     }
 
-    /// Each process has a track, each fault is a slice, and each message that arrives is an arrow.
+    /// Encodes a Perfetto trace. Each process has a track, each fault is a slice, and each message
+    /// that arrives is an arrow.
     fn perfetto(&self) -> Vec<u8> {
         let outcome = self.outcome;
         let mut tracks = Tracks::new(Instant::ZERO..outcome.ended);
@@ -49,6 +53,7 @@ impl ProtocolReport<'_> {
             arrivals.entry(entry.number).or_default().push(id);
         }
         for ((id, entry), line) in entries().zip(self.lines()) {
+            // The `number` of a fault entry is the fault's index in the plan.
             if entry.kind == EntryKind::Fault {
                 let times =
                     entry.at..entry.at + outcome.case.plan()[entry.number as usize].duration;

@@ -1,5 +1,8 @@
-//! Causal chains of the observations on a page. Each chain is followed back until it reaches an
-//! event that is already included.
+//! Causal chains for the timeline of an HTML report. Each observation's chain is followed back
+//! until it reaches an event that is already included.
+//!
+//! An observation is something that the report shows, such as an election. Each happens within a
+//! simulator event, such as a message delivery or a timer, which an earlier event may have caused.
 
 use std::collections::BTreeMap;
 
@@ -40,31 +43,31 @@ const OMITTED: i64 = -2;
 impl Events {
     /// Collects the `observed` events, given by number, and their causes.
     pub fn with_causes(
-        past: &CausalLog,
+        causal_log: &CausalLog,
         observed: impl Iterator<Item = u64>,
         node_index: impl Fn(NodeId) -> i32,
     ) -> Events {
         // The cause of each included event, both by number.
         let mut included: BTreeMap<u64, Option<u64>> = BTreeMap::new();
         for event in observed {
-            include_chain(past, event, &mut included);
+            include_chain(causal_log, event, &mut included);
         }
         let indices: BTreeMap<u64, usize> =
-            (0..).zip(included.keys()).map(|(at, id)| (*id, at)).collect();
+            (0..).zip(included.keys()).map(|(index, id)| (*id, index)).collect();
         let mut events = Events::default();
         let mut last_t = 0;
         for (&id, cause) in &included {
-            let Some(event) = past.get(id) else { continue };
+            let Some(event) = causal_log.get(id) else { continue };
             let t = event.time.nanos() / 1_000;
 
             events.t.push(t - last_t);
             events.n.push(event.node.map_or(-1, &node_index));
             events.w.push(kind_letter(event.kind));
-            let message = past.message(id).map_or(-1, |name| events.intern_message(name));
+            let message = causal_log.message(id).map_or(-1, |name| events.intern_message(name));
             events.m.push(message);
             events.c.push(match cause {
                 None => NONE,
-                Some(cause) => indices.get(cause).map_or(OMITTED, |at| *at as i64),
+                Some(cause) => indices.get(cause).map_or(OMITTED, |index| *index as i64),
             });
             last_t = t;
         }
@@ -81,16 +84,16 @@ impl Events {
 
     /// Returns the index of an event, or -1 if it is not included.
     pub fn index_of(&self, event: u64) -> i64 {
-        self.indices.get(&event).map_or(NONE, |at| *at as i64)
+        self.indices.get(&event).map_or(NONE, |index| *index as i64)
     }
 }
 
 /// Includes an event and its causes, back to an event that is already included.
-fn include_chain(past: &CausalLog, event: u64, included: &mut BTreeMap<u64, Option<u64>>) {
+fn include_chain(causal_log: &CausalLog, event: u64, included: &mut BTreeMap<u64, Option<u64>>) {
     let mut next = Some(event);
     for _ in 0..MAX_CAUSE_DEPTH {
         let Some(event) = next.filter(|event| !included.contains_key(event)) else { return };
-        let Some(recorded) = past.get(event).filter(|_| included.len() < MAX_EVENTS) else {
+        let Some(recorded) = causal_log.get(event).filter(|_| included.len() < MAX_EVENTS) else {
             return;
         };
         included.insert(event, recorded.cause);

@@ -1,4 +1,5 @@
-//! The frame of every page, and its sections. All text is escaped.
+//! The layout common to all HTML reports: a headline, findings, and sections with tables, text or
+//! figures. All text is escaped.
 
 use std::fmt;
 
@@ -31,19 +32,22 @@ pub const PALETTE: [[u8; 3]; 8] = [
     [123, 135, 148],
 ];
 
-/// A page. Empty parts are left out.
+/// An HTML report. Empty parts are left out.
 #[derive(Debug, Default, Serialize)]
 pub struct Document {
     /// Name of the browser's tab.
     pub title: String,
-    /// The word before the headline, and its [`class`].
+    /// The verdict label before the headline, and its CSS [`class`].
     pub verdict: Option<(String, &'static str)>,
+    /// The main heading: the sentence that follows the verdict.
     pub headline: String,
+    /// Introductory text below the headline.
     pub lead: String,
-    /// Command that repeats the work.
+    /// Command line that reproduces the report.
     pub command: String,
     /// The failures, as HTML.
     pub findings: Vec<String>,
+    /// The sections, in display order.
     pub sections: Vec<Section>,
 }
 
@@ -56,28 +60,33 @@ pub struct Section {
     svg: String,
     text: String,
     columns: Vec<TableCell>,
-    /// As HTML, without the end tag.
+    /// Each row as HTML, without its end tag.
     rows: Vec<String>,
 }
 
+/// A row of an HTML table.
 #[derive(Debug, Default)]
 pub struct TableRow {
+    /// One cell per column.
     pub cells: Vec<TableCell>,
     /// Attributes `data-NAME`, which tell the scripts what a click shows.
     pub data: Vec<(&'static str, u64)>,
 }
 
+/// A cell of an HTML table.
 #[derive(Debug, Default, Serialize)]
 pub struct TableCell {
+    /// Plain text, which is escaped on output.
     pub text: String,
+    /// CSS classes; may be empty.
     pub class: String,
-    /// Name of a file beside the page.
+    /// Name of a file in the same folder that the text links to; empty for no link.
     pub link: String,
     /// Coloured blocks, each with its tooltip and its CSS.
     pub blocks: Vec<(String, String)>,
 }
 
-/// Returns the class of the style sheet for a style of the terminal.
+/// Returns the CSS class for a terminal style.
 pub const fn class(style: Style) -> &'static str {
     match style {
         Style::Plain | Style::Bold => "",
@@ -89,6 +98,7 @@ pub const fn class(style: Style) -> &'static str {
 }
 
 impl TableCell {
+    /// Creates a cell with a text and a CSS class.
     pub fn new(text: impl Into<String>, class: &str) -> TableCell {
         TableCell { text: text.into(), class: class.to_string(), ..TableCell::default() }
     }
@@ -116,7 +126,8 @@ impl FromIterator<String> for TableRow {
     }
 }
 
-/// Writes HTML. A template would take longer for thousands of cells than the run that they show.
+/// Writes the row as HTML. With thousands of cells, a template would take longer than the run
+/// itself.
 impl fmt::Display for TableRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("<tr")?;
@@ -152,6 +163,7 @@ impl fmt::Display for TableCell {
 }
 
 impl Section {
+    /// Creates an empty section. `id` is its HTML anchor, and `note` a remark on its title.
     pub fn new(id: &str, title: &str, note: &str) -> Section {
         Section { id: id.into(), title: title.into(), note: note.into(), ..Section::default() }
     }
@@ -173,14 +185,17 @@ impl Section {
         if lines.is_empty() { section } else { section.with_labelled(&lines) }
     }
 
+    /// Creates an untitled section that shows an SVG figure.
     pub fn figure(svg: String) -> Section {
         Section { svg, ..Section::new("figure", "", "") }
     }
 
+    /// Sets the preformatted text.
     pub fn with_text(self, text: &str) -> Section {
         Section { text: text.to_string(), ..self }
     }
 
+    /// Sets the table from column headings and rows.
     pub fn with_rows(
         self,
         columns: &[(&str, Align)],
@@ -199,13 +214,13 @@ impl Section {
         Section { columns: heads, rows: rows.iter().map(TableRow::to_string).collect(), ..self }
     }
 
-    /// Adds a table that the terminal shows, too.
+    /// Sets the table from one that is also printed on the terminal.
     pub fn with_table(self, table: &Table) -> Section {
         let cell = |(text, style): &(String, Style)| TableCell::new(text, class(*style));
         let columns = Vec::from_iter(table.columns.iter().map(|(name, align)| (&**name, *align)));
-        let rows = table.rows.iter().enumerate().map(|(at, row)| {
+        let rows = table.rows.iter().enumerate().map(|(index, row)| {
             TableRow::from_iter(row.iter().map(cell))
-                .zooming(table.times.get(at).copied().flatten())
+                .zooming(table.times.get(index).copied().flatten())
         });
         self.with_rows(&columns, rows)
     }
@@ -226,6 +241,7 @@ impl Section {
     }
 }
 
+/// Renders a failure as HTML.
 fn finding(part: &PagePart) -> String {
     let element = |tag: &str, text: &str| match text.trim() {
         "" => String::new(),
@@ -243,7 +259,7 @@ fn finding(part: &PagePart) -> String {
 }
 
 impl Document {
-    /// Creates the page of a report, with its verdict, its failures and its command.
+    /// Creates the HTML version of a report, with its verdict, its failures and its rerun command.
     pub fn new(title: String, page: Page, lead: String, sections: Vec<Section>) -> Document {
         let verdict = Some((page.label.to_string(), class(page.style)));
         let failures = page
@@ -260,7 +276,8 @@ impl Document {
         self.render("{% extends 'page.html' %}", context! {})
     }
 
-    /// Renders the text of a template that extends `page.html`, and needs `more` values.
+    /// Renders the source `template`, which must extend `page.html`, with `more` template
+    /// variables.
     pub fn render(mut self, template: &str, more: Value) -> String {
         self.sections.retain(|section| {
             !(section.rows.is_empty() && section.text.is_empty() && section.svg.is_empty())
@@ -268,7 +285,7 @@ impl Document {
         let colours = PALETTE
             .iter()
             .enumerate()
-            .map(|(at, [r, g, b])| format!("--series-{at}: #{r:02x}{g:02x}{b:02x}; "));
+            .map(|(index, [r, g, b])| format!("--series-{index}: #{r:02x}{g:02x}{b:02x}; "));
         let style =
             Value::from_safe_string(format!(":root {{ {}}}\n{STYLE}", String::from_iter(colours)));
         let common = context! { style, version => env!("CARGO_PKG_VERSION") };

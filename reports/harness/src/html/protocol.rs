@@ -1,9 +1,12 @@
-//! The page of a run of a user's protocol.
+//! The HTML report of a protocol run: converts the journal to the data of the timeline.
+//!
+//! A *protocol* is a user's distributed algorithm that runs on the simulator. The *journal* lists
+//! what its processes did in one run.
 
 use std::collections::BTreeSet;
 
 use minijinja::context;
-use stormglass_runner::failure::story;
+use stormglass_runner::failure::causal_history;
 use stormglass_runner::trace::{EntryKind, JournalEntry};
 use stormglass_sim::time::Instant;
 
@@ -14,11 +17,11 @@ use super::player::{
     ViolationJson, micros,
 };
 use crate::protocol::report::ProtocolReport;
-use crate::text::lines::LifeLine;
+use crate::text::lines::EventLine;
 use crate::text::page::Align;
 use crate::text::words::{count, instant, plural};
 
-/// Maximum number of entries in the timeline. Those near the failure come first.
+/// Maximum number of entries in the timeline. Those near the failure are preferred.
 const MAX_ENTRIES: usize = 8_000;
 /// Names of colours, each with its label.
 const LEGEND: [(&str, &str); 5] = [
@@ -29,7 +32,8 @@ const LEGEND: [(&str, &str); 5] = [
     ("soft", "message or disk"),
 ];
 
-/// Returns the sign of a kind in the timeline, which also selects its colour.
+/// Returns the timeline symbol for a kind of entry, which also selects its colour. `None` hides the
+/// entry.
 const fn sign(kind: EntryKind) -> Option<char> {
     use EntryKind::*;
     Some(match kind {
@@ -46,12 +50,12 @@ const fn sign(kind: EntryKind) -> Option<char> {
 }
 
 impl ProtocolReport<'_> {
-    /// Renders the page of a traced run. `command` repeats the run.
+    /// Renders the HTML report of a traced run. `command` reproduces the run.
     pub fn html(&self, command: &str) -> String {
         let (outcome, mut page, mut checks) = (self.outcome, self.page(), self.checks());
         page.rerun = Some(("rerun", command.into()));
         checks.each("limit", self.omission());
-        let row = |line: LifeLine| {
+        let row = |line: EventLine| {
             let at = Instant(line.at_ns);
             let cells = vec![
                 TableCell::new(instant(at), ""),
@@ -67,7 +71,7 @@ impl ProtocolReport<'_> {
         );
         sections.extend([
             Section::new("causes", "What led to it", "")
-                .with_rows(&columns, self.story(&[]).into_iter().map(row)),
+                .with_rows(&columns, self.causal_history(&[]).into_iter().map(row)),
             Section::new("faults", "Faults", "").with_table(&self.faults()),
             Section::of_part("checks", &checks),
         ]);
@@ -93,13 +97,14 @@ impl ProtocolReport<'_> {
         let (outcome, lines) = (self.outcome, self.lines());
         let (entries, failure) = (&outcome.journal.entries, outcome.failure.as_ref());
         let centre = failure.map_or(Instant::ZERO, |failure| failure.at);
-        let story = story::select(outcome, &[]);
+        let causes = causal_history::select(outcome, &[]);
         let mut ranked =
             Vec::from_iter((0..entries.len()).filter(|index| sign(entries[*index].kind).is_some()));
-        // Most important first: the failure's causes, landmarks, all but I/O; then by distance.
+        // Priority: causes of the failure; then faults, restarts and role changes; then anything
+        // but I/O. Ties go to the entry closest to the failure.
         ranked.sort_by_key(|index| {
             let JournalEntry { kind, at, .. } = entries[*index];
-            (!story.contains(index), !kind.is_landmark(), kind.is_io(), at.0.abs_diff(centre.0))
+            (!causes.contains(index), !kind.is_landmark(), kind.is_io(), at.0.abs_diff(centre.0))
         });
         let shown = BTreeSet::from_iter(ranked.iter().copied().take(MAX_ENTRIES));
         let events = Events::with_causes(
@@ -107,10 +112,14 @@ impl ProtocolReport<'_> {
             shown.iter().map(|index| entries[*index].event),
             |node| node.machine.0.into(),
         );
+        // The witness is the last shown entry of the event and process in which the check failed.
+        // It gets the failure marker.
         let failed_in = failure.and_then(|failure| Some((failure.event, failure.process?)));
         let is_witness =
             |index: &usize| failed_in == Some((entries[*index].event, entries[*index].process));
         let witness = shown.iter().rposition(is_witness);
+        // The columns are `t` (microseconds since the previous entry), `n` (process), `s` (symbol),
+        // `w` (text) and `e` (event).
         let (mut columns, mut last_time) = (ObservationColumns::default(), 0);
         for (position, index) in shown.iter().enumerate() {
             let entry = &entries[*index];
@@ -123,28 +132,28 @@ impl ProtocolReport<'_> {
         }
         let end = micros(outcome.ended).max(last_time);
         let (faults, bands) = self.fault_marks(end);
-        let begin = story.first().map_or(0, |index| micros(entries[*index].at));
+        let begin = causes.first().map_or(0, |index| micros(entries[*index].at));
         let margin = micros(centre).saturating_sub(begin) / 10 + 1_000;
         let data = TimelineData {
-            // The mark of a failure needs room after it.
+            // Leave room for the failure marker.
             end: end.max(failure.map_or(0, |_| micros(centre) + margin)),
             nodes: outcome.processes.clone(),
-            lives: self.incarnations(),
+            incarnations: self.incarnations(),
             faults,
             bands,
             violations: Vec::from_iter(failure.map(|failure| ViolationJson {
                 at: micros(failure.at),
-                law: failure.check.to_string(),
+                invariant: failure.check.to_string(),
             })),
             focus: failure.map(|_| [begin.saturating_sub(margin), micros(centre) + margin]),
             witness: witness.map_or(-1, |position| position as i64),
-            story: columns,
+            history: columns,
             events,
         };
         (data, ranked.len() - shown.len())
     }
 
-    /// Returns the faults, and the time until `end` for which each strikes a process.
+    /// Returns the faults, and the periods up to `end` in which each one affects a process.
     fn fault_marks(&self, end: u64) -> (Vec<FaultJson>, Vec<FaultBandJson>) {
         let (mut faults, mut bands) = (Vec::new(), Vec::new());
         for (index, fault) in self.outcome.case.plan().iter().enumerate() {
@@ -161,6 +170,7 @@ impl ProtocolReport<'_> {
             let (from, until) = (micros(at), micros(at + fault.duration).min(end));
             let band = |node| FaultBandJson { fault: index + 1, node, from, until };
             match fault.target == "all" {
+                // Node -1 stands for all processes.
                 true => bands.push(band(-1)),
                 false => bands.extend(effect.processes.iter().map(|process| band(*process as i32))),
             }
@@ -168,14 +178,16 @@ impl ProtocolReport<'_> {
         (faults, bands)
     }
 
+    /// Returns the periods in which each process was alive. `until` is -1 if it was still alive at
+    /// the end.
     fn incarnations(&self) -> Vec<IncarnationJson> {
-        let mut lives = Vec::new();
+        let mut incarnations = Vec::new();
         for entry in &self.outcome.journal.entries {
             let dead = match entry.kind {
                 EntryKind::Starts => {
-                    lives.push(IncarnationJson {
+                    incarnations.push(IncarnationJson {
                         node: entry.process as i32,
-                        life: entry.number as u32,
+                        number: entry.number as u32,
                         from: micros(entry.at),
                         until: -1,
                     });
@@ -189,11 +201,11 @@ impl ProtocolReport<'_> {
                 }
                 _ => continue,
             };
-            let ended = lives
-                .iter_mut()
-                .filter(|life| life.until < 0 && dead.contains(&(life.node as usize)));
-            ended.for_each(|life| life.until = micros(entry.at) as i64);
+            let ended = incarnations.iter_mut().filter(|incarnation| {
+                incarnation.until < 0 && dead.contains(&(incarnation.node as usize))
+            });
+            ended.for_each(|incarnation| incarnation.until = micros(entry.at) as i64);
         }
-        lives
+        incarnations
     }
 }

@@ -1,4 +1,8 @@
-//! A user's protocol as a kind of job, and its command line.
+//! Implements the job traits for a user's protocol, which gives it the standard commands.
+//!
+//! A *protocol* is a distributed algorithm under test, described by a `Harness`. `ProtocolKind`
+//! implements `JobKind`, `ProtocolJob` implements `Job`, `PlannedRun` implements `Case`, and
+//! `ProtocolRun` implements `Run`.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -42,20 +46,20 @@ struct ProtocolOptions {
     /// Fix a setting; may be repeated
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = crate::values::pair)]
     settings: Vec<(String, String)>,
-    /// Switch a planted bug on; may be repeated
+    /// Enable a planted bug; may be repeated
     #[arg(long = "bug", value_name = "NAME")]
     bugs: Vec<String>,
 }
 
 impl Harness {
-    /// Runs the command that the arguments of the program name.
+    /// Runs the command line of a protocol's binary, and returns its exit code.
     pub fn main(self) -> ExitCode {
         command::main(&Kinds(vec![Box::new(ProtocolKind(self))]), Some(&HELP), adjust)
     }
 }
 
-/// The program has one job. Its campaign stops at the first failure, demands a verdict on each run,
-/// and always shows what was checked.
+/// Adapts the standard commands to a binary with a single job. By default its campaign stops at the
+/// first failure, tolerates no inconclusive run, and shows the coverage.
 fn adjust(root: Command) -> Command {
     let root = root.about("Test a protocol under faults, in a deterministic simulation");
     root.mut_subcommands(|command| {
@@ -64,7 +68,7 @@ fn adjust(root: Command) -> Command {
             "scenario" | "scenarios" => argument.help("A case file").hide(!is_explain),
             "seeds" => argument.help(format!("N or A..B [default: {DEFAULT_SEEDS}]")),
             "max_fail" => argument.default_value("1"),
-            "max_unjudged" => argument.default_value("0%"),
+            "max_inconclusive" => argument.default_value("0%"),
             "coverage" => argument.default_value("true").hide(true),
             "runs" => argument.default_value("3000"),
             "into" => argument.default_value("tests/cases").help("The folder of pinned cases"),
@@ -95,7 +99,7 @@ impl JobKind for ProtocolKind {
         match command {
             "run" => [definitions::<ProtocolOptions>(), definitions::<ExportOptions>()].concat(),
             "replay" => definitions::<ExportOptions>(),
-            "campaign" | "explain" | "fault-plan" => definitions::<ProtocolOptions>(),
+            "campaign" | "explain" => definitions::<ProtocolOptions>(),
             _ => Vec::new(),
         }
     }
@@ -241,8 +245,8 @@ impl Case for PlannedRun {
         let bugs = Vec::from_iter(self.case.bugs.clone());
         let mut result = PinnedResult { bugs, ..PinnedResult::default() };
         if let Err(error) = harness.check_pinned(&saved) {
-            let is_broken = error.status == ExitStatus::Broken;
-            result.verdict = if is_broken { Verdict::Broken } else { Verdict::CouldNotJudge };
+            let has_failed = error.status == ExitStatus::Failed;
+            result.verdict = if has_failed { Verdict::Failed } else { Verdict::Inconclusive };
             result.reason = error.cause.to_string();
         }
         Ok(result)
@@ -253,7 +257,7 @@ impl Case for PlannedRun {
 struct ProtocolRun {
     job: ProtocolJob,
     outcome: ProtocolOutcome,
-    /// The result of shrinking, also as a sentence.
+    /// The result of shrinking, and its description.
     shrunk: Option<(ShrinkSummary, String)>,
 }
 
@@ -283,7 +287,7 @@ impl Run for ProtocolRun {
         page
     }
 
-    fn story(&self) -> String {
+    fn history(&self) -> String {
         let entries = self.outcome.journal.entries.iter().zip(self.report().lines());
         let landmarks = entries.filter(|(entry, _)| entry.kind.is_landmark());
         landmarks.map(|(_, line)| format!("{} {}\n", line.place, line.text)).collect()
@@ -329,7 +333,8 @@ impl Run for ProtocolRun {
     }
 
     fn details(&self) -> Map<String, Value> {
-        job::keys_of(json!({ "digest": self.outcome.digest.to_string() }))
+        let CaseHeader { digest, invariant, .. } = self.header();
+        job::keys_of(json!({ "digest": digest, "invariant": invariant }))
     }
 
     fn exports(&self) -> Vec<(PathBuf, Vec<u8>)> {

@@ -1,4 +1,4 @@
-//! A case of a protocol as a JSON file that people can edit.
+//! The case file format for protocols: JSON that can be edited by hand.
 
 use serde_json::json;
 use stormglass_runner::case::ProtocolCase;
@@ -37,15 +37,16 @@ pub(super) fn header(outcome: &ProtocolOutcome) -> CaseHeader {
     CaseHeader { program: BUILD.clone(), ..header }
 }
 
-/// Parses by hand: a derive macro would lengthen the first build of a test by a tenth.
+/// Parses a case file. Written by hand, because a derive macro would make the first build of a test
+/// 10% slower.
 ///
 /// # Errors
 /// If a key is missing, unknown or invalid.
 pub(super) fn parse(file: &CaseFile) -> Result<SavedCase, String> {
     let (header, mut keys) = (file.header.clone(), file.keys.clone());
-    keys.remove("story");
+    keys.remove("description");
     if header.kind != KIND {
-        return Err("this is a case of a stream job; give it to `stormglass`".to_string());
+        return Err("this is a case of a streaming job; run it with `stormglass`".to_string());
     }
     macro_rules! take {
         ($key:literal) => {

@@ -1,4 +1,8 @@
-//! The row of a protocol's run, and what many runs have exercised.
+//! Campaign coverage for protocols: reduces a run to a row, and aggregates the checks, situations
+//! and faults that the runs exercised.
+//!
+//! A *situation* is a condition that the protocol declares with `sometimes`, and that at least one
+//! run must reach. A *row* is the part of a run's result that a campaign stores.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,12 +10,13 @@ use serde_json::{Map, Value, json};
 use stormglass_runner::verdict::Verdict;
 
 use super::report::{ProtocolReport, check_lines};
-use crate::campaign::row::{FirstViolation, RunRow, UnjudgedReason};
+use crate::campaign::row::{FirstViolation, InconclusiveSummary, RunRow};
 use crate::campaign::summary::LABEL_WIDTH;
 use crate::campaign::tally::{Coverage, Tally};
 use crate::text::page::{Terminal, labelled_list};
 use crate::text::words::count;
 
+/// Reduces a run to its row. `CheckCoverage::add` reads the row's `counts` back.
 pub(super) fn run_row(report: ProtocolReport<'_>) -> RunRow {
     let (outcome, counts) = (report.outcome, &report.outcome.counts);
     let verdict = outcome.verdict();
@@ -19,7 +24,7 @@ pub(super) fn run_row(report: ProtocolReport<'_>) -> RunRow {
         signature: failure.signature(),
         sentence: report.sentence(failure),
     });
-    let unjudged = (verdict == Verdict::CouldNotJudge).then(|| UnjudgedReason {
+    let inconclusive = (verdict == Verdict::Inconclusive).then(|| InconclusiveSummary {
         cause: if outcome.is_undecided { "undecided" } else { "vacuous" }.to_string(),
         reason: if outcome.is_undecided { "too-many-orders" } else { "no-operation" }.to_string(),
         why: report.reason(),
@@ -38,7 +43,7 @@ pub(super) fn run_row(report: ProtocolReport<'_>) -> RunRow {
         seed: outcome.case.seed,
         verdict,
         violation,
-        unjudged,
+        inconclusive,
         digest: outcome.digest.to_string(),
         vacuous: false,
         effective_faults: outcome.effects.iter().filter(|effect| effect.took_effect).count() as u64,
@@ -69,6 +74,8 @@ pub(crate) struct CheckCoverage {
     faults: BTreeMap<String, u64>,
 }
 
+/// For a command or fault that the protocol declares: the number of runs that declared it, and how
+/// often it took effect.
 #[derive(Debug, Default)]
 struct DeclarationCounts {
     runs: u64,
@@ -76,8 +83,10 @@ struct DeclarationCounts {
 }
 
 impl CheckCoverage {
+    /// Returns a declared command or fault that has never taken effect.
     fn fault_without_effect(&self) -> Option<&String> {
-        /// A fault that only some seeds write can miss by chance in fewer runs than this.
+        /// A fault that only some seeds declare can have no effect by chance, so wait for this many
+        /// runs before reporting it.
         const ENOUGH_RUNS: u64 = 100;
         let enough = self.runs.min(ENOUGH_RUNS);
         let mut declared = self.declared.iter();
@@ -114,9 +123,9 @@ impl Coverage for CheckCoverage {
         let faults = self.faults.iter().map(|(kind, runs)| format!("{kind} {}", count(*runs)));
         let mut lines = vec![
             ("operations", count(self.operations)),
-            ("runs with", Vec::from_iter(faults).join(", ")),
+            ("runs by fault", Vec::from_iter(faults).join(", ")),
         ];
-        if tally.broken == 0 {
+        if tally.failed == 0 {
             lines.extend(check_lines(&self.checks, &self.sometimes, self.exits));
         }
         lines.retain(|(_, text)| !text.is_empty());
@@ -131,20 +140,20 @@ impl Coverage for CheckCoverage {
         })
     }
 
-    /// Each `sometimes` must be reached, and each monitor and history must get something to check.
-    /// Each declared command and fault must take effect.
+    /// Each `sometimes` must be reached, each monitor and history must receive something to check,
+    /// and each declared command and fault must take effect.
     fn gap(&self) -> Option<(Verdict, String)> {
         let unused = |counts: &BTreeMap<String, u64>| {
             counts.iter().find(|(_, count)| **count == 0).map(|(name, _)| name.clone())
         };
         match unused(&self.sometimes) {
-            Some(name) => Some((Verdict::Broken, format!("`{name}` is not reached"))),
+            Some(name) => Some((Verdict::Failed, format!("`{name}` is not reached"))),
             None if let Some(fault) = self.fault_without_effect() => {
-                Some((Verdict::CouldNotJudge, format!("{fault} has no effect")))
+                Some((Verdict::Inconclusive, format!("{fault} has no effect")))
             }
             None => Some((
-                Verdict::CouldNotJudge,
-                format!("`{}` gets nothing of its type", unused(&self.checks)?),
+                Verdict::Inconclusive,
+                format!("check `{}` received no observation of its type", unused(&self.checks)?),
             )),
         }
     }

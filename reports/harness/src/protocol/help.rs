@@ -1,8 +1,8 @@
-//! The groups of a protocol's commands, and their examples.
+//! Command groups and examples for the help of a protocol's binary.
 
-use crate::help::{CommandExample, CommandGroup, CommandHelp, ProgramHelp};
+use crate::help::{CliHelp, CommandExample, CommandGroup, CommandHelp};
 
-pub(super) const HELP: ProgramHelp = ProgramHelp {
+pub(super) const HELP: CliHelp = CliHelp {
     everyday: &[TEST, UNDERSTAND],
     occasional: &[],
     examples: &[
@@ -20,7 +20,7 @@ const TEST: CommandGroup = CommandGroup {
         CommandHelp {
             name: "run",
             examples: &[CommandExample {
-                purpose: "Run one seed, and write it as a page for a browser",
+                purpose: "Run one seed, and write an HTML report",
                 arguments: "run --seed 7 --html run.html",
             }],
         },
@@ -29,13 +29,6 @@ const TEST: CommandGroup = CommandGroup {
             examples: &[CommandExample {
                 purpose: "In CI: search for at most ten minutes",
                 arguments: "campaign --seeds 200 --time-limit 10m --junit junit.xml",
-            }],
-        },
-        CommandHelp {
-            name: "fault-plan",
-            examples: &[CommandExample {
-                purpose: "Show the faults of a seed, in the form of --fault",
-                arguments: "fault-plan --seed 7",
             }],
         },
         CommandHelp {

@@ -1,10 +1,13 @@
-//! A run of a protocol as text: its summary, its timeline, and the explanation of its failure.
+//! Text reports of a protocol run: the summary, the timeline, and the explanation of a failure.
+//!
+//! The *journal* of a traced run lists what each process did. A *fork* repeats a run up to some
+//! time and continues with other random choices; forks show from when the failure was inevitable.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
 use stormglass_runner::failure::repeat::{LikelyCause, RunDifference};
-use stormglass_runner::failure::{self, story};
+use stormglass_runner::failure::{self, causal_history};
 use stormglass_runner::outcome::{
     CheckCounts, CheckFailure, FailureEvidence, PROGRESS, ProtocolOutcome, ShownOperation,
 };
@@ -13,24 +16,28 @@ use stormglass_runner::trace::{EntryKind, JOURNAL_EVENTS, JournalEntry};
 use stormglass_runner::verdict::Verdict;
 use stormglass_sim::time::Span;
 
-use crate::report::{Page, PagePart, Urgency};
+use crate::report::{Page, PagePart};
 use crate::text::forks;
-use crate::text::lines::{self, LifeLine, LineKind};
+use crate::text::lines::{self, EventLine, LineKind};
 use crate::text::page::{Style, Table, Terminal, printable};
 use crate::text::words::{self, instant, join_with_and, plural};
 
-/// Minimum age of a message at which its age is shown.
+/// The timeline shows the delay of a message if it is at least this long.
 const LATE: Span = Span::millis(20);
 /// Maximum length of a line of an explanation, in bytes.
-const MAX_STORY_TEXT: usize = 300;
-/// Number of evenly spaced instants from which a failing run is continued, and of continuations.
+const MAX_EVENT_TEXT: usize = 300;
+/// Number of evenly spaced times at which a failing run is forked, and number of forks at each.
 const POINTS: u64 = 4;
 const FORKS: u64 = 8;
 
+/// Renders the reports of one protocol run.
 #[derive(Clone, Copy, Debug)]
 pub struct ProtocolReport<'a> {
+    /// Name of the protocol.
     pub name: &'a str,
+    /// The run. Timelines and explanations need a traced run.
     pub outcome: &'a ProtocolOutcome,
+    /// Colours and width of the output.
     pub terminal: Terminal,
 }
 
@@ -49,7 +56,7 @@ pub(super) fn check_lines<Name: Borrow<str> + Ord>(
     }
     let mut unchecked = names(checks, |count| count == 0);
     if !checks.contains_key(PROGRESS) {
-        unchecked.push("progress of clients (none calls `has_load`)");
+        unchecked.push("client progress (no client calls `has_load`)");
     }
     let lists = [
         ("checked", names(checks, |count| count > 0)),
@@ -62,23 +69,24 @@ pub(super) fn check_lines<Name: Borrow<str> + Ord>(
 }
 
 impl ProtocolReport<'_> {
-    /// Returns the words that follow the verdict.
+    /// Returns the sentence that follows the verdict on the first line of the report.
     pub(super) fn reason(&self) -> String {
         let outcome = self.outcome;
-        let reason = match &outcome.failure {
-            Some(failure) => failure.check,
-            None if outcome.holds() => {
+        let reason: &str = match &outcome.failure {
+            Some(failure) => &format!("{} (invariant `{}`)", self.sentence(failure), failure.check),
+            None if outcome.has_passed() => {
                 &(plural(outcome.counts.operations, "operation") + " completed")
             }
             None if outcome.is_undecided => {
-                "the history has too many possible orders; try `--set clients=2`, calls that \
-                 keep the state small, or the optional methods of `Model`"
+                "the history has too many possible orders to check; try `--set clients=2`, a \
+                 smaller model state, or the optional methods of `Model`"
             }
             None => "no operation completed; clients report one with `host.complete` or a history",
         };
         reason.to_string()
     }
 
+    /// Returns the line below the verdict: the protocol, the seed and the length of the run.
     pub(crate) fn lead(&self) -> String {
         let ProtocolOutcome { case, ended, events, .. } = self.outcome;
         let length =
@@ -90,6 +98,7 @@ impl ProtocolReport<'_> {
         self.outcome.processes.get(index).map_or("an unknown address", String::as_str)
     }
 
+    /// Returns the section with the settings, the planted bugs, the checks and the digest.
     pub(crate) fn checks(&self) -> PagePart {
         let case = &self.outcome.case;
         let settings =
@@ -109,11 +118,8 @@ impl ProtocolReport<'_> {
     /// Returns the verdict, the failure, the faults and the settings.
     pub(crate) fn page(&self) -> Page {
         let (width, verdict) = (self.terminal.width() - 2, self.outcome.verdict());
-        let mut page = Page::new(verdict, verdict.label(), self.reason());
+        let mut page = Page::new(verdict, verdict.name(), self.reason());
         page.lead.verbatim(self.lead() + "\n");
-        if let Some(failure) = &self.outcome.failure {
-            page.line(Urgency::Failure, "found", self.sentence(failure));
-        }
         page.extend(
             self.operations()
                 .map(|table| PagePart::of_table("Operations", table.wrapping(3, width))),
@@ -125,32 +131,34 @@ impl ProtocolReport<'_> {
         page
     }
 
+    /// Renders the verdict, the faults and the settings as text.
     pub fn summary(&self) -> String {
         self.page().text(self.terminal)
     }
 
+    /// Describes a failure in one sentence, without the name of the invariant.
     pub fn sentence(&self, failure: &CheckFailure) -> String {
         let process = failure.process.map_or("the run", |process| self.process(process));
         let text = match &failure.evidence {
             FailureEvidence::False { location } => {
-                format!("the condition at {location} is false in {process}.")
+                format!("the condition at {location} is false in {process}")
             }
             FailureEvidence::Rejected(error) => {
-                format!("after an observation of {process}: {error}")
+                format!("an observation from {process} was rejected: {error}")
             }
             FailureEvidence::Panic { message, location } => {
-                format!("{process} panics at {location}: {message}")
+                format!("{process} panicked at {location}: {message}")
             }
             FailureEvidence::Stuck(waited) => format!(
-                "{process} has completed no operation in {waited} without faults. A client must \
-                 go on until `has_load` is false."
+                "{process} has completed no operation in the {waited} since faults ended; clients \
+                 must keep trying while `has_load` is true"
             ),
             FailureEvidence::Unsettled(error, waited) => {
-                format!("after {waited} without faults and load: {error}")
+                format!("{waited} after faults and load ended: {error}")
             }
             FailureEvidence::EventLimit(limit) => format!(
-                "the run has more than {}. Processes may answer each other without end; if not, \
-                 raise `system.max_events`.",
+                "the run exceeded {}; look for an endless message loop, or raise \
+                 `system.max_events`",
                 plural(*limit, "event")
             ),
             FailureEvidence::NotLinearizable {
@@ -159,12 +167,12 @@ impl ProtocolReport<'_> {
                 ..
             } => {
                 let reply = reply.as_ref().map_or("", |(_, text)| text);
-                let more = if possible.len() > 4 { ", or others" } else { "" };
+                let more = if possible.len() > 4 { " or others" } else { "" };
                 let possible = possible[..possible.len().min(4)].join(" or ");
-                format!("{process} gets {reply} for {call}. The history allows {possible}{more}.")
+                format!("{process} got {reply} for {call}, but the history allows {possible}{more}")
             }
         };
-        printable(&format!("At {}, {text}", instant(failure.at)))
+        printable(&format!("at {}, {text}", instant(failure.at)))
     }
 
     /// Returns the operations around one that is not linearizable.
@@ -195,7 +203,7 @@ impl ProtocolReport<'_> {
         Some(table)
     }
 
-    /// Names the processes that a fault has struck.
+    /// Returns the names of the processes that a fault affected.
     pub(crate) fn struck(&self, fault: usize) -> String {
         match &self.outcome.effects[fault].processes[..] {
             [_, ..] if self.outcome.case.plan()[fault].target == "all" => "all".to_string(),
@@ -224,9 +232,10 @@ impl ProtocolReport<'_> {
     }
 
     /// Returns one line for each entry of the journal.
-    pub fn lines(&self) -> Vec<LifeLine> {
+    pub fn lines(&self) -> Vec<EventLine> {
         let entries = &self.outcome.journal.entries;
-        // Index of the first entry of a kind, by message number. The last one inserted wins.
+        // Maps each message number to the index of its first entry of a kind. Entries are inserted
+        // in reverse, so the earliest overwrites the others.
         let first_of = |kind| {
             let last_first = entries.iter().enumerate().rev();
             let messages = last_first.filter(|(_, entry)| entry.kind == kind && entry.number > 0);
@@ -237,12 +246,14 @@ impl ProtocolReport<'_> {
             let arrival = received.get(&entry.number);
             let mut remarks = Vec::new();
             if entry.kind == EntryKind::Receives {
-                remarks.extend(arrival.filter(|first| **first < index).map(|_| "a copy".into()));
+                remarks.extend(arrival.filter(|first| **first < index).map(|_| "duplicate".into()));
                 let age = sent.get(&entry.number).map(|index| entry.at.since(entries[*index].at));
                 remarks.extend(age.filter(|age| *age >= LATE).map(|age| words::span(age) + " old"));
             } else if entry.kind == EntryKind::Sends && entry.number > 0 && arrival.is_none() {
                 let is_old = entries.last().is_some_and(|last| last.at > entry.at + LATE);
-                remarks.extend(is_old.then(|| "does not arrive".to_string()));
+                if is_old {
+                    remarks.push("does not arrive".to_string());
+                }
             }
             let remarks = words::unless_empty(" (", &remarks.join(", "), ")");
             let (kind, place) = match entry.kind {
@@ -252,11 +263,12 @@ impl ProtocolReport<'_> {
                 _ => (LineKind::Data, self.process(entry.process).to_string()),
             };
             let text = printable(&self.describe(entry, &remarks));
-            LifeLine { at_ns: entry.at.0, place, text, kind }
+            EventLine { at_ns: entry.at.0, place, text, kind }
         };
         entries.iter().enumerate().map(line).collect()
     }
 
+    /// Describes a journal entry. `remarks` are inserted after the peer of a message.
     fn describe(&self, entry: &JournalEntry, remarks: &str) -> String {
         let JournalEntry { kind, text, peer, number, .. } = entry;
         let (peer, index) = (peer.map_or("a stream", |peer| self.process(peer)), *number as usize);
@@ -265,10 +277,10 @@ impl ProtocolReport<'_> {
                 let fault = &self.outcome.case.plan()[index];
                 let mut text = fault.to_string().replace(&format!(" at {}", fault.at), "");
                 if self.struck(index) != fault.target {
-                    text += &format!("; strikes {}", self.struck(index));
+                    text += &format!("; affects {}", self.struck(index));
                 }
                 let lost = self.outcome.effects[index].loses_data;
-                text + if lost { "; data that was not synced is lost" } else { "" }
+                text + if lost { "; unsynced data is lost" } else { "" }
             }
             EntryKind::FaultEnds => match self.outcome.case.plan()[index].step.0 {
                 1.. => "ends: the wall clock steps back".to_string(),
@@ -293,13 +305,14 @@ impl ProtocolReport<'_> {
         }
     }
 
-    /// Says what the journal of a long run lacks.
+    /// Returns a note if the run was too long for its journal to be complete.
     pub(crate) fn omission(&self) -> Option<String> {
-        let (kept, all) = (words::count(JOURNAL_EVENTS), words::count(self.outcome.events));
+        let (recorded, total) = (words::count(JOURNAL_EVENTS), words::count(self.outcome.events));
         (self.outcome.events >= JOURNAL_EVENTS)
-            .then(|| format!("Only {kept} of the {all} events are recorded in full."))
+            .then(|| format!("Only {recorded} of the {total} events are recorded in full."))
     }
 
+    /// Renders all journal entries under the heading "Timeline".
     pub fn timeline(&self) -> String {
         let note = self.omission().map(|text| self.terminal.paragraph(&text)).unwrap_or_default();
         let lines = lines::render(&self.lines(), self.terminal);
@@ -307,17 +320,20 @@ impl ProtocolReport<'_> {
     }
 
     /// Returns the lines that lead to the failure, and those of the events in `also`.
-    pub(crate) fn story(&self, also: &[u64]) -> Vec<LifeLine> {
-        let all = self.lines();
-        let mut lines =
-            Vec::from_iter(story::select(self.outcome, also).into_iter().map(|at| all[at].clone()));
-        for line in lines.iter_mut().filter(|line| line.text.len() > MAX_STORY_TEXT) {
-            line.text.replace_range(line.text.floor_char_boundary(MAX_STORY_TEXT).., "…");
+    pub(crate) fn causal_history(&self, also: &[u64]) -> Vec<EventLine> {
+        let all_lines = self.lines();
+        let mut lines = Vec::from_iter(
+            causal_history::select(self.outcome, also)
+                .into_iter()
+                .map(|index| all_lines[index].clone()),
+        );
+        for line in lines.iter_mut().filter(|line| line.text.len() > MAX_EVENT_TEXT) {
+            line.text.replace_range(line.text.floor_char_boundary(MAX_EVENT_TEXT).., "…");
         }
         lines.extend(self.outcome.failure.iter().map(|failure| {
             let entries = &self.outcome.journal.entries;
             let last = entries.iter().rfind(|entry| entry.event == failure.event);
-            LifeLine {
+            EventLine {
                 at_ns: failure.at.0.max(last.map_or(0, |entry| entry.at.0)),
                 place: failure.process.map_or("", |process| self.process(process)).to_string(),
                 text: format!("✗ {}", failure.check),
@@ -327,8 +343,8 @@ impl ProtocolReport<'_> {
         lines
     }
 
-    /// Returns the summary of a traced run that fails, the story of the failure, the faults that it
-    /// needs, and its point of no return. Takes about a hundred further runs.
+    /// Explains the failure of a traced run: the summary, the causal history, the faults that it
+    /// needs, and the point of no return. Takes about a hundred additional runs.
     pub fn explanation(&self, runner: &Runner) -> Page {
         let (outcome, terminal) = (self.outcome, self.terminal);
         let times = outcome.effects.iter().map(|effect| effect.at).zip(1..);
@@ -341,18 +357,18 @@ impl ProtocolReport<'_> {
             {
                 needed.push(number.to_string());
                 if let Ok(other) = runner.trace(&without) {
-                    reactions.extend(story::first_reaction(outcome, &other, number - 1));
+                    reactions.extend(causal_history::first_reaction(outcome, &other, number - 1));
                 }
             }
         }
         let mut page = self.page();
         page.add(PagePart::of_text(
             "What led to it",
-            lines::render(&self.story(&reactions), terminal),
+            lines::render(&self.causal_history(&reactions), terminal),
         ));
         let conclusion = match &needed[..] {
             [] => "No single fault is required.".to_string(),
-            [only] => format!("Fault {only} is required."),
+            [only] => format!("Fault {only} is required for the failure."),
             many => format!("Faults {} are required together.", join_with_and(many)),
         };
         if !injected.is_empty() {
@@ -370,8 +386,8 @@ pub fn difference(
     RunDifference { runs, index, cause }: &RunDifference,
     terminal: Terminal,
 ) -> String {
-    let sentence = format!("seed {} of {name} does not repeat", runs[0].case.seed);
-    let mut page = Page::new(Verdict::CouldNotJudge, "not judged", sentence);
+    let sentence = format!("seed {} of {name} is not deterministic", runs[0].case.seed);
+    let mut page = Page::new(Verdict::Inconclusive, "inconclusive", sentence);
     for (title, outcome) in ["First run", "Second run"].iter().zip(runs) {
         let (report, entries) =
             (ProtocolReport { name, outcome, terminal }, &outcome.journal.entries);

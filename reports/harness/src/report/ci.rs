@@ -1,4 +1,4 @@
-//! A report as JUnit XML and as SARIF.
+//! Renders a report for CI systems, as JUnit XML or SARIF.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,15 +12,18 @@ use super::{CiFinding, Page, PagePart, Urgency};
 use crate::output::to_json;
 use crate::text::page::Terminal;
 
+/// Renders test suites as a JUnit XML document.
 pub fn junit(suites: impl IntoIterator<Item = TestSuite>) -> String {
     Report::unnamed().add_test_suites(suites).to_string().expect("writing to memory cannot fail")
 }
 
+/// Converts a finding to a JUnit test case. `text` becomes the output of a case that passes, and
+/// the description of any other.
 fn test_case(urgency: Urgency, finding: &CiFinding, text: String) -> TestCase {
     let mut status = match urgency {
         Urgency::Failure => TestCaseStatus::non_success(NonSuccessKind::Failure),
         Urgency::Error => TestCaseStatus::non_success(NonSuccessKind::Error),
-        Urgency::Unjudged => TestCaseStatus::skipped(),
+        Urgency::Inconclusive => TestCaseStatus::skipped(),
         _ => TestCaseStatus::success(),
     };
     status.set_message(&finding.message);
@@ -28,7 +31,7 @@ fn test_case(urgency: Urgency, finding: &CiFinding, text: String) -> TestCase {
         status.set_type(rule);
     }
     let mut case = TestCase::new(&finding.name, status);
-    if urgency < Urgency::Unjudged {
+    if urgency < Urgency::Inconclusive {
         case.set_system_out(text);
     } else if !text.is_empty() {
         case.status.set_description(text);
@@ -41,21 +44,23 @@ impl Page {
         self.parts.iter().filter_map(|part| Some((part, part.finding.as_ref()?)))
     }
 
-    /// Returns the test cases of a `job`: its verdict under `name`, and one for each name of a
-    /// finding.
+    /// Returns the JUnit test suite of a `job`: one test case called `name` for the verdict, and
+    /// one per distinct finding name.
     pub fn junit_suite(&self, job: &str, name: &str, time: Option<Duration>) -> TestSuite {
         let urgency = match self.verdict {
-            Verdict::Holds => Urgency::Note,
-            Verdict::CouldNotJudge => Urgency::Unjudged,
-            Verdict::Hazard | Verdict::Broken => Urgency::Failure,
+            Verdict::Passed => Urgency::Note,
+            Verdict::Inconclusive => Urgency::Inconclusive,
+            Verdict::Hazard | Verdict::Failed => Urgency::Failure,
         };
         let (rule, message) = (Some(self.label.into()), self.sentence.clone());
         let verdict = CiFinding { name: name.into(), rule, message, place: None };
         let mut cases = vec![test_case(urgency, &verdict, self.text(Terminal::NONE))];
+        // Findings with the same name share a test case, which has the urgency of the first and the
+        // text of all.
         let mut names = BTreeSet::new();
         for (first, finding) in self.findings().filter(|(_, finding)| names.insert(&finding.name)) {
-            let alike = self.findings().filter(|(_, other)| other.name == finding.name);
-            let text = alike.map(|(part, _)| part.text(Terminal::NONE)).collect();
+            let same_name = self.findings().filter(|(_, other)| other.name == finding.name);
+            let text = same_name.map(|(part, _)| part.text(Terminal::NONE)).collect();
             cases.push(test_case(first.urgency, finding, text));
         }
         let mut suite = TestSuite::new(job);
@@ -67,6 +72,7 @@ impl Page {
         suite
     }
 
+    /// Renders a JUnit XML document that contains only [`Page::junit_suite`].
     pub fn junit(&self, job: &str, name: &str) -> String {
         junit([self.junit_suite(job, name, None)])
     }
@@ -77,7 +83,7 @@ impl Page {
         for (part, CiFinding { rule, message, place, .. }) in self.findings() {
             let level = match part.urgency {
                 Urgency::Failure | Urgency::Error => "error",
-                Urgency::Unjudged => "warning",
+                Urgency::Inconclusive => "warning",
                 Urgency::Accepted => "note",
                 Urgency::Warning | Urgency::Note => continue,
             };

@@ -1,7 +1,9 @@
+//! Tests of the order and the layout of a report's parts.
+
 use super::*;
 
 fn page() -> Page {
-    let mut page = Page::new(Verdict::Broken, "broken", "a row is lost");
+    let mut page = Page::new(Verdict::Failed, "failed", "a row is lost");
     page.add(PagePart::of_lines("Checks", vec![("checked", "all".into())]));
     page.add(PagePart::titled("Empty"));
     page.line(Urgency::Warning, "limit", "a \x1b sample");
@@ -24,7 +26,7 @@ fn page() -> Page {
 fn failures_come_before_warnings_and_tables() {
     let body = "rows     two\nrows     one\nlimit    a \\u{1b} sample\n\n\
                 Checks\n  checked       all\n\nrerun    run job\n";
-    assert_eq!(page().text(Terminal::NONE), format!("broken: a row is lost\n{body}"));
+    assert_eq!(page().text(Terminal::NONE), format!("failed: a row is lost\n{body}"));
     assert!(page().markdown().contains(body));
     assert_eq!(page().warnings(), ["limit: a \\u{1b} sample"]);
 }
@@ -42,12 +44,12 @@ fn findings_of_one_name_are_one_test_case_and_several_annotations() {
 #[test]
 fn only_a_worse_finding_takes_the_first_line() {
     let mut page = Page::answer("Shorter intervals recover faster");
-    page.weigh(Verdict::Holds, "holds", "all runs".into());
-    page.weigh(Verdict::Broken, "broken", "1 run".into());
-    page.weigh(Verdict::CouldNotJudge, "not judged", "2 runs".into());
-    assert_eq!(page.verdict, Verdict::Broken);
+    page.escalate(Verdict::Passed, "passed", "all runs".into());
+    page.escalate(Verdict::Failed, "failed", "1 run".into());
+    page.escalate(Verdict::Inconclusive, "inconclusive", "2 runs".into());
+    assert_eq!(page.verdict, Verdict::Failed);
     assert_eq!(
         page.text(Terminal::NONE),
-        "broken: 1 run\nresult   Shorter intervals recover faster\n"
+        "failed: 1 run\nresult   Shorter intervals recover faster\n"
     );
 }

@@ -1,4 +1,4 @@
-//! Events as lines of text, for any protocol.
+//! Renders a timeline of events as text, in three columns: time, place and description.
 
 use stormglass_sim::time::Instant;
 
@@ -8,28 +8,35 @@ use crate::text::words;
 /// One event, ready to be shown.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
-pub struct LifeLine {
+pub struct EventLine {
+    /// Virtual time of the event, in nanoseconds.
     pub at_ns: u64,
     /// The topic, task or process.
     pub place: String,
+    /// Description of the event.
     pub text: String,
+    /// Category, which selects the colour.
     pub kind: LineKind,
 }
 
+/// Category of a timeline line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 #[cfg_attr(feature = "cli", serde(rename_all = "kebab-case"))]
 pub enum LineKind {
+    /// Records, messages and other ordinary events.
     Data,
+    /// Coordination, such as checkpoints and operator requests; shown dimmed.
     Control,
+    /// A fault.
     Fault,
     /// The first step that is known to be wrong.
     Wrong,
 }
 
 /// Renders lines in three columns, of which the last is wrapped.
-pub fn render(lines: &[LifeLine], terminal: Terminal) -> String {
-    let time = |line: &LifeLine| words::instant(Instant(line.at_ns));
+pub fn render(lines: &[EventLine], terminal: Terminal) -> String {
+    let time = |line: &EventLine| words::instant(Instant(line.at_ns));
     let time_width = lines.iter().map(|line| time(line).len()).max().unwrap_or(0);
     let place_width = lines.iter().map(|line| columns(&line.place)).max().unwrap_or(0);
     let width = terminal.width().saturating_sub(time_width + place_width + 8).max(24);

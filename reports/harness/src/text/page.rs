@@ -21,12 +21,12 @@ pub const LABEL_WIDTH: usize = 9;
 
 static IS_VERBOSE: AtomicBool = AtomicBool::new(false);
 
-/// Makes the reports on standard output show their details, as `--verbose` asks.
+/// Makes reports on standard output include their details; called for `--verbose`.
 pub fn set_verbose() {
     IS_VERBOSE.store(true, Ordering::Relaxed);
 }
 
-/// The form of a report: colour support, width in columns, and amount of detail.
+/// Output settings of a report: colour support, width in columns, and verbosity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Terminal {
     colours: bool,
@@ -34,8 +34,10 @@ pub struct Terminal {
     is_verbose: bool,
 }
 
+/// Text style on a terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Style {
+    /// Normal text.
     #[default]
     Plain,
     /// Headings.
@@ -51,7 +53,7 @@ pub enum Style {
 }
 
 impl Terminal {
-    /// A file: no colours, [`WIDTH`] columns, all details.
+    /// Settings for output to a file: no colours, [`WIDTH`] columns, all details.
     pub const NONE: Terminal = Terminal { colours: false, width: WIDTH, is_verbose: true };
 
     /// Detects the capabilities of standard output. Pipes, `NO_COLOR` and `TERM=dumb` disable
@@ -71,15 +73,18 @@ impl Terminal {
         }
     }
 
+    /// Whether reports include all details.
     pub fn is_verbose(self) -> bool {
         self.is_verbose
     }
 
+    /// Returns these settings with all details enabled.
     #[must_use]
     pub fn verbose(self) -> Terminal {
         Terminal { is_verbose: true, ..self }
     }
 
+    /// Returns these settings with details disabled.
     #[must_use]
     pub fn short(self) -> Terminal {
         Terminal { is_verbose: false, ..self }
@@ -106,15 +111,18 @@ impl Terminal {
         wrap(text, self.width - 4).iter().map(|line| format!("  {line}\n")).collect()
     }
 
+    /// Renders a heading in bold, on a line of its own.
     pub fn heading(self, text: &str) -> String {
         self.styled(Style::Bold, text) + "\n"
     }
 
-    /// Renders a verdict and its sentence in at most two lines of the default width. Further
-    /// clauses follow as details.
+    /// Renders a verdict and its sentence in at most two lines of the default width. Any remaining
+    /// clauses follow on a line labelled `details`.
     pub fn headline(self, style: Style, verdict: &str, sentence: &str) -> String {
         let lines =
             |end: usize, width: usize| wrap(&format!("{verdict}: {}", &sentence[..end]), width - 2);
+        // Cut the sentence at the last semicolon that makes it fit; failing that, at the last
+        // colon, comma or space.
         let breaks =
             ["; ", ": ", ", ", " "].into_iter().flat_map(|mark| sentence.rmatch_indices(mark));
         let whole = (sentence.len(), "");
@@ -150,22 +158,29 @@ impl Terminal {
     }
 }
 
+/// Alignment of a table column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Align {
+    /// For text.
     Left,
+    /// For numbers.
     Right,
 }
 
 /// A text table with a header row and aligned columns.
 #[derive(Clone, Debug, Default)]
 pub struct Table {
+    /// Heading and alignment of each column.
     pub columns: Vec<(String, Align)>,
+    /// The rows, each with one styled cell per column.
     pub rows: Vec<Vec<(String, Style)>>,
-    /// The start and the end of each row in virtual time, if known, to which a browser zooms.
+    /// The virtual time range of each row, if known. In an HTML report, a click on the row zooms to
+    /// it.
     pub times: Vec<Option<[Instant; 2]>>,
 }
 
 impl Table {
+    /// Creates an empty table with these columns.
     pub fn new(columns: &[(&str, Align)]) -> Table {
         let columns = columns.iter().map(|(name, side)| (name.to_string(), *side)).collect();
         Table { columns, ..Table::default() }
@@ -185,10 +200,16 @@ impl Table {
         self
     }
 
+    /// Adds a row of unstyled cells.
+    ///
+    /// # Panics
+    /// If the number of cells differs from the number of columns.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         self.styled_row(cells.into_iter().map(|cell| (cell, Style::Plain)));
     }
 
+    /// Adds a row of styled cells.
+    ///
     /// # Panics
     /// If the number of cells differs from the number of columns.
     pub fn styled_row(&mut self, cells: impl IntoIterator<Item = (String, Style)>) {
@@ -200,11 +221,12 @@ impl Table {
     /// Wraps the cells of a column onto further rows, so that the table fits into `width` columns.
     #[must_use]
     pub fn wrapping(mut self, column: usize, width: usize) -> Table {
-        let others =
-            (0..self.columns.len()).filter(|at| *at != column).map(|at| self.width(at) + 2);
-        let room = width.saturating_sub(others.sum()).max(MIN_WIDTH * 3 / 4);
+        let others = (0..self.columns.len())
+            .filter(|index| *index != column)
+            .map(|index| self.width(index) + 2);
+        let column_width = width.saturating_sub(others.sum()).max(MIN_WIDTH * 3 / 4);
         for mut row in std::mem::take(&mut self.rows) {
-            for line in wrap(&row[column].0, room) {
+            for line in wrap(&row[column].0, column_width) {
                 row[column].0 = line;
                 self.rows.push(row.clone());
                 row.iter_mut().for_each(|(text, _)| text.clear());
@@ -221,9 +243,10 @@ impl Table {
     /// Renders the table, indented and with a dim header. On a narrow terminal, the last columns
     /// wrap onto further lines.
     pub fn render(&self, indent: usize, terminal: Terminal) -> String {
-        let widths: Vec<usize> = (0..self.columns.len()).map(|at| self.width(at)).collect();
+        let widths: Vec<usize> = (0..self.columns.len()).map(|index| self.width(index)).collect();
         let wrap_indent = indent + 4;
         let limit = if terminal.width < WIDTH { terminal.width } else { usize::MAX };
+        // Decide for each column whether it starts a continuation line.
         let mut line_breaks = Vec::new();
         let mut end = indent;
         for (column, width) in widths.iter().enumerate() {

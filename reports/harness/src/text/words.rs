@@ -1,4 +1,4 @@
-//! Numbers, durations and lists, formatted for people.
+//! Human-readable formatting of numbers, durations, sizes and lists.
 
 use stormglass_sim::time::{Instant, Span};
 
@@ -9,8 +9,8 @@ mod tests;
 pub fn count(n: u64) -> String {
     let digits = n.to_string();
     let mut out = String::with_capacity(digits.len() + digits.len() / 3);
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             out.push(',');
         }
         out.push(digit);
@@ -126,7 +126,7 @@ pub fn join_with_and(words: &[String]) -> String {
     }
 }
 
-/// Puts words around a text. An empty text stays empty.
+/// Surrounds a text with a prefix and a suffix. An empty text stays empty.
 pub fn unless_empty(before: &str, text: &str, after: &str) -> String {
     if text.is_empty() { String::new() } else { format!("{before}{text}{after}") }
 }

@@ -1,4 +1,4 @@
-//! Each check can fail, and says why.
+//! Tests that each kind of check can fail, and that its message explains why.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
@@ -15,19 +15,19 @@ fn work(host: &mut Host<u64>) {
 fn a_panic_names_seed_process_and_instant() {
     let harness = nodes(|_| {}, |host| assert!(host.index() != 1, "too bad"));
     assert_fails(
-        || harness.assert_holds(7..9),
-        &["seed 7", "At 0.100 s, node-2 panics at", "checks.rs", "too bad"],
+        || harness.assert_passes(7..9),
+        &["seed 7", "at 0.100 s, node-2 panicked at", "checks.rs", "too bad"],
     );
 }
 
 #[test]
-fn a_campaign_that_tests_nothing_does_not_hold() {
+fn a_campaign_that_tests_nothing_does_not_pass() {
     struct Idle;
     impl Handler<u64> for Idle {}
     let idle = Harness::new("idle", |system| _ = system.server("node", |_| Idle));
-    assert_fails(|| idle.assert_holds(0..3), &["not judged", "no operation completed"]);
+    assert_fails(|| idle.assert_passes(0..3), &["inconclusive", "no operation completed"]);
     let unreached = nodes(|system| system.sometimes("rare"), work);
-    assert_fails(|| unreached.assert_holds(0..3), &["`rare` is not reached in 3 runs"]);
+    assert_fails(|| unreached.assert_passes(0..3), &["`rare` is not reached in 3 runs"]);
     let blind = nodes(
         |system| system.monitor("sum", |_: &u64, _| Ok(())),
         |host| {
@@ -35,22 +35,26 @@ fn a_campaign_that_tests_nothing_does_not_hold() {
             work(host);
         },
     );
-    assert_fails(|| blind.assert_holds(0..3), &["`sum` gets nothing of its type"]);
+    assert_fails(|| blind.assert_passes(0..3), &["`sum` received no observation of its type"]);
 }
 
 #[test]
 fn progress_is_demanded_after_the_faults_and_after_the_load() {
-    let tired =
-        nodes(|_| {}, |host| _ = (host.now() < Instant::ZERO + Span::secs(5)).then(|| work(host)));
-    tired.assert_breaks("progress", 0..1);
-    let restless = nodes(|system| system.eventually("calm", |_| Err("still busy".into())), work);
-    assert_fails(|| restless.assert_holds(0..1), &["broken: calm", "still busy"]);
+    let work_at_first = |host: &mut Host<u64>| {
+        if host.now() < Instant::ZERO + Span::secs(5) {
+            work(host);
+        }
+    };
+    let tired = nodes(|_| {}, work_at_first);
+    tired.assert_violates("progress", 0..1);
+    let restless = nodes(|system| system.eventually("idle", |_| Err("still busy".into())), work);
+    assert_fails(|| restless.assert_passes(0..1), &["failed: at", "still busy (invariant `idle`)"]);
 }
 
 #[test]
 fn endless_events_end_the_run() {
     let harness = nodes(|system| system.max_events = 5_000, |host| _ = host.set_timer(Span(1), 0));
-    harness.assert_breaks("event-limit", 0..1);
+    harness.assert_violates("event-limit", 0..1);
 }
 
 #[test]
@@ -61,14 +65,14 @@ fn medium_hidden_randomness_is_reported_with_its_likely_cause() {
         |host| HashSet::<u64>::from_iter(0..30).into_iter().for_each(|n| host.send(host.me(), n)),
     );
     assert_fails(
-        || order.assert_holds(0..9),
-        &["does not repeat", "at event 4", "iteration over a `HashMap`"],
+        || order.assert_passes(0..9),
+        &["is not deterministic", "at event 4", "iteration over a `HashMap`"],
     );
     let timeout =
         nodes(|_| {}, |host| _ = host.set_timer(Span(RandomState::new().hash_one(0) >> 8), 0));
-    assert_fails(|| timeout.assert_holds(0..9), &["sets timer 0", "Likely cause: a timeout"]);
+    assert_fails(|| timeout.assert_passes(0..9), &["sets timer 0", "Likely cause: a timeout"]);
     let value = nodes(|_| {}, |host| host.send(host.me(), RandomState::new().hash_one(0)));
-    assert_fails(|| value.assert_holds(0..9), &["Likely cause: a value"]);
+    assert_fails(|| value.assert_passes(0..9), &["Likely cause: a value"]);
 }
 
 #[test]
@@ -86,15 +90,16 @@ fn shrinking_keeps_only_the_fault_and_the_setting_that_matter() {
         host.observe(host.incarnation());
         work(host);
     });
-    let case = harness.assert_breaks("starts-once", 0..50).case;
+    let case = harness.assert_violates("starts-once", 0..50).case;
     assert_eq!(Vec::from_iter(case.plan().iter().map(|fault| fault.kind)), [FaultKind::Crash]);
     assert_eq!(Vec::from_iter(case.settings.values()), ["1", "0"]);
 }
 
 #[test]
 fn wrong_uses_are_refused_with_a_remedy() {
-    let refused =
-        |harness: Harness, phrase| assert_fails(|| harness.assert_holds(0..1), &["error:", phrase]);
+    let refused = |harness: Harness, phrase| {
+        assert_fails(|| harness.assert_passes(0..1), &["error:", phrase])
+    };
     refused(nodes(|_| {}, |host| host.role("leader", true)), r#"call `system.role("leader")`"#);
     refused(nodes(|_| {}, |host| _ = host.point("here")), r#"call `system.point("here")`"#);
     refused(nodes(|_| {}, |host| _ = host.group("nodes")), "did you mean `node`?");
@@ -117,15 +122,17 @@ fn a_process_that_never_starts_or_never_begins_its_work_is_noticed() {
     struct Silent;
     impl Handler<u64> for Silent {}
     let dead = nodes(|system| _ = system.server("spare", |_| Err::<Silent, _>("bad file")), work);
-    assert_fails(|| dead.assert_holds(0..1), &["spare exits again and again: bad file"]);
+    assert_fails(|| dead.assert_passes(0..1), &["spare keeps exiting: bad file"]);
     let start = |host: &mut Host<u64>| {
-        (host.index() == 0).then(|| host.set_timer(Span::ZERO, 0));
+        if host.index() == 0 {
+            host.set_timer(Span::ZERO, 0);
+        }
         crate::Ticker(work)
     };
     let lazy = nodes(move |system| _ = system.clients("client", 2, start), work);
-    assert_fails(|| lazy.assert_holds(0..1), &["client-2 has completed no operation"]);
+    assert_fails(|| lazy.assert_passes(0..1), &["client-2 has completed no operation"]);
     assert_fails(
-        || nodes(|system| system.role("leader"), work).assert_holds(0..1),
+        || nodes(|system| system.role("leader"), work).assert_passes(0..1),
         &["`leader` is not reached"],
     );
 }
@@ -136,5 +143,5 @@ fn a_panic_shows_the_disk_error_before_it() {
         |system| system.fault("disk-error node-1 at 1s for 1s"),
         |host| host.disk().write_at("file", 0, b"x").unwrap(),
     );
-    assert_fails(|| harness.assert_holds(0..1), &["1 of 1 took effect", "of file: I/O error"]);
+    assert_fails(|| harness.assert_passes(0..1), &["1 of 1 took effect", "of file: I/O error"]);
 }

@@ -1,4 +1,4 @@
-//! The disk handle and the log of records, under power losses.
+//! Tests of `DiskHandle` and `RecordLog` under power losses.
 
 use stormglass_harness::prelude::*;
 
@@ -27,7 +27,9 @@ fn writer(system: &mut System<u64>) {
             count += 2;
             let written =
                 log.append(&record(count - 2)).and_then(|()| log.append(&record(count - 1)));
-            (is_early && written.is_ok()).then(|| host.observe(Records::Durable(count)));
+            if is_early && written.is_ok() {
+                host.observe(Records::Durable(count));
+            }
             written.and_then(|()| log.sync()).unwrap_or_else(|error| host.exit(error));
             host.observe(Records::Durable(count));
             host.complete(count);
@@ -47,13 +49,13 @@ fn writer(system: &mut System<u64>) {
 #[test]
 #[ignore = "slow: a few seconds"]
 fn medium_synced_records_survive_and_a_report_after_a_sync_waits_for_it() {
-    Harness::new("log", writer).assert_holds(0..1_000);
+    Harness::new("log", writer).assert_passes(0..1_000);
 }
 
 #[test]
 fn a_report_before_the_sync_is_caught_by_the_default_faults() {
     let harness = Harness::new("log", writer).bug("early");
-    let failed = harness.assert_breaks("durable", 0..30);
+    let failed = harness.assert_violates("durable", 0..30);
     assert!(
         harness.explain(&failed).contains("dies during the sync of log"),
         "{}",
@@ -62,8 +64,8 @@ fn a_report_before_the_sync_is_caught_by_the_default_faults() {
 }
 
 #[test]
-fn damage_to_a_synced_record_is_not_taken_for_a_torn_end() {
-    let damage = |host: &mut Host<u64>| {
+fn a_corrupt_synced_record_is_not_taken_for_a_torn_end() {
+    let corrupt = |host: &mut Host<u64>| {
         _ = host.disk().remove("log");
         let (mut log, _) = RecordLog::open(host.disk(), "log").unwrap();
         (0..2).for_each(|_| log.append(b"record").and(log.sync()).unwrap());
@@ -71,7 +73,7 @@ fn damage_to_a_synced_record_is_not_taken_for_a_torn_end() {
         assert_eq!(RecordLog::open(host.disk(), "log").err(), Some(LogError::Corrupt(0)));
         host.complete("check");
     };
-    nodes(|_| {}, damage).assert_holds(0..1);
+    nodes(|_| {}, corrupt).assert_passes(0..1);
 }
 
 #[test]
@@ -89,5 +91,5 @@ fn a_crash_lets_no_destructor_write() {
             ticker(host, move |host| host.complete(size_of_val(&library)))
         });
     };
-    Harness::new("library", describe).assert_holds(0..20);
+    Harness::new("library", describe).assert_passes(0..20);
 }

@@ -35,5 +35,5 @@ fn echoes_come_back() {
         system.fault("crash server at 1s down 500ms"); // Each seed adds faults of its own.
         system.fault("isolate client-1 from server at 3s for 2s");
     };
-    Harness::new("echo", echo).assert_holds(0..100);
+    Harness::new("echo", echo).assert_passes(0..100);
 }

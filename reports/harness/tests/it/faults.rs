@@ -1,4 +1,4 @@
-//! Drawn faults, their targets and their budget.
+//! Tests of randomly generated faults: their kinds, their targets and the fault budget.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,11 +30,13 @@ fn medium_every_kind_is_drawn_within_the_budget_and_reads_back_from_its_text() {
     // The nodes have no stream to reset.
     let mut kinds = BTreeSet::from([FaultKind::BreakConnections]);
     nodes(all_faults, gossip).for_each_run(0..300, &mut |run| {
-        assert!(run.holds() && run.effects.len() <= 12, "{:?}", run.case);
+        assert!(run.has_passed() && run.effects.len() <= 12, "{:?}", run.case);
         let mut down = Vec::new();
         for (fault, effect) in run.case.plan().iter().zip(&run.effects) {
             assert_eq!(ProtocolFault::parse(&fault.to_string()).as_ref(), Ok(fault));
-            kinds.extend(effect.took_effect.then_some(fault.kind));
+            if effect.took_effect {
+                kinds.insert(fault.kind);
+            }
             let Some(at) = effect.at else { continue };
             at_first_start += u64::from(fault.at == Instant::ZERO);
             at_leader += u64::from(fault.target == "leader");
@@ -131,10 +133,10 @@ fn ordered_links_keep_their_order_under_all_faults() {
 }
 
 #[test]
-fn a_declared_command_or_fault_without_effect_leaves_a_campaign_unjudged() {
+fn a_declared_command_or_fault_without_effect_leaves_a_campaign_inconclusive() {
     let assert_names = |describe: fn(&mut System<u64>), name| {
         let harness = nodes(describe, |host| host.complete("round"));
-        assert_fails(|| harness.assert_holds(0..5), &["not judged", name, "has no effect"]);
+        assert_fails(|| harness.assert_passes(0..5), &["inconclusive", name, "has no effect"]);
     };
     assert_names(|system| system.command("node", "compact"), "the command `compact`");
     assert_names(|system| system.fault("crash node at 1s on sync for 1s"), "`crash node`");
@@ -153,5 +155,5 @@ fn a_declared_command_or_fault_without_effect_leaves_a_campaign_unjudged() {
             system.fault("crash node at 1s on sync for 1s");
         }
     };
-    nodes(only_in_one_seed, |host| host.complete("round")).assert_holds(0..5);
+    nodes(only_in_one_seed, |host| host.complete("round")).assert_passes(0..5);
 }

@@ -1,5 +1,5 @@
-//! A lock service with leases and fencing tokens, whose holders increment a counter in a store.
-//! The default faults find three usual mistakes.
+//! End-to-end test on a lock service with leases and fencing tokens, whose lock holders increment a
+//! counter in a store. The default faults must find three common bugs.
 
 use std::collections::BTreeSet;
 
@@ -192,18 +192,18 @@ fn harness() -> Harness {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_the_right_service_holds() {
-    harness().assert_holds(0..500);
+fn medium_the_right_service_passes() {
+    harness().assert_passes(0..500);
 }
 
 #[test]
-fn each_mistake_is_found_shrunk_and_explained() {
+fn each_bug_is_found_shrunk_and_explained() {
     for (bug, check) in [
         ("no-fence", "no-lost-update"),
         ("wall-clock", "one-holder"),
         ("early-answer", "unique-token"),
     ] {
-        let failed = harness().bug(bug).assert_breaks(check, 0..200);
+        let failed = harness().bug(bug).assert_violates(check, 0..200);
         assert_eq!(failed.effects.len(), 1);
         insta::assert_snapshot!(
             bug,

@@ -1,4 +1,4 @@
-//! Tests of the runner, through the API that users have.
+//! Integration tests of the protocol runner, through its public API.
 
 mod checks;
 mod disks;
@@ -31,7 +31,7 @@ fn ticker<F: FnMut(&mut Host<u64>)>(host: &mut Host<u64>, tick: F) -> Ticker<F> 
     Ticker(tick)
 }
 
-/// Returns a system of three tickers called `node`, without drawn faults.
+/// Returns a system of three tickers called `node`, without random faults.
 fn nodes(
     describe: impl Fn(&mut System<u64>) + Send + Sync + 'static,
     tick: fn(&mut Host<u64>),

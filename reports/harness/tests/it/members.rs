@@ -1,4 +1,5 @@
-//! A register that moves to another node at a command, although its nodes are spared.
+//! Tests of operator commands, on a register that migrates to another node on command. Commands
+//! must reach the nodes even though the fault budget spares them.
 
 use stormglass_harness::prelude::*;
 
@@ -13,7 +14,7 @@ struct Contents {
 enum Message {
     Request(u64, RegisterAccess),
     Reply(u64, Option<u64>),
-    HandOver(Contents),
+    Transfer(Contents),
 }
 
 struct Node {
@@ -35,14 +36,14 @@ impl Handler<Message> for Node {
 
     fn on_timer(&mut self, _: u64, host: &mut Host<Message>) {
         if let Some(successor) = self.successor {
-            host.send(successor, Message::HandOver(self.contents.clone()));
+            host.send(successor, Message::Transfer(self.contents.clone()));
             host.set_timer(Span::millis(100), 0);
         }
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, host: &mut Host<Message>) {
         match message {
-            Message::HandOver(contents) if contents.epoch > self.contents.epoch => {
+            Message::Transfer(contents) if contents.epoch > self.contents.epoch => {
                 *self = Node { contents, is_owner: true, successor: None };
                 host.role("member", true);
             }
@@ -83,6 +84,6 @@ fn describe(system: &mut System<Message>) {
 
 #[test]
 fn a_command_to_a_spared_group_finds_a_stale_read() {
-    let shrunk = Harness::new("members", describe).assert_breaks("linearizable", 0..50);
+    let shrunk = Harness::new("members", describe).assert_violates("linearizable", 0..50);
     assert!(shrunk.case.plan().iter().any(|fault| fault.kind == FaultKind::Command));
 }

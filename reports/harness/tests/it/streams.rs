@@ -1,4 +1,4 @@
-//! Byte streams keep their order, and split and join writes.
+//! Tests that byte streams preserve order, and split and coalesce writes as TCP does.
 
 use std::collections::BTreeMap;
 
@@ -46,5 +46,5 @@ fn all_bytes_arrive_in_any_pieces_before_the_close() {
         });
         ["split", "joined"].into_iter().for_each(|name| system.sometimes(name));
     };
-    Harness::new("streams", describe).assert_holds(0..200);
+    Harness::new("streams", describe).assert_passes(0..200);
 }

@@ -1,5 +1,6 @@
-//! The pages of a row group. The library allocates whatever sizes and counts a page declares, so
-//! they are checked here before it decodes the values.
+//! Reads the pages of a Parquet row group within a memory budget. The `parquet` crate allocates
+//! whatever sizes and counts a page declares, so they are checked here before it decodes the
+//! values.
 
 use std::sync::Arc;
 
@@ -39,26 +40,30 @@ impl<'a> RowGroup<'a> {
     }
 }
 
-/// Subtracts the bytes that the pages and their values take from `budget`.
+/// Reads and decompresses the pages of a column. Subtracts the memory that the pages and their
+/// decoded values need from `budget`.
 fn read_pages(
     file: &Bytes,
     column: &ColumnChunkMetaData,
     rows: usize,
     budget: &mut usize,
 ) -> Fallible<Vec<Page>> {
+    // Declare the column uncompressed, so that the library returns the raw pages and they can be
+    // decompressed here with a limit.
     let stored =
         column.clone().into_builder().set_compression_codec(CompressionCodec::UNCOMPRESSED);
     let (mut pages, mut values) = (Vec::new(), 0);
     for page in SerializedPageReader::new(Arc::new(file.clone()), &stored.build()?, rows, None)? {
         let mut page = page?;
         decompress(&mut page, column, *budget)?;
-        // A dictionary is in memory at once, and one row can have all values of a list.
+        // All values of a dictionary are in memory at once. So may be those of a list column,
+        // because they can all belong to one row.
         let is_resident = page.is_dictionary_page() || column.column_descr().max_rep_level() > 0;
         let per_value = if is_resident { size_of::<Field>() } else { size_of::<i32>() };
         let size = page.buffer().len() + size_of::<Page>() + page.num_values() as usize * per_value;
         *budget = budget.checked_sub(size).ok_or_else(|| too_large("the row group"))?;
         let copied = prefix_bytes(&page, column.column_descr())
-            .ok_or("the lengths in a page are damaged")?;
+            .ok_or("the lengths in a page are corrupt")?;
         *budget = budget.checked_sub(copied).ok_or_else(|| too_large("the row group"))?;
         values += if page.is_data_page() { i64::from(page.num_values()) } else { 0 };
         pages.push(page);
@@ -76,7 +81,8 @@ fn read_pages(
     Ok(pages)
 }
 
-/// Returns the most bytes of strings in a row. Here they share a dictionary; a row copies each.
+/// Returns the largest number of string bytes in any row. In the pages, strings share a dictionary,
+/// but a decoded row copies each one.
 fn longest_row<T: DataType>(column: &ColumnChunkMetaData, pages: &[Page]) -> Result<usize> {
     let pages = Box::new(Pages(Vec::from(pages).into_iter()));
     let mut reader = ColumnReaderImpl::<T>::new(column.column_descr_ptr(), pages);
@@ -92,7 +98,8 @@ fn longest_row<T: DataType>(column: &ColumnChunkMetaData, pages: &[Page]) -> Res
     }
 }
 
-/// Returns the number of bytes before the values in a page of version 2, and else 0.
+/// Returns the size of the repetition and definition levels of a version 2 page, which precede the
+/// values and are never compressed. Returns 0 for other pages.
 fn uncompressed_levels(page: &Page) -> usize {
     match *page {
         Page::DataPageV2 { def_levels_byte_len, rep_levels_byte_len, .. } => {
@@ -132,12 +139,15 @@ fn decompress(page: &mut Page, column: &ColumnChunkMetaData, limit: usize) -> Fa
 /// Returns the bytes that strings in a delta encoding copy from their predecessors, or `None` if
 /// the page declares more lengths than values.
 fn prefix_bytes(page: &Page, column: &ColumnDescriptor) -> Option<usize> {
+    // The number of delta-encoded sequences before the string data: lengths only, or prefix lengths
+    // and suffix lengths.
     let sequences = match page.encoding() {
         Encoding::DELTA_LENGTH_BYTE_ARRAY => 1,
         Encoding::DELTA_BYTE_ARRAY => 2,
         _ => return Some(0),
     };
     let mut rest = page.buffer().get(uncompressed_levels(page)..)?;
+    // In a version 1 page, skip the levels, each of which is prefixed with its size.
     if let Page::DataPage { rep_level_encoding: repeats, def_level_encoding: nulls, .. } = *page {
         let levels = [(column.max_rep_level(), repeats), (column.max_def_level(), nulls)];
         for (_, encoding) in levels.into_iter().filter(|(level, _)| *level > 0) {
@@ -150,7 +160,8 @@ fn prefix_bytes(page: &Page, column: &ColumnDescriptor) -> Option<usize> {
     if sequences == 2 { sum_deltas(lengths) } else { Some(0) }
 }
 
-/// Adds the lengths at the front, which the library decodes as a column of integers.
+/// Sums the delta-encoded lengths at the front of `buf`, by having the library decode them as a
+/// column of integers.
 fn sum_deltas(buf: Bytes) -> Option<usize> {
     let mut header = &buf[..];
     let [_, _, count] = [(); 3].map(|()| take_varint(&mut header));
@@ -171,7 +182,8 @@ fn sum_deltas(buf: Bytes) -> Option<usize> {
     lengths.into_iter().map(|length| usize::try_from(length).ok()).sum()
 }
 
-/// Removes at most `limit` numbers in the encoding `DELTA_BINARY_PACKED` from the front.
+/// Skips one `DELTA_BINARY_PACKED` sequence at the front of `bytes`. Returns `None` if it is
+/// corrupt or declares more than `limit` numbers.
 fn skip_deltas(bytes: &mut &[u8], limit: u64) -> Option<()> {
     let [per_block, miniblocks, count, first] = [(); 4].map(|()| take_varint(bytes));
     let per_miniblock = per_block?.checked_div(miniblocks?)?;

@@ -1,4 +1,5 @@
-//! Limits of a schema. The library recurses once for each level, also while it parses the footer.
+//! Limits the size and depth of a Parquet schema. The `parquet` crate recurses once per level, even
+//! while it parses the footer.
 
 use parquet::file::metadata::ParquetMetaDataReader;
 use parquet::schema::types::Type;
@@ -8,10 +9,11 @@ use stormglass_runner::panics;
 use crate::errors::Fallible;
 
 const MAX_FIELDS: usize = 4096;
-/// A list or a map takes two.
+/// Maximum nesting depth. A list or a map takes two levels.
 const MAX_LEVELS: usize = 64;
 const STACK_BYTES_PER_LEVEL: usize = 16 << 10;
 
+/// Fails if the schema in the footer of `file` has too many fields or levels.
 pub(super) fn check(file: &[u8]) -> Fallible<()> {
     // The library says what is wrong with a file without a footer.
     let Some(footer) = footer(file) else { return Ok(()) };
@@ -21,9 +23,12 @@ pub(super) fn check(file: &[u8]) -> Fallible<()> {
     }
     // The depth is known only after parsing, so this stack has room for a level for each field.
     let thread = std::thread::Builder::new().stack_size(MAX_FIELDS * STACK_BYTES_PER_LEVEL);
-    let parse = || ParquetMetaDataReader::decode_schema(footer).map(|it| levels(it.root_schema()));
+    let parse =
+        || ParquetMetaDataReader::decode_schema(footer).map(|schema| levels(schema.root_schema()));
     let parsed = std::thread::scope(|scope| {
-        thread.spawn_scoped(scope, || panics::catch(parse).ok()).map(|it| it.join().ok().flatten())
+        thread
+            .spawn_scoped(scope, || panics::catch(parse).ok())
+            .map(|handle| handle.join().ok().flatten())
     })?;
     if parsed.ok_or("its schema cannot be decoded")?? > MAX_LEVELS {
         return Err(format!("its schema exceeds {MAX_LEVELS} levels: export flatter rows").into());
@@ -31,16 +36,20 @@ pub(super) fn check(file: &[u8]) -> Fallible<()> {
     Ok(())
 }
 
+/// Returns the file's metadata, which precedes its 4-byte length and the final magic bytes.
 fn footer(file: &[u8]) -> Option<&[u8]> {
     let (rest, size) = file.strip_suffix(b"PAR1")?.split_last_chunk()?;
     rest.get(rest.len().checked_sub(u32::from_le_bytes(*size) as usize)?..)
 }
 
-/// Reads Thrift's compact protocol: an integer, and then the length of a list that has the root.
+/// Returns the number of fields in the schema, without parsing it. In Thrift's compact protocol,
+/// the footer begins with the version (field header `0x15`) and the list of schema elements
+/// (`0x19`). The first element is the root, which is not counted.
 fn count_fields(footer: &[u8]) -> Option<u64> {
     let mut rest = footer.strip_prefix(&[0x15])?;
     take_varint(&mut rest)?;
     let (header, mut rest) = rest.strip_prefix(&[0x19])?.split_first()?;
+    // The high four bits are the length of the list, or 15 if the length follows as a varint.
     let length = if header >> 4 == 15 { take_varint(&mut rest)? } else { u64::from(header >> 4) };
     length.checked_sub(1)
 }

@@ -1,8 +1,14 @@
-//! `check`: the hazards of a Flink SQL script, its runs, and the growth of its state.
+//! `check`: searches a Flink SQL script for hazards, runs it under faults, and estimates the growth
+//! of its state.
 //!
-//! `report` puts the results into words, for the `page` and JSON. `figure` plots the state.
-//! `saved` writes and replays the case of a finding. `job` knows the engine, and `user_data` the
-//! facts and samples. `runs` adds the runs on a cluster.
+//! `report` builds the messages, which `page` renders as text or JSON. `figure` plots the state
+//! size. `saved` writes and replays the case of a finding. `job` selects the engine, `user_data`
+//! reads facts and samples, and `runs` adds the runs on a simulated cluster.
+//!
+//! A *hazard* is a Flink behaviour that silently makes the output differ from the batch result. The
+//! search runs *trials*, each of which generates small cases under one condition, such as a late
+//! row or a crash. *Facts* are what the user states about a table, and *samples* are real records
+//! of it.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -47,28 +53,26 @@ pub(super) mod user_data;
 
 /// Arguments of `check`.
 #[derive(Clone, Debug, Args)]
-#[command(mut_arg("filter", |filter| filter.hide(true)))]
-#[command(mut_arg("env_filter", |filter| filter.hide(true)))]
 #[command(mut_arg("facts", |facts| facts.hide_short_help(false)))]
 pub struct CheckArgs {
     /// A .sql script, a project, or a scenario that names a script
     pub file: String,
-    /// More files of SQL, which run after the first in one session
+    /// More SQL files, which run after the first in one session
     #[arg(value_name = "SQL", hide_short_help = true)]
     pub more: Vec<String>,
-    /// Seeds of each trial: N, A..B or A..=B
+    /// Seeds for each kind of generated input: N, A..B or A..=B
     #[arg(short, long, value_name = "SEEDS", default_value = "300", value_parser = values::seeds)]
     #[arg(help_heading = "Search")]
     pub seeds: Range<u64>,
-    /// Also try an assumption that nearly every job needs, such as duplicates or late-rows, or
-    /// `all`; may be repeated
+    /// Also test a hazard (a cause of silently wrong rows) that is off by default, e.g. duplicates,
+    /// late-rows or `all`; may be repeated
     #[arg(long = "try", value_name = "HAZARD", value_parser = asked, value_delimiter = ',')]
     #[arg(help_heading = "Search")]
     pub asked: Vec<String>,
     /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
-    /// Rows per time that each operator gets, for the size of its state
+    /// Input rate of each operator, for estimating its state size
     #[arg(long, value_name = "RATE", default_value = "1k/s", value_parser = values::unit::<Rate>)]
     #[arg(help_heading = "Size of the state", hide_short_help = true)]
     pub rate: Rate,
@@ -101,6 +105,7 @@ impl CheckArgs {
     }
 }
 
+/// Parses a value of `--try`: the name of a hazard, or `all`.
 fn asked(text: &str) -> Result<String, String> {
     if text == "all" { Ok(text.to_string()) } else { script::hazard(text) }
 }
@@ -111,7 +116,7 @@ fn hazards_named(names: &[String]) -> Vec<HazardKind> {
     HazardKind::ALL.iter().copied().filter(is_named).collect()
 }
 
-/// Refuses the facts of a project that are invalid, or that its samples contradict.
+/// Fails if a stated fact about a table is invalid, or if its sample contradicts it.
 pub(crate) fn verify_facts(
     scenario: &Scenario,
     files: &Files,
@@ -146,7 +151,7 @@ fn examine(args: &CheckArgs, registry: &Registry) -> Result<Examined, Error> {
     let path = args.script.add_named(&args.file, &mut settings, registry)?;
     settings.extend(args.settings());
     let (scenario, files) = path.load(&settings, registry)?;
-    // A script names no program itself, so these are the files of the command line.
+    // A script cannot name a program, so any program was named on the command line.
     let is_script = path.is_only_sql;
     let programs = if is_script { &Programs::allowed() } else { registry.programs() };
     let registry = &registry.clone().with_programs(programs.clone());
@@ -169,7 +174,8 @@ pub(super) fn examine_job(
     let mut given = GivenData::of_facts(parsed.script(), &scenario)?;
     given.add_samples(parsed.script(), &scenario, files, registry, args.seeds.start)?;
     let jobs = scenario.split_jobs()?;
-    // A sample can be a pipe, which is read only once.
+    // Reuse the setup that has already read the samples, because a sample can be a pipe, which is
+    // read only once.
     let mut setups = Vec::from_iter(given.setup.take().filter(|_| jobs.len() == 1));
     for job in &jobs[setups.len()..] {
         let job = Arc::new(job.clone());
@@ -194,6 +200,7 @@ pub(super) fn examine_job(
     let mut defects = flink_defects(script);
     defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
     let mut report = CheckReport::new(&job, &sinks, &sizes, args.load(), allowed, defects, &given);
+    // Warn about each `--try` that no trial covered, and each `--allow` that no case needed.
     let trials = sinks.iter().flat_map(|sink| &sink.tried).filter_map(|(trial, _)| trial.hazard());
     let tried: Vec<_> =
         trials.chain(script_hazards(script).into_iter().map(|hazard| hazard.kind)).collect();
@@ -201,12 +208,12 @@ pub(super) fn examine_job(
     let was_tried =
         |name: &str| name == "all" || name == off || tried.iter().any(|kind| kind.name() == name);
     let untried = args.asked.iter().filter(|name| !was_tried(name));
-    let reason = match job.lack_of_meaning {
-        Some(_) => "this needs the meaning of the script",
+    let reason = match job.why_no_batch_result {
+        Some(_) => "this needs the batch result of the script",
         None => "the job cannot have this hazard",
     };
     let stale = stale_allowances(parsed, &sinks, allowed).into_iter();
-    let stale = stale.map(|name| format!("`{name}` is allowed, but no case of these seeds has it"));
+    let stale = stale.map(|name| format!("`{name}` is allowed, but these seeds never trigger it"));
     for text in untried.map(|name| format!("--try {name}: {reason}")).chain(stale) {
         report.brief.push((NoteKind::Warning, text));
     }
@@ -228,6 +235,7 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         result
             .write_file(path, &page::page(&report, Terminal::NONE).junit(&report.script, "check"));
     }
+    // Save the case of each finding. Without `--out`, those of allowed hazards are not saved.
     for (finding, reported) in
         sinks.iter().flat_map(SinkCheck::serious_findings).zip(&report.findings)
     {

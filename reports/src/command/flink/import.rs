@@ -1,13 +1,14 @@
-//! `import flink`: writes a scenario for a running job, and compares the two.
+//! `import flink`: writes a scenario for a running Flink job, and compares the simulation with the
+//! job's metrics.
 //!
 //! `client` speaks HTTP, `scenario_file` writes the scenario, and `page` is the report.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 use stormglass_flink::import::{
-    FlinkJob, JobComparison, Recording, Twin, failure_history, failure_table, record,
+    FlinkJob, JobComparison, JobModel, Recording, failure_history, failure_table, record,
 };
 use stormglass_format::scenario::Scenario;
 use stormglass_harness::help::heading;
@@ -26,17 +27,11 @@ mod client;
 mod page;
 mod scenario_file;
 
-/// The systems from which a job can be imported.
-#[derive(Clone, Debug, Subcommand)]
-pub enum ImportCommand {
-    /// Ask the REST API of a Flink job manager; only reads
-    Flink(ImportArgs),
-}
-
 /// Arguments of `import flink`.
 #[derive(Clone, Debug, Args)]
 pub struct ImportArgs {
-    /// Address of the job manager, e.g. `http://localhost:8081`, or the answers.json of an import
+    /// Address of the job manager, e.g. `http://localhost:8081`, or the answers.json of an earlier
+    /// import
     pub from: String,
     /// New folder for scenario.toml, answers.json and failures.csv
     #[arg(short, long, value_name = "DIR", help_heading = heading::OUTPUT)]
@@ -76,6 +71,7 @@ pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, E
     create_output_folder(&args.out)?;
     let status = StatusLine::start();
     let (path, wanted) = (Path::new(&args.from), args.job.as_deref());
+    // `from` is a URL if it contains a colon and is not an existing file.
     let (recording, source) = if args.from.contains(':') && !path.exists() {
         let client = client::RestClient::new(args, &status)?;
         (record(&client, wanted, Span::nanos(args.window.as_nanos() as u64)), client.shown_address)
@@ -93,26 +89,27 @@ pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, E
     }
     // The file is simulated as `run` would read it. If a value cannot be simulated, the error names
     // the line to correct.
-    let save = |twin: &Twin| -> Result<Scenario, Error> {
-        let text = scenario_file::text(twin);
+    let save = |model: &JobModel| -> Result<Scenario, Error> {
+        let text = scenario_file::text(model);
         write("scenario.toml", &text)?;
         Ok(Scenario::parse(&text, &args.out.join("scenario.toml").display().to_string())?)
     };
-    let mut twin = Twin::new(&job, None)?;
-    let draft = save(&twin)?;
-    twin.fit_hot_tasks(&job, &draft);
-    let scenario = save(&twin)?;
+    let mut model = JobModel::new(&job, None)?;
+    let draft = save(&model)?;
+    model.fit_hot_tasks(&job, &draft);
+    let scenario = save(&model)?;
     let on_run = &|_: &Scenario| status.show_or_log("import: simulating the job");
     let study = FailoverStudy::new(registry, WorkerLoss::Process, job_count(args.jobs), on_run);
     let candidate = study.complete(study.probe(scenario)?)?;
+    // Rebuild the model with the typical outage that the simulation has measured.
     if let Some(outages) = candidate.outages {
-        twin = Twin::new(&job, Some(outages.typical))?;
-        twin.fit_hot_tasks(&job, &draft);
-        save(&twin)?;
+        model = JobModel::new(&job, Some(outages.typical))?;
+        model.fit_hot_tasks(&job, &draft);
+        save(&model)?;
     }
     let page = page::ImportPage {
         job: &job,
-        twin: &twin,
+        model: &model,
         comparison: JobComparison::new(&job, &candidate),
         candidate: &candidate,
         failures: &failures,

@@ -1,4 +1,4 @@
-//! The parts that the case files of `check` and of `upgrade` share.
+//! The parts that the case files of `check` and of `review` share.
 
 use std::path::{Path, PathBuf};
 
@@ -19,6 +19,7 @@ use crate::shell;
 /// The kind of these cases, and the key of their input.
 pub(crate) const FINDING: &str = "finding";
 
+/// A scenario as a case file stores it: its file name, its text and its overrides.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SavedJob {
@@ -66,14 +67,14 @@ pub(super) fn write_case(path: &Path, case: &str, result: &mut CommandResult) {
     result.record_write_error(written);
 }
 
-/// The length of the page of a replayed finding.
+/// How much detail the report of a replayed finding has.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Detail {
     Finding,
     AllSteps,
 }
 
-/// A finding that has run again.
+/// The result of replaying a finding.
 pub(crate) struct Rerun {
     pub(crate) page: Page,
     pub(crate) json: serde_json::Value,
@@ -83,5 +84,8 @@ pub(crate) struct Rerun {
 /// Returns the header of a finding's case. The digest is that of its wrong `rows`.
 pub(super) fn header(verdict: &str, hazard: Option<&str>, rows: &impl Serialize) -> CaseHeader {
     let digest = format!("{:016x}", checksum(to_json(rows).as_bytes()));
-    CaseHeader { program: version::program(), ..CaseHeader::new(FINDING, digest, verdict, hazard) }
+    CaseHeader {
+        program: version::description(),
+        ..CaseHeader::new(FINDING, digest, verdict, hazard)
+    }
 }

@@ -3,7 +3,7 @@ use std::path::Path;
 use super::{TOPOLOGY, check_name, crate_files, dependency};
 
 #[test]
-fn the_dependency_is_the_source_of_this_program() {
+fn the_dependency_is_the_source_of_this_binary() {
     let version = env!("CARGO_PKG_VERSION");
     let unpacked = format!("registry/src/index/stormglass-{version}");
     assert_eq!(

@@ -1,11 +1,12 @@
 //! `advise`: recommends the cheapest settings that meet goals for recovery time and latency.
 //!
-//! This file runs the search. `numbers` makes a scenario of flags, `page` formats the advice as
-//! text, and `causes` says what limits the job.
+//! This file runs the search. `numbers` builds a scenario from command-line options, `page` formats
+//! the advice as text, and `causes` says what limits the job.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::Args;
 use serde_json::json;
@@ -41,9 +42,10 @@ use page::AdvicePage;
 /// Longest pause that a heartbeat timeout can allow.
 const MAX_PAUSE: Span = Span::mins(10);
 
+/// Arguments of `advise`.
 #[derive(Clone, Debug, Args)]
 pub struct AdviseArgs {
-    /// A scenario, such as the one that `import flink` writes, or a .sql script
+    /// A scenario, such as the one that `import flink` writes, a .sql script or a Flink .jar
     pub scenario: Option<String>,
     /// Mean time between failures of the whole cluster, e.g. 2d
     #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Failures")]
@@ -54,8 +56,8 @@ pub struct AdviseArgs {
     /// Longest time from a record to its visible output, without failures (p99 if no transactions)
     #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Goals")]
     pub max_latency: Option<Span>,
-    /// The failure: a killed `process` or a silent `machine` [default: process if the scenario's
-    /// first fault is `crash`, else machine]
+    /// What fails: a `process` is killed, or a `machine` stops responding [default: process if the
+    /// scenario's first fault is `crash`, else machine]
     #[arg(long, value_name = "KIND", value_parser = values::unit::<WorkerLoss>)]
     #[arg(help_heading = "Failures", hide_short_help = true)]
     pub failure: Option<WorkerLoss>,
@@ -71,18 +73,20 @@ pub struct AdviseArgs {
     #[arg(long = "set", value_name = "KEY=VALUE")]
     #[arg(help_heading = heading::JOB, hide_short_help = true)]
     pub settings: Vec<Override>,
+    /// Arguments for a script or a jar.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Simulations that run in parallel [default: number of CPUs]
     #[arg(short, long, value_name = "N", value_parser = values::jobs)]
     #[arg(help_heading = heading::EXECUTION, hide_short_help = true)]
     pub jobs: Option<usize>,
-    /// Write the advised scenario, today's, a figure and the numbers into a new folder
+    /// Write the advised and the current scenario, a figure and the numbers into a new folder
     #[arg(short, long, value_name = "DIR", help_heading = heading::OUTPUT)]
     pub out: Option<PathBuf>,
     /// Print the results as JSON; times are in seconds
     #[arg(long, help_heading = heading::OUTPUT)]
     pub json: bool,
+    /// The size of the job, if no scenario is given.
     #[command(flatten)]
     pub numbers: JobNumbers,
 }
@@ -90,8 +94,10 @@ pub struct AdviseArgs {
 impl AdviseArgs {
     fn goals(&self, scenario: &Scenario) -> Result<Goals, Diagnostic> {
         let &AdviseArgs { mtbf, max_recovery, max_latency, pause, .. } = self;
-        let configured = Some(scenario.sink.transaction_timeout)
-            .filter(|_| scenario.origin.has_key("sink.transaction-timeout"));
+        let configured = scenario
+            .origin
+            .has_key("sink.transaction-timeout")
+            .then_some(scenario.sink.transaction_timeout);
         let transaction_timeout =
             self.transaction_timeout.or(configured).unwrap_or(page::KAFKA_TRANSACTION_LIMIT);
         numbers::require_positive(&[
@@ -111,6 +117,8 @@ impl AdviseArgs {
     }
 }
 
+/// Runs the `advise` command.
+///
 /// # Errors
 /// If the arguments are invalid, or the output folder cannot be written.
 pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, Error> {
@@ -130,25 +138,29 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
         let problem = given
             .origin
             .error_at_value("recovery", "`advise` needs checkpoints at a fixed interval");
-        return Err(problem.help("use `sweep` or `compare --recovery all`").into());
+        return Err(problem.help("use `sweep` or `sweep --recovery all`").into());
     }
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }
     let loss = args.failure.unwrap_or(WorkerLoss::of(&given));
+    // The search needs a model of the job: vertices with rates, costs and state sizes. A job that
+    // has code instead is run once to measure them.
     let (status, is_measured) = (StatusLine::start(), given.topology.vertices.is_empty());
     status.show("advise: measuring the job");
     let has_operations = !given.operations.is_empty();
     let (mut scenario, failure) =
         if is_measured { measure(&setup, registry, &inputs)? } else { (given, None) };
-    if let Some(timeout) =
-        args.transaction_timeout.filter(|_| scenario.origin.has_key("sink.transaction-timeout"))
+    if let Some(timeout) = args.transaction_timeout
+        && scenario.origin.has_key("sink.transaction-timeout")
     {
         scenario = scenario.set_all(&[Override::new("sink.transaction-timeout", timeout)])?;
     }
+    let next_run = AtomicU64::new(1);
     let on_run = &|scenario: &Scenario| {
         status.show_and_log(&format!(
-            "advise: simulating {} workers with a checkpoint every {}, {}",
+            "advise: run {}: simulating {} workers with a checkpoint every {}, {}",
+            next_run.fetch_add(1, Ordering::Relaxed),
             scenario.cluster.workers,
             scenario.checkpoint.interval,
             if scenario.faults.is_empty() { "without faults" } else { "and a failure" }
@@ -168,7 +180,7 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     let terminal = Terminal::of_stdout();
     let mut report = page.page(terminal);
     if let Some((verdict, text)) = failure {
-        report.weigh(verdict, verdict.label(), text);
+        report.escalate(verdict, verdict.name(), text);
     }
     let text = if args.json { to_json(&page, &report) } else { report.text(terminal) };
     let mut result = CommandResult::new(text, report.verdict);
@@ -197,7 +209,7 @@ fn figure(study: &FailoverStudy<'_>, page: &AdvicePage<'_>) -> Result<Plot, Diag
     let (sweep, mut annotations) = plan_trade_off(study, scenario, mtbf, default_seeds(scenario))?;
     annotations.subtitle = format!("For your goals: {}. {}", page.title(), annotations.subtitle);
     annotations.settings =
-        vec![("today", today.interval()), (page.advised_label(), advised.interval())];
+        vec![("baseline", today.interval()), (page.advised_label(), advised.interval())];
     let mut rows = Vec::new();
     study.sweep(&sweep, mtbf, |run| {
         rows.push(run.row);
@@ -208,6 +220,8 @@ fn figure(study: &FailoverStudy<'_>, page: &AdvicePage<'_>) -> Result<Plot, Diag
     Ok(Drawing::TradeOff(annotations).plot(&FigureInput { swept: &swept, scenario, notes }))
 }
 
+/// Returns the settings as a scenario file, with the failure that has the median recovery time, if
+/// one is known.
 fn scenario_file(
     study: &FailoverStudy<'_>,
     tried: &TriedSettings,

@@ -1,5 +1,5 @@
-//! `calibrate`: simulates the measured failures of a real cluster, and fits the workers' deploy and
-//! load times to them.
+//! `import failures`: simulates the measured failures of a real cluster, and fits the workers'
+//! deploy and load times to them.
 
 use std::path::PathBuf;
 
@@ -23,6 +23,7 @@ use crate::plot::quantity;
 use crate::report::{Page, PagePart, Urgency};
 use crate::text::words::{plural, unless_empty};
 
+/// Arguments of `import failures`.
 #[derive(Clone, Debug, Args)]
 pub struct CalibrateArgs {
     /// A shipped scenario such as `flink`, or the path of a .toml file: it describes the cluster,
@@ -38,6 +39,7 @@ pub struct CalibrateArgs {
     /// Change a key of the scenario, e.g. cluster.workers=5; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
     pub settings: Vec<Override>,
+    /// Arguments for a script.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Write the costs into a new file, which other commands read with `--set FILE`
@@ -49,6 +51,9 @@ pub struct CalibrateArgs {
     pub jobs: Option<usize>,
 }
 
+/// Runs `import failures`. The costs are fitted only if the simulated times of the first `--fit`
+/// failures differ significantly from the measured ones.
+///
 /// # Errors
 /// If the arguments or an input file are invalid, or the output file cannot be written.
 pub fn calibrate(args: &CalibrateArgs, registry: &Registry) -> Result<CommandResult, Error> {
@@ -120,14 +125,14 @@ fn page(
     let fit_note = match (training, is_fitted) {
         (0, _) => "Nothing was fitted.".to_string(),
         (_, false) => format!(
-            "The differences of {training} of them{mark} can be chance, so the costs of the \
-             scenario are kept."
+            "The differences of {training} of them{mark} are not significant, so the scenario's \
+             costs are kept."
         ),
         _ => format!("Costs were fitted to {training} of them{mark}."),
     };
     let others = match validation == costs.failures.len() {
         true => String::new(),
-        false => format!(" The first line is about the other {validation}."),
+        false => format!(" The error is measured on the other {validation}."),
     };
     let total = plural(costs.failures.len() as u64, "failure");
     page.lead.line("measured", format!("{total}. {fit_note}{others}"));
@@ -138,9 +143,7 @@ fn page(
     }
     let numbers = Vec::from_iter(measured.skipped_lines.iter().map(usize::to_string)).join(", ");
     let names = measured.unused_columns.join(", ");
-    for (kind, list) in
-        [("Lines without a time: ", numbers), ("Columns without a meaning here: ", names)]
-    {
+    for (kind, list) in [("Lines without a time: ", numbers), ("Unused columns: ", names)] {
         page.line(Urgency::Warning, "ignored", unless_empty(kind, &list, "."));
     }
     page
@@ -186,6 +189,8 @@ fn add_failures(page: &mut Page, costs: &CalibratedCosts, is_fitted: bool) {
     }
 }
 
+/// Returns a table row with the mean real and simulated times of `failures`, before and, if
+/// `is_fitted`, after the fit.
 fn mean_row(label: String, failures: &[&ReplayedFailure], is_fitted: bool) -> Vec<String> {
     let time = |seconds: f64| quantity(seconds, Unit::Seconds);
     let mean = |field: fn(&ReplayedFailure) -> Span| {

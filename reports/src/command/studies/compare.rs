@@ -1,4 +1,7 @@
-//! `compare`: a sweep over `variants` that share their faults.
+//! `sweep` as a comparison: runs `variants` of a job under the same faults.
+//!
+//! A variant is the job with another recovery mechanism or other settings, or another scenario.
+//! Each variant is one cell of the sweep's grid.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -13,6 +16,7 @@ use stormglass_studies::campaign::Next;
 use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
 use stormglass_topologies::Registry;
 
+use super::sweep::args::SweepArgs;
 use super::sweep::record_progress;
 use super::sweep::show::SweepReport;
 use crate::command::panics;
@@ -23,17 +27,17 @@ use crate::kinds::classify::Kind;
 use crate::text::words::Names;
 use crate::{files, shell};
 
-mod args;
 #[cfg(test)]
 mod tests;
 mod variants;
 
-pub use args::CompareArgs;
 use variants::Variants;
 
+/// Runs each variant with each seed, and reports their measures side by side.
+///
 /// # Errors
 /// If the arguments or an input file are invalid, or the output folder cannot be written.
-pub fn compare(args: &CompareArgs, registry: &Registry) -> Result<CommandResult, Error> {
+pub fn compare(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let Variants { mut sweep, files, skipped } = variants::read(args, registry)?;
     sweep.bugs = crate::command::bugs(&args.bugs)?;
     let folder = args.out.as_deref();
@@ -67,27 +71,29 @@ pub fn compare(args: &CompareArgs, registry: &Registry) -> Result<CommandResult,
         if is_late || signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
     })?;
     progress.finish();
+    // Panics during the runs are already reported as verdicts.
     let _ = panics::take_last();
     if report.swept.runs() < sweep.runs() {
         let cause = if signals.exit_status().is_some() { "a signal" } else { "the time limit" };
         report.notes.push(("stopped", format!("by {cause}")));
     }
 
-    let mut doubts = Vec::new();
+    let mut verdicts = Vec::new();
     for point in &mut report.swept.points {
-        point.skips_unjudged = true;
-        let (unjudged, runs) = (point.count(Verdict::CouldNotJudge), point.runs.len() as u64);
-        doubts.push(Verdict::of_unjudged(unjudged, runs, args.max_unjudged));
+        point.skips_inconclusive = true;
+        let (inconclusive, runs) = (point.count(Verdict::Inconclusive), point.runs.len() as u64);
+        verdicts.push(Verdict::of_inconclusive(inconclusive, runs, args.max_inconclusive));
     }
     if let Some(text) = bars::significant_differences(&report.swept) {
-        report.notes.insert(0, ("differs", format!("beyond chance: {text}")));
+        report.notes.insert(0, ("summary", text));
     }
-    let mut result = report.show(folder, args.json, &doubts);
+    let mut result = report.show(folder, args.json, &verdicts);
     result.exit = signals.exit_status().unwrap_or(result.exit);
     Ok(result)
 }
 
-/// Notes the variants that the table shows by number, and those with faults of their own.
+/// Adds a note for each variant that the table shows by number instead of by name, and for each
+/// that cannot share the faults of the first.
 fn note_variants(sweep: &Sweep, report: &mut SweepReport<'_>) {
     for sentence in bars::name_definitions(&report.swept) {
         report.notes.push(("name", sentence));
@@ -96,7 +102,8 @@ fn note_variants(sweep: &Sweep, report: &mut SweepReport<'_>) {
         let label = &variant.label;
         if !variant.shares_faults {
             let text = format!(
-                "{label} has other input, faults or operations than {}, so its faults are its own",
+                "{label} differs from {} in its input, faults or operations, so they do not share \
+                 faults",
                 sweep.cells[0].label
             );
             report.notes.push(("faults", text));
@@ -104,26 +111,28 @@ fn note_variants(sweep: &Sweep, report: &mut SweepReport<'_>) {
     }
 }
 
+/// Prefixes a note with the variant and the seed of the first run to which it applies.
 fn first_with(run: &SweepRun, text: &str) -> String {
     format!("{}, first with seed {}: {text}", run.row.at.join(", "), run.row.seed)
 }
 
-/// Adds a run to the report. The first of a variant with a verdict gets a note.
+/// Adds a run to the report. The first failed and the first inconclusive run of each variant get a
+/// note.
 pub(super) fn add_run(run: SweepRun, report: &mut SweepReport<'_>, folder: Option<&Path>) {
     let (row, names) = (&run.row, Names::new(&run.scenario, &run.topology));
     let mut note = |label, text: String| report.notes.push((label, first_with(&run, &text)));
     let point = &mut report.swept.points[row.cell];
     let is_first = point.runs.iter().all(|earlier| earlier.facts.verdict != row.facts.verdict);
     if is_first && let Some(violation) = run.outcome.violations().first() {
-        note("broken", names.finding(&violation.finding));
+        note("failed", names.finding(&violation.finding));
         report.replays.push(save_case(&run, folder).unwrap_or_else(|why| why.to_string()));
-    } else if is_first && let Some(unjudged) = run.outcome.unjudged() {
-        note("not judged", names.doubt(unjudged));
+    } else if is_first && let Some(reason) = run.outcome.inconclusive_reason() {
+        note("inconclusive", names.inconclusive_reason(reason));
     }
     point.runs.push(run.row);
 }
 
-/// Saves a broken run as a case, and returns the command that replays it.
+/// Saves a failed run as a case, and returns the command that replays it.
 fn save_case(run: &SweepRun, folder: Option<&Path>) -> Result<String, Diagnostic> {
     let path = files::case_path(&run.outcome);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -135,8 +144,8 @@ fn save_case(run: &SweepRun, folder: Option<&Path>) -> Result<String, Diagnostic
     Ok(shell::replay(&path))
 }
 
-fn repeat_arguments(args: &CompareArgs, seeds: &Range<u64>) -> Vec<String> {
-    let mut words = vec!["compare".to_string()];
+fn repeat_arguments(args: &SweepArgs, seeds: &Range<u64>) -> Vec<String> {
+    let mut words = vec!["sweep".to_string()];
     words.extend(args.scenarios.iter().cloned());
     let recovery = (!args.recovery.is_empty()).then(|| args.recovery.join(","));
     words.extend(shell::options("recovery", recovery));

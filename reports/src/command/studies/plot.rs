@@ -40,22 +40,24 @@ use crate::{files, shell};
 
 mod question;
 
-/// Number of workers above which the default number of seeds falls, because each run is slow.
+/// With more workers than this, fewer seeds run by default, because each run is slow.
 const MANY_WORKERS: u16 = 8;
 const DEFAULT_MTBF: Span = Span::hours(1);
 
+/// Arguments of `plot`.
 #[derive(Clone, Debug, Args)]
 pub struct PlotArgs {
-    /// A .sql script, a .toml scenario, a Flux .yaml file, or a name from `list`
+    /// A .sql script, a Flink .jar, a .toml scenario, a Flux .yaml file, or a name from `list`
     #[arg(default_value = "", hide_default_value = true)]
     pub scenario: String,
-    /// Ask another question of the job (see `sweep --figures`)
+    /// Draw another figure for the job (see `sweep --figures`)
     #[arg(long, value_name = "NAME", help_heading = heading::OUTPUT)]
     pub figure: Option<String>,
     /// Mean time between failures [default: that of the job's `poisson` crashes, or 1h]
     #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = heading::FAULTS)]
     pub mtbf: Option<Span>,
-    /// The failure: a killed `process` or a silent `machine` [default: as for `advise`]
+    /// What fails: a `process` is killed, or a `machine` stops responding [default: as for
+    /// `advise`]
     #[arg(long, value_name = "KIND", value_parser = values::unit::<WorkerLoss>)]
     #[arg(help_heading = heading::FAULTS)]
     pub failure: Option<WorkerLoss>,
@@ -65,6 +67,7 @@ pub struct PlotArgs {
     /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
     pub settings: Vec<Override>,
+    /// Arguments for a script or a jar.
     #[command(flatten)]
     pub script: ScriptArgs,
     /// Parallel runs [default: number of CPUs]
@@ -79,12 +82,16 @@ pub struct PlotArgs {
     pub json: bool,
 }
 
+/// Runs the `plot` command. Without `--figure`, it plots the trade-off between checkpoint cost and
+/// recovery time over the checkpoint interval.
+///
 /// # Errors
 /// If the arguments are invalid, the figure does not apply, or the folder cannot be written.
 pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let (given, inputs) = files::load_job(&args.scenario, &args.settings, registry)?;
     let preset = args.figure.as_deref().map(figure::find).transpose()?;
     let preset = preset.filter(|preset| preset.draw != Drawing::Work);
+    // Fail early if the job has no interval to vary.
     if preset.is_none() {
         trade_off::interval_keys(&given)?;
     }
@@ -98,6 +105,8 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
 
     let (mut job, mut notes) = (given.clone(), Vec::new());
     let mut findings = Vec::new();
+    // Unless the figure needs the job's real code, sweep a model of the job that is measured in one
+    // run.
     let needs_code = preset.as_ref().is_some_and(|preset| preset.job.needs.is_some());
     if !needs_code && given.topology.vertices.is_empty() {
         let setup = Setup::new(&Arc::new(job), registry, &|file| inputs.load(file), 0)?;
@@ -105,10 +114,10 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
         job = model;
         if let Some((verdict, text)) = failure {
             findings.push(verdict);
-            notes.push(("broken", text));
+            notes.push(("failed", text));
         }
-        let text = "A model with the rates, costs and largest state of one run of the job, without \
-                    its windows and services.";
+        let text = "A simplified job with the rates, costs and peak state size measured in one \
+                    run; windows and external services are left out.";
         notes.push(("model", text.to_string()));
     }
     let (sweep, drawing) = match &preset {
@@ -168,11 +177,14 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
         report.notes.push(("warning", text.into()));
     }
     let is_empty = cells.iter().all(|cell| cell.samples(drawing.measures()[0]).is_empty());
-    findings.extend(is_empty.then_some(Verdict::CouldNotJudge));
+    if is_empty {
+        findings.push(Verdict::Inconclusive);
+    }
     Ok(report.show(Some(&folder), args.json, &findings))
 }
 
-/// Returns the model of a job, and the damage in its measured run, which the model cannot show.
+/// Runs a job once, and returns a model of it with any violation of that run, which the model
+/// cannot reproduce.
 pub(super) fn measure(
     setup: &Setup,
     registry: &Registry,
@@ -180,9 +192,9 @@ pub(super) fn measure(
 ) -> Result<(Scenario, Option<(Verdict, String)>), Diagnostic> {
     let (model, mut outcome) = as_vertices(setup.clone(), registry, &|file| inputs.load(file))?;
     // These findings are about the settings, which a study replaces.
-    outcome.findings.violations.retain(|found| {
-        found.invariant() != Invariant::Threshold
-            && !matches!(found.finding, Finding::NoCheckpoints { .. })
+    outcome.findings.violations.retain(|violation| {
+        violation.invariant() != Invariant::Threshold
+            && !matches!(violation.finding, Finding::NoCheckpoints { .. })
     });
     let (verdict, names) =
         (outcome.findings.decide(), Names::new(&setup.scenario, &setup.topology));
@@ -212,8 +224,8 @@ pub(super) fn plan_trade_off(
         false => String::new(),
     };
     let subtitle = format!(
-        "One {} every {} (--mtbf), and no other fault or operation. The tasks of `{vertex}` have a \
-         mean load of {}, and a snapshot blocks them for {}{elsewhere}{}.",
+        "One {} every {} (--mtbf); no other faults, rescales or upgrades. The tasks of `{vertex}` \
+         have a mean load of {}, and a snapshot blocks them for {}{elsewhere}{}.",
         study.loss.noun(),
         quantity(mtbf.as_secs_f64(), Unit::Seconds),
         quantity(load, Unit::Share),
@@ -221,7 +233,8 @@ pub(super) fn plan_trade_off(
         if assumed.is_some() { " (a guess: set `topology.snapshot-cpu`)" } else { "" },
     );
     let mut annotations = Annotations { subtitle, ..Annotations::default() };
-    // The formulas are about one task, which has both the most work and the longest snapshot.
+    // The formulas of Young and Daly describe a single task, so they apply only if the busiest
+    // vertex also has the longest snapshot.
     if job.recovery.takes_checkpoints() && snapshot == formula.cost {
         annotations.formulas =
             vec![("Young at this load", formula.young()), ("Daly", formula.daly())];

@@ -1,27 +1,25 @@
 //! `sweep`: runs a scenario over a grid of settings, and writes a figure, tables and a page.
+//!
+//! Each combination of settings is a *cell*, which runs with every seed. A *row* is the result of
+//! one run. Rows are stored in a run folder, so that a sweep can be resumed or split into shards.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use clap::Args;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_format::secrets::Secrets;
 use stormglass_harness::campaign::folder::{self, FolderRow, RunFolder};
 use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_harness::exit::CommandError;
-use stormglass_harness::help::heading;
 use stormglass_harness::signals::Signals;
-use stormglass_runner::case_header::PROGRAM;
-use stormglass_studies::campaign::{Next, Shard};
+use stormglass_runner::case_header::NAME_AND_VERSION;
+use stormglass_studies::campaign::Next;
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{Grid, GridAxis};
 use stormglass_studies::sweep::{Sweep, SweepResults, SweepRow, SweepRun};
 use stormglass_topologies::Registry;
 
-use crate::cli::script::ScriptArgs;
-use crate::cli::values;
 use crate::command::progress::Progress;
 use crate::command::result::{CommandResult, Error};
 use crate::command::{panics, scenario_argument};
@@ -33,68 +31,19 @@ use crate::shell;
 use crate::stderr::note;
 use crate::text::words::count;
 
+pub(super) mod args;
 mod manifest;
 pub mod merge;
 pub(super) mod show;
 #[cfg(test)]
 mod tests;
 
+pub use args::SweepArgs;
 use manifest::Manifest;
 use show::SweepReport;
 
 /// Default number of seeds per cell.
 const DEFAULT_SEEDS: u64 = 20;
-
-#[derive(Clone, Debug, Args)]
-pub struct SweepArgs {
-    /// A .sql script, a .toml scenario, a Flux .yaml file, or a name from `list`
-    #[arg(conflicts_with = "figure")]
-    pub scenario: Option<String>,
-    /// A shipped figure, with its own scenario, grid and plot; `plot` draws it for your job
-    #[arg(long, value_name = "NAME", conflicts_with = "measure", help_heading = "Grid")]
-    pub figure: Option<String>,
-    /// List the shipped figures
-    #[arg(long, exclusive = true, help_heading = "Grid")]
-    pub figures: bool,
-    /// Setting to vary, e.g. state.backend=file,log; may be repeated
-    ///
-    /// A range is written as checkpoint.interval=500ms..60s:log12. The first setting is the x axis,
-    /// the second gives the lines, others give panels. Keys joined by + get the same value. With
-    /// --figure, these values replace those of its axis.
-    #[arg(long, value_name = "KEYS=VALUES", help_heading = "Grid")]
-    pub vary: Vec<String>,
-    /// Measure to plot, e.g. useful-work or latency-p95; repeatable [default: recovery-time]
-    #[arg(long, value_name = "NAME", value_parser = values::unit::<Measure>, help_heading = "Grid")]
-    pub measure: Vec<Measure>,
-    /// Seeds of each cell: N, A..B, A..=B or commit:HASH+N [default: 20, or those of the figure]
-    #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
-    #[arg(help_heading = heading::FAULTS)]
-    pub seeds: Option<Range<u64>>,
-    /// Parallel runs [default: number of CPUs]
-    #[arg(short, long, value_name = "N", value_parser = values::jobs)]
-    #[arg(help_heading = heading::EXECUTION, hide_short_help = true)]
-    pub jobs: Option<usize>,
-    /// Write the results into a new run folder
-    #[arg(short, long, value_name = "DIR", conflicts_with = "resume")]
-    #[arg(help_heading = heading::OUTPUT)]
-    pub out: Option<PathBuf>,
-    /// Resume the sweep in this run folder, or start it there [default: a folder in
-    /// stormglass-runs with the name of the figure or scenario]
-    #[arg(long, value_name = "DIR", help_heading = heading::EXECUTION, hide_short_help = true)]
-    pub resume: Option<PathBuf>,
-    /// Run shard K of N, to spread a sweep over machines (see `merge`)
-    #[arg(long, value_name = "K/N", default_value = "1/1", hide_default_value = true)]
-    #[arg(value_parser = values::shard, help_heading = heading::EXECUTION, hide_short_help = true)]
-    pub shard: Shard,
-    /// Change a key in all cells, e.g. input.rate=5k/s; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::JOB)]
-    pub settings: Vec<Override>,
-    #[command(flatten)]
-    pub script: ScriptArgs,
-    /// Print the results as JSON
-    #[arg(long, help_heading = heading::OUTPUT)]
-    pub json: bool,
-}
 
 /// Runs a sweep, writes its files, and returns a summary.
 ///
@@ -156,6 +105,7 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
         progress.finish();
         written.map_err(CommandError::from)?;
     }
+    // Panics during the runs are already reported as verdicts.
     let _ = panics::take_last();
     let mut result = report(&manifest, &scenario, rows, &path, args.json);
     result.exit = signals.exit_status().unwrap_or(result.exit);
@@ -163,14 +113,16 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
 }
 
 pub(super) fn record_progress(progress: &mut Progress, SweepRun { row, outcome, .. }: &SweepRun) {
-    let broken = format!("an invariant with {}", row.at.join(", "));
+    let violated = format!("invariant violated with {}", row.at.join(", "));
     progress.record_run(
         row.seed,
         outcome.is_vacuous(),
-        row.facts.verdict.is_failure().then_some(broken),
+        row.facts.verdict.is_failure().then_some(violated),
     );
 }
 
+/// Builds the grid and loads the job, from a shipped figure or from `--vary`. Returns them with the
+/// manifest of the run folder.
 fn parse_request(
     args: &SweepArgs,
     registry: &Registry,
@@ -191,7 +143,8 @@ fn parse_request(
         measures => Drawing::Lines { measures: measures.to_vec(), says: None },
     };
     let (mut grid, mut seeds) = (Grid { axes }, DEFAULT_SEEDS);
-    let (mut job, mut preset_settings) = (args.scenario.clone().unwrap_or_default(), Vec::new());
+    let (mut job, mut preset_settings) =
+        (args.scenarios.first().cloned().unwrap_or_default(), Vec::new());
     if let Some(name) = &args.figure {
         let preset = figure::find(name)?;
         grid = preset.grid(&args.vary)?;
@@ -215,7 +168,7 @@ fn parse_request(
     let words = Vec::from_iter(words.iter().map(|word| shell::quote(word))).join(" ");
     let manifest = Manifest {
         version: folder::VERSION,
-        program: PROGRAM.to_string(),
+        program: NAME_AND_VERSION.to_string(),
         figure: args.figure.clone(),
         scenario: saved,
         command: format!("stormglass sweep {words} --seeds {seeds}"),

@@ -25,7 +25,13 @@ fn the_title_says_how_recoveries_grow_and_what_they_are_made_of() {
          the longest phases are replay and catch-up"
     );
     let committed = title(&axis(), &[middle, recoveries(10.0, [1.0, 0.1, 0.5, 6.0, 3.0, 1.0])]);
-    assert!(committed.ends_with("; at 10 s it lasts until a commit"), "{committed}");
+    assert!(
+        committed.ends_with(
+            "; at 10 s recovery ends only with the next \
+                                 commit"
+        ),
+        "{committed}"
+    );
     assert_eq!(
         title(&axis(), &[short, recoveries(10.0, [5.0, 0.1, 0.5, 1.2, 1.0])]),
         "Recovery time is 7.6 s to 7.8 s at each interval tried; the longest phase is detection"

@@ -1,4 +1,4 @@
-//! The files of the working directory, or of another version of it.
+//! Reads project files from the working directory, or from a checkout of another revision.
 
 use std::collections::BTreeSet;
 use std::hash::Hasher;
@@ -20,11 +20,12 @@ use crate::files::text::{read, unreadable};
 const SKIPPED: [&str; 5] = ["node_modules", "venv", "site-packages", "dbt_packages", RUNS_FOLDER];
 /// Folders with copies of the sources, which are searched only for jars.
 pub(super) const BUILD_FOLDERS: [&str; 2] = ["target", "build"];
-/// Files beside which these folders are those of a build.
+/// These folders count as build output only if they are next to one of these files.
 const BUILD_FILES: [&str; 6] =
     ["pom.xml", "build.gradle", "build.gradle.kts", "build.sbt", "dbt_project.yml", "Cargo.toml"];
+/// Maximum number of files and folders that a walk visits.
 const MAX_ENTRIES: usize = 200_000;
-/// Number of bytes by which a file is known.
+/// Number of leading bytes from which a file's type is detected.
 const HEAD_BYTES: u64 = 32 * 1024;
 
 /// The folder to which paths are relative. It is empty for the working directory.
@@ -43,31 +44,37 @@ pub(super) fn parent(path: &str) -> &Path {
 }
 
 impl Checkout {
+    /// Returns the location of a project path on disk.
     pub(super) fn real(&self, path: impl AsRef<Path>) -> PathBuf {
         Path::new(".").join(&self.0).join(path)
     }
 
-    /// Refuses a path that the project in `folder` names or holds, unless it is a file or folder of
-    /// its repository. A change from anybody could name a device, or link to a private file.
+    /// Checks that `path`, which the project in `folder` names or contains, is an ordinary file or
+    /// folder inside the project's repository. An untrusted change could name a device, or link to
+    /// a private file.
     pub(crate) fn confine(&self, folder: &Path, path: &str) -> Result<(), Diagnostic> {
-        let [Ok(top), Ok(own), Ok(real)] =
-            [Path::new(""), folder, Path::new(path)].map(|it| self.real(it).canonicalize())
+        let [Ok(top), Ok(project), Ok(real)] =
+            [Path::new(""), folder, Path::new(path)].map(|path| self.real(path).canonicalize())
         else {
             return Ok(());
         };
-        let repository = own.ancestors().find(|it| it.join(".git").exists());
-        let bound = repository.unwrap_or(if own.starts_with(&top) { &top } else { &own });
-        if real.starts_with(bound) && (real.is_file() || real.is_dir()) {
-            let inside = real.strip_prefix(bound).unwrap_or(&real);
+        let repository = project.ancestors().find(|folder| folder.join(".git").exists());
+        // Without a repository, the boundary is the checkout if the project is inside it, and
+        // otherwise the project's folder.
+        let boundary =
+            repository.unwrap_or(if project.starts_with(&top) { &top } else { &project });
+        if real.starts_with(boundary) && (real.is_file() || real.is_dir()) {
+            let inside = real.strip_prefix(boundary).unwrap_or(&real);
             if !inside.iter().any(|part| part == ".git") {
                 return Ok(());
             }
         }
-        Err(Diagnostic::new(path, "this is no file of the project's repository")
+        Err(Diagnostic::new(path, "this file is outside the project's repository")
             .help("copy it there, or name it on the command line"))
     }
 
-    /// Reads a text, or the shipped one of this name.
+    /// Reads a text file. In the working directory, a missing file falls back to the built-in file
+    /// of the same name.
     pub(super) fn read(&self, path: &str) -> Result<String, Diagnostic> {
         let shipped = || catalog::file(path).and_then(|file| file.into_text(path)).ok();
         read(&self.real(path)).or_else(|problem| {
@@ -82,10 +89,14 @@ impl Checkout {
         let paths = self.walk(Path::new(path), &[]).unwrap_or_else(|_| vec![path.into()]);
         let paths = paths.iter().map(|path| self.real(path)).filter(|real| real.is_file());
         for file in paths.flat_map(std::fs::File::open) {
-            BufReader::new(file).bytes().map_while(Result::ok).for_each(|it| hasher.write_u8(it));
+            BufReader::new(file)
+                .bytes()
+                .map_while(Result::ok)
+                .for_each(|byte| hasher.write_u8(byte));
         }
     }
 
+    /// Detects the type of a file from its name or its first bytes.
     pub(crate) fn content(&self, path: &str) -> FileContent {
         let (real, mut head) = (self.real(path), Vec::new());
         if is_script(path) {
@@ -94,7 +105,8 @@ impl Checkout {
             return FileContent::ProjectFile;
         } else if real.is_file() {
             // A pipe can be read only once. An error is reported when the file is loaded.
-            _ = std::fs::File::open(real).and_then(|it| it.take(HEAD_BYTES).read_to_end(&mut head));
+            _ = std::fs::File::open(real)
+                .and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
         }
         FileContent::of(&String::from_utf8_lossy(&head))
     }
@@ -142,7 +154,7 @@ fn searched_entries(root: &Path, build_folders: &[&str]) -> Walk {
     let seen = Mutex::new(BTreeSet::from_iter(root.canonicalize()));
     let mut builder = WalkBuilder::new(root);
     builder.standard_filters(false).hidden(true).follow_links(true);
-    // The order decides under which name a folder is listed that links lead to.
+    // If several links lead to one folder, this fixed order decides under which name it is listed.
     builder.sort_by_file_name(|a, b| b.cmp(a));
     builder.filter_entry(move |entry| {
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy());

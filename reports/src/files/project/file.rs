@@ -1,4 +1,5 @@
-//! The project file, and the settings that add to it.
+//! Parses the TOML file that lists the scripts, samples and variables of a SQL project, and applies
+//! the `project.*` settings that add to it.
 
 use std::collections::BTreeMap;
 
@@ -58,15 +59,16 @@ pub(super) struct ProjectFile {
     pub(super) option_keys: Vec<String>,
     #[serde(skip)]
     pub(super) path: String,
+    /// The values of the variables as text, from `vars` and from settings.
     #[serde(skip)]
     pub(super) values: BTreeMap<String, String>,
-    /// Each fact after its place.
+    /// Each fact as `(file:line, text)`.
     #[serde(skip)]
     pub(super) located_facts: Vec<(String, String)>,
 }
 
 impl ProjectFile {
-    /// An error does not quote its line, which may hold a secret.
+    /// Parses a project file. Errors do not quote their line, which may contain a secret.
     pub(super) fn parse(text: &str, path: &str) -> Result<ProjectFile, Diagnostic> {
         let line = |span| SourceLocation::from_range(text, span).line;
         let mut file: ProjectFile = toml::from_str(text).map_err(|error| {
@@ -77,8 +79,9 @@ impl ProjectFile {
             )
             .help("write for example: scripts = [\"job.sql\"]")
         })?;
-        let all: BTreeMap<String, IgnoredAny> = toml::from_str(text).unwrap_or_default();
-        file.option_keys = all.into_keys().filter(|key| !KEYS.contains(&key.as_str())).collect();
+        let all_keys: BTreeMap<String, IgnoredAny> = toml::from_str(text).unwrap_or_default();
+        file.option_keys =
+            all_keys.into_keys().filter(|key| !KEYS.contains(&key.as_str())).collect();
         if file.option_keys.iter().any(|key| key == "job" || key == "program") {
             let problem =
                 Diagnostic::new(path, "this file has the options of a job, not a project");
@@ -98,9 +101,10 @@ impl ProjectFile {
             expected,
             ..
         } = &mut file;
+        // Resolve all paths against the project file's folder.
         let lists = [scripts, init, catalog, exclude, functions].into_iter().flatten();
-        let rows = samples.values_mut().chain(expected.values_mut());
-        for name in lists.chain(config).chain(rows) {
+        let row_files = samples.values_mut().chain(expected.values_mut());
+        for name in lists.chain(config).chain(row_files) {
             *name = join(parent(path), &name);
         }
         for (name, value) in &file.vars {
@@ -109,8 +113,8 @@ impl ProjectFile {
                 Value::Integer(number) => number.to_string(),
                 Value::Boolean(flag) => flag.to_string(),
                 _ => {
-                    return Err(Diagnostic::new(path, format!("`vars.{name}` is no text"))
-                        .help("put the value in quotes, and also a name with dots"));
+                    return Err(Diagnostic::new(path, format!("`vars.{name}` is not a string"))
+                        .help("quote the value, and the name if it has dots"));
                 }
             };
             file.values.insert(name.clone(), value);

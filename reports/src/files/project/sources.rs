@@ -1,4 +1,7 @@
 //! Finds the SQL, the jar and the configuration that the paths of a project stand for.
+//!
+//! A *manifest* is a Kubernetes resource of the Flink operator. A file is *left out* if it is not
+//! part of the job, and *unread* if it may affect the job but cannot be understood.
 
 use std::path::Path;
 
@@ -9,7 +12,7 @@ use stormglass_flink::project::deployment::Deployment;
 use stormglass_flink::project::manifest::{
     ManifestJob, ManifestScript, config_map_scripts, session_cluster,
 };
-use stormglass_flink::project::programs::is_parsed;
+use stormglass_flink::project::source_files::is_parsed;
 use stormglass_flink::project::{SqlFile, SqlRole};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, is_script};
@@ -20,9 +23,9 @@ use super::checkout::{BUILD_FOLDERS, Checkout, PROJECT_FILE, join, parent};
 use super::file::ProjectFile;
 
 const DBT_PROJECT: &str = "dbt_project.yml";
-/// Entries of a folder from which an image may be built.
+/// Files and folders that mark a folder from which a container image may be built.
 const BUILD_ROOTS: [&str; 5] = [".git", "Dockerfile", "pom.xml", "build.gradle", PROJECT_FILE];
-/// Endings of the files of a folder that are known by their content.
+/// Extensions of the files in a folder whose type is detected from their content.
 const EXAMINED: [&str; 8] = ["sql", "fql", "flinksql", "hql", "ddl", "yaml", "yml", "flux"];
 
 #[derive(Debug, Default)]
@@ -37,41 +40,46 @@ pub(super) struct ProjectSources {
     pub(super) jar: Option<String>,
     pub(super) notes: Vec<String>,
     pub(super) left_out: Vec<(String, &'static str)>,
-    /// The files that bear on a script, but are not understood, each with a line and the reason.
+    /// The files that may affect the script but are not understood, each with a line and the
+    /// reason.
     pub(super) unread: Vec<(String, Option<usize>, &'static str)>,
     /// The files of the named folders that deploy a job.
     pub(super) deployments: Vec<(String, Deployment)>,
-    /// The programs that have the code of functions.
+    /// The source files that have the code of functions.
     pub(super) function_sources: Vec<String>,
-    /// Per program with SQL: all its other code, and the part that bears on its job.
+    /// For each source file with SQL: all its other code, and the part of that code that affects
+    /// the job.
     pub(super) code: Vec<[String; 2]>,
     /// The configurations in the named folders.
     found_configs: Vec<String>,
 }
 
-/// Says what a file that is no job seems to be.
+/// Returns the error for a file that is not a job, saying what it seems to be.
 pub(crate) fn refusal(path: &str, content: FileContent) -> Diagnostic {
     let (what, help) = match content {
-        FileContent::Flux => ("a Flux file of Storm", "name it alone, with `run` or `campaign`"),
+        FileContent::Flux => ("a Storm Flux file", "name it alone, with `run` or `campaign`"),
         FileContent::FlinkConfig => {
-            ("a configuration of Flink", "name the job, and give this file as --flink-config")
+            ("a Flink configuration", "name the job, and give this file as --flink-config")
         }
-        FileContent::Compose => ("a file of Docker Compose", "name the folder with the SQL"),
+        FileContent::Compose => ("a Docker Compose file", "name the folder with the SQL"),
         FileContent::Json => (
             "JSON, not a scenario",
             "use `replay` for a case, `run --fault-plan` for a plan, --input TABLE=FILE for rows",
         ),
-        FileContent::Program => {
-            ("the source of a program", "name its jar, or a program in Python or Java")
-        }
+        FileContent::SourceCode => ("source code", "name its jar, or a Python or Java file"),
         FileContent::Binary => ("binary data", "name the job, and give rows as --input TABLE=FILE"),
         FileContent::ProjectFile => ("a project file", "name it alone"),
-        _ => ("no SQL", "name a script, a folder, a manifest of Flink or a project of dbt"),
+        _ => (
+            "something other than SQL",
+            "name a script, a folder, a Flink manifest or a dbt project",
+        ),
     };
     Diagnostic::new(path, format!("this seems to be {what}")).help(help)
 }
 
 impl ProjectSources {
+    /// Collects the sources of the project `name`, starting from its project file if it has one.
+    /// Paths are relative to `root`, which is empty for the working directory.
     pub(super) fn find(root: &Path, name: &str, settings: &[Override]) -> Result<Self, Diagnostic> {
         let checkout = Checkout(root.into());
         let inside = join(name, PROJECT_FILE);
@@ -84,21 +92,25 @@ impl ProjectSources {
                 for named in file.paths() {
                     checkout.confine(parent(path), named)?;
                     if root.as_os_str().is_empty() && !checkout.real(named).exists() {
-                        checkout.read(named).map_err(|it| it.help(format!("correct {path}")))?;
+                        checkout
+                            .read(named)
+                            .map_err(|problem| problem.help(format!("correct {path}")))?;
                     }
                 }
-                let rows = file.samples.values().flat_map(|it| checkout.walk(Path::new(it), &[]));
+                let rows =
+                    file.samples.values().flat_map(|sample| checkout.walk(Path::new(sample), &[]));
                 rows.flatten().try_for_each(|inner| checkout.confine(parent(path), &inner))?;
             }
             _ => file.scripts.push(name.into()),
         }
         file.apply(settings)?;
-        // Another version of the project may lack the file.
+        // Report a missing excluded path only in the working directory, because another revision
+        // may lack it.
         if let Some(path) = file.exclude.iter().find(|path| !checkout.real(path).exists())
             && root.as_os_str().is_empty()
         {
             let problem = Diagnostic::new(path, "this excluded path does not exist");
-            return Err(problem.help("write it as errors name it, or remove it"));
+            return Err(problem.help("write it as it appears in error messages, or remove it"));
         }
         let lists = [
             (file.init.clone(), SqlRole::Init),
@@ -123,7 +135,8 @@ impl ProjectSources {
         Ok(ProjectSources { left_out, ..sources })
     }
 
-    /// Takes the only configuration of the folders, unless the job has one from elsewhere.
+    /// Uses the configuration file that was found in the folders, if there is exactly one and the
+    /// job has no other.
     fn choose_config(&mut self) {
         let mut found = std::mem::take(&mut self.found_configs);
         let chosen = self.file.config.as_slice();
@@ -140,12 +153,15 @@ impl ProjectSources {
         }
     }
 
+    /// Adds a file or folder, according to its content.
     fn add(&mut self, path: &str, role: SqlRole) -> Result<(), Diagnostic> {
         if self.checkout.real(path).is_dir() {
             return self.add_folder(path, role);
         }
         match self.checkout.content(path) {
-            _ if is_parsed(path) && self.checkout.real(path).is_file() => self.add_program(path),
+            _ if is_parsed(path) && self.checkout.real(path).is_file() => {
+                self.add_source_file(path)
+            }
             FileContent::Manifest if role == SqlRole::Named => self.add_manifest(path),
             FileContent::DbtProject if role == SqlRole::Named => self.add_dbt(parent(path), None),
             FileContent::DbtManifest if role == SqlRole::Named => {
@@ -170,6 +186,8 @@ impl ProjectSources {
         Ok(())
     }
 
+    /// Adds what a folder contains. In order of precedence, the job is a dbt project, the job of
+    /// the only manifest, or all SQL files and embedded SQL.
     fn add_folder(&mut self, folder: &str, role: SqlRole) -> Result<(), Diagnostic> {
         let mut paths = self.checkout.walk(Path::new(folder), &BUILD_FOLDERS)?;
         let is_other_project = |path: &&String| {
@@ -177,75 +195,98 @@ impl ProjectSources {
                 && **path != join("", &self.file.path)
                 && !is_within(path, &self.file.exclude)
         };
-        if let Some(nested) = paths.iter().find(is_other_project).filter(|_| role == SqlRole::Named)
+        if let Some(nested) = paths.iter().find(is_other_project)
+            && role == SqlRole::Named
         {
             let problem = Diagnostic::new(nested, "this is a project within the named folder");
             return Err(problem.help("name its own folder, or --exclude that"));
         }
-        let mut programs = Vec::new();
+        let mut embedded_sql = Vec::new();
         if role == SqlRole::Named {
-            let own = Vec::from_iter(
-                paths.iter().filter(|it| !is_within(it, &self.file.exclude)).cloned(),
+            let included = Vec::from_iter(
+                paths.iter().filter(|path| !is_within(path, &self.file.exclude)).cloned(),
             );
-            programs = self.read_programs(folder, &own)?;
-            self.read_deployments(folder, &own)?;
+            embedded_sql = self.read_embedded_sql(folder, &included)?;
+            self.read_deployments(folder, &included)?;
         }
         let is_examined = |path: &str| has_ending(path, &EXAMINED);
-        paths.retain(|it| is_script(it) || is_examined(it) && !is_within(it, &self.file.exclude));
-        let mut taken = paths.iter().filter(|path| !is_within(path, &self.file.exclude));
-        taken.try_for_each(|path| self.checkout.confine(Path::new(folder), path))?;
-        let known = Vec::from_iter(paths.iter().map(|path| (path, self.checkout.content(path))));
-        let all = |wanted: FileContent| {
-            Vec::from_iter(known.iter().filter(|it| it.1 == wanted).map(|it| it.0.clone()))
+        paths.retain(|path| {
+            is_script(path) || is_examined(path) && !is_within(path, &self.file.exclude)
+        });
+        let mut candidates = paths.iter().filter(|path| !is_within(path, &self.file.exclude));
+        candidates.try_for_each(|path| self.checkout.confine(Path::new(folder), path))?;
+        let contents = Vec::from_iter(paths.iter().map(|path| (path, self.checkout.content(path))));
+        let files_of = |wanted: FileContent| {
+            Vec::from_iter(
+                contents.iter().filter(|entry| entry.1 == wanted).map(|entry| entry.0.clone()),
+            )
         };
-        let (sql, mut manifests) = (all(FileContent::Sql), all(FileContent::Manifest));
+        let (sql, mut manifests) = (files_of(FileContent::Sql), files_of(FileContent::Manifest));
         if role != SqlRole::Named && !sql.is_empty() {
             return sql.iter().try_for_each(|path| self.add_sql(path, role));
         }
-        if let [project] = &all(FileContent::DbtProject)[..]
+        if let [project] = &files_of(FileContent::DbtProject)[..]
             && sql.iter().all(|path| Path::new(path).starts_with(parent(project)))
         {
             return self.add_dbt(parent(project), None);
         }
-        manifests.retain(|it| self.checkout.read(it).is_ok_and(|it| it.contains("kind: Flink")));
-        let clusters = Vec::from_iter(manifests.iter().flat_map(|it| self.clusters_of(it)));
-        let jobs = Vec::from_iter(manifests.iter().filter(|it| !clusters.contains(it)).cloned());
-        // The configuration of an application can have keys of Flink, too. One with only addresses
-        // says no more about the cluster than none.
-        let is_whole = |path: &String| {
+        manifests.retain(|manifest| {
+            self.checkout.read(manifest).is_ok_and(|text| text.contains("kind: Flink"))
+        });
+        let clusters =
+            Vec::from_iter(manifests.iter().flat_map(|manifest| self.clusters_of(manifest)));
+        let jobs = Vec::from_iter(
+            manifests.iter().filter(|manifest| !clusters.contains(manifest)).cloned(),
+        );
+        // An application's own configuration can also have Flink keys. A configuration with only
+        // addresses says nothing about the cluster.
+        let is_cluster_config = |path: &String| {
             let text = self.checkout.read(path).unwrap_or_default();
             let config = FlinkConfig::parse(&text, path, FlinkVersion::Any);
-            config
-                .map_or(path.contains("flink"), |it| it.has_mostly_known_keys() && it.has_effect())
+            config.map_or(path.contains("flink"), |config| {
+                config.has_mostly_known_keys() && config.has_effect()
+            })
         };
-        let configs = Vec::from_iter(all(FileContent::FlinkConfig).into_iter().filter(is_whole));
-        for (_, deployment) in self.deployments.iter_mut().filter(|it| configs.contains(&it.0)) {
+        let configs = Vec::from_iter(
+            files_of(FileContent::FlinkConfig).into_iter().filter(is_cluster_config),
+        );
+        for (_, deployment) in
+            self.deployments.iter_mut().filter(|entry| configs.contains(&entry.0))
+        {
             deployment.settings.clear();
         }
         self.found_configs.extend(configs);
         let mut embedded =
-            Vec::from_iter(self.deployments.iter_mut().flat_map(|it| it.1.scripts.drain(..)));
-        let has_program = programs.iter().any(|it| it.has_sql || !it.unread.is_empty());
-        let is_empty = sql.is_empty() && embedded.is_empty() && !has_program;
+            Vec::from_iter(self.deployments.iter_mut().flat_map(|entry| entry.1.scripts.drain(..)));
+        let has_embedded_sql = embedded_sql
+            .iter()
+            .any(|source_file| source_file.has_sql || !source_file.unread.is_empty());
+        let is_empty = sql.is_empty() && embedded.is_empty() && !has_embedded_sql;
         if let [manifest] = &jobs[..] {
             match self.add_manifest(manifest) {
+                // The manifest defines the job, so other SQL is left out.
                 Ok(()) if self.jar.is_none() || sql.is_empty() => {
                     let mut others = Vec::from_iter(sql.into_iter().filter(|path| !self.has(path)));
                     others.extend(
-                        programs
-                            .extract_if(.., |it| it.has_sql && it.launches.is_empty())
-                            .map(|it| it.path),
+                        embedded_sql
+                            .extract_if(.., |source_file| {
+                                source_file.has_sql && source_file.launches.is_empty()
+                            })
+                            .map(|source_file| source_file.path),
                     );
                     others.retain(|_| self.jar.is_none());
-                    programs.retain(|_| self.jar.is_none());
-                    self.add_programs(programs, true);
-                    self.left_out.extend(others.into_iter().map(|it| (it, "not in the manifest")));
+                    embedded_sql.retain(|_| self.jar.is_none());
+                    self.add_embedded_sql(embedded_sql, true);
+                    self.left_out
+                        .extend(others.into_iter().map(|path| (path, "not in the manifest")));
                     return Ok(());
                 }
+                // The manifest names a jar, but the folder has SQL files, which take precedence.
                 Ok(()) => (self.jar, self.manifest) = (None, None),
                 Err(problem) if is_empty => return Err(problem),
-                // Its jar is built from the programs.
-                Err(_) if has_program && self.file.config.is_none() => {
+                // The manifest's jar is presumably built from the source files, so use their SQL,
+                // with the manifest as the configuration.
+                Err(_) if has_embedded_sql && self.file.config.is_none() => {
                     self.notes.push(format!("the configuration is {manifest}"));
                     self.file.config = Some(manifest.clone());
                     manifests.clear();
@@ -254,22 +295,24 @@ impl ProjectSources {
             }
         }
         if is_empty && self.unread.is_empty() {
-            let help = match [jobs, all(FileContent::Flux)].concat() {
+            let help = match [jobs, files_of(FileContent::Flux)].concat() {
                 none if none.is_empty() => "name a script, a jar, a manifest or a scenario".into(),
                 jobs => format!("name one of its jobs: {}", jobs.join(", ")),
             };
-            return Err(Diagnostic::new(folder, "this folder has no file of SQL").help(help));
+            return Err(Diagnostic::new(folder, "this folder has no SQL file").help(help));
         }
         for path in manifests {
             self.leave_out_manifest(path);
         }
-        self.add_programs(programs, !sql.is_empty());
+        self.add_embedded_sql(embedded_sql, !sql.is_empty());
         self.sql.append(&mut embedded);
-        let is_named = |path: &String| self.file.scripts.iter().any(|it| join("", it) == *path);
+        let is_named =
+            |path: &String| self.file.scripts.iter().any(|script| join("", script) == *path);
         let found = Vec::from_iter(sql.iter().filter(|path| !is_named(path)));
         found.into_iter().try_for_each(|path| self.add_sql(path, SqlRole::Found))
     }
 
+    /// Adds the compiled models of the dbt project in `folder`.
     fn add_dbt(&mut self, folder: &Path, manifest: Option<&str>) -> Result<(), Diagnostic> {
         let path = manifest.map_or(join(folder, "target/manifest.json"), String::from);
         let (folder, help) = (join(folder, ""), "run `dbt compile`");
@@ -279,8 +322,9 @@ impl ProjectSources {
         let written = Path::new(&folder).join("models");
         if read(&join(&folder, DBT_PROJECT)).is_some() && self.checkout.real(&written).is_dir() {
             let is_new = |path: &String| is_script(path) && !models.known.contains(path);
-            let new = self.checkout.walk(&written, &[])?.into_iter().filter(is_new);
-            self.left_out.extend(new.map(|path| (path, "disabled, or newer than `dbt compile`")));
+            let new_models = self.checkout.walk(&written, &[])?.into_iter().filter(is_new);
+            self.left_out
+                .extend(new_models.map(|path| (path, "disabled, or newer than `dbt compile`")));
         }
         if !models.undeclared.is_empty() && self.file.catalog.is_empty() {
             let tables = models.undeclared.join(", ");
@@ -293,7 +337,7 @@ impl ProjectSources {
         Ok(())
     }
 
-    /// Changes nothing if it fails.
+    /// Adds the SQL or the jar that a manifest names. Changes nothing if it fails.
     fn add_manifest(&mut self, path: &str) -> Result<(), Diagnostic> {
         if let Some((first, _)) = &self.manifest {
             let problem =
@@ -333,7 +377,7 @@ impl ProjectSources {
         Ok(())
     }
 
-    /// Finds the files in the folder of a session job that have the cluster which it lacks.
+    /// Finds the files next to a session job's manifest that define its session cluster.
     fn clusters_of(&self, manifest: &str) -> Vec<String> {
         let read = |path: &str| self.checkout.read(path).unwrap_or_default();
         let job = ManifestJob::parse(&read(manifest), manifest).unwrap_or_default();
@@ -344,6 +388,7 @@ impl ProjectSources {
         paths
     }
 
+    /// Finds the session cluster of the manifest's job, which provides its release and image.
     fn add_cluster(&mut self) -> Result<(), Diagnostic> {
         let Some((path, job)) = &self.manifest else { return Ok(()) };
         let Some(name) = &job.missing_cluster else { return Ok(()) };
@@ -380,22 +425,22 @@ impl ProjectSources {
             let scripts = config_map_scripts(&self.checkout.read(path).unwrap_or_default(), path);
             scripts.into_iter().filter(|(key, _)| Path::new(name).ends_with(key))
         };
-        let mut found = Vec::from_iter(in_file(manifest));
-        if found.is_empty() {
-            found.extend(self.yaml_beside(manifest).iter().flat_map(|path| in_file(path)));
+        let mut matches = Vec::from_iter(in_file(manifest));
+        if matches.is_empty() {
+            matches.extend(self.yaml_beside(manifest).iter().flat_map(|path| in_file(path)));
         }
-        found.pop().filter(|_| found.is_empty()).map(|(_, file)| file)
+        matches.pop().filter(|_| matches.is_empty()).map(|(_, file)| file)
     }
 
-    /// Finds the file whose path ends most like that in a container. The search widens from the
-    /// manifest's folder up to the repository or the working directory.
+    /// Finds the local file whose path shares the longest suffix with a path in a container. The
+    /// search widens from the manifest's folder up to the repository or the working directory.
     fn local(
         &self,
         manifest: &str,
         name: &str,
         skipped: &[&str],
     ) -> Result<Option<String>, Diagnostic> {
-        let likeness = |path: &String| {
+        let common_suffix = |path: &String| {
             let parts = Path::new(path).iter().rev().zip(Path::new(name).iter().rev());
             parts.take_while(|(ours, theirs)| ours == theirs).count()
         };
@@ -406,8 +451,8 @@ impl ProjectSources {
             }
             let mut paths = self.checkout.walk(folder, skipped)?;
             paths.retain(|path| !is_within(path, &self.file.exclude));
-            let best = paths.iter().map(likeness).max().unwrap_or(0).max(1);
-            paths.retain(|path| likeness(path) == best);
+            let best = paths.iter().map(common_suffix).max().unwrap_or(0).max(1);
+            paths.retain(|path| common_suffix(path) == best);
             if paths.len() > 1 {
                 let message = format!("`{name}` can be {}", paths.join(" or "));
                 return Err(Diagnostic::new(manifest, message).help("--exclude all but one"));

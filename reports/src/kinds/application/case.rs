@@ -1,28 +1,32 @@
-//! One run of an application, and its case file: the job with its input, the plan, and the run as
-//! it was checked.
+//! One run of an application, and its case file, which stores the job, its input, the fault plan
+//! and the checked run.
+//!
+//! An *application* is a Kafka or Storm program that runs in its own processes. *Baseline* runs
+//! without faults yield its reference results, which a `Testbed` holds. It runs either on the
+//! virtual clock, which is repeatable, or in real time, which is not.
 
 use std::sync::{Arc, OnceLock};
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
+use stormglass_applications::checker::CheckedRun;
+use stormglass_applications::job::ApplicationJob;
+use stormglass_applications::plan::ApplicationPlan;
+use stormglass_applications::run::OnLine;
+use stormglass_applications::testbed::{Testbed, Unprepared};
 use stormglass_harness::campaign::job_count;
 use stormglass_harness::case_file::{BUILD, CaseFile};
 use stormglass_harness::command::options::Options;
 use stormglass_harness::job::{
     Case, OnProgress, Replay, Result, Run, ShrinkSummary, SinkRows, explanation,
 };
-use stormglass_programs::job::ProgramJob;
-use stormglass_programs::judge::JudgedRun;
-use stormglass_programs::plan::ProgramPlan;
-use stormglass_programs::run::OnLine;
-use stormglass_programs::testbed::{Testbed, Unprepared};
 use stormglass_runner::case_header::CaseHeader;
 use stormglass_runner::fault::{FaultKind, ProtocolFault};
 use stormglass_runner::parallel::{self, Next};
 use stormglass_runner::shrink::ShrinkBudget;
 use stormglass_sim::time::Instant;
 
-use super::report::ProgramReport;
+use super::report::ApplicationReport;
 use super::{history, options, sentences};
 use crate::command::progress::StatusLine;
 use crate::command::result::CommandResult;
@@ -33,18 +37,18 @@ use crate::shell;
 use crate::stderr::note;
 use crate::text::words::{instant, plural};
 
-/// Number of runs with which `replay` tries a case in real time.
+/// Number of times that `replay` runs a real-time case, which need not be deterministic.
 const REPLAYS: u64 = 5;
-/// An application in real time mostly waits.
+/// An application that runs in real time is mostly idle, so several can share a CPU.
 const RUNS_PER_CPU: usize = 2;
 
-/// The reference of a job, or the run without faults that has failed instead.
-type Prepared = std::result::Result<Testbed, Box<JudgedRun>>;
+/// The job with its reference results, or the baseline run if that failed.
+type Prepared = std::result::Result<Testbed, Box<CheckedRun>>;
 
-/// A job with its reference, which is learned when the first run needs it.
+/// A job whose reference results are computed lazily, from baseline runs without faults.
 pub(super) struct Application {
     pub(super) kind: Kind,
-    pub(super) job: ProgramJob,
+    pub(super) job: ApplicationJob,
     /// The file that names the job, unless the command line does. It needs the user's consent.
     source: Option<String>,
     options: Options,
@@ -58,7 +62,7 @@ fn print_line(at: Instant, instance: usize, line: &str) {
 impl Application {
     pub(super) fn new(
         kind: Kind,
-        job: ProgramJob,
+        job: ApplicationJob,
         source: Option<String>,
         options: &Options,
     ) -> Arc<Self> {
@@ -71,6 +75,8 @@ impl Application {
         })
     }
 
+    /// Returns the number of parallel runs. A job that needs a fixed port can run only once at a
+    /// time.
     pub(super) fn parallel_runs(&self, requested: Option<usize>) -> usize {
         match (self.job.has_fixed_port(), self.job.is_repeatable()) {
             (true, _) => 1,
@@ -83,9 +89,9 @@ impl Application {
         if self.options.is_given("logs") { &print_line } else { &|_, _, _| {} }
     }
 
-    /// Makes the runs without faults, unless they are made. If one fails, the inner error is that
+    /// Performs the baseline runs on first use. If one fails, the inner error is that
     /// run.
-    pub(super) fn testbed(&self) -> Result<std::result::Result<&Testbed, Box<JudgedRun>>> {
+    pub(super) fn testbed(&self) -> Result<std::result::Result<&Testbed, Box<CheckedRun>>> {
         let prepared = match self.prepared.get() {
             Some(prepared) => prepared,
             None => {
@@ -109,22 +115,22 @@ impl Application {
         ));
         match Testbed::prepare(self.job.clone(), jobs, self.on_line()) {
             Ok(testbed) => options::check_names(&testbed).and(Ok(Ok(testbed))),
-            Err(Unprepared::Invalid(mistake)) => Err(mistake.into()),
+            Err(Unprepared::Invalid(error)) => Err(error.into()),
             Err(Unprepared::Unfit(run)) => Ok(Err(run)),
         }
     }
 
-    pub(super) fn finished(self: &Arc<Self>, run: JudgedRun) -> Box<dyn Run> {
+    pub(super) fn finished(self: &Arc<Self>, run: CheckedRun) -> Box<dyn Run> {
         Box::new(ApplicationRun { application: self.clone(), run, shrunk: None })
     }
 }
 
 /// The source of a plan.
 pub(super) enum Origin {
-    /// A seed, and the faults that replace those that it draws.
+    /// A seed, and optionally the faults that replace its random ones.
     Seed(u64, Option<Vec<ProtocolFault>>),
     /// A case file. Its run lacks the rows of the sinks.
-    File(ProgramPlan, Box<JudgedRun>),
+    File(ApplicationPlan, Box<CheckedRun>),
 }
 
 pub(super) struct ApplicationCase {
@@ -140,10 +146,10 @@ fn take<T: DeserializeOwned>(
     serde_json::from_value(value).map_err(|error| format!("`{key}`: {error}"))
 }
 
-pub(super) fn parse(file: &CaseFile) -> std::result::Result<(ProgramJob, Origin), String> {
+pub(super) fn parse(file: &CaseFile) -> std::result::Result<(ApplicationJob, Origin), String> {
     let mut keys = file.keys.clone();
     let (job, plan) = (take(&mut keys, "application")?, take(&mut keys, "plan")?);
-    let run: Box<JudgedRun> = take(&mut keys, "run")?;
+    let run: Box<CheckedRun> = take(&mut keys, "run")?;
     run.outcome.check_indexes()?;
     Ok((job, Origin::File(plan, run)))
 }
@@ -152,29 +158,29 @@ pub(super) fn lines(faults: &[ProtocolFault]) -> Vec<String> {
     faults.iter().map(ToString::to_string).collect()
 }
 
-/// A run in real time has no digest that another run could match.
-pub(super) fn digest(job: &ProgramJob, run: &JudgedRun) -> String {
+/// Returns the digest of a run; empty for a real-time run, which is not reproducible.
+pub(super) fn digest(job: &ApplicationJob, run: &CheckedRun) -> String {
     if job.is_repeatable() { run.outcome.digest.clone() } else { String::new() }
 }
 
-/// Returns the word for a fault that tells it from others in the name of a failure.
+/// Returns the word that identifies a fault in the name of a failure.
 fn kind_of(fault: &ProtocolFault) -> String {
     if fault.kind == FaultKind::Command { fault.command.clone() } else { fault.kind.to_string() }
 }
 
-pub(super) fn fault_kinds(run: &JudgedRun) -> impl Iterator<Item = String> {
+pub(super) fn fault_kinds(run: &CheckedRun) -> impl Iterator<Item = String> {
     run.outcome.faults().map(|(index, _)| kind_of(&run.outcome.plan.faults[index]))
 }
 
 impl ApplicationCase {
-    fn plan(&self, testbed: &Testbed) -> ProgramPlan {
+    fn plan(&self, testbed: &Testbed) -> ApplicationPlan {
         match &self.origin {
             Origin::Seed(seed, faults) => testbed.plan(*seed, faults.as_deref()),
             Origin::File(plan, _) => plan.clone(),
         }
     }
 
-    fn checked_run(&self) -> Result<JudgedRun> {
+    fn checked_run(&self) -> Result<CheckedRun> {
         let testbed = match self.application.testbed()? {
             Ok(testbed) => testbed,
             Err(unfit) => return Ok(*unfit),
@@ -192,7 +198,8 @@ impl Case for ApplicationCase {
         Ok(self.application.finished(self.checked_run()?))
     }
 
-    /// The faults of a seed aim at the requests of the run without faults.
+    /// Performs the baseline runs first, because the faults of a seed target the requests seen
+    /// there.
     fn faults(&self) -> Result<Vec<String>> {
         let help = "help: `run` says why";
         let testbed = self.application.testbed()?;
@@ -201,7 +208,7 @@ impl Case for ApplicationCase {
         Ok(lines(&self.plan(testbed).faults))
     }
 
-    /// In real time, the worst of several runs counts.
+    /// A real-time case runs several times, and the worst verdict counts.
     fn replay(&self, recorded: &CaseHeader) -> Result<Replay> {
         let application = &self.application;
         if application.job.is_repeatable() || application.testbed()?.is_err() {
@@ -212,15 +219,16 @@ impl Case for ApplicationCase {
             runs.push(run);
             Next::Continue
         })?;
-        let is_same =
-            |run: &JudgedRun| run.signature().map(|own| own.invariant) == recorded.invariant;
+        let is_same = |run: &CheckedRun| {
+            run.signature().map(|signature| signature.invariant) == recorded.invariant
+        };
         let same = runs.iter().filter(|run| is_same(run)).count();
         let worst = runs.into_iter().max_by_key(|run| (run.verdict(), is_same(run)));
-        let remark = format!("the recorded result came again in {same} of {REPLAYS} runs\n");
+        let remark = format!("the recorded result was reproduced in {same} of {REPLAYS} runs\n");
         Ok(Replay { remark, ..Replay::of(application.finished(worst.expect("one has run"))) })
     }
 
-    /// A case file has the history of its run, so no program starts.
+    /// A case file has the history of its run, so no application starts.
     fn explain(&self, is_json: bool) -> Result<CommandResult> {
         let run = match &self.origin {
             Origin::File(_, run) => (**run).clone(),
@@ -236,15 +244,15 @@ impl Case for ApplicationCase {
 
 struct ApplicationRun {
     application: Arc<Application>,
-    run: JudgedRun,
+    run: CheckedRun,
     shrunk: Option<ShrinkSummary>,
 }
 
 impl ApplicationRun {
-    fn report(&self) -> ProgramReport<'_> {
+    fn report(&self) -> ApplicationReport<'_> {
         let testbed = self.application.prepared.get().and_then(|prepared| prepared.as_ref().ok());
         let reference = testbed.map(|testbed| &testbed.reference);
-        ProgramReport { job: &self.application.job, reference, run: &self.run }
+        ApplicationReport { job: &self.application.job, reference, run: &self.run }
     }
 }
 
@@ -265,7 +273,7 @@ impl Run for ApplicationRun {
         Some(self.run.outcome.plan.seed)
     }
 
-    /// The plan and the job are for people to edit. The run is one long line.
+    /// Pretty-prints the plan and the job, which users may edit, and keeps the run on one line.
     fn case_file(&self) -> Result<String> {
         let indented = |value: Value| format!("{value:#}").replace('\n', "\n  ");
         let plan = indented(json!(self.run.outcome.plan));
@@ -286,8 +294,8 @@ impl Run for ApplicationRun {
         page
     }
 
-    fn story(&self) -> String {
-        history::story(&self.run.outcome)
+    fn history(&self) -> String {
+        history::snapshot(&self.run.outcome)
     }
 
     fn shrink(&self, budget: ShrinkBudget, on_progress: OnProgress<'_>) -> Result<Box<dyn Run>> {
@@ -316,9 +324,9 @@ impl Run for ApplicationRun {
         self.report().rows(is_final)
     }
 
-    /// The campaign names the rules of the sinks once.
+    /// Omits how the sinks are compared, which the campaign report states once.
     fn failure_text(&self, _: &str, terminal: Terminal) -> String {
-        ProgramReport { reference: None, ..self.report() }.page().text(terminal)
+        ApplicationReport { reference: None, ..self.report() }.page().text(terminal)
     }
 
     fn timeline(&self) -> String {

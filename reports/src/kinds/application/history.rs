@@ -1,16 +1,17 @@
-//! The history of a run: all of it, the events that explain a failure, and its stable story.
+//! The event history of an application's run: in full, reduced to the events that explain a
+//! failure, and as a snapshot.
 
 use std::collections::BTreeSet;
 
+use stormglass_applications::checker::CheckedRun;
+use stormglass_applications::outcome::{ApplicationEvent, ApplicationOutcome, HistoryEntry};
+use stormglass_applications::plan::Arrival;
 use stormglass_kafka_wire::events::{BrokerEvent, Position, ProducerKind};
-use stormglass_programs::judge::JudgedRun;
-use stormglass_programs::outcome::{HistoryEntry, ProgramEvent, ProgramOutcome};
-use stormglass_programs::plan::Arrival;
 
 use crate::page::{Table, Terminal};
 use crate::text::words::{instant, plural, unless_empty};
 
-/// Number of requests of its victim that are shown before a fault.
+/// Number of the target's requests that are shown before each fault.
 const REQUESTS_BEFORE_FAULT: usize = 4;
 /// Maximum number of other events of one kind in an explanation.
 const MAX_OF_A_KIND: usize = 6;
@@ -67,26 +68,26 @@ fn request(event: &BrokerEvent) -> String {
     }
 }
 
-fn describe(entry: &HistoryEntry, run: &ProgramOutcome) -> String {
+fn describe(entry: &HistoryEntry, run: &ApplicationOutcome) -> String {
     match &entry.event {
-        ProgramEvent::Started => "starts".into(),
-        ProgramEvent::Assigned { executors } => {
+        ApplicationEvent::Started => "starts".into(),
+        ApplicationEvent::Assigned { executors } => {
             format!("starts with {}", plural(*executors as u64, "executor"))
         }
-        ProgramEvent::Exited { status: Some(status) } => format!("exits with status {status}"),
-        ProgramEvent::Exited { status: None } => "ends by a signal".into(),
-        ProgramEvent::InputBegan if run.plan.arrival == Arrival::Burst => {
+        ApplicationEvent::Exited { status: Some(status) } => format!("exits with status {status}"),
+        ApplicationEvent::Exited { status: None } => "ends by a signal".into(),
+        ApplicationEvent::InputBegan if run.plan.arrival == Arrival::Burst => {
             "all input arrives".into()
         }
-        ProgramEvent::InputBegan => "the input begins".into(),
-        ProgramEvent::Fault(index) => format!("FAULT {}", run.plan.faults[*index]),
-        ProgramEvent::FaultEnded(index) => format!("the {} ends", run.plan.faults[*index].kind),
-        ProgramEvent::Error(line) => format!("prints: {line}"),
-        ProgramEvent::Broker(event) => request(event),
+        ApplicationEvent::InputBegan => "the input begins".into(),
+        ApplicationEvent::Fault(index) => format!("FAULT {}", run.plan.faults[*index]),
+        ApplicationEvent::FaultEnded(index) => format!("the {} ends", run.plan.faults[*index].kind),
+        ApplicationEvent::Error(line) => format!("prints: {line}"),
+        ApplicationEvent::Broker(event) => request(event),
     }
 }
 
-pub(super) fn table(run: &ProgramOutcome, indexes: impl IntoIterator<Item = usize>) -> Table {
+pub(super) fn table(run: &ApplicationOutcome, indexes: impl IntoIterator<Item = usize>) -> Table {
     let mut table = Table::default().numbers(&["time"]).texts(&["process", "event"]);
     for entry in indexes.into_iter().filter_map(|index| run.history.get(index)) {
         table.row([instant(entry.at), instance(entry), describe(entry, run)]);
@@ -94,46 +95,52 @@ pub(super) fn table(run: &ProgramOutcome, indexes: impl IntoIterator<Item = usiz
     table
 }
 
-pub(super) fn timeline(run: &ProgramOutcome) -> String {
+pub(super) fn timeline(run: &ApplicationOutcome) -> String {
     table(run, 0..run.history.len()).render(0, Terminal::of_stdout())
 }
 
-/// Lists the lives of instances and the faults, without the times, which any change would shift.
-pub(super) fn story(run: &ProgramOutcome) -> String {
-    let is_told = |entry: &&HistoryEntry| {
+/// Lists the starts and exits of instances and the faults, without the times, which any change
+/// would shift.
+pub(super) fn snapshot(run: &ApplicationOutcome) -> String {
+    let is_listed = |entry: &&HistoryEntry| {
         matches!(
             entry.event,
-            ProgramEvent::Fault(_)
-                | ProgramEvent::Started
-                | ProgramEvent::Assigned { .. }
-                | ProgramEvent::Exited { .. }
+            ApplicationEvent::Fault(_)
+                | ApplicationEvent::Started
+                | ApplicationEvent::Assigned { .. }
+                | ApplicationEvent::Exited { .. }
         )
     };
     let line = |entry: &HistoryEntry| format!("{} {}\n", instance(entry), describe(entry, run));
-    run.history.iter().filter(is_told).map(line).collect()
+    run.history.iter().filter(is_listed).map(line).collect()
 }
 
-/// Selects each fault with the requests before it, the first events of groups and processes after
-/// the input has begun, the first fetches that repeat, and the request of the first surplus row.
+/// Returns the events that help to explain a failure, or all events if `is_whole`.
+///
+/// It selects each fault with the requests before it, the first few events of each notable kind
+/// (such as joins, errors and repeated fetches) after the input has begun, and the request that
+/// wrote the first surplus row.
 pub(super) fn explanation(
-    JudgedRun { outcome: run, finding, .. }: &JudgedRun,
+    CheckedRun { outcome: run, finding, .. }: &CheckedRun,
     is_whole: bool,
 ) -> Table {
     if is_whole {
         return table(run, 0..run.history.len());
     }
-    let began = run.history.iter().position(|entry| entry.event == ProgramEvent::InputBegan);
+    let began = run.history.iter().position(|entry| entry.event == ApplicationEvent::InputBegan);
     let mut shown = BTreeSet::from_iter(began);
+    // `kinds` has the kind of each selected event, and `fetched` the end of the last fetch of each
+    // partition.
     let (mut kinds, mut fetched) = (Vec::new(), Vec::<(&Position, u64)>::new());
     for (index, entry) in run.history.iter().enumerate().skip(began.unwrap_or(0)) {
         let kind = match &entry.event {
-            ProgramEvent::Fault(_) => {
+            ApplicationEvent::Fault(_) => {
                 let before =
                     (0..index).rev().filter(|other| run.history[*other].instance == entry.instance);
                 shown.extend(before.take(REQUESTS_BEFORE_FAULT).chain([index]));
                 continue;
             }
-            ProgramEvent::Broker(BrokerEvent::Fetched { first, end }) => {
+            ApplicationEvent::Broker(BrokerEvent::Fetched { first, end }) => {
                 let is_repeated = fetched
                     .iter()
                     .any(|(other, end)| place(other) == place(first) && *end > first.offset);
@@ -141,21 +148,21 @@ pub(super) fn explanation(
                 fetched.push((first, *end));
                 is_repeated.then_some("fetch")
             }
-            ProgramEvent::Broker(BrokerEvent::Appended { resent, .. }) => {
+            ApplicationEvent::Broker(BrokerEvent::Appended { resent, .. }) => {
                 (*resent > 0).then_some("retry")
             }
-            ProgramEvent::Broker(BrokerEvent::Left { .. } | BrokerEvent::Expired { .. }) => {
+            ApplicationEvent::Broker(BrokerEvent::Left { .. } | BrokerEvent::Expired { .. }) => {
                 Some("leave")
             }
-            ProgramEvent::Broker(BrokerEvent::BeganAtEnd { .. }) => Some("reset"),
-            ProgramEvent::Broker(BrokerEvent::Joined { .. }) => Some("join"),
-            ProgramEvent::Broker(BrokerEvent::Refused { .. }) => Some("refusal"),
-            ProgramEvent::Broker(_) => None,
-            ProgramEvent::Error(_) => Some("error"),
-            _ => Some("life"),
+            ApplicationEvent::Broker(BrokerEvent::BeganAtEnd { .. }) => Some("reset"),
+            ApplicationEvent::Broker(BrokerEvent::Joined { .. }) => Some("join"),
+            ApplicationEvent::Broker(BrokerEvent::Refused { .. }) => Some("refusal"),
+            ApplicationEvent::Broker(_) => None,
+            ApplicationEvent::Error(_) => Some("error"),
+            _ => Some("lifecycle"),
         };
         if let Some(kind) =
-            kind.filter(|kind| kinds.iter().filter(|it| *it == kind).count() < MAX_OF_A_KIND)
+            kind.filter(|kind| kinds.iter().filter(|other| *other == kind).count() < MAX_OF_A_KIND)
         {
             kinds.push(kind);
             shown.insert(index);

@@ -1,31 +1,35 @@
-//! An application as a job: from the command line, a campaign manifest or a case file.
+//! Implements `Job` for an application, opened from the command line, a campaign manifest or a case
+//! file.
+//!
+//! An *application* is a Kafka or Storm program that runs in its own processes. Its `Testbed` holds
+//! the reference results of runs without faults, and the rules by which each sink is compared.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::{Map, Value, json};
+use stormglass_applications::checker::{CheckedRun, InconclusiveKind};
+use stormglass_applications::job::ApplicationJob;
+use stormglass_applications::plan::{parse_fault, read_fault};
+use stormglass_applications::testbed::Testbed;
 use stormglass_harness::campaign::manifest::SavedJob;
-use stormglass_harness::campaign::row::{FirstViolation, RunRow, UnjudgedReason};
+use stormglass_harness::campaign::row::{FirstViolation, InconclusiveSummary, RunRow};
 use stormglass_harness::campaign::tally::{Coverage, Tally};
 use stormglass_harness::case_file::CaseFile;
 use stormglass_harness::command::options::{Options, run_arguments};
 use stormglass_harness::job::{CampaignSize, Case, Job, Result, Run};
-use stormglass_programs::job::ProgramJob;
-use stormglass_programs::judge::{Doubt, JudgedRun};
-use stormglass_programs::plan::{parse_fault, read_fault};
-use stormglass_programs::testbed::Testbed;
 use stormglass_runner::fault::ProtocolFault;
 use stormglass_runner::verdict::Verdict;
 
 use super::case::{self, Application, ApplicationCase, Origin};
-use super::report::{ProgramReport, describe_rule};
+use super::report::{ApplicationReport, describe_rule};
 use super::{options, sentences, storm};
 use crate::cli::script::ScriptArgs;
 use crate::kinds::classify::Kind;
 use crate::page::Terminal;
 use crate::text::words::plural;
 
-/// A seed of an application costs seconds.
+/// The default campaign is small, because each run of an application takes seconds.
 const CAMPAIGN_SIZE: CampaignSize = CampaignSize { seeds: 20, shrink_runs: 12 };
 
 pub(super) fn open(kind: Kind, name: &str, given: &Options) -> Result<Box<dyn Job>> {
@@ -42,16 +46,16 @@ pub(super) fn open(kind: Kind, name: &str, given: &Options) -> Result<Box<dyn Jo
     }
     let source = given.file.as_ref().map(|file| file.display().to_string());
     let application = Application::new(kind, job, source, given);
-    Ok(ApplicationJob::boxed(application, faults, given.job_words()))
+    Ok(JobAdapter::boxed(application, faults, given.job_words()))
 }
 
 pub(super) fn restore(kind: Kind, saved: &SavedJob, given: &Options) -> Result<Box<dyn Job>> {
-    let (job, lines): (ProgramJob, Option<Vec<String>>) = serde_json::from_str(&saved.text)?;
+    let (job, lines): (ApplicationJob, Option<Vec<String>>) = serde_json::from_str(&saved.text)?;
     let faults = lines.map(|lines| {
         lines.iter().map(|line| parse_fault(line)).collect::<std::result::Result<_, _>>()
     });
     let application = Application::new(kind, job, Some("campaign.json".into()), given);
-    Ok(ApplicationJob::boxed(application, faults.transpose()?, saved.settings.clone()))
+    Ok(JobAdapter::boxed(application, faults.transpose()?, saved.settings.clone()))
 }
 
 pub(super) fn read_case(kind: Kind, file: &CaseFile, given: &Options) -> Result<Box<dyn Case>> {
@@ -60,26 +64,27 @@ pub(super) fn read_case(kind: Kind, file: &CaseFile, given: &Options) -> Result<
     Ok(Box::new(ApplicationCase { application, origin }))
 }
 
-struct ApplicationJob {
+struct JobAdapter {
     application: Arc<Application>,
-    /// Written faults, which replace those that a seed draws.
+    /// The faults given with `--fault`, which replace the random faults of each seed.
     faults: Option<Vec<ProtocolFault>>,
     /// The arguments that describe the job.
     words: Vec<String>,
-    /// The broken runs in real time, which need not fail again.
-    failures: Mutex<BTreeMap<u64, JudgedRun>>,
+    /// Failed real-time runs by seed. They are kept because a rerun might not fail.
+    failures: Mutex<BTreeMap<u64, CheckedRun>>,
 }
 
-impl ApplicationJob {
+impl JobAdapter {
     fn boxed(
         application: Arc<Application>,
         faults: Option<Vec<ProtocolFault>>,
         words: Vec<String>,
     ) -> Box<dyn Job> {
-        Box::new(ApplicationJob { application, faults, words, failures: Mutex::default() })
+        Box::new(JobAdapter { application, faults, words, failures: Mutex::default() })
     }
 }
 
+/// Describes what is checked, and how each sink is compared.
 fn describe_rules(Testbed { job, reference, .. }: &Testbed) -> String {
     let mut rules = storm::claims(job, reference);
     rules.extend(reference.rules.iter().map(|(sink, rule)| describe_rule(job, sink, rule)));
@@ -89,7 +94,7 @@ fn describe_rules(Testbed { job, reference, .. }: &Testbed) -> String {
     rules.join("; ")
 }
 
-impl Job for ApplicationJob {
+impl Job for JobAdapter {
     fn name(&self) -> &str {
         &self.application.job.name
     }
@@ -124,18 +129,24 @@ impl Job for ApplicationJob {
 
     fn coverage(&self) -> Box<dyn Coverage> {
         let engine = sentences::engine(&self.application.job);
-        Box::new(ProgramCoverage { engine, ..ProgramCoverage::default() })
+        Box::new(ApplicationCoverage { engine, ..ApplicationCoverage::default() })
     }
 
     fn row(&self, seed: u64) -> Result<RunRow> {
         let testbed = self.application.testbed()?.expect("the campaign has prepared the job");
         let run = testbed.run(&testbed.plan(seed, self.faults.as_deref()), &|_, _, _| {})?;
-        let (job, report) = (&testbed.job, ProgramReport::new(testbed, &run));
-        let unjudged = run.doubt.as_ref().filter(|_| run.finding.is_none()).map(|doubt| {
-            let (why, remedy, name) = sentences::doubt(doubt, job, &run.outcome);
-            let why = if remedy.is_empty() { why } else { format!("{why}; {remedy}") };
-            UnjudgedReason { cause: "program".into(), reason: name.into(), why, proofs: Vec::new() }
-        });
+        let (job, report) = (&testbed.job, ApplicationReport::new(testbed, &run));
+        let inconclusive =
+            run.inconclusive.as_ref().filter(|_| run.finding.is_none()).map(|reason| {
+                let (why, remedy, name) = sentences::inconclusive(reason, job, &run.outcome);
+                let why = if remedy.is_empty() { why } else { format!("{why}; {remedy}") };
+                InconclusiveSummary {
+                    cause: "application".into(),
+                    reason: name.into(),
+                    why,
+                    proofs: Vec::new(),
+                }
+            });
         let row = RunRow {
             scenario: job.name.clone(),
             seed,
@@ -143,9 +154,9 @@ impl Job for ApplicationJob {
             violation: run
                 .signature()
                 .map(|signature| FirstViolation { signature, sentence: report.sentence() }),
-            unjudged,
+            inconclusive,
             digest: case::digest(job, &run),
-            vacuous: run.doubt == Some(Doubt::NoFaultTookEffect),
+            vacuous: run.inconclusive == Some(InconclusiveKind::NoFaultTookEffect),
             effective_faults: run.outcome.faults().count() as u64,
             counts: Map::from_iter([
                 ("faults".to_string(), Value::from_iter(case::fault_kinds(&run))),
@@ -155,7 +166,7 @@ impl Job for ApplicationJob {
             warnings: report
                 .excuses()
                 .into_iter()
-                .filter(|_| run.verdict() == Verdict::Holds)
+                .filter(|_| run.verdict() == Verdict::Passed)
                 .collect(),
         };
         if run.finding.is_some() && !job.is_repeatable() {
@@ -165,8 +176,8 @@ impl Job for ApplicationJob {
     }
 
     fn rerun(&self, seed: u64) -> Result<Box<dyn Run>> {
-        let kept = self.failures.lock().unwrap_or_else(PoisonError::into_inner).remove(&seed);
-        match kept {
+        let failed_run = self.failures.lock().unwrap_or_else(PoisonError::into_inner).remove(&seed);
+        match failed_run {
             Some(run) => Ok(self.application.finished(run)),
             None => self.case(seed)?.run(),
         }
@@ -174,17 +185,17 @@ impl Job for ApplicationJob {
 }
 
 #[derive(Debug, Default)]
-struct ProgramCoverage {
+struct ApplicationCoverage {
     engine: &'static str,
     /// How the sinks are compared. Each row has it, so that `merge` needs no reference run.
     rules: String,
     /// Number of faults of each kind that took effect.
     faults: BTreeMap<String, u64>,
-    /// Number of runs that hold although some values were not compared.
+    /// Number of runs that pass although some values were not compared.
     excused: u64,
 }
 
-impl Coverage for ProgramCoverage {
+impl Coverage for ApplicationCoverage {
     fn add(&mut self, row: &RunRow) -> serde_json::Result<()> {
         let kinds: Vec<String> = serde_json::from_value(row.counts.get("faults").cloned().into())?;
         for kind in kinds {

@@ -1,20 +1,20 @@
-//! The job that a command line describes.
+//! Builds an application job from command-line arguments, and validates them.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
+use stormglass_applications::job::{ApplicationJob, Executable, InputTopic};
+use stormglass_applications::outcome::EFFECTS;
+use stormglass_applications::platform::Platform;
+use stormglass_applications::rows::Shape;
+use stormglass_applications::testbed::Testbed;
 use stormglass_format::secrets::{Secrets, hide_arguments, hide_value};
 use stormglass_harness::exit::CommandError;
 use stormglass_harness::output;
-use stormglass_programs::job::{Executable, InputTopic, ProgramJob};
-use stormglass_programs::outcome::EFFECTS;
-use stormglass_programs::platform::Platform;
-use stormglass_programs::rows::Shape;
-use stormglass_programs::testbed::Testbed;
 use stormglass_sim::settings::suggest;
 
 use super::storm;
-use crate::cli::program::ProgramArgs;
+use crate::cli::application::ApplicationArgs;
 use crate::cli::script::ScriptArgs;
 use crate::files::jar::is_jar;
 use crate::files::jars::jars_in;
@@ -23,17 +23,18 @@ use crate::kinds::classify::Kind;
 const DEFAULT_INSTANCES: u8 = 2;
 const DEFAULT_PARTITIONS: u32 = 3;
 
-/// `path` is that of a jar or a Flux file, and empty for a command.
+/// Builds the job and reads its input files. `path` names a jar or a Flux file, and is empty with
+/// `--program`.
 pub(super) fn job(
     kind: Kind,
     path: &str,
     script: &ScriptArgs,
-    args: &ProgramArgs,
-) -> Result<ProgramJob, CommandError> {
+    args: &ApplicationArgs,
+) -> Result<ApplicationJob, CommandError> {
     let (name, mut executable) = match &args.program {
         Some(line) => command(line, path, args.port)?,
         None if !Path::new(path).is_file() => {
-            return Err(format!("{path}: there is no such file\nhelp: build the job first").into());
+            return Err(format!("{path}: no such file\nhelp: build the job first").into());
         }
         None => jar(path, script, args),
     };
@@ -43,10 +44,13 @@ pub(super) fn job(
     }
     refuse_secrets(args, &script.jar.arguments)?;
     let topics = || script.inputs.iter().map(|(topic, _)| topic.as_str());
-    let named =
-        args.key_fields.iter().map(|it| &it.0).chain(args.avro_schemas.iter().map(|it| &it.0));
+    let named = args
+        .key_fields
+        .iter()
+        .map(|entry| &entry.0)
+        .chain(args.avro_schemas.iter().map(|entry| &entry.0));
     if let Some(topic) = named.into_iter().find(|topic| topics().all(|input| input != *topic)) {
-        return Err(format!("`{topic}` is no input\nhelp: add --input {topic}=FILE").into());
+        return Err(format!("`{topic}` is not an input\nhelp: add --input {topic}=FILE").into());
     }
     let is_inside = |file: &String| {
         Path::new(file)
@@ -77,12 +81,12 @@ pub(super) fn job(
                 .key_fields
                 .iter()
                 .find(|(named, _)| named == topic)
-                .map(|it| it.1.clone()),
+                .map(|entry| entry.1.clone()),
             avro_schema: schema.map(|(_, file)| output::read(file)).transpose()?,
         });
     }
     let tables = args.tables.iter().map(|sink| (sink.clone(), Shape::Table));
-    Ok(ProgramJob {
+    Ok(ApplicationJob {
         name,
         executable,
         variables: args.variables.iter().cloned().collect(),
@@ -109,7 +113,8 @@ fn name_of(path: &str) -> String {
     Path::new(path).file_stem().unwrap_or_default().display().to_string()
 }
 
-/// Returns the name of the job, too: that of the last file in the command, or else its program.
+/// Parses `--program`. The job is named after the last file in the command, or else after its
+/// executable.
 fn command(
     line: &str,
     path: &str,
@@ -128,8 +133,8 @@ fn command(
     Ok((name, Executable::Command { line: line.into(), port }))
 }
 
-/// Returns the name of the job, too. Storm's own class runs a Flux file.
-fn jar(path: &str, script: &ScriptArgs, args: &ProgramArgs) -> (String, Executable) {
+/// Returns the name and the executable of a jar. A Flux file runs with Storm's `Flux` class.
+fn jar(path: &str, script: &ScriptArgs, args: &ApplicationArgs) -> (String, Executable) {
     let mut class_path = Vec::from_iter(is_jar(path).then(|| path.to_string()));
     let (mut class, mut arguments) = (script.jar.class.clone(), script.jar.arguments.clone());
     if class_path.is_empty() {
@@ -151,8 +156,8 @@ fn jar(path: &str, script: &ScriptArgs, args: &ProgramArgs) -> (String, Executab
     (name_of(path), executable)
 }
 
-/// Cases and reports repeat the options.
-fn refuse_secrets(args: &ProgramArgs, arguments: &[String]) -> Result<(), CommandError> {
+/// Refuses options that look like secrets, because cases and reports would contain them.
+fn refuse_secrets(args: &ApplicationArgs, arguments: &[String]) -> Result<(), CommandError> {
     let secrets = &mut Secrets::default();
     let mut pairs = args.variables.iter().chain(&args.kafka_config).chain(&args.properties);
     let named = pairs.find(|(name, value)| hide_value(name, value, secrets) != *value);
@@ -163,27 +168,27 @@ fn refuse_secrets(args: &ProgramArgs, arguments: &[String]) -> Result<(), Comman
         None if hide_arguments("arguments", &words, secrets) != words => "an argument".into(),
         None => return Ok(()),
     };
-    let help =
-        "export it instead: a program inherits the environment, and Kafka asks for no password";
+    let help = "export it instead: an application inherits the environment, and Kafka asks for no \
+                password";
     Err(format!("{place} looks like a secret, which a case would store\nhelp: {help}").into())
 }
 
-/// Refuses the options that name something that the program does not have.
+/// Refuses options that name a sink, field or setting that did not occur in the reference run.
 pub(super) fn check_names(Testbed { job, reference, .. }: &Testbed) -> Result<(), CommandError> {
     let sinks = &reference.run.sinks;
     storm::check_ignored(job, reference)?;
-    storm::check_promise(job, reference)?;
+    storm::check_guarantee(job, reference)?;
     let mut named = job.shapes.keys().map(String::as_str).chain(job.allowed_sinks());
     if let Some(sink) = named.find(|sink| !sinks.contains_key(*sink)) {
         let help = suggest(sink, sinks.keys().map(String::as_str), "sinks");
-        return Err(format!("the program writes no rows to `{sink}`\nhelp: {help}").into());
+        return Err(format!("the application writes no rows to `{sink}`\nhelp: {help}").into());
     }
     if !job.allowed.is_empty() && reference.rules.is_empty() {
         return Err("--allow has no effect, because no sink is compared\nhelp: remove it".into());
     }
     if (job.effects_file.is_some() || job.printed.is_some()) && !sinks.contains_key(EFFECTS) {
         let help = "check the file of --effects, or the text of --printed; --logs shows the output";
-        return Err(format!("the program has no effects\nhelp: {help}").into());
+        return Err(format!("the application produced no side effects\nhelp: {help}").into());
     }
     if let Some(name) = job.ignored.iter().find(|name| reference.is_unknown_part(name)) {
         let help = "name a sink, or a part such as `value.id`; `run --rows -` shows the rows";
@@ -195,7 +200,7 @@ pub(super) fn check_names(Testbed { job, reference, .. }: &Testbed) -> Result<()
     {
         let help = "write its name as Kafka's documentation does, without a prefix";
         return Err(
-            format!("no client of the program has the setting `{name}`\nhelp: {help}").into()
+            format!("no client of the application has the setting `{name}`\nhelp: {help}").into()
         );
     }
     Ok(())

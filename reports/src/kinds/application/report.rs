@@ -1,17 +1,21 @@
-//! The report of one run of a program, as a page, as JSON and for a browser.
+//! The report of one run of an application, as a page, as JSON and for a browser.
+//!
+//! The run is compared with a *reference* from runs without faults, which has a *rule* for each
+//! sink: its shape (stream or table), its guarantee, and the *parts* (fields) of its rows that are
+//! compared.
 
 use serde_json::{Map, Value, json};
+use stormglass_applications::cause::Cause;
+use stormglass_applications::checker::{ApplicationFinding, CheckedRun, InconclusiveKind};
+use stormglass_applications::job::ApplicationJob;
+use stormglass_applications::outcome::{ApplicationEvent, ApplicationOutcome, Ending};
+use stormglass_applications::plan::Arrival;
+use stormglass_applications::reference::{Reference, SinkRule};
+use stormglass_applications::rows::{Row, Shape};
+use stormglass_applications::storm::trace::Trace;
+use stormglass_applications::testbed::Testbed;
 use stormglass_harness::html::document::{Document, Section};
 use stormglass_harness::job::{SinkRows, keys_of};
-use stormglass_programs::cause::Cause;
-use stormglass_programs::job::ProgramJob;
-use stormglass_programs::judge::{Doubt, JudgedRun, ProgramFinding};
-use stormglass_programs::outcome::{Ending, ProgramEvent, ProgramOutcome};
-use stormglass_programs::plan::Arrival;
-use stormglass_programs::reference::{Reference, SinkRule};
-use stormglass_programs::rows::{Row, Shape};
-use stormglass_programs::storm::trace::Trace;
-use stormglass_programs::testbed::Testbed;
 
 use super::sentences::{self, named_parts, quoted};
 use super::{history, storm};
@@ -23,44 +27,46 @@ const MAX_SHOWN_ROWS: usize = 3;
 const MAX_SHOWN_ERRORS: usize = 6;
 
 #[derive(Clone, Copy)]
-pub(super) struct ProgramReport<'a> {
-    pub(super) job: &'a ProgramJob,
-    /// `None` for a saved run, and for one that was to be the reference.
+pub(super) struct ApplicationReport<'a> {
+    pub(super) job: &'a ApplicationJob,
+    /// `None` for a saved run, and for a baseline run that failed.
     pub(super) reference: Option<&'a Reference>,
-    pub(super) run: &'a JudgedRun,
+    pub(super) run: &'a CheckedRun,
 }
 
-/// Says how a sink is compared, and under which promise.
-pub(super) fn describe_rule(job: &ProgramJob, sink: &str, rule: &SinkRule) -> String {
+/// Says how a sink is compared, and under which guarantee.
+pub(super) fn describe_rule(job: &ApplicationJob, sink: &str, rule: &SinkRule) -> String {
     let shape = match rule.shape {
         Shape::Stream => format!("a stream of {}", plural(rule.rows.len() as u64, "row")),
         Shape::Table => {
-            format!("a table of {}, by their last values", plural(rule.rows.len() as u64, "key"))
+            format!(
+                "a table of {}, compared by their last values",
+                plural(rule.rows.len() as u64, "key")
+            )
         }
     };
     let mut text = format!("`{sink}` is {shape}, {}", sentences::guarantee(rule.guarantee));
     if !rule.volatile.is_empty() {
-        text += &format!(
-            "; without {}, which the clock or chance decides",
-            named_parts(&rule.volatile)
-        );
+        text += &format!("; ignoring nondeterministic {}", named_parts(&rule.volatile));
     }
     if !job.ignored.is_empty() {
-        text += &format!("; you leave out {}", quoted(&job.ignored));
+        text += &format!("; --ignore excludes {}", quoted(&job.ignored));
     }
     text
 }
 
-impl<'a> ProgramReport<'a> {
-    pub(super) fn new(testbed: &'a Testbed, run: &'a JudgedRun) -> ProgramReport<'a> {
-        ProgramReport { job: &testbed.job, reference: Some(&testbed.reference), run }
+impl<'a> ApplicationReport<'a> {
+    pub(super) fn new(testbed: &'a Testbed, run: &'a CheckedRun) -> ApplicationReport<'a> {
+        ApplicationReport { job: &testbed.job, reference: Some(&testbed.reference), run }
     }
 
+    /// Returns the rule of each compared sink; none if the reference is missing or unstable.
     fn rules(&self) -> impl Iterator<Item = (&String, &SinkRule)> {
         let stable = self.reference.filter(|reference| reference.unstable.is_empty());
         stable.into_iter().flat_map(|reference| &reference.rules)
     }
 
+    /// For a Storm topology, returns what is checked, followed by the assumptions.
     fn claims(&self) -> Vec<String> {
         self.reference.map_or(Vec::new(), |reference| storm::claims(self.job, reference))
     }
@@ -73,42 +79,44 @@ impl<'a> ProgramReport<'a> {
 
     /// Returns the sentence of the verdict.
     pub(super) fn sentence(&self) -> String {
-        let JudgedRun { outcome, finding, doubt, allowed, .. } = self.run;
-        let calm = if outcome.faults().next().is_none() { ", without any fault" } else { "" };
-        let sentence = match (finding, doubt) {
-            (Some(finding), _) => sentences::finding(finding) + calm,
-            (_, Some(doubt)) => sentences::doubt(doubt, self.job, outcome).0,
+        let CheckedRun { outcome, finding, inconclusive, allowed, .. } = self.run;
+        let suffix = if outcome.faults().next().is_none() { ", without any fault" } else { "" };
+        let sentence = match (finding, inconclusive) {
+            (Some(finding), _) => sentences::finding(finding) + suffix,
+            (_, Some(kind)) => sentences::inconclusive(kind, self.job, outcome).0,
             _ => {
-                let promise = |(sink, rule): (&String, &SinkRule)| {
+                let guarantee = |(sink, rule): (&String, &SinkRule)| {
                     format!("{} in `{sink}`", sentences::guarantee(rule.guarantee))
                 };
-                let promises = self.claims().into_iter().take(1).chain(self.rules().map(promise));
-                let promises = join_with_and(&Vec::from_iter(promises));
-                let promises = if promises.is_empty() { "the promise" } else { &promises };
-                let (struck, planned) = (outcome.faults().count(), outcome.plan.faults.len());
+                let guarantees =
+                    self.claims().into_iter().take(1).chain(self.rules().map(guarantee));
+                let guarantees = join_with_and(&Vec::from_iter(guarantees));
+                let guarantees = if guarantees.is_empty() { "the guarantee" } else { &guarantees };
+                let (effective, planned) = (outcome.faults().count(), outcome.plan.faults.len());
                 let faults = plural(planned as u64, "fault");
                 let exceptions =
                     String::from_iter(allowed.iter().map(|(sink, rule, count)| {
                         format!("; allowed in `{sink}`: {count} {rule}")
                     }));
-                format!("{promises}{exceptions}; {struck} of {faults} took effect")
+                format!("{guarantees}{exceptions}; {effective} of {faults} took effect")
             }
         };
         format!("{}: {sentence}", self.job.name)
     }
 
-    /// Says which values of a run that holds were not compared.
+    /// Returns, for each sink in which a difference was tolerated, the sink and a sentence that
+    /// says which values were not compared.
     pub(super) fn excuses(&self) -> Vec<(String, String)> {
         let excused = self.rules().filter(|(sink, _)| self.run.excused.contains(*sink));
         let sentence = |(sink, rule): (&String, &SinkRule)| {
             let parts = match rule.accumulating.is_empty() {
-                true => "a further row".to_string(),
+                true => "an extra row".to_string(),
                 false => named_parts(&rule.accumulating),
             };
-            let promise = sentences::guarantee(rule.guarantee);
+            let guarantee = sentences::guarantee(rule.guarantee);
             let text = format!(
                 "{parts} of `{sink}` not compared: it changes if a record does not count exactly \
-                 once, which {promise} permits"
+                 once, which {guarantee} permits"
             );
             (sink.clone(), text)
         };
@@ -116,14 +124,15 @@ impl<'a> ProgramReport<'a> {
     }
 
     pub(super) fn page(&self) -> Page {
-        let (job, JudgedRun { outcome, finding, doubt, .. }) = (self.job, self.run);
+        let (job, CheckedRun { outcome, finding, inconclusive, .. }) = (self.job, self.run);
         let verdict = self.run.verdict();
-        let mut page = Page::new(verdict, verdict.label(), self.sentence());
+        let mut page = Page::new(verdict, verdict.name(), self.sentence());
         let noun = job.platform.rules().instance_noun;
         let instances = plural(outcome.plan.instances as u64, noun);
-        let pace = if outcome.plan.arrival == Arrival::Burst { "; the input at once" } else { "" };
+        let pace =
+            if outcome.plan.arrival == Arrival::Burst { "; all input arrives at once" } else { "" };
         page.lead.line(
-            "program",
+            "application",
             format!(
                 "{}, {instances}, on {}{pace}",
                 sentences::command(job),
@@ -136,7 +145,7 @@ impl<'a> ProgramReport<'a> {
         page.lead.each("sink", self.rules().map(|(sink, rule)| describe_rule(job, sink, rule)));
         for (index, entry) in outcome.faults() {
             let (fault, victim) = (&outcome.plan.faults[index], history::instance(entry));
-            page.lead.line("fault", format!("{fault}: {victim} at {}", instant(entry.at)));
+            page.lead.line("fault", format!("{fault}: hit {victim} at {}", instant(entry.at)));
         }
         let digest = if job.is_repeatable() {
             format!(", digest {}", outcome.digest)
@@ -148,24 +157,28 @@ impl<'a> ProgramReport<'a> {
             format!("seed {}, until {}{digest}", outcome.plan.seed, instant(outcome.ended)),
         );
         let mut part =
-            PagePart::new(if finding.is_some() { Urgency::Failure } else { Urgency::Unjudged });
-        match (finding, doubt) {
+            PagePart::new(if finding.is_some() { Urgency::Failure } else { Urgency::Inconclusive });
+        match (finding, inconclusive) {
             (Some(finding), _) => describe_finding(finding, &mut part),
-            (_, Some(doubt)) => part.line("remedy", sentences::doubt(doubt, job, outcome).1),
+            (_, Some(kind)) => part.line("remedy", sentences::inconclusive(kind, job, outcome).1),
             _ => part.each("warning", self.excuses().into_iter().map(|(_, text)| text)),
         }
         part.each("warning", sentences::unsupported(outcome));
         if outcome.ending == Ending::Endless {
-            part.line("warning", "the program still wrote when the run ended");
+            part.line("warning", "the application was still writing when the run ended");
         }
         page.add(part);
+        // If the cause is unknown, the application's own output is the best clue.
         let is_unexplained = match finding {
             Some(finding) => matches!(finding.cause, Cause::Unknown | Cause::CrashLoop { .. }),
-            None => matches!(doubt, Some(Doubt::Incomplete | Doubt::NoOutput)),
+            None => matches!(
+                inconclusive,
+                Some(InconclusiveKind::Incomplete | InconclusiveKind::NoOutput)
+            ),
         };
         if is_unexplained {
             page.line(
-                Urgency::Unjudged,
+                Urgency::Inconclusive,
                 "topic",
                 sentences::missing_topic(outcome).unwrap_or_default(),
             );
@@ -174,7 +187,7 @@ impl<'a> ProgramReport<'a> {
         page
     }
 
-    /// Returns the rows that count, sorted and without the parts that are not compared.
+    /// Returns the compared rows, sorted and without the parts that are not compared.
     pub(super) fn rows_text(&self) -> String {
         let mut lines = Vec::new();
         for (sink, rule) in self.rules() {
@@ -203,20 +216,22 @@ impl<'a> ProgramReport<'a> {
         for (bolt, row) in self.last_rows() {
             sinks.entry(bolt.into()).or_default().push(json!({ "value": row.value }));
         }
-        for rows in sinks.values_mut().filter(|_| is_final) {
-            rows.sort_by_cached_key(Value::to_string);
+        if is_final {
+            for rows in sinks.values_mut() {
+                rows.sort_by_cached_key(Value::to_string);
+            }
         }
         sinks
     }
 
     pub(super) fn details(&self) -> Map<String, Value> {
-        let JudgedRun { outcome, finding, doubt, excused, allowed, account } = self.run;
+        let CheckedRun { outcome, finding, inconclusive, excused, allowed, account } = self.run;
         keys_of(json!({
             "repeatable": self.job.is_repeatable(),
             "digest": outcome.digest,
             "plan": outcome.plan,
             "finding": finding,
-            "doubt": doubt,
+            "inconclusive": inconclusive,
             "excused": excused,
             "allowed": allowed,
             "account": account,
@@ -229,7 +244,9 @@ impl<'a> ProgramReport<'a> {
         let mut lead = page.lead.clone();
         lead.title = "Run".into();
         let mut finding = PagePart::titled("Finding");
-        self.run.finding.iter().for_each(|found| describe_finding(found, &mut finding));
+        if let Some(run_finding) = &self.run.finding {
+            describe_finding(run_finding, &mut finding);
+        }
         let sections = vec![
             Section::of_part("finding", &finding),
             Section::of_part("run", &lead),
@@ -242,10 +259,10 @@ impl<'a> ProgramReport<'a> {
     }
 }
 
-/// The first errors name a cause, and later ones its effects.
-fn printed_lines(run: &ProgramOutcome) -> PagePart {
+/// Quotes the application's first errors, which usually name the cause, or else its last output.
+fn printed_lines(run: &ApplicationOutcome) -> PagePart {
     let errors = run.history.iter().filter_map(|entry| match &entry.event {
-        ProgramEvent::Error(line) => Some(line.as_str()),
+        ApplicationEvent::Error(line) => Some(line.as_str()),
         _ => None,
     });
     match &Vec::from_iter(errors.take(MAX_SHOWN_ERRORS))[..] {
@@ -254,15 +271,15 @@ fn printed_lines(run: &ProgramOutcome) -> PagePart {
     }
 }
 
-fn describe_finding(finding: &ProgramFinding, part: &mut PagePart) {
+fn describe_finding(finding: &ApplicationFinding, part: &mut PagePart) {
     let (cause, remedy) = sentences::cause(&finding.cause);
-    // Without a sink, the verdict has named the mistake.
+    // For a Storm bug without a wrong sink, the verdict line already states the cause.
     if finding.sink.is_some() || !matches!(finding.cause, Cause::Storm(_)) {
         part.line("cause", cause);
     }
     part.line("remedy", remedy);
-    if let Cause::Storm(mistake) = &finding.cause {
-        storm::describe_evidence(mistake, part);
+    if let Cause::Storm(bug) = &finding.cause {
+        storm::describe_evidence(bug, part);
     }
     for difference in finding.sink.iter().map(|sink| &sink.difference) {
         let kinds = [

@@ -1,20 +1,22 @@
-//! The findings and doubts of a program, in words.
+//! Messages about an application's run: findings, their causes and remedies, and reasons for an
+//! inconclusive verdict.
 
+use stormglass_applications::cause::Cause;
+use stormglass_applications::checker::{ApplicationFinding, InconclusiveKind, WrongSink};
+use stormglass_applications::job::{ApplicationJob, Executable, Guarantee};
+use stormglass_applications::outcome::{ApplicationOutcome, Ending};
+use stormglass_applications::rows::{Parts, Row, Shape};
 use stormglass_kafka_wire::events::BrokerEvent;
-use stormglass_programs::cause::Cause;
-use stormglass_programs::job::{Executable, Guarantee, ProgramJob};
-use stormglass_programs::judge::{Doubt, ProgramFinding, WrongSink};
-use stormglass_programs::outcome::{Ending, ProgramOutcome};
-use stormglass_programs::rows::{Parts, Row, Shape};
 
 use super::storm;
-use crate::text::words::{join_with_and, plural, span};
+use crate::text::words::{how_often, join_with_and, plural, span};
 
+/// The note for a job whose input is fed one record at a time.
 pub(super) const IN_STEP: &str = "its rows depend on the order of its input, so each record waits \
                                   until the earlier ones are committed; other orders, and batches, \
                                   are not tried";
 
-pub(super) fn command(job: &ProgramJob) -> String {
+pub(super) fn command(job: &ApplicationJob) -> String {
     match &job.executable {
         Executable::Jar { class_path, .. } => {
             format!("`{}`", class_path.first().map_or("", |jar| jar))
@@ -23,11 +25,11 @@ pub(super) fn command(job: &ProgramJob) -> String {
     }
 }
 
-pub(super) fn engine(job: &ProgramJob) -> &'static str {
+pub(super) fn engine(job: &ApplicationJob) -> &'static str {
     if job.is_repeatable() {
         "the virtual clock"
     } else {
-        "the real clock, where a seed need not repeat"
+        "the real clock, so runs are not deterministic"
     }
 }
 
@@ -43,7 +45,7 @@ pub(super) fn quoted<'a>(names: impl IntoIterator<Item = &'a String>) -> String 
     join_with_and(&Vec::from_iter(names.into_iter().map(|name| format!("`{name}`"))))
 }
 
-/// Names parts, and many by the parts that contain them.
+/// Lists field paths. If there are many, lists their parent paths instead.
 pub(super) fn named_parts(parts: &Parts) -> String {
     const MAX_NAMES: usize = 5;
     let cut = |depth| {
@@ -59,20 +61,21 @@ pub(super) fn row(row: &Row) -> String {
     if row.key.is_null() { row.value.to_string() } else { format!("{} -> {}", row.key, row.value) }
 }
 
-/// Says what is wrong.
-pub(super) fn finding(finding: &ProgramFinding) -> String {
-    let Some(WrongSink { name, shape, guarantee: promise, difference }) = &finding.sink else {
+/// Describes a finding for the verdict line.
+pub(super) fn finding(finding: &ApplicationFinding) -> String {
+    let Some(WrongSink { name, shape, guarantee: required, difference }) = &finding.sink else {
         return match &finding.cause {
-            Cause::Storm(mistake) => storm::mistake(mistake).0,
+            Cause::Storm(bug) => storm::describe_bug(bug).0,
             Cause::OffsetReset => "a spout has skipped records of its input".into(),
             Cause::RebalanceLoop { .. } => {
-                "the program drops out of its group while it works".into()
+                "the application drops out of its group while it works".into()
             }
-            _ => "the program does not get through its input".into(),
+            _ => "the application does not finish its input".into(),
         };
     };
     let (missing, repeated, unexpected) =
         (&difference.missing, &difference.repeated, &difference.unexpected);
+    // In a table, a missing and an unexpected row with the same key are one wrong value.
     let has_key = |row: &&Row| unexpected.iter().any(|other| other.key == row.key);
     let changed = if *shape == Shape::Table { missing.iter().filter(has_key).count() } else { 0 };
     let numbers = [
@@ -88,7 +91,7 @@ pub(super) fn finding(finding: &ProgramFinding) -> String {
         Cause::MissingRepartition => {
             format!("`{name}` has {numbers}, compared with a run on one partition")
         }
-        _ => format!("`{name}` has {numbers}; the promise is {}", guarantee(*promise)),
+        _ => format!("`{name}` has {numbers}, but each row must arrive {}", guarantee(*required)),
     }
 }
 
@@ -103,19 +106,17 @@ pub(super) fn cause(cause: &Cause) -> (String, &'static str) {
         ),
         Cause::StateWithoutChangelog { changelogs } => (
             format!(
-                "the rows depend on earlier records, and that state did not move or come back \
-                 with its partitions; {}",
+                "the rows depend on earlier records, and that state was not restored with its \
+                 partitions; {}",
                 match changelogs.is_empty() {
-                    true => "the program writes no changelog".to_string(),
+                    true => "the application writes no changelog".to_string(),
                     false => format!("only {} can be restored", quoted(changelogs)),
                 }
             ),
             "keep state in a store with logging, not in a field or a local file",
         ),
         Cause::OffsetReset => (
-            "a consumer began after records that were not processed, as one without a committed \
-             offset does"
-                .into(),
+            "a consumer without a committed offset skipped unprocessed records".into(),
             "set `auto.offset.reset` to `earliest`",
         ),
         Cause::CommitBeforeEffect => (
@@ -135,15 +136,15 @@ pub(super) fn cause(cause: &Cause) -> (String, &'static str) {
         ),
         Cause::RetryWithoutIdempotence { records } => (
             format!(
-                "{} sent again by a producer without idempotence, after an answer was lost",
+                "{} sent again by a producer without idempotence, after a response was lost",
                 were(*records, "record")
             ),
             "set `enable.idempotence` to `true`",
         ),
         Cause::RebalanceLoop { times, reason } => (
             format!(
-                "a loop of rebalances: a running member left its group {}; {}",
-                plural(*times, "time"),
+                "rebalance loop: a running member left its group {}; {}",
+                how_often(*times),
                 match reason.as_str() {
                     "" => "its client names no reason, as after `max.poll.interval.ms`".to_string(),
                     reason => format!("its reason is \"{reason}\""),
@@ -153,18 +154,18 @@ pub(super) fn cause(cause: &Cause) -> (String, &'static str) {
         ),
         Cause::EffectBeforeCommit { records, is_stateful } => (
             format!(
-                "{} delivered again, and no transaction took their first effects back{}",
+                "{} delivered again, and no transaction rolled back their first effects{}",
                 were(*records, "record"),
                 if *is_stateful { "; state that is lost at a restart can add to this" } else { "" }
             ),
             "write rows and offsets in one transaction, or make the effects idempotent",
         ),
         Cause::CrashLoop { times } => (
-            format!("instances have ended by themselves {}", plural(*times, "time")),
+            format!("instances exited on their own {}", how_often(*times)),
             "see their last output",
         ),
-        Cause::Storm(mistake) => storm::mistake(mistake),
-        Cause::Unknown => ("not found in the requests".into(), ""),
+        Cause::Storm(bug) => storm::describe_bug(bug),
+        Cause::Unknown => ("unknown: its Kafka requests show no known bug".into(), ""),
     }
 }
 
@@ -172,24 +173,24 @@ fn were(count: u64, noun: &str) -> String {
     format!("{} {}", plural(count, noun), if count == 1 { "was" } else { "were" })
 }
 
-/// Returns the reason why a run is not judged, its remedy, and a name for its kind.
-pub(super) fn doubt(
-    doubt: &Doubt,
-    job: &ProgramJob,
-    run: &ProgramOutcome,
+/// Returns the reason why a run is inconclusive, its remedy, and a name for its kind.
+pub(super) fn inconclusive(
+    kind: &InconclusiveKind,
+    job: &ApplicationJob,
+    run: &ApplicationOutcome,
 ) -> (String, String, &'static str) {
-    let (sentence, remedy, name) = match (doubt, &run.ending) {
-        (Doubt::NoOutput, _) if run.trace.is_some() => (
+    let (sentence, remedy, name) = match (kind, &run.ending) {
+        (InconclusiveKind::NoOutput, _) if run.trace.is_some() => (
             "no spout has emitted a tuple".into(),
             "check its input and its arguments",
             "no-output",
         ),
-        (Doubt::Silenced, _) => (
+        (InconclusiveKind::Silenced, _) => (
             "a spout has emitted ten times its limit, and was stopped".into(),
             "raise --tuples, unless it replays a tuple for ever",
             "silenced",
         ),
-        (Doubt::Pending(bolt), _) => (
+        (InconclusiveKind::Pending(bolt), _) => (
             match bolt {
                 Some(bolt) => format!("`{bolt}` still has tuples that it has not acked"),
                 None => "no record is complete, even without faults".into(),
@@ -202,48 +203,48 @@ pub(super) fn doubt(
             "check --class and its arguments (after `--`); --logs shows its output",
             "unconnected",
         ),
-        (Doubt::NoOutput, _) => (
-            "the program has read its input, and has written nothing".into(),
+        (InconclusiveKind::NoOutput, _) => (
+            "the application has read its input, and has written nothing".into(),
             "check the format and the keys of the input; name other effects with --effects or \
              --printed",
             "no-output",
         ),
-        (Doubt::DependsOnTiming(sink, parts), _) => {
+        (InconclusiveKind::DependsOnTiming(sink, parts), _) => {
             let sentence = format!("without any fault, the rows of `{sink}` depend on timing");
             let remedy = format!(
-                "they differ in {}: leave a part or the sink out with --ignore, or state --table \
+                "they differ in {}: exclude a field or the sink with --ignore, or give --table \
                  or --stream",
                 if parts.is_empty() {
-                    "how their parts are combined".into()
+                    "how their fields are combined".into()
                 } else {
                     named_parts(parts)
                 }
             );
             return (sentence, remedy, "depends-on-timing");
         }
-        (Doubt::NewSink(sink), _) => (
-            format!("`{sink}` has rows, and has none without faults"),
-            "if it may, leave it out with --ignore",
+        (InconclusiveKind::NewSink(sink), _) => (
+            format!("`{sink}` receives rows only with faults"),
+            "if that is expected, exclude it with --ignore",
             "new-sink",
         ),
-        (Doubt::RowsAlike(sink), _) => (
+        (InconclusiveKind::RowsAlike(sink), _) => (
             format!(
-                "the compared parts of `{sink}` are equal in all rows, so a repeated row could \
+                "the compared fields of `{sink}` are equal in all rows, so a repeated row could \
                  hide a lost one"
             ),
             "give the rows a key, or a field or a word that names their record",
             "rows-alike",
         ),
-        (Doubt::RepeatsUnknown, _) => (
+        (InconclusiveKind::RepeatsUnknown, _) => (
             "values differ after a second delivery, and a run with repeated records has not ended"
                 .into(),
             "try a smaller input",
             "repeats-unknown",
         ),
-        (Doubt::NoFaultTookEffect, _) => ("no fault took effect".into(), "", "no-fault"),
+        (InconclusiveKind::NoFaultTookEffect, _) => ("no fault took effect".into(), "", "no-fault"),
         (_, Ending::Failed(reason)) => (reason.clone(), "", "host"),
         (_, Ending::Unconnected) => (
-            "the program has not connected to Kafka".into(),
+            "the application has not connected to Kafka".into(),
             match job.is_repeatable() {
                 true => {
                     "check its arguments (after `--`), --env and --property; --logs shows its \
@@ -255,7 +256,7 @@ pub(super) fn doubt(
         ),
         (_, Ending::Unread(topics)) => (
             format!(
-                "the program has not read {} within {}",
+                "the application has not read {} within {}",
                 quoted(topics),
                 span(job.timing().startup)
             ),
@@ -263,25 +264,25 @@ pub(super) fn doubt(
              --partitions",
             "unread",
         ),
-        _ => ("the program does not get through its input".into(), "", "stalled"),
+        _ => ("the application does not finish its input".into(), "", "stalled"),
     };
     (sentence, remedy.to_string(), name)
 }
 
-/// Names a topic that the program has asked for, and that no request has then created.
-pub(super) fn missing_topic(run: &ProgramOutcome) -> Option<String> {
+/// Names a topic that the application has asked for, and that no request has then created.
+pub(super) fn missing_topic(run: &ApplicationOutcome) -> Option<String> {
     let topic = run.missing_topics.first()?;
     Some(format!("it has asked for `{topic}`, which does not exist: add --input {topic}=/dev/null"))
 }
 
-/// Lists what the program has asked for that is not simulated.
-pub(super) fn unsupported(run: &ProgramOutcome) -> Vec<String> {
-    let mut all = Vec::from_iter(run.requests().filter_map(|event| match event {
+/// Lists up to three features that the application requested and that are not simulated.
+pub(super) fn unsupported(run: &ApplicationOutcome) -> Vec<String> {
+    let mut features = Vec::from_iter(run.requests().filter_map(|event| match event {
         BrokerEvent::Unsupported { what } => Some(format!("not simulated: {what}")),
         _ => None,
     }));
-    all.sort();
-    all.dedup();
-    all.truncate(3);
-    all
+    features.sort();
+    features.dedup();
+    features.truncate(3);
+    features
 }

@@ -1,4 +1,4 @@
-//! The case file of a run on the simulated cluster.
+//! Replays, shrinks and explains a case file, which is a saved run on the simulated cluster.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -60,13 +60,14 @@ impl job::Case for SavedCase {
         let mut run = self.run_setup(setup.clone())?;
         let (header, mut remark) = (run.header(), String::new());
         let has_changed = header.digest != recorded.digest && recorded.invariant.is_some();
-        if has_changed && !breaks_again(case, &run.outcome) {
-            // After a change of the code, the recorded times of the faults can miss their moments.
+        if has_changed && !violates_again(case, &run.outcome) {
+            // After a change of the code, the recorded fault times may no longer hit the same
+            // protocol steps. Retry with each fault fired by its original trigger.
             setup.plan = setup.plan.unresolved();
             let retried = setup.clone().run();
             remark = describe_retry(case, &retried);
             // An export on standard output cannot be replaced.
-            if breaks_again(case, &retried) && !run.has_printed() {
+            if violates_again(case, &retried) && !run.has_printed() {
                 drop(run);
                 run = self.run_setup(setup)?;
             }
@@ -99,18 +100,22 @@ impl job::Case for SavedCase {
     fn check_pinned(&self, _: &CaseHeader) -> Result<PinnedResult> {
         let (case, registry) = (&self.case, &self.context.registry);
         let (inputs, read) = (Files::of_case(case), RefCell::new(BTreeSet::new()));
+        // Record the files that the test reads, for `PinnedResult::files`.
         let result = regression::check(case, registry, &|name: &str| {
             let path = files::folder_of(&case.source).join(name);
-            read.borrow_mut().extend(path.exists().then(|| path.display().to_string()));
+            if path.exists() {
+                read.borrow_mut().insert(path.display().to_string());
+            }
             inputs.load(name)
         });
         let result = result.map_err(|problem| files::with_source(problem, &self.source))?;
-        let (story, bugs) = (regression::describe_bugs(case), case.bugs.clone());
-        let mut pinned = PinnedResult { story, bugs, files: read.take(), ..Default::default() };
+        let (description, bugs) = (regression::describe_bugs(case), case.bugs.clone());
+        let mut pinned =
+            PinnedResult { description, bugs, files: read.take(), ..Default::default() };
         pinned.verdict = match result {
             RegressionResult::Passed => return Ok(pinned),
-            RegressionResult::Regressed { .. } => Verdict::Broken,
-            _ => Verdict::CouldNotJudge,
+            RegressionResult::Regressed { .. } => Verdict::Failed,
+            _ => Verdict::Inconclusive,
         };
         let scenario = case.scenario()?.drawn(case.plan.seed);
         let topology = scenario.topology(registry)?;
@@ -119,8 +124,8 @@ impl job::Case for SavedCase {
     }
 }
 
-/// Whether the recorded invariant is among those that a run breaks.
-fn breaks_again(case: &Case, outcome: &RunOutcome) -> bool {
+/// Whether the recorded invariant is among those that a run violates.
+fn violates_again(case: &Case, outcome: &RunOutcome) -> bool {
     let recorded = case.header.invariant.as_deref();
     outcome.violations().iter().any(|violation| Some(violation.invariant().name()) == recorded)
 }
@@ -128,11 +133,11 @@ fn breaks_again(case: &Case, outcome: &RunOutcome) -> bool {
 /// Describes the run of a case whose faults were fired by their triggers.
 fn describe_retry(case: &Case, outcome: &RunOutcome) -> String {
     let result = match Case::header_of(outcome).invariant {
-        Some(_) if breaks_again(case, outcome) => "still broken".to_string(),
-        Some(invariant) => format!("another invariant breaks ({invariant})"),
+        Some(_) if violates_again(case, outcome) => "still fails".to_string(),
+        Some(invariant) => format!("another invariant is violated ({invariant})"),
         None => match outcome.own_faults().filter(|fault| fault.at.is_none()).count() {
-            0 => format!("no invariant breaks: {}", outcome.verdict.name()),
-            n => format!("no invariant breaks; not reached: {}", plural(n as u64, "fault")),
+            0 => format!("no invariant is violated: {}", outcome.verdict.name()),
+            n => format!("no invariant is violated; not reached: {}", plural(n as u64, "fault")),
         },
     };
     format!("replayed by triggers instead of fixed times: {result}\n")

@@ -1,4 +1,8 @@
-//! What the runs of a scenario have exercised.
+//! Campaign coverage: the faults, probes and edge cases that the runs of a scenario exercised.
+//!
+//! A *probe* marks a code path of the engine, and a `sometimes` a condition that at least one run
+//! must reach. A scenario can list *alternatives* for a setting, of which each seed *draws* one at
+//! random.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +16,7 @@ use stormglass_harness::campaign::row::RunRow;
 use stormglass_harness::campaign::tally::{Coverage, Tally};
 use stormglass_runner::verdict::Verdict;
 use stormglass_scenarios::outcome::Cause;
-use stormglass_scenarios::outcome::audit::{AuditCounts, declared_hard_inputs};
+use stormglass_scenarios::outcome::audit::{AuditCounts, declared_edge_cases};
 use stormglass_studies::campaign::coverage::reachable_probes;
 use stormglass_verdict::checks::Skipped;
 
@@ -32,8 +36,8 @@ pub(super) struct JobCoverage {
     pub(super) engine: Option<String>,
     /// Whether the rows of a script are compared only with those of a run without faults.
     #[serde(skip)]
-    lacks_meaning: bool,
-    /// The words on the parts of the job that do not run.
+    lacks_batch_result: bool,
+    /// The caveat about parts of the job that are not simulated.
     #[serde(skip)]
     limit: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,9 +51,10 @@ pub(super) struct JobCoverage {
     /// Number of sinks that were not audited, by the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     unaudited: BTreeMap<String, u64>,
-    /// Number of judged runs in which each hard input has arrived. Empty unless jobs are generated.
+    /// Number of passed or failed runs in which each edge case has arrived. Empty unless jobs are
+    /// generated.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    hard_inputs: BTreeMap<String, u64>,
+    edge_cases: BTreeMap<String, u64>,
     /// Number of runs by number of coordinators.
     coordinators: BTreeMap<u16, u64>,
     /// Results for each alternative that the seeds drew, by name and label.
@@ -73,10 +78,10 @@ pub(super) struct JobCoverage {
     faults: BTreeMap<String, FaultCounts>,
     /// Faults by action, target and protocol phase.
     coverage: FaultCoverage,
-    /// Rare events that the scenario can cause.
+    /// Probes that the scenario can reach.
     within_reach: Vec<&'static str>,
-    /// Number of runs in which each rare event occurred.
-    rare_events: BTreeMap<String, u64>,
+    /// Number of runs that reached each probe.
+    probes: BTreeMap<String, u64>,
     /// Number of runs that reached each `sometimes`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     sometimes: BTreeMap<String, u64>,
@@ -94,20 +99,21 @@ struct FaultCounts {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 struct AlternativeCounts {
     runs: u64,
-    holds: u64,
+    passed: u64,
+    /// Runs in which at least one fault took effect.
     disturbed: u64,
 }
 
 impl JobCoverage {
     pub(super) fn new(scenario: &Scenario) -> JobCoverage {
-        let declared = if scenario.generate.is_some() { declared_hard_inputs() } else { vec![] };
+        let declared = if scenario.generate.is_some() { declared_edge_cases() } else { vec![] };
         JobCoverage {
             assumed: checkpoints::assumption(scenario, checkpoints::TURN_OFF),
             limit: scenario.input_caveat().map(|caveat| format!("with a limit ({caveat})")),
-            lacks_meaning: scenario.lack_of_meaning().is_some(),
-            hard_inputs: declared.iter().map(|input| (input.to_string(), 0)).collect(),
+            lacks_batch_result: scenario.why_no_batch_result().is_some(),
+            edge_cases: declared.iter().map(|input| (input.to_string(), 0)).collect(),
             within_reach: reachable_probes(scenario).iter().map(|p| p.name()).collect(),
-            rare_events: Probe::ALL.iter().map(|probe| (probe.name().to_string(), 0)).collect(),
+            probes: Probe::ALL.iter().map(|probe| (probe.name().to_string(), 0)).collect(),
             ..JobCoverage::default()
         }
     }
@@ -122,9 +128,9 @@ impl Coverage for JobCoverage {
         for (reason, sinks) in run.unaudited {
             *self.unaudited.entry(reason).or_default() += sinks;
         }
-        let is_judged = row.unjudged.is_none();
-        for input in run.hard_inputs {
-            *self.hard_inputs.entry(input).or_default() += u64::from(is_judged);
+        let is_conclusive = row.inconclusive.is_none();
+        for input in run.edge_cases {
+            *self.edge_cases.entry(input).or_default() += u64::from(is_conclusive);
         }
         *self.coordinators.entry(run.coordinators).or_default() += 1;
         self.aborted_checkpoints.add(run.aborted_checkpoints);
@@ -134,8 +140,12 @@ impl Coverage for JobCoverage {
         self.asked += run.asked;
         self.suspicions += run.suspicions;
         self.wrong_suspicions += run.wrong_suspicions;
-        run.leaderless_ns.into_iter().for_each(|n| self.leaderless_ns.add(n));
-        run.detection_ns.into_iter().for_each(|n| self.detection_ns.add(n));
+        if let Some(n) = run.leaderless_ns {
+            self.leaderless_ns.add(n);
+        }
+        if let Some(n) = run.detection_ns {
+            self.detection_ns.add(n);
+        }
         for (kind, took_effect) in &run.faults {
             let counts = self.faults.entry(kind.clone()).or_default();
             counts.planned += 1;
@@ -146,14 +156,14 @@ impl Coverage for JobCoverage {
             *self.sometimes.entry(name).or_default() += u64::from(is_reached);
         }
         for name in &run.seen {
-            *self.rare_events.entry(name.clone()).or_default() += 1;
+            *self.probes.entry(name.clone()).or_default() += 1;
         }
         for (name, labels) in &run.drew {
             for label in labels.split(SEPARATOR) {
                 let counts =
                     self.drew.entry(name.clone()).or_default().entry(label.into()).or_default();
                 counts.runs += 1;
-                counts.holds += u64::from(row.verdict == Verdict::Holds);
+                counts.passed += u64::from(row.verdict == Verdict::Passed);
                 counts.disturbed += u64::from(row.effective_faults > 0);
             }
         }
@@ -167,14 +177,17 @@ impl Coverage for JobCoverage {
     fn json(&self, tally: &Tally) -> Value {
         let mut json = json!(self);
         for (key, cause) in [("out_of_budget", Cause::OutOfBudget), ("vacuous", Cause::Vacuous)] {
-            let groups = tally.unjudged.iter().filter(|group| group.reason.cause == cause.name());
+            let groups = tally
+                .inconclusive_reasons
+                .iter()
+                .filter(|group| group.reason.cause == cause.name());
             json[key] = groups.map(|group| group.seeds).sum::<u64>().into();
         }
         json
     }
 
     fn gap(&self) -> Option<(Verdict, String)> {
-        Some((Verdict::Broken, never_reached(&self.sometimes)?))
+        Some((Verdict::Failed, never_reached(&self.sometimes)?))
     }
 
     fn caveats(&self, tally: &Tally) -> Vec<(u64, &str)> {
@@ -184,18 +197,18 @@ impl Coverage for JobCoverage {
         vec![
             (uncompared, "with a result that was not compared"),
             (
-                tally.holds * u64::from(self.lacks_meaning),
+                tally.passed * u64::from(self.lacks_batch_result),
                 "compared only with a run without faults",
             ),
-            (runs(&"no-rows"), "in which no sink got a row"),
-            (runs(&"open-rows"), "only in that each operator continues rightly"),
+            (runs(&"no-rows"), "in which no sink received a row"),
+            (runs(&"open-rows"), "checked only for correct operator restores"),
             (runs(&"untested-sink"), "tested only up to the input of a sink"),
             (runs(&"untested-source"), "tested only from the output of a source"),
             (runs(&"setting-assumed"), "with an assumed setting"),
-            self.limit.as_deref().map_or((0, ""), |limit| (tally.holds, limit)),
+            self.limit.as_deref().map_or((0, ""), |limit| (tally.passed, limit)),
             (allowed, "with an allowed hazard"),
-            (runs(&"rows-differ"), "with rows that differ legally"),
-            (runs(&"data-lost"), "with data that a named rule has lost or altered"),
+            (runs(&"rows-differ"), "with row differences that the guarantee allows"),
+            (runs(&"data-lost"), "with accepted data loss or changes"),
         ]
     }
 

@@ -1,6 +1,10 @@
-//! `explain`: what is wrong, the lives of the records, the faults that a failure depends on, and
+//! `explain`: what is wrong, the lineage of the records, the faults that a failure depends on, and
 //! the point of no return. `query` answers `--record` and `--key` for any run. `wrong_query`
 //! shows the SQL behind wrong rows.
+//!
+//! The *lineage* is the path of records through the job, and the *causal chain* the events that led
+//! to the violation. A *fork* repeats the run up to some time and continues with other random
+//! choices; the *point of no return* is the time from which all forks fail.
 
 use serde::Serialize;
 use serde_json::json;
@@ -15,7 +19,7 @@ use stormglass_sim::time::Instant;
 use stormglass_studies::failure::explain::chain::{self, CausalChain, ChainEvent};
 use stormglass_studies::failure::explain::critical::{self, FaultSensitivity, TIME_SHIFT};
 use stormglass_studies::failure::explain::likelihood::{self, ForkResults};
-use stormglass_studies::failure::explain::{RerunResult, lives, state, waits};
+use stormglass_studies::failure::explain::{RerunResult, record_lineage, state, waits};
 use stormglass_studies::failure::shrink::Shrinkage;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
@@ -25,16 +29,17 @@ use crate::page::{Style, Table, Terminal};
 use crate::report::{Page, PagePart};
 use crate::summary::{Report, failure};
 use crate::text;
-use crate::text::lives::difference::Difference;
-use crate::text::lives::{LifeLine, LifeWriter};
+use crate::text::lineage::difference::Difference;
+use crate::text::lineage::{EventLine, LineageWriter};
 use crate::text::words::{self, Names, join_with_and};
 
 mod query;
+mod state_query;
 mod wrong_query;
 
 use wrong_query::WrongQuery;
 
-/// Maximum number of lines of lives without `--all`, in a short and in a verbose report.
+/// Maximum number of lineage lines without `--all`, in a short and in a verbose report.
 const SHORT_LINES: usize = 24;
 const VERBOSE_LINES: usize = 80;
 /// Maximum number of lines of a query, and of its plan, without `--all`.
@@ -43,6 +48,9 @@ const QUERY_LINES: usize = 10;
 const MAX_OPERATIONS: usize = 4;
 const DEFAULT_FORKS: u64 = 8;
 const DEFAULT_POINTS: u64 = 8;
+
+/// The ids of the options that conflict with `--query` and `--tables`.
+const NOT_WITH_TABLES: [&str; 6] = ["records", "key", "forks", "points", "all", "state"];
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ExplainArgs {
@@ -64,20 +72,21 @@ pub(crate) struct ExplainArgs {
     #[arg(long, value_name = "VALUES", conflicts_with_all = ["state", "records"])]
     #[arg(allow_hyphen_values = true, help_heading = heading::EXPLAIN)]
     pub(super) key: Option<String>,
-    /// Continuations to try from each instant [default: 8 with --verbose or --json]
+    /// Number of random continuations of the run to try from each point in time [default: 8 with
+    /// --verbose or --json]
     #[arg(long, value_name = "N", conflicts_with_all = ["records", "key"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1000))]
     #[arg(help_heading = heading::EXPLAIN, hide_short_help = true)]
     pub(super) forks: Option<u64>,
-    /// Number of instants, besides those before and after each fault [default: 8]
+    /// Number of instants to fork from, besides those before and after each fault [default: 8]
     #[arg(long, value_name = "N", conflicts_with_all = ["records", "key"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=200))]
     #[arg(help_heading = heading::EXPLAIN, hide_short_help = true)]
     pub(super) points: Option<u64>,
     /// Show all events, also the state of SQL operators and the control plane
-    #[arg(long, help_heading = heading::OUTPUT)]
+    #[arg(long, help_heading = heading::OUTPUT, hide_short_help = true)]
     pub(super) all: bool,
-    /// Show the engine's own data of a process instead, e.g. of worker-2
+    /// Show the internal state of a process instead, e.g. worker-2
     #[arg(
         long,
         value_name = "NODE",
@@ -86,8 +95,21 @@ pub(crate) struct ExplainArgs {
         hide_short_help = true
     )]
     pub(super) state: Option<String>,
-    /// Virtual time of --state, e.g. 12.5s [default: the time of the failure]
-    #[arg(long, value_name = "TIME", requires = "state")]
+    /// Query the state and the sinks with SELECT instead
+    ///
+    /// Each keyed component is a table with its key and its states, as of the last completed
+    /// checkpoint. Each sink is a table of its visible rows; `publish` is the result of
+    /// `topology.sql`. The whole run is checked, and the exit code is that of `run`.
+    #[arg(long, value_name = "SQL", conflicts_with_all = NOT_WITH_TABLES)]
+    #[arg(help_heading = heading::EXPLAIN)]
+    pub(super) query: Option<String>,
+    /// List the tables that --query can read
+    #[arg(long, conflicts_with = "query", conflicts_with_all = NOT_WITH_TABLES)]
+    #[arg(help_heading = heading::EXPLAIN, hide_short_help = true)]
+    pub(super) tables: bool,
+    /// Virtual time of --state or --query, e.g. 12.5s [default: the failure for --state, else the
+    /// end]
+    #[arg(long, value_name = "TIME")]
     #[arg(value_parser = values::instant)]
     #[arg(help_heading = heading::EXPLAIN, hide_short_help = true)]
     pub(super) at: Option<Instant>,
@@ -99,9 +121,9 @@ struct ExplanationJson<'a> {
     differences: &'a [Difference],
     #[serde(skip_serializing_if = "Option::is_none")]
     query: Option<&'a WrongQuery>,
-    lives: &'a [LifeLine],
-    answers: &'a [LifeLine],
-    waits: &'a [LifeLine],
+    lineage: &'a [EventLine],
+    answers: &'a [EventLine],
+    waits: &'a [EventLine],
     chain: Vec<ChainLinkJson>,
     faults: &'a [FaultSensitivity],
     without_any_fault: RerunResult,
@@ -119,6 +141,8 @@ struct ChainLinkJson {
     message: Option<String>,
 }
 
+/// Runs `explain`: explains the first violation, or answers the query in `args`.
+///
 /// # Errors
 /// If the run does not fail, and the arguments ask for nothing else.
 pub(super) fn explain(
@@ -126,6 +150,14 @@ pub(super) fn explain(
     shrunk: Option<Shrinkage>,
     args: &ExplainArgs,
 ) -> Result<CommandResult, Diagnostic> {
+    if args.tables || args.query.is_some() {
+        let (query, at) = (args.query.as_deref(), args.at.unwrap_or(Instant::FAR));
+        return state_query::query_state(&setup, query, at, args.json, &args.command);
+    }
+    if args.at.is_some() && args.state.is_none() {
+        let problem = Diagnostic::new("--at", "there is no state to show at this time");
+        return Err(problem.help("add --state NODE or --query SQL"));
+    }
     let Some(old) = job_before_upgrade(&setup, args) else {
         return explain_job(setup, shrunk, args);
     };
@@ -158,9 +190,9 @@ fn explain_job(
     }
     let progress = StatusLine::start();
     progress.show("repeating the run");
-    let (mut outcome, chain) = chain::chain(&lives::traced(setup.clone()), args.all);
+    let (mut outcome, chain) = chain::chain(&record_lineage::traced(setup.clone()), args.all);
     if !outcome.violations().is_empty() {
-        lives::complete_trace(&setup, &mut outcome);
+        record_lineage::complete_trace(&setup, &mut outcome);
     }
     let Some(violation) = outcome.violations().first() else {
         let message = format!("the run does not fail: {}", outcome.verdict.name());
@@ -175,10 +207,12 @@ fn explain_job(
         runs += 1;
         progress.show(&format!("without each fault: run {runs}"));
     });
+    // If the plan has a single fault, the run without it has just been done.
     let without_any = match (&faults[..], setup.plan.faults.len()) {
         ([only], 1) => only.without,
         _ => critical::run_without_faults(&setup, violation.invariant()),
     };
+    // Forks need many runs, so a short report leaves them out unless they are requested.
     let is_asked = args.forks.is_some() || args.points.is_some();
     let forks = args.forks.unwrap_or(DEFAULT_FORKS);
     let points = match is_asked || args.json || Terminal::of_stdout().is_verbose() {
@@ -189,7 +223,7 @@ fn explain_job(
     let mut runs = 0;
     let curve = likelihood::failure_curve(&setup, violation.invariant(), &points, forks, || {
         runs += 1;
-        progress.show(&format!("continuations: run {runs} of {total_runs}"));
+        progress.show(&format!("forks: run {runs} of {total_runs}"));
     });
     drop(progress);
     let report = Report { shrunk, ..Report::of_run(&setup, &outcome, &args.command) };
@@ -210,34 +244,40 @@ fn explain_job(
     Ok(CommandResult::new(text, outcome.verdict))
 }
 
-/// Describes the lasting waits of tasks, if the job stands still.
-fn wait_lines(setup: &Setup, violation: &Violation, names: &Names<'_>) -> Vec<LifeLine> {
+/// Describes what each blocked task waits for, if the job has stalled.
+fn wait_lines(setup: &Setup, violation: &Violation, names: &Names<'_>) -> Vec<EventLine> {
     if !matches!(violation.invariant(), Invariant::Progress | Invariant::NoStall)
         || matches!(violation.finding, Finding::Submitted { .. })
     {
         return Vec::new();
     }
-    let lines = waits::lasting_until(setup, violation.at).into_iter().map(|(since, task, wait)| {
-        let mut facts = Vec::new();
-        wait.facts(&mut |name, fact| facts.push((name, fact)));
-        let text = format!("waits for {}", names.fill(wait.kind().text, &facts, None));
-        let kind = match wait {
-            Wait::Deployment
-            | Wait::Start
-            | Wait::Restart
-            | Wait::Operation { .. }
-            | Wait::BatchCommit { .. }
-            | Wait::Commit { is_complete: false, .. } => LineKind::Control,
-            _ => LineKind::Data,
-        };
-        LifeLine { at_ns: since.nanos(), place: names.task(task), text, kind }
-    });
+    let lines =
+        waits::unbroken_until(setup, violation.at).into_iter().map(|(since, task, wait)| {
+            let mut facts = Vec::new();
+            wait.facts(&mut |name, fact| facts.push((name, fact)));
+            let text = format!("waits for {}", names.fill(wait.kind().text, &facts, None));
+            let kind = match wait {
+                Wait::Deployment
+                | Wait::Start
+                | Wait::Restart
+                | Wait::Operation { .. }
+                | Wait::BatchCommit { .. }
+                | Wait::Commit { is_complete: false, .. } => LineKind::Control,
+                _ => LineKind::Data,
+            };
+            EventLine { at_ns: since.nanos(), place: names.task(task), text, kind }
+        });
     lines.collect()
 }
 
-/// Renders lives under a heading. Of many lines only the first and the last are shown.
-fn lives_section(title: &str, lines: &[LifeLine], shows_all: bool, terminal: Terminal) -> PagePart {
-    let render = |lines| crate::text::lives::render(lines, terminal);
+/// Renders a lineage under a heading. Of many lines only the first and the last are shown.
+fn lineage_section(
+    title: &str,
+    lines: &[EventLine],
+    shows_all: bool,
+    terminal: Terminal,
+) -> PagePart {
+    let render = |lines| crate::text::lineage::render(lines, terminal);
     let max_lines = if terminal.is_verbose() { VERBOSE_LINES } else { SHORT_LINES };
     let omitted = lines.len().saturating_sub(max_lines);
     let body = if shows_all || omitted <= 1 {
@@ -266,32 +306,32 @@ fn show_state(setup: &Setup, args: &ExplainArgs, node: &str) -> Result<CommandRe
     Ok(CommandResult::plain(text))
 }
 
-/// The data of the first violation that is about records.
+/// The wrong rows and the lineage of the first violation that is about records.
 #[derive(Default)]
 struct WrongRecords {
     differences: Vec<Difference>,
     title: String,
-    lines: Vec<LifeLine>,
-    messages: Vec<LifeLine>,
+    lines: Vec<EventLine>,
+    messages: Vec<EventLine>,
     is_guess: bool,
 }
 
 impl WrongRecords {
     fn find(report: &Report<'_>, shows_all: bool) -> Option<WrongRecords> {
-        let writer = LifeWriter::new(report, shows_all)?;
+        let writer = LineageWriter::new(report, shows_all)?;
         let mut violations = report.outcome.violations().iter();
-        let violation = violations.find(|found| lives::is_about_data(found))?;
-        let lives = match writer.wrong_edge() {
+        let violation = violations.find(|candidate| record_lineage::is_about_data(candidate))?;
+        let lineage = match writer.wrong_edge() {
             Some((_, steps)) => writer.finder.of_steps(&steps),
             None => writer.finder.of_violation(violation),
         };
-        let (title, lines) = (writer.title(&lives), writer.lines(&lives));
+        let (title, lines) = (writer.title(&lineage), writer.lines(&lineage));
         Some(WrongRecords {
             differences: writer.differences(),
             title,
             lines,
-            messages: writer.messages(violation, &lives),
-            is_guess: lives.is_guess,
+            messages: writer.messages(violation, &lineage),
+            is_guess: lineage.is_guess,
         })
     }
 }
@@ -300,7 +340,7 @@ struct Explanation<'a> {
     report: Report<'a>,
     violation: &'a Violation,
     records: WrongRecords,
-    waits: Vec<LifeLine>,
+    waits: Vec<EventLine>,
     query: Option<WrongQuery>,
     chain: &'a CausalChain,
     faults: &'a [FaultSensitivity],
@@ -314,10 +354,12 @@ impl Explanation<'_> {
         let terminal = self.report.terminal;
         let WrongRecords { differences, title, lines, messages, is_guess } = &self.records;
         // The causal chain is left out if the records alone explain the failure.
-        let records_suffice = lives::is_about_data(self.violation)
+        let records_suffice = record_lineage::is_about_data(self.violation)
             && (!differences.is_empty() || !lines.is_empty() && !is_guess)
             && self.violation.invariant() != Invariant::Progress;
-        let is_standstill_explained = match self.waits.first() {
+        // A stall is explained by its oldest wait, unless that is a wait for the control plane.
+        // Without waits, the requests of the sink explain it.
+        let is_stall_explained = match self.waits.first() {
             Some(oldest) => oldest.kind != LineKind::Control,
             None => self.violation.invariant() == Invariant::Progress && !messages.is_empty(),
         };
@@ -327,7 +369,7 @@ impl Explanation<'_> {
         page.extend([failure, Difference::section(differences)]);
         let query_lines = if self.shows_all { usize::MAX } else { QUERY_LINES };
         page.extend(self.query.iter().flat_map(|query| query.sections(query_lines, terminal)));
-        let mut is_explained = records_suffice || is_standstill_explained;
+        let mut is_explained = records_suffice || is_stall_explained;
         if let Finding::OperatorDiverged { operator, steps, .. } = &self.violation.finding {
             let mut part = PagePart::titled(format!("The first wrong output of {}", operator.0));
             steps.0.lines().for_each(|step| part.paragraph(step));
@@ -335,11 +377,11 @@ impl Explanation<'_> {
             is_explained |= !steps.0.is_empty();
         }
         for (title, lines) in [
-            ("Tasks that wait, and since when", &self.waits),
+            ("Blocked tasks, and since when", &self.waits),
             (title.as_str(), lines),
             ("Requests of the sink, and their replies", messages),
         ] {
-            page.add(lives_section(title, lines, self.shows_all, terminal));
+            page.add(lineage_section(title, lines, self.shows_all, terminal));
         }
         if self.shows_all || !is_explained {
             page.extend([self.operations_section(), self.chain_section()]);
@@ -422,16 +464,17 @@ impl Explanation<'_> {
         match event {
             ChainEvent::Fault(index) => {
                 let fault = &self.report.outcome.faults[*index];
-                let damage = match fault.files_damaged {
+                let affected = match fault.files_affected {
                     0 => String::new(),
-                    files => format!(", {} damaged", words::plural(files, "file")),
+                    files => format!(", {} affected", words::plural(files, "file")),
                 };
-                format!("fault {}: {}{damage}", fault.number, fault.planned.action.words())
+                format!("fault {}: {}{affected}", fault.number, fault.planned.action.words())
             }
             ChainEvent::Observed(observation) => names.observation(observation),
         }
     }
 
+    /// Shows how the run ends without each fault, and with the fault slightly earlier or later.
     fn faults_section(&self) -> PagePart {
         let is_verbose = self.report.terminal.is_verbose();
         let shift = words::span(TIME_SHIFT);
@@ -467,7 +510,7 @@ impl Explanation<'_> {
             let faults = if numbers.len() == 1 { "fault" } else { "faults" };
             return format!(
                 "This failure needs {faults} {}, but the run also fails without fault {fault}: \
-                 then it breaks {invariant}.",
+                 then it violates {invariant}.",
                 join_with_and(&numbers)
             );
         }
@@ -481,7 +524,7 @@ impl Explanation<'_> {
             [only] => {
                 let timing =
                     if only.is_timing_critical() { ", and its timing matters" } else { "" };
-                format!("Fault {} is required{timing}.", only.fault)
+                format!("Fault {} is required for the failure{timing}.", only.fault)
             }
             _ => format!("Faults {} are required together.", join_with_and(&numbers)),
         }
@@ -510,7 +553,7 @@ impl Explanation<'_> {
             violation: text::json::violation(self.violation, &names),
             differences: &self.records.differences,
             query: self.query.as_ref(),
-            lives: &self.records.lines,
+            lineage: &self.records.lines,
             answers: &self.records.messages,
             waits: &self.waits,
             chain: chain.collect(),
@@ -528,7 +571,7 @@ fn ending_cell(ending: Option<RerunResult>) -> (String, Style) {
         Some(RerunResult::Passes) => ("passes".to_string(), Style::Green),
         Some(RerunResult::Same) => ("same failure".to_string(), Style::Plain),
         Some(RerunResult::Other(invariant)) => {
-            (format!("breaks {}", invariant.name()), Style::Yellow)
+            (format!("violates {}", invariant.name()), Style::Yellow)
         }
     }
 }

@@ -16,7 +16,7 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
-use stormglass_studies::failure::explain::lives;
+use stormglass_studies::failure::explain::record_lineage;
 
 use crate::command::progress::VirtualTimeDisplay;
 use crate::command::result::CommandResult;
@@ -31,13 +31,16 @@ pub mod perfetto;
 /// Files that a run writes besides its summary.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct OutputArgs {
-    /// These three have the values of the options that all kinds of job have.
+    /// Path of the HTML page, copied from `--html`.
     #[arg(skip)]
     pub html: Option<PathBuf>,
+    /// Path of the rows file, copied from `--rows`; `-` is standard output.
     #[arg(skip)]
     pub rows: Option<PathBuf>,
+    /// Whether to write the final tables instead of the changes, copied from `--final`.
     #[arg(skip)]
     pub final_table: bool,
+    /// The files that `--export` requests.
     #[command(flatten)]
     pub export: ExportOptions,
     /// With --rows: write the key and value of each record in the formats of a script's sinks
@@ -81,6 +84,8 @@ impl OutputArgs {
         }
         setup.record.brief_history = !needs_buffer;
         setup.record.history |= !setup.record.brief_history;
+        // Keep the original setup, because completing the trace for the HTML page may repeat the
+        // run.
         let untraced = self.html.as_ref().map(|_| setup.clone());
         if self.html.is_some() {
             setup = html::recording(setup);
@@ -105,7 +110,9 @@ impl OutputArgs {
                     observations.iter().filter(|(stamp, _)| window.contains(&stamp.time))
                 {
                     names.topology = run.topology_at(stamp.time);
-                    buffered.extend(needs_buffer.then_some((*stamp, *observation)));
+                    if needs_buffer {
+                        buffered.push((*stamp, *observation));
+                    }
                     for (format, output) in &mut outputs {
                         if *format == Format::Jsonl {
                             let object = facts::to_object(stamp, observation, &names);
@@ -114,7 +121,9 @@ impl OutputArgs {
                     }
                 }
             });
-        untraced.iter().for_each(|setup| lives::complete_trace(setup, &mut outcome));
+        if let Some(setup) = &untraced {
+            record_lineage::complete_trace(setup, &mut outcome);
+        }
         drop(clock);
         for (format, output) in &mut outputs {
             if *format == Format::Perfetto {
@@ -178,6 +187,7 @@ impl OutputArgs {
         }
     }
 
+    /// Validates the combination of output options.
     pub(crate) fn check(&self) -> Result<(), Diagnostic> {
         if self.stdout_output_count() > 1 {
             let problem = Diagnostic::new("", "only one output can go to standard output (`-`)");

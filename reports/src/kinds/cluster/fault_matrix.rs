@@ -90,7 +90,7 @@ pub(super) fn render(coverage: &FaultCoverage, terminal: Terminal) -> String {
         out.push_str(&labelled(protocol.name(), &names.join(", "), 2, LABEL_WIDTH, terminal));
     }
     let signs = "· none, 1-9 exact, x 10+, c 100+, m 1,000+";
-    out.push_str(&labelled("signs", signs, 2, LABEL_WIDTH, terminal));
+    out.push_str(&labelled("symbols", signs, 2, LABEL_WIDTH, terminal));
     let uncovered: Vec<&str> = Phase::ALL
         .iter()
         .filter(|phase| coverage.rows().all(|row| row.faults_in(**phase) == 0))

@@ -1,16 +1,16 @@
-//! `fault-plan`: the faults that a seed injects.
+//! `run --dry-run`: the faults that a seed injects.
 
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_format::plan::{Plan, Trigger};
-use stormglass_format::scenario::Scenario;
+use stormglass_format::scenario::{Scenario, Target};
 use stormglass_scenarios::run::Setup;
-use stormglass_sim::time::Instant;
 use stormglass_sim::units::Text;
 
 use crate::page::{Table, Terminal};
-use crate::text::words::plural;
+use crate::text::words::{instant, plural, unless_empty};
 
-/// `scenario` is the job before the seed of the `setup` has drawn its settings.
+/// Renders the fault plan of `setup` as text or JSON. `scenario` is the job as written, before the
+/// seed has chosen its random settings.
 pub(super) fn describe(scenario: &Scenario, setup: &Setup, is_json: bool) -> String {
     match is_json {
         true => setup.plan.to_json(),
@@ -28,15 +28,19 @@ pub(super) fn describe(scenario: &Scenario, setup: &Setup, is_json: bool) -> Str
 fn page(scenario: &Scenario, plan: &Plan, terminal: Terminal) -> String {
     let coordinators = plural(scenario.cluster.coordinators.min.into(), "coordinator");
     let mut out = format!("{} with seed {}: {coordinators}", scenario.name, plan.seed);
-    out.extend(scenario.drew.iter().map(|(name, label)| format!(", {name} {label}")));
+    let drew = scenario.drew.iter().map(|(name, label)| format!("{name} = {label}"));
+    out += &unless_empty(". The seed chose: ", &Vec::from_iter(drew).join("; "), "");
     out.push_str("\n\n");
     let mut table = Table::default().numbers(&["#"]).texts(&["when", "target", "fault"]);
     for (number, fault) in (1..).zip(&plan.faults) {
         let when = match &fault.trigger {
-            Trigger::At(at) => at.since(Instant::ZERO).to_string(),
+            Trigger::At(at) => instant(*at),
             Trigger::On(on) => on.to_string(),
         };
-        let target = fault.target.to_string();
+        let target = match &fault.target {
+            Target::Reporter => "the event's process".to_string(),
+            target => target.to_string(),
+        };
         table.row([number.to_string(), when, target, fault.action.words()]);
     }
     if plan.faults.is_empty() {
@@ -44,13 +48,17 @@ fn page(scenario: &Scenario, plan: &Plan, terminal: Terminal) -> String {
     } else {
         out.push_str(&table.render(2, terminal));
     }
-    if !plan.rare_events.is_empty() {
-        let names: Vec<String> = plan.rare_events.iter().map(RareEvent::print).collect();
-        out.push_str(&format!("\n  rare events: {}\n", names.join(", ")));
+    if !plan.buggify_points.is_empty() {
+        let names: Vec<String> = plan.buggify_points.iter().map(BuggifyPoint::print).collect();
+        out.push_str(&format!(
+            "\n  buggify points (rare code paths, forced): \
+                               {}\n",
+            names.join(", ")
+        ));
     }
     for operation in &plan.operations {
-        let at = operation.at.since(Instant::ZERO);
-        out.push_str(&format!("\n  {at}: operator requests {}", operation.operation.name()));
+        let at = instant(operation.at);
+        out.push_str(&format!("\n  {at}: the user requests {}", operation.operation.name()));
         out.extend(operation.step.iter().map(|step| format!(" at {step}")));
         out.push('\n');
     }

@@ -1,4 +1,4 @@
-//! A scenario as a job, and the case of one of its seeds.
+//! Implements `Job` for a scenario, and `Case` for one of its seeds.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(super) struct ClusterJob {
     pub(super) files: Files,
     pub(super) bugs: Vec<PlantedBug>,
     pub(super) default_seeds: u64,
-    /// The path and the options by which `run` opens it again.
+    /// The path and the options with which a printed `run` command opens this job again.
     pub(super) arguments: (String, Vec<String>),
 }
 
@@ -52,7 +52,8 @@ impl ClusterJob {
         })
     }
 
-    /// Makes printed commands use the user's own words, not all settings that they stand for.
+    /// Makes printed commands repeat the user's own arguments, instead of the settings that they
+    /// expand to.
     pub(super) fn repeat_as_given(&mut self, path: &JobPath, settings: &[Override]) {
         let options = &self.context.options;
         let words_of = |id| {
@@ -72,7 +73,7 @@ impl ClusterJob {
         let mut words = Vec::from_iter(words_of("plan").chain(words_of("inputs")));
         words.extend(shell::options("set", shown));
         words.extend(words_of("rescale").chain(words_of("faults")));
-        // To name such a file is to allow its programs.
+        // Naming such a file on the command line implies `--allow-programs`.
         let is_consent = files::script::is_script(&path.name)
             || path.format == PathFormat::Flux { is_named: true }
             || self.scenario.topology.jar.is_some() && !path.name.ends_with(".toml");
@@ -82,7 +83,7 @@ impl ClusterJob {
         self.arguments = (path.name.clone(), words);
     }
 
-    /// Also returns whether a case may open the input files.
+    /// Sets up the run of a seed. Also returns whether a case file may open its input files.
     fn setup(&self, seed: u64) -> Result<(Setup, bool)> {
         let (scenario, registry) = (&self.scenario, &self.context.registry);
         let can_replay = AtomicBool::new(true);
@@ -150,7 +151,7 @@ impl Job for ClusterJob {
 
     fn row(&self, seed: u64) -> Result<RunRow> {
         let (mut setup, _) = self.setup(seed)?;
-        setup.record.hard_inputs = self.scenario.generate.is_some();
+        setup.record.edge_cases = self.scenario.generate.is_some();
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         Ok(row::run_row(&setup.run(), &scenario, &topology))
     }
@@ -173,6 +174,8 @@ struct SeedCase {
 impl Case for SeedCase {
     fn run(&self) -> Result<Box<dyn Run>> {
         let (context, mut setup) = (&self.job.context, self.setup.clone());
+        // The digest of the input files is needed only for JSON and case files, so otherwise it is
+        // computed only if the run fails.
         let omits_digest = !["json", "case"].iter().any(|id| context.options.is_given(id));
         setup.record.omits_file_digest = omits_digest;
         let mut run = ClusterRun::with_outputs(context, &self.job.files, setup)?;

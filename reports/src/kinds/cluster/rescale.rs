@@ -13,6 +13,7 @@ use stormglass_topologies::Registry;
 
 use crate::files::Files;
 
+/// Parses the value of `--rescale`: `COMPONENT=TASKS`.
 pub(super) fn tasks_of(text: &str) -> Result<(String, u16), &'static str> {
     const HELP: &str = "write the component and its number of tasks: count=7";
     let (component, tasks) = text.split_once('=').ok_or(HELP)?;
@@ -34,9 +35,9 @@ pub(super) fn settings(
     let operation = Operation::rescale(rescale.iter().cloned().collect(), scenario.recovery);
     let operations = if scenario.operations.is_empty() {
         let at = Time::Share(Between::just(Share::percent(50)));
-        vec![OperationSpec { at, on: None, operation, patience: None }]
+        vec![OperationSpec { at, on: None, operation, timeout: None }]
     } else {
-        // Only the times of a seed tell its place among the others.
+        // The position among the other operations depends on the times that the seed draws.
         let mut setup = Setup::new(&Arc::new(scenario), registry, &|name| files.load(name), seed)?;
         let middle = setup.scenario.pace.busy.middle(setup.input_duration());
         setup.plan.add_rescale(operation, middle);
@@ -48,8 +49,8 @@ pub(super) fn settings(
     Ok(settings)
 }
 
-/// Returns the settings that give a job the tasks for a rescale, on as many threads as before.
-/// Such tasks stand for the hash ranges of VoltDB, which has many more of them than threads.
+/// Returns the settings that give a job enough tasks for a rescale, on as many threads as before.
+/// These tasks model the hash ranges of VoltDB, which has many more ranges than threads.
 fn spare_tasks(
     scenario: &Scenario,
     rescale: &[(String, u16)],
@@ -58,7 +59,9 @@ fn spare_tasks(
     let topology = scenario.topology(registry)?;
     let mut settings = Vec::new();
     for (name, tasks) in rescale {
-        if let Some(component) = topology.find(name).filter(|found| found.parallelism < *tasks) {
+        if let Some(component) =
+            topology.find(name).filter(|component_spec| component_spec.parallelism < *tasks)
+        {
             let threads = scenario.topology.executors.get(name).unwrap_or(&component.parallelism);
             settings.push(Override::at(&["topology", "parallelism", name], tasks.write()));
             settings.push(Override::at(&["topology", "executors", name], threads.write()));

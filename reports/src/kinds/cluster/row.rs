@@ -1,4 +1,7 @@
-//! The row of a stream job's run.
+//! Reduces a run on the simulated cluster to its row in a campaign's results.
+//!
+//! The row keeps the verdict and the `RunCounts`, which `coverage` sums over all runs. A scenario
+//! can list *alternatives* for a setting, of which each seed *draws* one at random.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole, Scenario};
 use stormglass_generators::jobs::SEPARATOR;
-use stormglass_harness::campaign::row::{FirstViolation, RunRow, UnjudgedReason};
+use stormglass_harness::campaign::row::{FirstViolation, InconclusiveSummary, RunRow};
 use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_scenarios::outcome::{Quantiles, RunOutcome};
 use stormglass_studies::failure::signature::signature;
@@ -40,9 +43,9 @@ pub(super) struct RunCounts {
     /// Number of sinks that were not audited, by the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) unaudited: BTreeMap<String, u64>,
-    /// The hard inputs that have arrived at the operators of a generated job.
+    /// The edge cases that have arrived at the operators of a generated job.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) hard_inputs: Vec<String>,
+    pub(super) edge_cases: Vec<String>,
     pub(super) aborted_checkpoints: u64,
     pub(super) restored_checkpoints: u64,
     pub(super) leader_changes: u64,
@@ -58,7 +61,7 @@ pub(super) struct RunCounts {
     pub(super) asked: u64,
     /// Number of metadata operations that received a reply.
     pub(super) answered: u64,
-    /// Names of the rare events that occurred.
+    /// Names of the probes that were reached.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) seen: Vec<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -69,7 +72,8 @@ pub(super) fn has_no_sinks(counts: &AuditCounts) -> bool {
     counts.sinks == 0
 }
 
-/// Counts the sinks that were not audited. A reference that abstains gives its own reason.
+/// Counts the sinks that were not audited, by reason. If the oracle declined to compute a result,
+/// its own explanation is the reason.
 fn unaudited_by_reason(outcome: &RunOutcome) -> BTreeMap<String, u64> {
     let mut sinks = BTreeMap::new();
     for (_, why) in outcome.unaudited_sinks() {
@@ -91,10 +95,11 @@ pub(super) struct EffectiveFault(
     pub(super) Vec<Phase>,
 );
 
-/// Returns the drawn alternatives, and the operations that have met their steps. Waits count only
-/// if time was skipped.
+/// Returns the drawn alternatives, and the operations that were triggered at their target steps.
+/// For a scenario that draws its `job`, the alternative `waits` is kept only if the run skipped
+/// idle time.
 fn alternatives(outcome: &RunOutcome) -> BTreeMap<String, String> {
-    let met = BTreeSet::from_iter(outcome.aimed.iter().filter_map(|planned| {
+    let triggered = BTreeSet::from_iter(outcome.aimed.iter().filter_map(|planned| {
         Some(format!("{} at {}", planned.operation.name(), planned.step.as_ref()?.event_name()))
     }));
     let mut drew = outcome.drew.clone();
@@ -102,8 +107,8 @@ fn alternatives(outcome: &RunOutcome) -> BTreeMap<String, String> {
     if outcome.quiet.is_empty() && drew.contains_key("job") {
         drew.remove("waits");
     }
-    if !met.is_empty() {
-        drew.insert("aimed operations".to_string(), Vec::from_iter(met).join(SEPARATOR));
+    if !triggered.is_empty() {
+        drew.insert("aimed operations".to_string(), Vec::from_iter(triggered).join(SEPARATOR));
     }
     drew
 }
@@ -112,17 +117,17 @@ fn alternatives(outcome: &RunOutcome) -> BTreeMap<String, String> {
 pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, topology: &Topology) -> RunRow {
     let names = || Names::new(scenario, topology);
     let violation = outcome.violations().first().map(|first| FirstViolation {
-        signature: signature(outcome).expect("a broken run has a signature"),
+        signature: signature(outcome).expect("a failed run has a signature"),
         sentence: names().finding(&first.finding),
     });
-    let unjudged = outcome.unjudged().map(|unjudged| UnjudgedReason {
-        cause: unjudged.cause.name().to_string(),
-        reason: unjudged.why.name().to_string(),
-        why: names().doubt(unjudged),
-        proofs: unjudged.proofs.iter().map(describe_proof).collect(),
+    let inconclusive = outcome.inconclusive_reason().map(|reason| InconclusiveSummary {
+        cause: reason.cause.name().to_string(),
+        reason: reason.why.name().to_string(),
+        why: names().inconclusive_reason(reason),
+        proofs: reason.proofs.iter().map(describe_proof).collect(),
     });
     let has_warnings = !outcome.warnings.is_empty()
-        || outcome.fates.harms().next().is_some()
+        || outcome.record_outcomes.harms().next().is_some()
         || !outcome.assumptions.is_empty()
         || outcome.uncompared().is_some()
         || outcome.deviations().next().is_some();
@@ -132,7 +137,7 @@ pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, topology: &Topo
         seed: outcome.seed,
         verdict: outcome.verdict,
         violation,
-        unjudged,
+        inconclusive,
         digest: outcome.digest.to_string(),
         vacuous: outcome.is_vacuous(),
         effective_faults: outcome.effective_faults() as u64,
@@ -169,7 +174,7 @@ impl RunCounts {
             losses: duplicates.lost > 0,
             audit: outcome.audit_counts(),
             unaudited: unaudited_by_reason(outcome),
-            hard_inputs: outcome.hard_inputs.keys().map(ToString::to_string).collect(),
+            edge_cases: outcome.edge_cases.keys().map(ToString::to_string).collect(),
             aborted_checkpoints: outcome.aborted_checkpoints(),
             restored_checkpoints: outcome.restored_checkpoints(),
             leader_changes: leaders.changes,
@@ -179,7 +184,11 @@ impl RunCounts {
             detection_ns: median(&detection.delay),
             asked: leaders.operations,
             answered: leaders.answered,
-            sometimes: outcome.sometimes.iter().map(|(name, is)| (name.to_string(), *is)).collect(),
+            sometimes: outcome
+                .sometimes
+                .iter()
+                .map(|(name, is_reached)| (name.to_string(), *is_reached))
+                .collect(),
             seen: seen.map(|(name, _)| name.to_string()).collect(),
         }
     }

@@ -1,4 +1,5 @@
-//! A finished run on the simulated cluster.
+//! Implements `Run` for a finished run on the simulated cluster: its reports, its case file and
+//! shrinking.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
-use stormglass_studies::failure::explain::lives;
+use stormglass_studies::failure::explain::record_lineage;
 use stormglass_studies::failure::shrink::{self, ShrinkBudget, ShrunkCase};
 use stormglass_topologies::Registry;
 
@@ -50,11 +51,11 @@ pub(super) struct ClusterRun {
     scenario: Arc<Scenario>,
     topology: Arc<Topology>,
     pub(super) outcome: RunOutcome,
-    /// The case that it has run, or that shrinking has found. Else one is made on demand.
+    /// The case that was replayed or that shrinking found. If `None`, one is created on demand.
     pub(super) case: Option<Case>,
     /// Whether a case file may open the input files.
     pub(super) can_replay: bool,
-    /// Whether this command has shrunk it.
+    /// Whether this command produced the run by shrinking.
     is_shrunk: bool,
     /// The files that `run` or `replay` has begun to write.
     outputs: Option<(OutputArgs, Outputs)>,
@@ -109,7 +110,7 @@ impl ClusterRun {
         let (outcome, outputs) = args.run(setup.clone())?;
         panics::print_location(&outcome);
         if context.options.is_given("logs") {
-            for (at, task, text) in outcome.children.logs() {
+            for (at, task, text) in outcome.subprocesses.logs() {
                 let task = setup.topology.task_name(task);
                 note!("{:9.3} s  {task}  {}", at.as_secs_f64(), printable(text.trim_end()));
             }
@@ -177,7 +178,7 @@ fn shrunk_page(report: Report<'_>, case: &Case) -> Page {
 
 impl Run for ClusterRun {
     fn header(&self) -> CaseHeader {
-        CaseHeader { program: version::program(), ..Case::header_of(&self.outcome) }
+        CaseHeader { program: version::description(), ..Case::header_of(&self.outcome) }
     }
 
     fn seed(&self) -> Option<u64> {
@@ -192,8 +193,8 @@ impl Run for ClusterRun {
         self.report("", terminal).contents()
     }
 
-    fn story(&self) -> String {
-        snapshot::story(&self.report("", Terminal::NONE))
+    fn history(&self) -> String {
+        snapshot::history(&self.report("", Terminal::NONE))
     }
 
     fn shrink(&self, budget: ShrinkBudget, on_progress: OnProgress<'_>) -> Result<Box<dyn Run>> {
@@ -214,7 +215,7 @@ impl Run for ClusterRun {
     }
 
     fn violates(&self, invariant: &str) -> bool {
-        self.outcome.violations().iter().any(|found| found.invariant().name() == invariant)
+        self.outcome.violations().iter().any(|violation| violation.invariant().name() == invariant)
     }
 
     fn is_replayable(&self) -> bool {
@@ -232,7 +233,7 @@ impl Run for ClusterRun {
         failure::section(&self.report(command, terminal)).text(terminal)
     }
 
-    /// The timeline is a section of the report.
+    /// Returns nothing, because the report already contains the timeline as a section.
     fn timeline(&self) -> String {
         String::new()
     }
@@ -240,7 +241,7 @@ impl Run for ClusterRun {
     fn html(&self, command: &str) -> Result<String> {
         let setup = self.case()?.setup(&self.context.registry, &|name| self.files.load(name))?;
         let mut outcome = html::recording(setup.clone()).run();
-        lives::complete_trace(&setup, &mut outcome);
+        record_lineage::complete_trace(&setup, &mut outcome);
         Ok(html::page(&Report::of_run(&setup, &outcome, command)))
     }
 
@@ -262,11 +263,12 @@ impl Run for ClusterRun {
     fn describe_changed_rows(&self, old: &[&str], new: &[&str], part: &mut PagePart) -> bool {
         let (report, mut sinks) = (self.report("", Terminal::NONE), BTreeMap::new());
         for (line, copies) in surplus_lines(old, new) {
-            let Some(at) = line.find(" {") else {
+            // A snapshot line is the name of a sink, followed by the row in braces.
+            let Some(row_start) = line.find(" {") else {
                 part.line(if copies < 0 { "old" } else { "new" }, line);
                 continue;
             };
-            let (sink, row) = line.split_at(at);
+            let (sink, row) = line.split_at(row_start);
             let diff = sinks.entry(sink).or_insert_with(|| {
                 TableDiff::of_texts(report.names().script, sink, Wording::Versions)
             });
@@ -289,7 +291,7 @@ impl Run for ClusterRun {
             args.finish(&self.report(command, Terminal::of_stdout()), outputs, result);
         }
         if self.context.options.ends_process {
-            // The exit frees many small values faster. They own nothing but memory.
+            // Exiting is faster than dropping many small values, which own nothing but memory.
             let RunOutcome { rows, trace, .. } = self.outcome;
             std::mem::forget((rows, trace.map(|trace| Arc::clone(&trace.entries))));
         }

@@ -127,10 +127,12 @@ impl<B: DrawingBackend> Pen<B> {
     pub(super) fn mark_values(&self, panel: &Panel, projection: &PanelProjection<'_>) {
         for layer in &panel.layers {
             let Layer::Marks { points, look, label } = layer else { continue };
-            for &(x, y, ..) in points.iter().filter(|_| label.is_empty()) {
-                let at = (projection.x(x) + 7.0, projection.y(y) - 9.0);
-                let (text, anchor) = (quantity(y, panel.y.unit), (HPos::Left, VPos::Center));
-                self.text(&text, at, LABEL_SIZE, Weight::Regular, look.colour.dark(), anchor);
+            if label.is_empty() {
+                for &(x, y, ..) in points.iter() {
+                    let at = (projection.x(x) + 7.0, projection.y(y) - 9.0);
+                    let (text, anchor) = (quantity(y, panel.y.unit), (HPos::Left, VPos::Center));
+                    self.text(&text, at, LABEL_SIZE, Weight::Regular, look.colour.dark(), anchor);
+                }
             }
         }
     }

@@ -13,6 +13,8 @@ const MARK_SIZE: f64 = 4.0;
 const HATCH_SPACING: f64 = 6.0;
 
 impl<B: DrawingBackend> Pen<B> {
+    /// Draws one layer of a panel. `bars` has the x values of all the panel's bars, which share one
+    /// width.
     pub(super) fn layer(&self, layer: &Layer, projection: &PanelProjection<'_>, bars: &[f64]) {
         match layer {
             Layer::Line { points, look, .. } => {
@@ -115,7 +117,8 @@ fn bar_width(bars: &[f64], projection: &PanelProjection<'_>) -> f64 {
 }
 
 /// Splits a path into dashes of length `on`, separated by gaps of length `off`.
-/// The dashes of plotters depend on the platform's `hypot`.
+/// The dashed lines of `plotters` are not used, because they depend on the platform's `hypot`, so
+/// figures would differ between machines.
 fn split_dashes(path: &[PixelPos], on: f64, off: f64) -> Vec<Vec<PixelPos>> {
     let (mut pieces, mut piece) = (Vec::new(), Vec::from_iter(path.first().copied()));
     let (mut drawing, mut remaining) = (true, on);

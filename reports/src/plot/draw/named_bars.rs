@@ -8,10 +8,11 @@ use super::{AXIS_COLOUR, BAR_ROW_HEIGHT, Frame, LABEL_SIZE, Pen};
 use crate::plot::font::{Weight, text_width};
 use crate::plot::{Colour, Layer, Panel, quantity};
 
-/// Room for the value behind the longest bar.
+/// Width reserved for the value after the longest bar, in pixels.
 const VALUE_WIDTH: f64 = 64.0;
 
 impl<B: DrawingBackend> Pen<B> {
+    /// Draws one row per bar: its name, the bar, an error bar from `low` to `high`, and its value.
     pub(super) fn named_bars(&self, panel: &Panel, frame: Frame) {
         let widths = panel.bar_names().map(|name| text_width(name, LABEL_SIZE, Weight::Regular));
         let (left, ink) = (frame.left + widths.fold(0.0, f64::max) + 8.0, Colour::Ink.dark());

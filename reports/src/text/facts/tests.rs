@@ -9,7 +9,7 @@ fn names_differ() {
     let mut names = BTreeSet::new();
     for kind in kinds() {
         assert!(names.insert(kind.name), "twice: {}", kind.name);
-        let mut facts = BTreeSet::from(["t", "node", "life", "event", "what"]);
+        let mut facts = BTreeSet::from(["t", "node", "node_incarnation", "event", "what"]);
         for fact in kind.facts {
             assert!(facts.insert(fact.name), "{}: twice {}", kind.name, fact.name);
         }

@@ -1,11 +1,11 @@
 #[test]
 fn the_register_is_linearizable() {
-    replicas::harness().assert_holds(0..200);
+    replicas::harness().assert_passes(0..200);
 }
 
 #[test]
 fn a_missing_sync_is_noticed() {
-    replicas::harness().bug("no-sync").assert_breaks("linearizable", 0..200);
+    replicas::harness().bug("no-sync").assert_violates("linearizable", 0..200);
 }
 
 #[test]

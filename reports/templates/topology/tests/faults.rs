@@ -2,10 +2,10 @@
 
 use stormglass::prelude::*;
 
-/// Each seed draws other workers and other times for the faults. Every record is checked.
+/// Each seed picks different workers and times for the faults. Every record is checked.
 #[test]
 fn counts_survive_faults() {
-    Simulation::load("scenarios/faults.toml").with(parcels::registry()).holds(0..20);
+    Simulation::load("scenarios/faults.toml").with(parcels::registry()).passes(0..20);
 }
 
 /// The rows that the sink made visible: each count once, up to the number of scans in the file.
@@ -17,5 +17,5 @@ fn each_scan_is_counted_once() {
     assert_eq!(metz[195], "metz, 196");
     // All rows, and each fault and recovery. To accept a change: INSTA_UPDATE=always cargo test
     insta::assert_snapshot!("rows", run.rows_snapshot());
-    insta::assert_snapshot!("story", run.story_snapshot());
+    insta::assert_snapshot!("history", run.history_snapshot());
 }

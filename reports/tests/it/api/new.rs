@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 #[test]
 fn a_new_crate_is_a_workspace_of_its_own() {

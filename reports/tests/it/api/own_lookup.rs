@@ -1,4 +1,4 @@
-//! A user's look-up in a user's simulated system, with the public API only.
+//! Tests a user-defined look-up in a user-defined simulated service, with the public API only.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -109,7 +109,7 @@ fn answers_take_effect_exactly_once() {
         ("recovery=changelog", "restore-cut-short"),
     ] {
         let run = simulation(&[setting]).run(0);
-        assert_eq!(run.outcome.verdict.name(), "holds", "{setting}: {}", run.page);
+        assert_eq!(run.outcome.verdict.name(), "passed", "{setting}: {}", run.page);
         assert_eq!((run.rows("publish").len(), run.outcome.effective_faults()), (300, 2));
         let planted = simulation(&[setting]).planted(bug);
         let is_found = (0..10).any(|seed| !planted.run(seed).outcome.violations().is_empty());

@@ -1,4 +1,4 @@
-//! The sink of the guide, with and without mistakes.
+//! Tests the guide's example sink, with and without bugs.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ const SCENARIO: &str = "tests/it/api/own_sink/key-value.toml";
 const GUIDE: &str = include_str!("../../../guide/write-a-sink.md");
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-enum Mistake {
+enum Bug {
     RepeatedCommit,
     IncompleteSnapshot,
     EarlyCommit,
@@ -24,30 +24,30 @@ enum Mistake {
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-struct Mistaken {
-    mistake: Mistake,
+struct Buggy {
+    bug: Bug,
 }
 
-impl Connector for Mistaken {
+impl Connector for Buggy {
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
-        DurableService::new(setup, With(self.mistake, Store::default()))
+        DurableService::new(setup, With(self.bug, Store::default()))
     }
     fn sink(&self, _: &SinkSetup<'_>) -> Result<Box<dyn SinkWriter>, String> {
-        Ok(Box::new(With(self.mistake, Writer::default())))
+        Ok(Box::new(With(self.bug, Writer::default())))
     }
 }
 
-/// The store or the writer of the guide, with a mistake.
+/// The store or the writer of the guide, with a bug.
 #[derive(Clone, Debug)]
-struct With<T>(Mistake, T);
+struct With<T>(Bug, T);
 
 impl ExternalSystem for With<Store> {
     type Request = Request;
     type Reply = SinkProgress;
 
     fn apply(&mut self, request: Request, cx: &mut SystemContext) -> Option<SinkProgress> {
-        assert!(self.0 != Mistake::Panic, "the store is broken");
-        let keeps = self.0 == Mistake::RepeatedCommit && matches!(request, Request::Commit { .. });
+        assert!(self.0 != Bug::Panic, "the store is broken");
+        let keeps = self.0 == Bug::RepeatedCommit && matches!(request, Request::Commit { .. });
         let prepared = keeps.then(|| self.1.prepared.clone());
         let reply = self.1.apply(request, cx);
         self.1.prepared.extend(prepared.unwrap_or_default());
@@ -55,7 +55,7 @@ impl ExternalSystem for With<Store> {
     }
 
     fn rows(&self) -> Option<Vec<SinkRecord>> {
-        (self.0 == Mistake::Forgetting).then(Vec::new)
+        (self.0 == Bug::Forgetting).then(Vec::new)
     }
 }
 
@@ -71,13 +71,13 @@ impl SinkWriter for With<Writer> {
 impl SinkCommitter for With<Writer> {
     fn prepare_commit(&mut self, id: CheckpointId, cx: &mut SinkContext) -> Vec<Committable> {
         let prepared = self.1.prepare_commit(id, cx);
-        if self.0 == Mistake::EarlyCommit {
+        if self.0 == Bug::EarlyCommit {
             self.1.commit(id, &prepared, cx);
         }
         prepared
     }
     fn snapshot(&self, pending: &[Committable]) -> Vec<Committable> {
-        let left_out = usize::from(self.0 == Mistake::IncompleteSnapshot);
+        let left_out = usize::from(self.0 == Bug::IncompleteSnapshot);
         self.1.snapshot(&pending[..pending.len() - left_out])
     }
     fn commit(&mut self, checkpoint: CheckpointId, due: &[Committable], cx: &mut SinkContext) {
@@ -96,38 +96,38 @@ fn the_guide_shows_the_sink_that_is_tested() {
 }
 
 #[test]
-fn the_sink_of_the_guide_holds() {
+fn the_sink_of_the_guide_passes() {
     let simulation = Simulation::load(SCENARIO).with(key_value::registry());
-    simulation.holds(1..4);
+    simulation.passes(1..4);
     let run = simulation.run(0);
     assert_eq!((run.rows("publish").len(), run.outcome.effective_faults()), (300, 2));
 }
 
 #[test]
-fn each_mistake_is_found_as_the_guide_says() {
-    for (mistake, invariant, words) in [
+fn each_bug_is_found_as_the_guide_says() {
+    for (bug, invariant, words) in [
         ("RepeatedCommit", "no-duplicate", "twice; the second time with checkpoint"),
         ("IncompleteSnapshot", "no-loss", "never published"),
         ("EarlyCommit", "visible-only-when-complete", "before checkpoint"),
     ] {
-        let setting = format!("services.counts.mistake={mistake}");
+        let setting = format!("services.counts.bug={bug}");
         let simulation = Simulation::set(SCENARIO, &[&setting])
-            .with(Registry::default().with_connector::<Mistaken>("key-value"))
-            .cases_into(std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(mistake));
+            .with(Registry::default().with_connector::<Buggy>("key-value"))
+            .cases_into(std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(bug));
         let mut runs = (0..100).map(|seed| simulation.run(seed));
-        let run = runs.find(|run| !run.outcome.violations().is_empty()).expect(mistake);
+        let run = runs.find(|run| !run.outcome.violations().is_empty()).expect(bug);
         println!("{}", run.page);
         let page = run.page.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!([invariant, words].iter().all(|text| page.contains(text) && GUIDE.contains(text)));
     }
 }
 
-/// Returns the report of a run with a mistake, in one line.
-fn report_of(mistake: &str) -> String {
-    let setting = format!("services.counts.mistake={mistake}");
+/// Returns the report of a run with a bug, in one line.
+fn report_of(bug: &str) -> String {
+    let setting = format!("services.counts.bug={bug}");
     let simulation = Simulation::set(SCENARIO, &[&setting])
-        .with(Registry::default().with_connector::<Mistaken>("key-value"))
-        .cases_into(std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(mistake));
+        .with(Registry::default().with_connector::<Buggy>("key-value"))
+        .cases_into(std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(bug));
     simulation.run(0).page.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -140,11 +140,11 @@ fn a_panic_in_the_store_is_one_of_user_code() {
 #[test]
 fn a_store_that_forgets_its_rows_is_found() {
     let page = report_of("Forgetting");
-    assert!(page.contains("in the end, and not exactly the"), "{page}");
+    assert!(page.contains("and does not match its"), "{page}");
 }
 
 #[test]
-fn mistakes_about_services_are_explained() {
+fn errors_about_services_are_explained() {
     let text = include_str!("own_sink/key-value.toml");
     for (setting, expected) in [
         ("services.counts.kind=key-vaule", "did you mean `key-value`?"),
@@ -153,8 +153,8 @@ fn mistakes_about_services_are_explained() {
         ("services.worker.kind=key-value", "`worker` cannot be the name of a service"),
         ("services.spare.kind=key-value", "no component uses `spare`"),
         ("topology.services.publish=conts", "did you mean `counts`?"),
-        ("topology.services.count=counts", "`count` is no sink"),
-        ("topology.sinks.publish=idempotent", "it takes transactional sinks"),
+        ("topology.services.count=counts", "`count` is not a sink"),
+        ("topology.sinks.publish=idempotent", "it supports transactional sinks"),
         ("fault.1.crash.who=counts-2", "`counts-2` does not exist"),
         ("fault.1.crash.who=conts", "did you mean `counts`?"),
     ] {

@@ -1,4 +1,4 @@
-//! A source of one's own: a mailbox that deletes the records that a checkpoint has covered.
+//! Tests a user-defined source: a mailbox that deletes the records that a checkpoint has covered.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use stormglass::connector::*;
 use stormglass::prelude::*;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-enum Mistake {
+enum Bug {
     Nothing,
     /// The mailbox deletes a record as soon as the task asks for the next one.
     EarlyDeletion,
@@ -16,20 +16,20 @@ enum Mistake {
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct MailboxSettings {
-    mistake: Mistake,
+    bug: Bug,
 }
 
 impl Connector for MailboxSettings {
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
-        let records = match self.mistake {
-            Mistake::RepeatsStored => setup.input.with_duplicates(),
+        let records = match self.bug {
+            Bug::RepeatsStored => setup.input.with_duplicates(),
             _ => setup.input.clone(),
         };
         Box::new(Mailbox { starts: vec![0; records.partitions.len()], records })
     }
 
     fn source(&self, _: &SourceSetup<'_>) -> Result<Box<dyn SourceReader>, String> {
-        Ok(Box::new(MailboxReader(self.mistake)))
+        Ok(Box::new(MailboxReader(self.bug)))
     }
 }
 
@@ -71,7 +71,7 @@ impl ServiceProcess for Mailbox {
 }
 
 #[derive(Clone, Debug)]
-struct MailboxReader(Mistake);
+struct MailboxReader(Bug);
 
 impl SourceReader for MailboxReader {
     fn kind(&self) -> SourceKind {
@@ -79,7 +79,7 @@ impl SourceReader for MailboxReader {
     }
 
     fn fetch(&mut self, fetch: Fetch, cx: &mut SourceContext) {
-        if self.0 == Mistake::EarlyDeletion {
+        if self.0 == Bug::EarlyDeletion {
             cx.send(Delete(
                 fetch.from.iter().map(|&(partition, next)| Root::new(partition, next)).collect(),
             ));
@@ -92,27 +92,27 @@ impl SourceReader for MailboxReader {
     }
 }
 
-fn simulation(mistake: &str) -> Simulation {
-    let setting = format!("services.mailbox.mistake={mistake}");
+fn simulation(bug: &str) -> Simulation {
+    let setting = format!("services.mailbox.bug={bug}");
     Simulation::set("tests/it/api/own_source/mailbox.toml", &[&setting])
         .with(Registry::default().with_connector::<MailboxSettings>("mailbox"))
-        .cases_into(std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(mistake))
+        .cases_into(std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(bug))
 }
 
 #[test]
-fn a_correct_source_of_ones_own_holds() {
+fn a_correct_source_of_ones_own_passes() {
     let simulation = simulation("Nothing");
-    simulation.holds(1..2);
+    simulation.passes(1..2);
     let run = simulation.run(0);
     assert_eq!((run.rows("publish").len(), run.outcome.effective_faults()), (300, 2));
 }
 
 #[test]
-fn the_checkers_find_the_mistakes_of_a_source() {
-    for (mistake, invariant) in [("EarlyDeletion", "no-loss"), ("RepeatsStored", "legal-order")] {
-        let run = simulation(mistake).run(0);
-        let mut broken =
+fn the_checkers_find_the_bugs_of_a_source() {
+    for (bug, invariant) in [("EarlyDeletion", "no-loss"), ("RepeatsStored", "legal-order")] {
+        let run = simulation(bug).run(0);
+        let mut violated =
             run.outcome.violations().iter().map(|violation| violation.invariant().name());
-        assert!(broken.any(|name| name == invariant), "{}", run.page);
+        assert!(violated.any(|name| name == invariant), "{}", run.page);
     }
 }

@@ -1,11 +1,11 @@
-//! From a seed to its line, for mistakes in a user's bolt and sink.
+//! Tests that bugs in a user's bolt and sink are found, shrunk and explained.
 
 use std::collections::BTreeSet;
 
 use stormglass::cli::execute;
 use stormglass::prelude::*;
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 mod vault;
 
@@ -32,7 +32,7 @@ impl Bolt for Book {
         }
     }
 
-    #[allow(clippy::disallowed_types, reason = "it is the mistake")]
+    #[allow(clippy::disallowed_types, reason = "it is the bug")]
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let (payment, account) = (tuple.values[0].clone(), tuple.values[1].clone());
         let mut cents = tuple.values[2].as_int().unwrap();
@@ -94,20 +94,20 @@ fn command(folder: &Folder, line: &str) -> String {
 /// Shrinks the first failing seed with the runs of a campaign, and explains it.
 fn explanation(folder: &Folder, job: &str) -> String {
     let run = |seed| command(folder, &format!("run {job} --seed {seed} --case ./it.case.json"));
-    assert!((0..40).any(|seed| run(seed).starts_with("broken")), "no seed fails");
+    assert!((0..40).any(|seed| run(seed).starts_with("failed")), "no seed fails");
     command(folder, "shrink ./it.case.json --runs 200 --jobs 1");
     command(folder, "explain ./it.min.case.json")
 }
 
-/// The runs are random, and each has a small chance to miss the cause. Without repetitions, every
-/// third one would.
+/// The runs are nondeterministic, so each has a small chance of missing the cause. Without the
+/// checker's repetitions, one in three would miss it.
 #[test]
 #[ignore = "slow: many runs"]
 fn a_rare_use_of_the_order_of_a_hash_map_is_not_repeatable() {
     let folder = folder("hash-order");
     let run = |_| command(&folder, "run ./pay.toml --set topology.settings.variant=hash-order");
     let texts = Vec::from_iter((0..24).map(run));
-    let named = texts.iter().filter(|text| text.starts_with("broken: repeatable"));
+    let named = texts.iter().filter(|text| text.contains("`repeatable`"));
     assert!(named.count() >= 22, "{texts:#?}");
 }
 
@@ -116,7 +116,7 @@ fn a_rare_use_of_the_order_of_a_hash_map_is_not_repeatable() {
 fn state_in_a_field_shrinks_to_a_payment_and_its_copy() {
     let job = "./pay.toml --set topology.settings.variant=seen-in-field";
     let text = explanation(&folder("seen-in-field"), job);
-    assert!(text.contains("keeps state in a field") && text.contains("records to 2,"), "{text}");
+    assert!(text.contains("keeps state in a field") && text.contains("records to 2;"), "{text}");
 }
 
 #[test]
@@ -140,27 +140,27 @@ fn snapshots_show_a_cent_an_interval_and_a_removed_fault() {
         |more: &str| command(&folder, &format!("run ./pay.toml -s 7 --snapshot ./kept{more}"));
     run(" --accept");
     assert_eq!(folder.read("kept/rows.txt").lines().count(), 600);
-    assert!(run("").starts_with("holds"));
+    assert!(run("").starts_with("passed"));
     let fee = run(" --set topology.settings.variant=fee");
     assert_eq!(fee.matches(" old (").count() + fee.matches(" new (").count(), 2, "{fee}");
     assert_eq!(fee.matches("payment=599").count(), 2, "{fee}");
-    assert!(!fee.contains("story.txt"));
+    assert!(!fee.contains("history.txt"));
     let one_fault = "fault=[{at='20%..40%',crash={who='worker-of:book'}}]";
     for setting in ["checkpoint.interval=5s", "checkpoint.interval=60s", one_fault, "fault=[]"] {
         let text = run(&format!(" --set {setting}"));
-        assert!(text.contains("story.txt differs") && !text.contains("rows.txt"), "{setting}");
+        assert!(text.contains("history.txt differs") && !text.contains("rows.txt"), "{setting}");
     }
 }
 
 #[test]
 #[ignore = "slow: three searches"]
-fn a_sink_that_loses_rows_breaks_no_loss_and_not_progress() {
+fn a_sink_that_loses_rows_violates_no_loss_and_not_progress() {
     let folder = folder("no-loss");
     for variant in ["no-recommit", "abort-others", "commit-last"] {
         let job = format!("./swarm.toml --set services.vault.variant={variant}");
         let run = |seed| command(&folder, &format!("run {job} --seed {seed} --case ./it.json"));
-        let text = (0..40).map(run).find(|text| text.starts_with("broken")).expect(variant);
-        assert!(text.starts_with("broken: no-loss") && !text.contains("progress"), "{text}");
+        let text = (0..40).map(run).find(|text| text.starts_with("failed")).expect(variant);
+        assert!(text.contains("`no-loss`") && !text.contains("progress"), "{text}");
     }
 }
 
@@ -173,14 +173,14 @@ fn a_sink_that_never_aborts_gets_a_warning() {
             format!("run ./pay.toml -s 1 --set {crash} --set services.vault.variant={variant}");
         let text = command(&folder, &line);
         assert!(
-            text.starts_with("holds") && text.contains("prepared transaction") == warns,
+            text.starts_with("passed") && text.contains("prepared transaction") == warns,
             "{text}"
         );
     }
 }
 
 #[test]
-fn a_false_always_breaks_the_run_with_its_name() {
+fn a_false_always_fails_the_run_with_its_name() {
     let folder = folder("always");
     for (setting, name) in [
         ("topology.settings.variant=limit", "`within-limit`"),
@@ -188,7 +188,7 @@ fn a_false_always_breaks_the_run_with_its_name() {
     ] {
         let text =
             command(&folder, &format!("run ./pay.toml -s 1 --case ./it.json --set {setting}"));
-        assert!(text.starts_with("broken") && text.contains(name));
+        assert!(text.starts_with("failed") && text.contains(name));
     }
 }
 
@@ -198,7 +198,7 @@ fn a_campaign_lists_each_sometimes_that_it_never_reaches() {
     let line = "campaign ./pay.toml --seeds 2 -j1 --out ./runs --coverage --set fault=[] \
                 --set topology.settings.variant=probed --set services.vault.variant=probed";
     let text = command(&folder, line);
-    assert!(text.starts_with("broken: `recommit`, `refund`, `several-due` are not reached"));
+    assert!(text.starts_with("failed: `recommit`, `refund`, `several-due` are not reached"));
     assert!(text.contains("copy in 2 runs") && text.contains("refund in 0 runs"));
 }
 
@@ -207,7 +207,7 @@ fn a_campaign_lists_each_sometimes_that_it_never_reaches() {
 fn a_test_demands_each_sometimes() {
     let folder = folder("demands");
     let settings = ["topology.settings.variant=probed"];
-    Simulation::set(&folder.path("pay.toml"), &settings).with(registry()).holds(0..1);
+    Simulation::set(&folder.path("pay.toml"), &settings).with(registry()).passes(0..1);
 }
 
 /// Returns the payments on the cluster, and with the faults, of a new project.
@@ -227,8 +227,8 @@ fn assert_template_finds(variant: &str, seeds: u64) {
     let mut runs = (0..seeds).map(|seed| simulation.run(seed));
     let run = runs.find(|run| !run.outcome.violations().is_empty()).expect(variant);
     println!("{variant}: seed {}\n{}", run.outcome.seed, run.page);
-    assert_eq!(run.outcome.summary(), "broken (no-loss)");
-    with_faults_of_template(&folder, "right").holds(run.outcome.seed..run.outcome.seed + 1);
+    assert_eq!(run.outcome.summary(), "failed (no-loss)");
+    with_faults_of_template(&folder, "right").passes(run.outcome.seed..run.outcome.seed + 1);
 }
 
 #[test]
@@ -247,6 +247,6 @@ fn the_faults_of_a_new_project_find_a_zombie_that_aborts_newer_transactions() {
 
 #[test]
 #[ignore = "slow: many seeds"]
-fn the_faults_of_a_new_project_reach_the_hard_cases_of_a_right_sink() {
-    with_faults_of_template(&folder("template-probed"), "probed").holds(0..20);
+fn the_faults_of_a_new_project_reach_the_edge_cases_of_a_right_sink() {
+    with_faults_of_template(&folder("template-probed"), "probed").passes(0..20);
 }

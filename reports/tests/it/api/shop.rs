@@ -40,7 +40,7 @@ fn revenue_survives_faults() {
     let rows = shop().run(7).rows("publish");
     let expected = ["acme, 0, 30.5", "acme, 3600000, 7.25", "bolt, 0, 5.0", "bolt, 3600000, 112.0"];
     rows.select(&["merchant", "window_start", "euros"]).assert_eq(&expected);
-    shop().holds(0..3); // Each seed is compared with `revenue.jsonl`.
+    shop().passes(0..3); // Each seed is compared with `revenue.jsonl`.
 }
 
 #[test]

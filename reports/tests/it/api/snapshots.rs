@@ -1,12 +1,12 @@
-//! The rows and the story of a run: the changes that they show, and those that they do not.
+//! Tests which changes to a job show up in its row and history snapshots, and which do not.
 
 use std::path::Path;
 
 use stormglass::prelude::*;
 
-use crate::program::Folder;
-use crate::programs::has_python;
+use crate::executable::Folder;
 use crate::stored;
+use crate::subprocesses::has_python;
 
 /// Shipped jobs, each with the key for its number of records, and a rate that suits 1,000.
 const WORDS: [&str; 3] = ["word-count", "input.words.count", "input.rate=50/s"];
@@ -33,47 +33,47 @@ fn changed_lines(old: &str, new: &str) -> usize {
     old.lines().count().max(new.len()) - common[new.len()]
 }
 
-fn assert_stable_story(job: [&str; 3], mechanism: [&str; 3], seed: u64) {
+fn assert_stable_history(job: [&str; 3], mechanism: [&str; 3], seed: u64) {
     let ([name, size_key, rate], [recovery, guarantee, tenfold]) = (job, mechanism);
-    let story = |records: u64, more: &[&str]| {
+    let history = |records: u64, more: &[&str]| {
         let size = format!("{size_key}={records}");
         let settings = [&[size.as_str(), rate, recovery, guarantee][..], more].concat();
-        Simulation::set(name, &settings).run(seed).story_snapshot().to_string()
+        Simulation::set(name, &settings).run(seed).history_snapshot().to_string()
     };
-    let (usual, longer) = (story(1_000, &[]), story(1_001, &[]));
+    let (usual, longer) = (history(1_000, &[]), history(1_001, &[]));
     let context = format!("{name}, {recovery}, seed {seed}");
-    assert!(usual.contains("\nrestart ") && usual.ends_with(" holds\n"), "{context}\n{usual}");
+    assert!(usual.contains("\nrestart ") && usual.ends_with(" passed\n"), "{context}\n{usual}");
     assert!(changed_lines(&usual, &longer) <= 3, "{context}\n{usual}\n{longer}");
-    assert_ne!(usual, story(1_000, &[tenfold]), "{context}");
-    assert!(!story(1_000, &["fault=[]"]).contains("\nrestart "), "{context}");
+    assert_ne!(usual, history(1_000, &[tenfold]), "{context}");
+    assert!(!history(1_000, &["fault=[]"]).contains("\nrestart "), "{context}");
 }
 
 #[test]
-fn a_story_follows_faults_and_intervals_but_hardly_one_record() {
-    assert_stable_story(WORDS, MECHANISMS[0], 0);
+fn a_history_follows_faults_and_intervals_but_hardly_one_record() {
+    assert_stable_history(WORDS, MECHANISMS[0], 0);
 }
 
 #[test]
 #[ignore = "slow: 64 runs"]
-fn stories_are_stable_for_other_jobs_and_mechanisms() {
+fn histories_are_stable_for_other_jobs_and_mechanisms() {
     for job in [WORDS, FLIGHTS] {
         for mechanism in MECHANISMS {
-            (1..3).for_each(|seed| assert_stable_story(job, mechanism, seed));
+            (1..3).for_each(|seed| assert_stable_history(job, mechanism, seed));
         }
     }
 }
 
 #[test]
-fn a_story_has_the_election_after_the_crash_of_a_leader() {
+fn a_history_has_the_election_after_the_crash_of_a_leader() {
     let run = Simulation::set("failover", &["input.csv.limit=1000", FLIGHTS[2]]).run(0);
-    let story = run.story_snapshot();
-    let (before, after) = story.split_once("\nfault 2 ").unwrap();
+    let history = run.history_snapshot();
+    let (before, after) = history.split_once("\nfault 2 ").unwrap();
     let (crashed, _) = after.trim_start().split_once(':').unwrap();
-    assert!(before.contains(&format!("{crashed} leads in term")), "{story}");
+    assert!(before.contains(&format!("{crashed} leads in term")), "{history}");
     let next = after.lines().nth(1).unwrap();
-    assert!(next.starts_with("election") && !next.contains(crashed), "{story}");
+    assert!(next.starts_with("election") && !next.contains(crashed), "{history}");
     let restored = run.outcome.restarts[0].checkpoint.unwrap();
-    assert!(story.contains(&format!("restored chk{restored},")), "{story}");
+    assert!(history.contains(&format!("restored chk{restored},")), "{history}");
 }
 
 #[test]
@@ -129,10 +129,10 @@ fn the_command_line_compares_and_accepts() {
     write_sales(&folder, 5);
     run("--accept --set 'thresholds=[\"latency.max < 1us\"]'", 1, "threshold");
     run("", 1, "kept/rows.txt does not exist yet");
-    let story = run("--accept --story", 0, "fault 1 ");
-    assert_eq!(story, folder.read("kept/story.txt"));
-    folder.write("kept/story.txt", &story.replace('\n', "\r\n"));
-    run("", 0, "holds");
+    let history = run("--accept --history", 0, "fault 1 ");
+    assert_eq!(history, folder.read("kept/history.txt"));
+    folder.write("kept/history.txt", &history.replace('\n', "\r\n"));
+    run("", 0, "passed");
     assert!(!run("--set fault=[]", 1, "\nold      fault 1 ").contains("rows.txt"));
 
     write_sales(&folder, 4);
@@ -140,11 +140,11 @@ fn the_command_line_compares_and_accepts() {
     assert!(page.starts_with("changed: "), "{page}");
     run("--json", 1, "\"passed\": false");
     // The order of lines counts.
-    let (first, rest) = story.split_once('\n').unwrap();
-    folder.write("kept/story.txt", &format!("{rest}{first}\n"));
-    let page = run("", 1, "kept/story.txt differs from this run in its order");
+    let (first, rest) = history.split_once('\n').unwrap();
+    folder.write("kept/history.txt", &format!("{rest}{first}\n"));
+    let page = run("", 1, "kept/history.txt differs from this run only in line order");
     let diff =
-        Vec::from_iter(page.lines().skip_while(|line| !line.contains("in its order")).skip(1));
+        Vec::from_iter(page.lines().skip_while(|line| !line.contains("in line order")).skip(1));
     let first = Vec::from_iter(first.split_whitespace()).join(" ");
     assert_eq!(diff[0], format!("new      {first}"), "{page}");
     assert!(diff[1].starts_with("both "), "{page}");
@@ -158,7 +158,7 @@ fn assert_current_template(template: &str, job: &str) {
     folder.run(&["new", "job", &format!("--{template}")]);
     let output = folder.run(&["run", &format!("job/{job}"), "--snapshot", ".", "--accept"]);
     assert_eq!(output.code, Some(0), "{output:?}");
-    for name in ["rows.txt", "story.txt"] {
+    for name in ["rows.txt", "history.txt"] {
         let path = format!("templates/{template}/tests/snapshots/{name}");
         stored::check("snapshots", Path::new(&path), &folder.read(name)).unwrap();
     }

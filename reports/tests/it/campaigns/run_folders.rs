@@ -1,10 +1,10 @@
-//! Tests that commands either read a damaged run folder or report a clear error.
+//! Tests that commands either read a corrupt run folder or report a clear error.
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
-/// Damages a text at a position derived from `number`: drops or duplicates a part, or inserts a
+/// Corrupts a text at a position derived from `number`: drops or duplicates a part, or inserts a
 /// digit.
-fn damaged(text: &str, number: usize) -> String {
+fn corrupted(text: &str, number: usize) -> String {
     let places: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
     let at = places[number * 7_919 % places.len()];
     let (before, after) = text.split_at(at);
@@ -19,8 +19,8 @@ fn damaged(text: &str, number: usize) -> String {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_a_damaged_run_folder_is_read_or_refused() {
-    let folder = Folder::new("damaged");
+fn medium_a_corrupt_run_folder_is_read_or_refused() {
+    let folder = Folder::new("corrupt");
     let small = ["word-count", "--set", "input.words.count=60", "--set", "fault=[]"];
     let campaign = |more: &[&str]| {
         folder.run(&[&["campaign", "--seeds", "0..4", "--no-shrink"][..], &small, more].concat())
@@ -29,7 +29,7 @@ fn medium_a_damaged_run_folder_is_read_or_refused() {
     for file in ["run/rows.jsonl", "run/campaign.json", "run/times.jsonl"] {
         let whole = folder.read(file);
         for number in 0..15 {
-            folder.write(file, &damaged(&whole, number));
+            folder.write(file, &corrupted(&whole, number));
             for output in [campaign(&["--resume", "run"]), folder.run(&["merge", "run"])] {
                 let code = output.code.unwrap_or(70);
                 assert!([0, 2, 64].contains(&code), "{file} {number}: {code}\n{}", output.err);

@@ -5,7 +5,7 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::program::{Folder, PROGRAM};
+use crate::executable::{EXECUTABLE, Folder};
 
 /// A run of this scenario takes days.
 const ENDLESS: &str = r#"
@@ -35,7 +35,7 @@ fn closed_pipes_do_not_change_the_exit_code() {
     for (arguments, code) in [(&["run", "nosuch"][..], 64), (&["list"], 0), (&["--help"], 0)] {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
-        let mut command = Command::new(PROGRAM);
+        let mut command = Command::new(EXECUTABLE);
         command.args(arguments).stdin(Stdio::null());
         let status = command.stdout(writer.try_clone().unwrap()).stderr(writer).status().unwrap();
         assert_eq!(status.code(), Some(code), "{arguments:?}");

@@ -6,7 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use flate2::read::GzDecoder;
 use serde_json::Value;
 
-use crate::program::{BUG, Folder, flights_with_bug};
+use crate::executable::{BUG, Folder, flights_with_bug};
 
 /// A run with a crash, a slow store and a few checkpoints.
 const SHORT: [&str; 6] = ["run", "word-count", "--seed", "3", "--set", "input.words.count=5000"];
@@ -70,12 +70,12 @@ fn the_page_is_whole_and_needs_nothing_else() {
         assert!(ids.contains(id), "there is no #{id}");
     }
     // Every element id and data field that the script uses exists.
-    let script = page.split_once("// The data, the formats").unwrap().1;
+    let script = page.split_once("// Shared core of a run's").unwrap().1;
     let script = script.replace(include_str!("../../../web/vendor/dagre.min.js"), "");
     for name in script.split("$(\"").skip(1).map(|rest| rest.split('"').next().unwrap()) {
         assert!(ids.contains(name), "the script looks for #{name}");
     }
-    for (letter, object) in [("D", &data), ("S", &data["story"]), ("E", &data["events"])] {
+    for (letter, object) in [("D", &data), ("S", &data["history"]), ("E", &data["events"])] {
         for (at, dot) in script.match_indices(&format!("{letter}.")) {
             let part = |c: char| c.is_ascii_alphanumeric() || c == '.' || c == '_';
             let rest = &script[at + dot.len()..];
@@ -116,16 +116,16 @@ fn the_page_draws_what_was_run() {
     let published: u64 =
         outcome["published"].as_object().unwrap().values().map(|n| n.as_u64().unwrap()).sum();
     assert_eq!(sum("visible"), published);
-    // All columns of the `story` data have the same length, and the events are present.
+    // All columns of the `history` data have the same length, and the events are present.
     let events = length(&data["events"]["t"]);
     assert!(events > 0);
-    let story = &data["story"];
-    let entries = length(&story["t"]);
+    let history = &data["history"];
+    let entries = length(&history["t"]);
     assert!(entries > 20);
     for column in ["n", "w", "e"] {
-        assert_eq!(length(&story[column]), entries, "{column}");
+        assert_eq!(length(&history[column]), entries, "{column}");
     }
-    assert_eq!(story["s"].as_str().unwrap().chars().count() as u64, entries);
+    assert_eq!(history["s"].as_str().unwrap().chars().count() as u64, entries);
     for (at, cause) in data["events"]["c"].as_array().unwrap().iter().enumerate() {
         assert!(cause.as_i64().unwrap() < at as i64, "a cause comes first");
     }
@@ -145,7 +145,7 @@ fn the_page_draws_what_was_run() {
 /// The page of a failure names the invariant and the replay command. It opens at the violation and
 /// shows the causes of its last witness observation.
 #[test]
-fn the_page_of_a_failure_names_the_broken_invariant() {
+fn the_page_of_a_failure_names_the_violated_invariant() {
     let folder = Folder::new("html_failure");
     let run = flights_with_bug(&[]);
     let page = page(&folder, &run);
@@ -155,12 +155,12 @@ fn the_page_of_a_failure_names_the_broken_invariant() {
     let (from, to) = (number(&data["focus"][0]), number(&data["focus"][1]));
     assert!((from..=to).contains(&number(&data["violations"][0]["at"])));
     assert!((to - from) * 4 < number(&data["end"]), "{from} to {to}");
-    let signs = data["story"]["s"].as_str().unwrap();
+    let signs = data["history"]["s"].as_str().unwrap();
     assert_eq!(signs.chars().nth(number(&data["witness"]) as usize), Some('✗'));
     let messages = data["events"]["messages"].as_array().unwrap();
     assert!(messages.contains(&"Fence".into()), "{messages:?}");
-    assert!(document.contains("<span class=\"verdict red\">broken</span>: "));
-    assert!(document.contains("<div class=\"broken-law\"><h3>"));
+    assert!(document.contains("<span class=\"verdict red\">failed</span>: "));
+    assert!(document.contains("<div class=\"violation\"><h3>"));
     let case = "stormglass-runs/flight-delays-7-restore-one-too-far.case.json";
     assert!(document.replace("&#x2f;", "/").contains(&format!("replay {case}")));
     // Replaying the case gives the same page.
@@ -210,7 +210,7 @@ fn the_page_of_ten_minutes_on_twenty_machines_is_small() {
 fn medium_the_page_of_the_flights_can_be_sent_by_mail() {
     let page = page(&Folder::new("html_flights"), &["run", "flight-delays"]);
     assert!(
-        page.len() <= 1_500_000 && page.matches(" data-life=").count() >= 200,
+        page.len() <= 1_500_000 && page.matches(" data-lineage=").count() >= 200,
         "{}",
         page.len()
     );
@@ -240,13 +240,13 @@ fn the_page_of_a_long_run_shows_a_dropped_record_and_a_failure_near_its_end() {
     let right = page(&folder, &["run", "./job.toml"]);
     assert!(right.contains("Dropped records <span class=\"soft\">1 record<"));
     assert!(right.contains("by its source<td>9876<"));
-    let lives = lives_of(&page(&folder, &["run", "./job.toml", BUG[0], BUG[1]]));
-    assert!(lives.contains("fault 1: ") && !lives.contains("beyond the memory"));
+    let lineage = lineage_of(&page(&folder, &["run", "./job.toml", BUG[0], BUG[1]]));
+    assert!(lineage.contains("fault 1: ") && !lineage.contains("memory limit"));
 }
 
-fn lives_of(page: &str) -> String {
+fn lineage_of(page: &str) -> String {
     let (data, _) = split_page(page);
-    let packed = BASE64_STANDARD.decode(data["job"]["lives"].as_str().unwrap()).unwrap();
+    let packed = BASE64_STANDARD.decode(data["job"]["lineage"].as_str().unwrap()).unwrap();
     std::io::read_to_string(GzDecoder::new(&packed[..])).unwrap()
 }
 
@@ -264,6 +264,6 @@ fn a_late_row_does_not_hide_the_records_of_a_later_window() {
         --set topics.t.rate=1/s";
     let page = page(&folder, &Vec::from_iter(command.split(' ')));
     assert!(page.contains("missed some windows"));
-    let lives = lives_of(&page);
-    assert!(!lives.contains("without a record"), "{lives}");
+    let lineage = lineage_of(&page);
+    assert!(!lineage.contains("without a record"), "{lineage}");
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 const PAGE: &str = include_str!("../../../guide/json.md");
 
@@ -42,9 +42,11 @@ fn check_fields(object: &Value, prefix: &str, seen: &mut BTreeSet<String>) {
 #[ignore = "slow: a few seconds"]
 fn medium_results_have_the_documented_fields() {
     let (folder, mut seen) = (Folder::new("json-fields"), BTreeSet::new());
-    for command in
-        ["run example.sql", "check example-ttl.sql", "upgrade sales.sql sales-reordered.sql"]
-    {
+    for command in [
+        "run example.sql",
+        "check example-ttl.sql",
+        "review sales.sql sales-reordered.sql --savepoint-only",
+    ] {
         let output = folder.shell(&format!("stormglass {command} --json"));
         let document: Value = serde_json::from_str(&output.out).unwrap();
         assert!(PAGE.contains(&format!("defines version {}.", document["version"])));

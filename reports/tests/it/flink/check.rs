@@ -1,6 +1,6 @@
-//! The command `check`. The guide shows its pages, and the recorded scripts test its search.
+//! Tests of `check`. The guide covers its reports, and the recorded scripts cover its search.
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 const BOATS: &str = "
 CREATE TABLE boats (id INT PRIMARY KEY NOT ENFORCED, dock INT) WITH ('changelog-mode' = 'upsert');
@@ -39,9 +39,14 @@ fn a_finding_is_replayed_and_explained() {
     folder.write("cured.json", &folder.read("o/receipts-ttl.json").replace("'1 d'", "'99 d'"));
     assert_prints(&folder, "replay cured.json", 2, "the rows of `receipts` are right");
     assert_prints(&folder, "pin cured.json --into o", 0, "pinned: o/cured.case.json");
-    assert_prints(&folder, "replay o", 0, "holds: 1 of 1 pinned case");
-    assert_prints(&folder, "pin o/receipts-ttl.json --into o --name a --story why", 0, "hazard");
-    assert!(folder.read("o/a.case.json").contains(r#""story": "why""#));
+    assert_prints(&folder, "replay o", 0, "passed: 1 pinned case");
+    assert_prints(
+        &folder,
+        "pin o/receipts-ttl.json --into o --name a --description why",
+        0,
+        "hazard",
+    );
+    assert!(folder.read("o/a.case.json").contains(r#""description": "why""#));
     assert_prints(&folder, "replay o/a.case.json", 1, "reproduced: same digest");
     assert_prints(&folder, "replay o", 1, "hazard: 1 of 2 pinned cases");
 }
@@ -167,7 +172,7 @@ fn a_cluster_shows_that_race_too() {
     let folder = Folder::new("check-cluster");
     let docks = "docks,+I,1,1\ndocks,+I,2,2\ndocks,+I,3,3\n";
     folder.write("in.csv", &format!("record\n{docks}boats,+I,7,1\nboats,+U,7,2\nboats,+U,7,3\n"));
-    for (setting, code, verdict) in [(NO_MATERIALIZER, 1, "hazard"), ("", 0, "holds")] {
+    for (setting, code, verdict) in [(NO_MATERIALIZER, 1, "hazard"), ("", 0, "passed")] {
         let keys = "name = 'boats'\ninput = { rate = '1k/s', partitions = 1, csv.file = 'in.csv' }
             topology.name = 'boats'\ntopology.parallelism.join = 4";
         folder.write("job.toml", &format!("{keys}\ntopology.sql = '''{setting}{BOATS}'''"));
@@ -179,7 +184,7 @@ fn a_cluster_shows_that_race_too() {
 fn a_result_that_the_clock_decides_is_left_open() {
     let folder = Folder::new("check-clock");
     folder.write("job.sql", "CREATE TABLE t (n INT); SELECT n FROM t WHERE RAND() < 0.5");
-    assert_prints(&folder, "check job.sql --seeds 20", 0, "left open");
+    assert_prints(&folder, "check job.sql --seeds 20", 0, "undetermined");
     assert_prints(&folder, "check job.sql --seeds 20 --try duplicates", 0, "cannot have this");
     assert_prints(&folder, "check job.sql --try duplicate", 64, "did you mean");
     assert_prints(&folder, "check job.sql --expect t=rows.jsonl", 64, "no sink `t`");
@@ -198,7 +203,7 @@ fn state_is_bounded_by_windows_and_by_a_time_to_live_on_all_sides() {
         ("/*+ STATE_TTL('t' = '1 h') */ LISTAGG('a') FROM t GROUP BY k", "with each new row"),
         ("k FROM t GROUP BY k, TUMBLE(ts, INTERVAL '2' HOUR)", "kept for about 2 h"),
         (&format!("{join} AND a.ts BETWEEN b.ts AND b.ts + INTERVAL '1' DAY"), "about 1 d"),
-        (&format!("/*+ STATE_TTL('a' = '1 h') */ {join}"), "without bound"),
+        (&format!("/*+ STATE_TTL('a' = '1 h') */ {join}"), "unbounded, with"),
         (&format!("/*+ STATE_TTL('a' = '1 h', 'b' = '3 h') */ {join}"), "expires after 3 h"),
     ] {
         folder.write("job.sql", &format!("{table} SELECT {query}"));
@@ -208,8 +213,8 @@ fn state_is_bounded_by_windows_and_by_a_time_to_live_on_all_sides() {
 
 #[test]
 #[ignore = "slow: searches for hazards"]
-fn a_doubtful_job_is_not_clear() {
-    let folder = Folder::new("check-doubts");
+fn an_inconclusive_job_is_not_clear() {
+    let folder = Folder::new("check-inconclusive");
     let tables = "CREATE TABLE t (k INT NOT NULL, g INT, v INT);
         CREATE TABLE o (k INT PRIMARY KEY NOT ENFORCED, v BIGINT);";
     let expiring = |values| format!("SET 'table.exec.state.ttl' = '1 h'; SELECT {values} FROM t");
@@ -235,7 +240,7 @@ fn a_doubtful_job_is_not_clear() {
 }
 
 #[test]
-fn each_trial_compares_a_case_or_the_script_is_not_judged() {
+fn each_trial_compares_a_case_or_the_script_is_inconclusive() {
     let folder = Folder::new("check-empty-trial");
     let scan = "CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
         WITH ('connector' = 'jdbc', 'table-name' = 't');
@@ -253,12 +258,12 @@ fn each_trial_compares_a_case_or_the_script_is_not_judged() {
 
 #[test]
 #[ignore = "slow: searches for hazards"]
-fn a_large_job_that_holds_has_short_reports_that_their_last_lines_repeat() {
+fn a_large_job_that_passes_has_short_reports_that_their_last_lines_repeat() {
     let folder = Folder::new("check-short");
     folder.write("job.sql", include_str!("cases/marketplace.sql"));
     // A replay in another order can leave revenue in the former country of a customer.
     let check = "check job.sql --seeds 40 --allow recovery --out o";
-    for command in [check, "upgrade job.sql job.sql --native"] {
+    for command in [check, "review job.sql job.sql --savepoint-only --native"] {
         let output = folder.shell(&format!("stormglass {command}"));
         let page = &output.out;
         assert!(output.code == Some(0) && page.lines().count() <= 15, "{output:?}");
@@ -280,7 +285,12 @@ fn a_finding_names_its_view_and_its_line() {
     folder.write("job.sql", script);
     folder.write("new.sql", &script.replace("SUM(a)", "SUM(b)"));
     assert_prints(&folder, "check job.sql --seeds 40", 1, "job.sql:2, in the view sums: ");
-    assert_prints(&folder, "upgrade job.sql new.sql", 1, "aggregation in sums (job.sql:2)");
+    assert_prints(
+        &folder,
+        "review job.sql new.sql --savepoint-only",
+        1,
+        "aggregation in sums (job.sql:2)",
+    );
 }
 
 #[test]
@@ -319,9 +329,9 @@ fn early_commits_of_partitions_are_warned_of() {
 fn json_of_other_shapes_is_tried_on_variants() {
     let folder = Folder::new("check-variants");
     for (query, text) in [
-        ("TRY_PARSE_JSON(s)['a']) FROM t", "is no object"),
-        ("TRY_PARSE_JSON(s)['a'][1]) FROM t WHERE s IS JSON OBJECT", "is no array"),
-        ("PARSE_JSON(s)) FROM t", "is no JSON"),
+        ("TRY_PARSE_JSON(s)['a']) FROM t", "is not an object"),
+        ("TRY_PARSE_JSON(s)['a'][1]) FROM t WHERE s IS JSON OBJECT", "is not an array"),
+        ("PARSE_JSON(s)) FROM t", "is not valid JSON"),
         ("TRY_PARSE_JSON(s)['a']) FROM t WHERE s IS JSON OBJECT", "clear"),
     ] {
         folder.write("job.sql", &format!("CREATE TABLE t (s STRING); SELECT JSON_STRING({query}"));
@@ -384,7 +394,7 @@ fn a_warning_on_one_of_several_inserts_names_its_sink() {
 
 #[test]
 fn the_verdict_says_where_the_tested_path_ends() {
-    let folder = Folder::new("check-stand-in");
+    let folder = Folder::new("check-stub");
     let script = "CREATE TABLE t (id INT) WITH ('connector' = 'kafka', 'format' = 'json');
         CREATE TABLE hook (id INT) WITH ('connector' = 'http');
         INSERT INTO hook SELECT id FROM t";

@@ -1,4 +1,4 @@
-//! The rows that all commands generate, and the collisions that count as hazards.
+//! Tests of generated rows, and of which key collisions count as hazards.
 
 use super::projects::{project, shows};
 

@@ -1,7 +1,7 @@
 //! `check` with samples, facts, ties and accepted hazards.
 
 use super::check::assert_prints;
-use crate::program::Folder;
+use crate::executable::Folder;
 
 const EVENTS: &str = "CREATE TABLE t (id INT NOT NULL, k INT, v INT, ts TIMESTAMP(3),
     pt AS PROCTIME(), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND)
@@ -98,7 +98,7 @@ fn lateness_beyond_the_delay_is_a_hazard() {
         ("t: equal id are equal rows", 64, "line 3 differs from line 1 in `v`"),
         ("t: equal pt are equal rows", 64, "no physical column `pt`"),
         ("r: never deleted", 64, "reads no table `r`"),
-        ("t: sorted", 64, "is no fact"),
+        ("t: sorted", 64, "is not a valid fact"),
     ] {
         assert_check(&folder, HOURLY, &format!("{SAMPLE} --fact '{fact}'"), code, part);
     }
@@ -132,10 +132,16 @@ fn a_hazard_is_accepted_in_one_sink() {
         INSERT INTO a SELECT COUNT(*) FROM t; INSERT INTO b SELECT SUM(v) FROM t"
     );
     assert_check(&folder, &job, "--allow ttl:a", 1, "with --allow ttl:b,");
-    assert_check(&folder, &job, "--allow ttl:a,ttl:b,ttl:c", 0, "`ttl:c` is allowed, but no case");
+    assert_check(
+        &folder,
+        &job,
+        "--allow ttl:a,ttl:b,ttl:c",
+        0,
+        "`ttl:c` is allowed, but these seeds",
+    );
     folder.write("t.jsonl", &(event(1, 1, "01 10:00:00") + &event(2, 2, "03 10:00:00")));
     assert_prints(&folder, &format!("run job.sql {SAMPLE} --allow ttl:a"), 1, "wrong in b");
-    assert_prints(&folder, &format!("run job.sql {SAMPLE} --allow ttl:a,ttl:b"), 0, "holds");
+    assert_prints(&folder, &format!("run job.sql {SAMPLE} --allow ttl:a,ttl:b"), 0, "passed");
     assert_prints(&folder, &format!("run job.sql {SAMPLE} --allow ttl,ttl:c"), 0, "named `c`");
 }
 

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 
 use serde_json::{Value, json};
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 const SECRET: &str = "hunter2";
 
@@ -81,7 +81,7 @@ fn the_hot_task_is_fitted_to_its_busy_time() {
     }
     let folder = Folder::new("import-hot");
     folder.write("answers.json", &case.to_string());
-    let output = folder.shell("stormglass import flink answers.json -q -o twin --json");
+    let output = folder.shell("stormglass import flink answers.json -q -o model --json");
     let report: Value = serde_json::from_str(&output.out).unwrap();
     for vertex in report["vertices"].as_array().unwrap() {
         let busiest = vertex["busiest_task"]["simulated"].as_f64().unwrap();
@@ -96,23 +96,23 @@ fn the_hot_task_is_fitted_to_its_busy_time() {
 fn a_job_is_imported_without_its_secrets() {
     let folder = Folder::new("import");
     let import =
-        format!("stormglass import flink {}/#/overview -q -o twin --window 30ms", cluster());
+        format!("stormglass import flink {}/#/overview -q -o model --window 30ms", cluster());
     assert!(folder.shell(&import).err.contains("HTTP 401"));
     let import = format!("{import} -H 'Authorization: Bearer {SECRET}'");
     assert!(folder.shell(&import).err.contains("2 jobs are running"));
     let output = folder.shell(&format!("{import} --job killed"));
     assert_eq!((output.code, output.err.as_str()), (Some(0), ""));
     let [scenario, failures, answers] = ["scenario.toml", "failures.csv", "answers.json"]
-        .map(|name| folder.read(&format!("twin/{name}")));
+        .map(|name| folder.read(&format!("model/{name}")));
     let shown = format!("{}\n{scenario}\n{failures}", output.out);
     assert!(!shown.contains(SECRET) && !answers.contains(SECRET));
     insta::assert_snapshot!(shown);
 
-    let verbose = folder.shell("stormglass import flink twin/answers.json --out again -v").out;
+    let verbose = folder.shell("stormglass import flink model/answers.json --out again -v").out;
     assert!(verbose.contains("web.tmpdir") && !verbose.contains(SECRET), "{verbose}");
     assert_eq!(folder.read("again/scenario.toml"), scenario);
-    let costs =
-        folder.shell("stormglass calibrate twin/scenario.toml --measured twin/failures.csv");
+    let costs = folder
+        .shell("stormglass import failures model/scenario.toml --measured model/failures.csv");
     assert!(costs.out.contains("cluster.init-time = \"2"), "{costs:?}");
 }
 
@@ -122,7 +122,7 @@ fn a_cluster_that_is_slow_gone_or_wrong_is_an_error() {
     let always = |status, body: &'static str| serve(move |_| Some((status, body.into())));
     let https_error = if cfg!(feature = "tls") { "the request failed" } else { "--features tls" };
     for (address, expected) in [
-        (serve(|_| None) + " --timeout 200ms", "no answer in time"),
+        (serve(|_| None) + " --timeout 200ms", "timed out"),
         (format!("http://me:{SECRET}@127.0.0.1:1"), "the request failed"),
         (format!("https://me:{SECRET}@127.0.0.1:1"), https_error),
         ("localhost:8081".into(), "neither a file nor an address"),
@@ -134,7 +134,7 @@ fn a_cluster_that_is_slow_gone_or_wrong_is_an_error() {
         (always(503, ""), "HTTP 503"),
     ] {
         let output =
-            folder.shell(&format!("stormglass import flink {address} --out twin --window 3ms"));
+            folder.shell(&format!("stormglass import flink {address} --out model --window 3ms"));
         assert!(
             output.code == Some(64)
                 && output.err.contains(expected)
@@ -183,6 +183,6 @@ fn medium_a_script_overrides_the_configuration_of_its_cluster() {
 fn a_slow_cluster_is_calibrated() {
     let folder = Folder::new("calibrate-slow");
     folder.write("slow.csv", "ckpt_age_ms,caught_up_ms,rate,svc_per_subtask\n2000,60000,200,200\n");
-    let output = folder.shell("stormglass calibrate flink --measured slow.csv");
+    let output = folder.shell("stormglass import failures flink --measured slow.csv");
     assert!(output.out.contains("error = \"0."), "{output:?}");
 }

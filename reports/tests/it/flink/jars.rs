@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::executable::{CliOutput, EXECUTABLE, Folder};
 use crate::kinds::table::Row;
-use crate::program::{Folder, PROGRAM, ProgramOutput};
-use crate::programs::assert_says;
+use crate::subprocesses::assert_says;
 
 mod check;
 mod connectors;
@@ -20,7 +20,7 @@ mod scripts;
 use project::{FLINK_1, FLINK_2, Project};
 
 #[track_caller]
-fn assert_names(output: &ProgramOutput, code: i32, names: &[&str]) {
+fn assert_names(output: &CliOutput, code: i32, names: &[&str]) {
     for name in names {
         assert_says(output, code, name);
     }
@@ -53,11 +53,11 @@ fn the_sandbox_seeds_guards_and_shows_a_job() {
 #[ignore = "slow: JVMs"]
 fn a_flink_jar_has_all_commands() {
     let Some(project) = Project::new("kinds", &FLINK_2) else { return };
-    project.pack("job.jar", "mistakes.CountInField");
+    project.pack("job.jar", "pitfalls.CountInField");
     project.pack("right.jar", "right.CountInState");
     let row = Row {
         kind: "flink-jar",
-        program: PROGRAM,
+        executable: EXECUTABLE,
         folder: &std::path::PathBuf::from(project.folder.path("")),
         variables: &[
             ("FLINK_HOME", &project.flink),
@@ -109,6 +109,18 @@ fn counts_from_kafka_to_kafka_survive_a_crash() {
     }
 }
 
+/// Only RocksDB shows this bug: it returns a copy of the state, so that each count stays at 1.
+#[test]
+#[ignore = "slow: JVMs"]
+fn a_job_that_starts_without_a_savepoint_keeps_its_backend() {
+    let Some(project) = Project::new("backend", &FLINK_2) else { return };
+    let redeploy = r#"--set 'operation=[{ at = "10%", upgrade = { from = "nothing" } }]'"#;
+    let options = format!("{redeploy} --backend rocksdb --fault none --rows rows");
+    project.run("pitfalls.MissingUpdate", &options);
+    let rows = written_rows(&project);
+    assert!(rows.len() >= 300 && rows.iter().all(|row| row.ends_with(": 1")), "{rows:?}");
+}
+
 #[test]
 #[ignore = "slow: JVMs"]
 fn without_checkpoints_only_a_job_with_a_strategy_restarts() {
@@ -116,13 +128,13 @@ fn without_checkpoints_only_a_job_with_a_strategy_restarts() {
     let own = format!("{off} --set topology.jar.options.restart-strategy=fixed-delay");
     for project in Project::on_both("restarts") {
         assert_says(&project.run("right.CountInState", off), 1, "failure ends the job");
-        assert_says(&project.run("right.CountInState", &own), 0, "reads all again");
+        assert_says(&project.run("right.CountInState", &own), 0, "rereads all input");
     }
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn right_jobs_hold_on_both_backends_and_after_a_rescale() {
+fn right_jobs_pass_on_both_backends_and_after_a_rescale() {
     let jobs = [
         "CacheInField",
         "Windows",
@@ -136,7 +148,7 @@ fn right_jobs_hold_on_both_backends_and_after_a_rescale() {
         for job in jobs {
             project.pack(&format!("{job}.jar"), &format!("right.{job}"));
         }
-        assert_says(&project.stormglass("campaign *.jar --seeds 4 --jobs 1"), 0, "hold");
+        assert_says(&project.stormglass("campaign *.jar --seeds 4 --jobs 1"), 0, "passed");
     }
 }
 
@@ -144,16 +156,16 @@ fn right_jobs_hold_on_both_backends_and_after_a_rescale() {
 #[ignore = "slow: JVMs"]
 fn lines_that_a_sink_writes_in_close_are_compared() {
     let Some(project) = Project::new("close", &FLINK_2) else { return };
-    assert_says(&project.run("mistakes.WritesInClose", ""), 1, "missing (");
-    let parquet = project.run("mistakes.WritesInClose", "-- PAR1");
-    assert_names(&parquet, 0, &["the reader of numbers.txt fails", "org.apache.parquet"]);
+    assert_says(&project.run("pitfalls.WritesInClose", ""), 1, "missing (");
+    let parquet = project.run("pitfalls.WritesInClose", "-- PAR1");
+    assert_names(&parquet, 0, &["reading numbers.txt fails", "org.apache.parquet"]);
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn missing_and_repeated_lines_are_judged_apart() {
+fn missing_and_repeated_lines_are_checked_apart() {
     let Some(project) = Project::new("batches", &FLINK_2) else { return };
-    let run = |options: &str| project.run("mistakes.Batches", options);
+    let run = |options: &str| project.run("pitfalls.Batches", options);
     assert_names(&run("--allow repeated-rows"), 1, &["loses rows", "missing-rows:ledger"]);
     assert_says(&run("-- flushes"), 1, "repeated-rows:ledger");
     assert_says(&run("--allow repeated-rows:ledger -- flushes"), 0, "repeated");
@@ -163,35 +175,35 @@ fn missing_and_repeated_lines_are_judged_apart() {
 #[ignore = "slow: JVMs"]
 fn the_first_line_says_where_the_tested_path_ends() {
     let Some(project) = Project::new("path", &FLINK_2) else { return };
-    let replaced = project.run("mistakes.Batches", "--replace ledger");
+    let replaced = project.run("pitfalls.Batches", "--replace ledger");
     assert_says(&replaced, 0, "only up to the input of ledger");
     project.folder.shell("seq 0 299 > numbers.txt");
     let options = format!("{} --input numbers=numbers.txt -- NONE", project.kafka_options());
     let names = ["only up to the input of out", "DeliveryGuarantee.NONE"];
     assert_names(&project.run("right.KafkaCounts", &options), 0, &names);
-    assert_says(&project.run("right.NoRows", ""), 0, "untested, because no sink got a row");
+    assert_says(&project.run("right.NoRows", ""), 0, "untested, because no sink received a row");
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn a_short_sample_holds_unless_its_source_has_no_watermarks() {
+fn a_short_sample_passes_unless_its_source_has_no_watermarks() {
     let Some(project) = Project::new("watermarks", &FLINK_1) else { return };
     project.folder.shell("seq 0 59 > numbers.txt");
     let options = format!("{} --input numbers=numbers.txt", project.kafka_options());
-    let run = |variant| project.run("mistakes.NoWatermarks", &format!("{options} -- {variant}"));
+    let run = |variant| project.run("pitfalls.NoWatermarks", &format!("{options} -- {variant}"));
     assert_names(&run("none"), 1, &["no watermark", "stuck-watermark"]);
-    assert_says(&run("assigned"), 0, "released 10 of 10 rows");
+    assert_says(&run("assigned"), 0, "flushed 10 of 10 rows");
     let bounded = run("bounded");
-    assert!(bounded.code == Some(0) && !bounded.out.contains("released"), "{}", bounded.out);
+    assert!(bounded.code == Some(0) && !bounded.out.contains("flushed"), "{}", bounded.out);
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn spare_tasks_and_late_records_have_their_fates() {
+fn spare_tasks_and_late_records_are_accounted_for() {
     let Some(project) = Project::new("event-time", &FLINK_2) else { return };
     project.folder.shell("seq 0 59 > numbers.txt");
     let input = format!("{} --input numbers=numbers.txt", project.kafka_options());
-    let run = |options| project.run("mistakes.NoWatermarks", &format!("{input} {options}"));
+    let run = |options| project.run("pitfalls.NoWatermarks", &format!("{input} {options}"));
     assert_says(&run("-- four"), 0, "only if numbers has a partition for each of its 4 tasks");
     assert_says(&run("--set topics.numbers.partitions=2 -- four"), 1, "60 rows pending");
     assert_says(&run("--set topics.numbers.partitions=2 -- idle"), 0, "none lost");
@@ -203,12 +215,12 @@ fn spare_tasks_and_late_records_have_their_fates() {
 #[ignore = "slow: JVMs"]
 fn nothing_is_sent_after_a_stopping_savepoint() {
     let Some(project) = Project::new("stop", &FLINK_2) else { return };
-    project.pack("job.jar", "unjudged.EmitsAfterStop");
+    project.pack("job.jar", "inconclusive.EmitsAfterStop");
     let options = "--seeds 8..12 --jobs 1 --backend heap --set topology.jar.max-records=60";
     assert_says(
         &project.stormglass(&format!("campaign job.jar {options}")),
         0,
-        "each operator continues rightly",
+        "checked only for correct operator restores",
     );
 }
 
@@ -229,35 +241,35 @@ fn a_paused_writer_of_files_is_named_unless_zombies_are_excluded() {
         project.folder.write(&format!("{zombies}.toml"), &scenario);
     }
     let search = "campaign *.toml --allow-programs --seeds 1 --no-shrink --jobs 1";
-    let names = ["broken: 1 of 2", "zombies-true: same-rows", "an old attempt"];
+    let names = ["failed: 1 of 2", "zombies-true: invariant `same-rows`", "an old attempt"];
     assert_names(&project.stormglass(search), 1, &names);
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn drawn_ids_batches_and_map_order_are_no_mistake() {
+fn drawn_ids_batches_and_map_order_are_not_bugs() {
     let Some(project) = Project::new("differs", &FLINK_2) else { return };
-    project.pack("job.jar", "unjudged.DiffersWithoutMistake");
+    project.pack("job.jar", "inconclusive.DiffersWithoutBug");
     // The third seed rescales.
     let output = project.stormglass("campaign job.jar --seeds 3 --jobs 1 --no-shrink");
     assert_names(&output, 2, &["3 of 3", "(HashOrder)", "hash table"]);
-    let output = project.run("unjudged.IteratesMap", "--set topology.jar.execution=2");
+    let output = project.run("inconclusive.IteratesMap", "--set topology.jar.execution=2");
     assert_names(&output, 2, &["(IteratesMap)", "map state"]);
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn late_records_are_no_mistake() {
+fn late_records_are_not_a_bug() {
     let Some(project) = Project::new("late", &FLINK_1) else { return };
     let output = project.run("right.LateRecords", "--rows rows");
-    assert_names(&output, 0, &["order", "each operator continues rightly"]);
+    assert_names(&output, 0, &["order", "each operator resumes correctly"]);
     assert!(project.folder.read("rows").contains(r#""sink":"late""#));
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn each_mistake_is_found_and_named() {
-    let mistakes = [
+fn each_bug_is_found_and_named() {
+    let bugs = [
         ("CountInField", ["(CountInField)", "CountInField.counts"]),
         ("TimeInField", ["(TimeInField)", "TimeInField.times"]),
         ("EarlyWatermark", ["watermark", "before its first record"]),
@@ -271,9 +283,9 @@ fn each_mistake_is_found_and_named() {
         ("AppendingCommit", ["ledger", "idempotent"]),
     ];
     let search = "campaign job.jar --seeds 20 --max-fail 1 --no-shrink --jobs 1";
-    for project in Project::on_both("mistakes") {
-        for (job, names) in mistakes {
-            project.pack("job.jar", &format!("mistakes.{job}"));
+    for project in Project::on_both("pitfalls") {
+        for (job, names) in bugs {
+            project.pack("job.jar", &format!("pitfalls.{job}"));
             assert_names(&project.stormglass(search), 1, &names);
         }
     }
@@ -284,13 +296,13 @@ fn each_mistake_is_found_and_named() {
 fn seeds_draw_what_a_restored_task_meets_first() {
     let Some(project) = Project::new("first-event", &FLINK_2) else { return };
     for event in ["timer", "watermark", "barrier"] {
-        assert_says(&project.run("mistakes.SetByRecord", &format!("-- {event}")), 0, "none lost");
+        assert_says(&project.run("pitfalls.SetByRecord", &format!("-- {event}")), 0, "none lost");
         let search = "campaign job.jar --seeds 20 --max-fail 1 --no-shrink --jobs 1";
         assert_says(&project.stormglass(&format!("{search} -- {event}")), 1, "SetByRecord.unit");
     }
     let delayed = "--set topology.jar.restore-delay=timers -- timer";
     assert_says(
-        &project.run("mistakes.SetByRecord", delayed),
+        &project.run("pitfalls.SetByRecord", delayed),
         1,
         "so that timers fire before any record",
     );
@@ -305,10 +317,10 @@ fn only_an_outage_lets_state_expire_before_its_timer() {
     project.folder.shell("seq 0 99 > numbers.txt");
     let run = |options: &str| {
         let input = format!("{} --input numbers=numbers.txt", project.kafka_options());
-        project.run("mistakes.ExpiringRate", &format!("{input} {options}"))
+        project.run("pitfalls.ExpiringRate", &format!("{input} {options}"))
     };
     let outage = "--set topology.jar.restore-delay=ttl";
-    assert_names(&run(""), 0, &["none lost", "the job fails after one"]);
+    assert_names(&run(""), 0, &["none lost", "the job then fails"]);
     assert_names(&run(outage), 1, &["expired in an outage of 120s", "NullPointerException"]);
     let right = run(&format!("{outage} -- reloads"));
     assert_says(&right, 0, "none lost");
@@ -330,7 +342,7 @@ fn expiry_without_an_outage_is_not_blamed_on_one() {
 #[ignore = "slow: JVMs"]
 fn a_case_is_shrunk_in_a_used_jvm_and_repeats_in_a_new_one() {
     let Some(project) = Project::new("case", &FLINK_2) else { return };
-    assert_says(&project.run("mistakes.CountInField", "--case it.json"), 1, "(CountInField)");
+    assert_says(&project.run("pitfalls.CountInField", "--case it.json"), 1, "(CountInField)");
     assert_says(&project.stormglass("replay it.json"), 64, "--allow-programs");
     let shrink = "shrink it.json --allow-programs --runs 6 --jobs 1 --case small.json";
     assert_says(&project.stormglass(shrink), 1, "shrunk");
@@ -341,24 +353,24 @@ fn a_case_is_shrunk_in_a_used_jvm_and_repeats_in_a_new_one() {
     project.folder.shell("mkdir pinned && cp small.json pinned/small.case.json");
     assert_says(&project.stormglass("replay pinned --allow-programs"), 1, "0 of 1 pinned case");
     project.pack("job.jar", "right.CountInState");
-    assert_says(&project.stormglass("replay pinned --allow-programs"), 0, "1 of 1 pinned case");
+    assert_says(&project.stormglass("replay pinned --allow-programs"), 0, "passed: 1 pinned case");
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn operators_are_judged_where_chance_decides_the_rows() {
+fn operators_are_checked_where_chance_decides_the_rows() {
     let Some(project) = Project::new("chance", &FLINK_2) else { return };
-    let names = ["each operator continues rightly", "(DrawsSample)", "random"];
+    let names = ["each operator resumes correctly", "(DrawsSample)", "random"];
     assert_names(&project.run("right.DrawsSample", ""), 0, &names);
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn threads_take_turns() {
+fn threads_are_scheduled_deterministically() {
     let Some(project) = Project::new("threads", &FLINK_2) else { return };
     assert_says(&project.run("right.Threads", ""), 0, "none lost");
     assert_says(&project.run("right.AwaitsFileReads", ""), 0, "none lost");
-    assert_says(&project.run("mistakes.OwnThread", ""), 1, "OwnThread.latest");
+    assert_says(&project.run("pitfalls.OwnThread", ""), 1, "OwnThread.latest");
 }
 
 #[test]
@@ -366,8 +378,8 @@ fn threads_take_turns() {
 fn a_survey_writes_a_scenario_that_follows_timers_and_times_to_live() {
     for project in Project::on_both("survey") {
         project.pack("job.jar", "right.Visits");
-        let survey = format!("survey job.jar{}", project.kafka_options());
-        let names = ["200 made-up records", "remote has a stand-in", "and gets 14 rows"];
+        let survey = format!("import jar job.jar{}", project.kafka_options());
+        let names = ["200 generated records", "remote has a stub", "and gets 14 rows"];
         let output = project.stormglass(&survey);
         assert_names(&output, 0, &names);
         assert!(!output.out.contains("--allow-access"), "{}", output.out);
@@ -375,18 +387,18 @@ fn a_survey_writes_a_scenario_that_follows_timers_and_times_to_live() {
         let run = || project.stormglass("run job.toml --allow-programs");
         assert_names(&run(), 0, &["only up to the input of remote", "an outage of 30s"]);
         let expired = project.stormglass("run job.toml --allow-programs --seed 4");
-        assert_names(&expired, 0, &["continues rightly", "expired in an outage of 30s"]);
+        assert_names(&expired, 0, &["resumes correctly", "expired in an outage of 30s"]);
         project.folder.write("job-samples/visits.records.jsonl", "");
-        assert_says(&run(), 0, "no sink got a row");
+        assert_says(&run(), 0, "no sink received a row");
     }
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn a_survey_passes_over_a_guess_that_a_stand_in_cannot_read() {
+fn a_survey_passes_over_a_guess_that_a_stub_cannot_read() {
     let Some(project) = Project::new("guesses", &FLINK_2) else { return };
     project.pack("job.jar", "right.Changes");
-    assert_says(&project.stormglass("survey job.jar"), 0, "gets 200 rows");
+    assert_says(&project.stormglass("import jar job.jar"), 0, "gets 200 rows");
 }
 
 #[test]
@@ -395,9 +407,9 @@ fn a_survey_learns_from_the_code_that_reads_its_probes() {
     let Some(project) = Project::new("probes", &FLINK_2) else { return };
     for job in ["ParsesTexts", "WalksJson"] {
         project.pack(&format!("{job}.jar"), &format!("right.{job}"));
-        let survey = format!("survey {job}.jar{}", project.kafka_options());
+        let survey = format!("import jar {job}.jar{}", project.kafka_options());
         let output = project.stormglass(&survey);
-        assert_says(&output, 0, "print has a stand-in, and gets");
+        assert_says(&output, 0, "print has a stub, and gets");
         assert!(!output.out.contains("no sample reaches"), "{}", output.out);
     }
 }
@@ -406,8 +418,8 @@ fn a_survey_learns_from_the_code_that_reads_its_probes() {
 #[ignore = "slow: JVMs"]
 fn records_of_a_survey_wait_for_their_partners_at_checkpoints() {
     let Some(project) = Project::new("partners", &FLINK_2) else { return };
-    project.pack("job.jar", "mistakes.WaitsInField");
-    let survey = format!("survey job.jar{}", project.kafka_options());
+    project.pack("job.jar", "pitfalls.WaitsInField");
+    let survey = format!("import jar job.jar{}", project.kafka_options());
     assert_says(&project.stormglass(&survey), 0, "runs the job");
     let campaign = "campaign job.toml --allow-programs --seeds 10 --jobs 1 --no-shrink";
     assert_says(&project.stormglass(campaign), 1, "WaitsInField.waiting");
@@ -425,7 +437,7 @@ fn rows_are_compared_without_their_times_and_random_numbers() {
 #[ignore = "slow: JVMs"]
 fn the_final_table_is_compared_if_rows_depend_on_order() {
     let Some(project) = Project::new("order", &FLINK_1) else { return };
-    assert_names(&project.run("unjudged.DependsOnOrder", "-v"), 0, &["last row", "Reduce"]);
+    assert_names(&project.run("inconclusive.DependsOnOrder", "-v"), 0, &["last row", "Reduce"]);
 }
 
 #[test]
@@ -435,7 +447,7 @@ fn a_job_makes_no_connection() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
     let address = listener.local_addr().unwrap();
-    let output = project.run("unjudged.WritesToSocket", &format!("-- {}", address.port()));
+    let output = project.run("inconclusive.WritesToSocket", &format!("-- {}", address.port()));
     assert_names(&output, 2, &["(WritesToSocket)", &address.to_string(), "--allow-access"]);
     assert_eq!(listener.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
 }
@@ -446,10 +458,10 @@ fn a_job_writes_outside_of_its_folder_only_if_allowed() {
     let Some(project) = Project::new("file", &FLINK_1) else { return };
     let path = project.folder.path("written");
     let run =
-        |options: &str| project.run("unjudged.WritesToFile", &format!("{options} -- '{path}'"));
+        |options: &str| project.run("inconclusive.WritesToFile", &format!("{options} -- '{path}'"));
     assert_names(&run(""), 2, &["(WritesToFile)", "--allow-access"]);
     assert!(!std::fs::exists(&path).unwrap());
-    assert_says(&run("--allow-access ."), 0, "holds");
+    assert_says(&run("--allow-access ."), 0, "passed");
     assert!(std::fs::exists(&path).unwrap());
 }
 
@@ -458,7 +470,7 @@ fn a_job_writes_outside_of_its_folder_only_if_allowed() {
 fn an_endless_loop_ends_with_its_operator() {
     let Some(project) = Project::new("loop", &FLINK_2) else { return };
     let options = "--backend heap --set topology.jar.timeout=15s";
-    assert_says(&project.run("unjudged.EndlessLoop", options), 2, "(EndlessLoop)");
+    assert_says(&project.run("inconclusive.EndlessLoop", options), 2, "(EndlessLoop)");
 }
 
 #[track_caller]
@@ -473,14 +485,14 @@ fn wait_until(is_done: impl Fn() -> bool) {
 #[ignore = "slow: JVMs"]
 fn a_killed_run_leaves_no_jvm_and_no_file() {
     let Some(project) = Project::new("killed", &FLINK_2) else { return };
-    project.pack("job.jar", "unjudged.EndlessLoop");
+    project.pack("job.jar", "inconclusive.EndlessLoop");
     let temporary = project.folder.path("temporary");
     std::fs::create_dir(&temporary).unwrap();
     // The timeout is the last argument of the JVM, and tells it from those of other tests.
     let timeout = 1_000_000 + std::process::id();
     let has_jvm =
         || project.folder.shell("ps -A -ww -o args").out.contains(&format!("Main {timeout}"));
-    let mut run = Command::new(PROGRAM)
+    let mut run = Command::new(EXECUTABLE)
         .args(["run", "job.jar", "--flink", &project.flink])
         .arg(format!("--set=topology.jar.timeout={timeout}ms"))
         .env("TMPDIR", &temporary)
@@ -496,8 +508,8 @@ fn a_killed_run_leaves_no_jvm_and_no_file() {
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn an_upgrade_names_the_fate_of_each_state() {
-    for (release, job, code, fate) in [
+fn an_upgrade_reports_the_restore_status_of_each_state() {
+    for (release, job, code, expected) in [
         (&FLINK_1, "AddedFilter", 0, "kept `offsets` of Source: numbers, `count`"),
         (&FLINK_2, "ChangedUid", 1, "refused `count`"),
         (&FLINK_1, "ChangedType", 1, "refused `count`"),
@@ -510,8 +522,9 @@ fn an_upgrade_names_the_fate_of_each_state() {
         let Some(project) = Project::new(job, release) else { return };
         project.pack("old.jar", "right.CountInState");
         project.pack("new.jar", &format!("upgrades.{job}"));
-        let output = project.stormglass(&format!("upgrade old.jar new.jar -- {argument}"));
-        assert_says(&output, code, fate);
+        let output =
+            project.stormglass(&format!("review old.jar new.jar --savepoint-only -- {argument}"));
+        assert_says(&output, code, expected);
     }
 }
 
@@ -525,13 +538,13 @@ fn an_upgrade_with_other_rows_names_the_field_that_it_resets() {
         project.folder.write("sources/upgrades/SumInClass.java", &old.replace("total", field));
         project.pack_classes(jar, "upgrades.SumInClass", &project.compile("sources"));
     }
-    let output = project.stormglass("upgrade old.jar new.jar");
+    let output = project.stormglass("review old.jar new.jar --savepoint-only");
     assert_says(&output, 1, "loses `total`, and `balance` starts empty");
 }
 
 #[test]
 #[ignore = "slow: JVMs"]
-fn a_new_project_holds_until_its_update_is_deleted() {
+fn a_new_project_passes_until_its_update_is_deleted() {
     let Some(project) = Project::new("new", &FLINK_2) else { return };
     assert_says(&project.stormglass("new shop --java"), 0, "mvn verify");
     let run = || {
@@ -540,10 +553,10 @@ fn a_new_project_holds_until_its_update_is_deleted() {
         let kafka = project.kafka_options();
         project.stormglass(&format!("run job.jar --seed 1 --input orders=shop/orders.jsonl{kafka}"))
     };
-    assert_says(&run(), 0, "holds");
+    assert_says(&run(), 0, "passed");
     let options = format!("--snapshot . --accept{}", project.kafka_options());
     project.stormglass(&format!("run job.jar --input orders=shop/orders.jsonl {options}"));
-    for name in ["rows.txt", "story.txt"] {
+    for name in ["rows.txt", "history.txt"] {
         let path = std::path::Path::new("templates/java/src/test/snapshots").join(name);
         crate::stored::check("snapshots", &path, &project.folder.read(name)).unwrap();
     }

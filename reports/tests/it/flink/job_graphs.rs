@@ -1,4 +1,5 @@
-//! Jobs that have their own settings, and meet at topics and tables.
+//! Tests of projects with several jobs that have their own settings and are connected by topics and
+//! tables.
 
 use super::projects::{CLICKS, COUNTS, ROWS, TWO_OF_A, project, shows};
 use super::scripts::COUNT;
@@ -52,7 +53,7 @@ fn check_and_review_follow_rows_from_job_to_job() {
         &folder,
         &format!("{review} --allow restore:refused,restore:unknown"),
         0,
-        &["counts had 2 rows on the sample; 2 gone"],
+        &["counts had 2 rows on the sample; now 2 disappeared"],
     );
     shows(&folder, "check new --seeds 5", 0, &["counts published nothing"]);
     folder.write("new/b.sql", &reader(MIDDLE));
@@ -92,7 +93,7 @@ fn a_database_has_the_final_rows_of_its_writer() {
 #[test]
 fn each_job_runs_with_its_own_settings() {
     let folder = project("settings", &[("a.sql", &writer("0")), ("b.sql", &reader(MIDDLE))]);
-    shows(&folder, "run .", 1, &["write middle hazard", "write counts holds"]);
+    shows(&folder, "run .", 1, &["write middle hazard", "write counts passed"]);
     shows(&folder, "run . --json", 64, &["--set topology.job=N, from 1, 2"]);
     shows(&folder, "run . --set topology.job=3", 64, &["no job 3"]);
     shows(&folder, "check . --seeds 20", 1, &["no-checkpoints in the job in line 6 of a.sql"]);
@@ -106,7 +107,12 @@ fn each_job_runs_with_its_own_settings() {
     let check = "check . --seeds 20 --input clicks=clicks.jsonl --expect counts=counts.jsonl";
     shows(&folder, check, 0, &[]);
     folder.write("counts.jsonl", "{\"page\":\"a\",\"n\":3}\n");
-    shows(&folder, check, 1, &["expected-rows of counts in a run", "project-job-2"]);
+    shows(
+        &folder,
+        check,
+        1,
+        &["in a run, the table of counts differs", "`expected-rows`", "project-job-2"],
+    );
     shows(&folder, "replay stormglass-runs/*job-2*", 1, &["same digest"]);
 }
 

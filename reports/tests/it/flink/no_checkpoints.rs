@@ -1,7 +1,7 @@
 //! Scripts that do not mention checkpoints, or turn them off.
 
 use super::scripts::assert_shows;
-use crate::program::Folder;
+use crate::executable::Folder;
 
 const FILE_SINK: &str = include_str!("cases/file-sink.sql");
 const FAILOVER: &str = include_str!("cases/failover.sql");
@@ -23,14 +23,15 @@ fn medium_checkpoints_are_assumed_until_a_configuration_decides() {
     folder.write("on.yaml", "execution.checkpointing.interval: 5s");
     for command in COMMANDS {
         let run = |more: &str| folder.shell(&format!("stormglass {command} job.sql {more}"));
-        let (out, assumed) = (run("").out, "assumed  checkpoints; without them archive shows no");
-        assert!(out.lines().take(3).any(|line| line.starts_with(assumed)), "{out}");
+        let (out, assumed) = (run("").out, "assumed  checkpointing is on; if off");
+        let line = out.lines().take(3).find(|line| line.starts_with(assumed));
+        assert!(line.is_some_and(|line| line.contains("archive commits no")), "{out}");
         assert_shows(&run("--flink-config off.yaml"), 1, &["hazard", "checkpoints are off"]);
         let on = run("--flink-config on.yaml");
         assert!(on.code == Some(0) && !on.out.contains(assumed), "{on:?}");
     }
     let tried = folder.shell("stormglass check job.sql --seeds 5 --try no-checkpoints");
-    assert_shows(&tried, 1, &["archive shows no row", "a failure ends the job"]);
+    assert_shows(&tried, 1, &["archive commits no row", "a failure ends the job"]);
 }
 
 #[test]
@@ -48,13 +49,13 @@ fn a_file_sink_shows_rows_only_if_its_input_ends() {
 #[test]
 fn each_restart_reads_all_again() {
     let folder = job("failover", &format!("{OFF}{FAILOVER}"));
-    assert_shows(&folder.run(&["run", "job.sql"]), 1, &["a restart reads all again"]);
+    assert_shows(&folder.run(&["run", "job.sql"]), 1, &["a restart rereads all input"]);
     let allowed = "stormglass run job.sql --allow no-checkpoints -v";
-    assert_shows(&folder.shell(allowed), 0, &["holds: at-least-once", "empty state"]);
+    assert_shows(&folder.shell(allowed), 0, &["passed: at-least-once", "empty state"]);
 }
 
 #[test]
-fn a_job_that_fails_before_its_upgrade_is_judged() {
+fn a_job_that_fails_before_its_upgrade_is_checked() {
     let folder = job("upgrade", &format!("{OFF}{FILE_SINK}"));
     let upgrade = "operation=[{ at = '90%', upgrade = {} }]";
     let output = folder.run(&["run", "job.sql", "--set", upgrade]);

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::scripts::assert_shows;
-use crate::program::{Folder, ProgramOutput};
+use crate::executable::{CliOutput, Folder};
 
 /// 2024-03-01 08:00:00.
 pub(super) const START_MS: i64 = 1_709_280_000_000;
@@ -21,9 +21,9 @@ pub(super) fn write_lines(folder: &Folder, table: &str, rows: impl IntoIterator<
 
 /// As [`assert_shows`], wherever the report breaks its lines.
 #[track_caller]
-pub(super) fn assert_says(output: &ProgramOutput, code: i32, parts: &[&str]) {
+pub(super) fn assert_says(output: &CliOutput, code: i32, parts: &[&str]) {
     let out = Vec::from_iter(output.out.split_whitespace()).join(" ");
-    assert_shows(&ProgramOutput { out, ..output.clone() }, code, parts);
+    assert_shows(&CliOutput { out, ..output.clone() }, code, parts);
 }
 
 /// Creates a job whose table has one key, with a row at each of these seconds after the start.
@@ -47,16 +47,18 @@ fn a_time_to_live_expires_only_in_a_longer_pause() {
     let week = job("week", EXPIRING, &[0, 60, 7 * DAY]);
     assert_says(&week.shell(RUN), 1, &["hazard: ttl", "t by `ts`"]);
     for even in ["topics.t.rate=1/s", "input.rate=1/s", "topics.t.pace=rate"] {
-        assert_says(&week.shell(&format!("{RUN} --set {even}")), 0, &["holds"]);
+        assert_says(&week.shell(&format!("{RUN} --set {even}")), 0, &["passed"]);
     }
     let daily = job("daily", EXPIRING, &[0, DAY - 100, 2 * DAY - 200]);
-    assert_says(&daily.shell(RUN), 0, &["holds"]);
+    assert_says(&daily.shell(RUN), 0, &["passed"]);
 }
 
 #[test]
 fn an_upgrade_keeps_the_pace_also_in_its_case() {
     let folder = job("upgrade", EXPIRING, &[0, 1, 2, 3, 4, 5, 3 * DAY]);
-    folder.shell("stormglass upgrade job.sql job.sql --input t=t.jsonl --case a.case.json");
+    folder.shell(
+        "stormglass review job.sql job.sql --savepoint-only --input t=t.jsonl --case a.case.json",
+    );
     assert!(folder.read("a.case.json").contains(&format!("{}000000000", 3 * DAY + 1)));
     assert_says(&folder.shell("stormglass replay a.case.json"), 0, &["restores"]);
 }
@@ -65,7 +67,7 @@ fn an_upgrade_keeps_the_pace_also_in_its_case() {
 fn a_late_time_a_wrong_clock_and_a_placeholder_make_no_pause() {
     let seconds = [-START_MS / 1_000, 0, 1, 2, -9 * DAY, 3, 4, 9 * DAY, 5, 6, 7, 8, 30_000 * DAY];
     let output = job("outliers", EXPIRING, &seconds).shell(RUN);
-    assert_says(&output, 0, &["holds", "8 s of samples", "no time passes for 3 records"]);
+    assert_says(&output, 0, &["passed", "8 s of samples", "the clock ignores 3 records"]);
 }
 
 #[test]
@@ -79,9 +81,9 @@ fn old_rows_and_placeholders_hide_no_pause() {
 #[test]
 fn a_file_that_runs_backwards_is_named() {
     let folder = job("backwards", EXPIRING, &[8, 6, 4, 2, 0].map(|days| days * DAY));
-    assert_says(&folder.shell(RUN), 0, &["the samples have no rising times"]);
+    assert_says(&folder.shell(RUN), 0, &["the samples have no increasing timestamps"]);
     let output = folder.shell(&format!("{RUN} --set topics.t.jsonl.timestamp=ms"));
-    assert_says(&output, 0, &["no time passes for 4 records of t", "sort the file"]);
+    assert_says(&output, 0, &["the clock ignores 4 records of t", "sort the file"]);
 }
 
 #[test]
@@ -119,19 +121,19 @@ fn faults_hit_the_records_and_their_case_replays() {
     let folder = job("faults", "SELECT k FROM t", &seconds);
     let output = report(&folder, &format!("{RUN} --case a.case.json"));
     assert!(output["flow"]["replayed"].as_u64().unwrap() > 0, "{output}");
-    assert_says(&folder.shell("stormglass replay a.case.json"), 0, &["holds"]);
+    assert_says(&folder.shell("stormglass replay a.case.json"), 0, &["passed"]);
 }
 
 #[test]
 fn a_time_in_the_wrong_unit_is_named_also_in_a_query() {
-    for (time, mistake) in [
+    for (time, expected) in [
         ("FROM_UNIXTIME(ms)", "`ms` of table t is 1,000 times too large"),
         ("TO_TIMESTAMP_LTZ(ms / 1000, 3)", "`ms` of table t is 1,000 times too small"),
     ] {
         assert_says(
             &job("unit", &format!("SELECT {time} FROM t"), &[0, 1]).shell(RUN),
             0,
-            &[mistake],
+            &[expected],
         );
     }
     let right = job("unit", "SELECT FROM_UNIXTIME(ms / 1000), ts FROM t", &[0, 1]).shell(RUN);

@@ -1,9 +1,9 @@
-//! Jobs that are kept in several files, in manifests, or as models of dbt.
+//! Tests of jobs that are kept in several files, in Kubernetes manifests, or as dbt models.
 
 use serde_json::json;
 
 use super::scripts::{COUNT, assert_shows};
-use crate::program::Folder;
+use crate::executable::Folder;
 
 pub(super) const CLICKS: &str = "CREATE TABLE clicks (page STRING) WITH ('connector' = 'kafka',
     'topic' = 'clicks', 'properties.bootstrap.servers' = '${BROKERS}', 'format' = 'json');\n";
@@ -57,12 +57,12 @@ fn each_way_to_name_the_files_gives_the_same_rows() {
     ] {
         shows(&folder, &format!("run {job} {ROWS}"), 0, &[TWO_OF_A]);
     }
-    let first = shows(&folder, "run p/a.sql --init p/ddl", 0, &["holds"]);
+    let first = shows(&folder, "run p/a.sql --init p/ddl", 0, &["passed"]);
     assert_eq!(shows(&folder, first.split_once("rerun cargo run -- ").unwrap().1, 0, &[]), first);
-    shows(&folder, "campaign p --seeds 1", 0, &["holds"]);
+    shows(&folder, "campaign p --seeds 1", 0, &["passed"]);
     shows(&folder, "run p --case p.json", 0, &[]);
     std::fs::remove_dir_all(folder.path("p")).unwrap();
-    shows(&folder, "replay p.json", 0, &["holds"]);
+    shows(&folder, "replay p.json", 0, &["passed"]);
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn a_misspelt_file_is_not_taken_for_that_of_another_database() {
 
 #[cfg(not(feature = "tree-sitter"))]
 #[test]
-fn a_build_without_parsers_names_the_feature_for_a_program_with_sql() {
+fn a_build_without_parsers_names_the_feature_for_a_source_file_with_sql() {
     let files = [
         ("job.sql", &*format!("{CLICKS}{COUNTS}{COUNT}")),
         ("start.py", "import pyflink\nenv.execute_sql('SELECT 1')"),
@@ -143,14 +143,14 @@ fn a_build_without_parsers_names_the_feature_for_a_program_with_sql() {
 
 #[cfg(feature = "tree-sitter")]
 #[test]
-fn a_program_with_sql_keeps_the_job_from_being_judged_until_it_is_excluded() {
+fn a_source_file_with_sql_makes_the_job_inconclusive_until_it_is_excluded() {
     let launcher = "import org.apache.flink.table.api.*;\nenv.getConfig().set(key, \"2 min\");";
     let files = [
         ("job.sql", &*format!("{CLICKS}{COUNTS}{COUNT}")),
         ("src/Launcher.java", launcher),
         ("src/other.py", "import sqlite3\ndatabase.execute_sql('SELECT 1')"),
     ];
-    let folder = project("programs", &files);
+    let folder = project("source-files", &files);
     for command in ["run . --case a.json", "replay a.json", "check . --seeds 20"] {
         shows(&folder, command, 2, &["`--exclude src/Launcher.java`"]);
     }
@@ -171,7 +171,7 @@ fn a_deployment_gives_its_release_settings_and_scripts() {
     shows(&folder, "run .", 64, &["submit.sh:", "1.20 has no ON CONFLICT"]);
     folder.write("submit.sh", &shell);
     folder.write("start.sh", "flink run -Dtable.exec.state.ttl=2h job.jar");
-    shows(&folder, "run .", 2, &["start.sh:1 has SQL or settings"]);
+    shows(&folder, "run .", 2, &["start.sh:1 has SQL or Flink settings"]);
 }
 
 #[test]
@@ -199,7 +199,12 @@ fn a_file_of_declarations_stands_for_an_outside_catalog() {
     shows(&folder, "run job.sql", 64, &["not contacted"]);
     shows(&folder, &format!("run job.sql --catalog hive.sql {ROWS}"), 0, &[TWO_OF_A]);
     folder.write("job.sql", &job.replace(catalog, "USE CATALOG hive;"));
-    shows(&folder, &format!("run job.sql --catalog hive.sql {ROWS}"), 0, &[TWO_OF_A, "empty one"]);
+    shows(
+        &folder,
+        &format!("run job.sql --catalog hive.sql {ROWS}"),
+        0,
+        &[TWO_OF_A, "to be empty"],
+    );
 }
 
 #[test]
@@ -238,7 +243,7 @@ fn a_placeholder_takes_its_option_the_environment_or_its_default() {
     let notes = ["abc", "environment: ${FROM_SHELL}", "${BROKERS}", "placeholder ${LSAT}"];
     shows(&folder, "run job.sql --var FIRST=a --var LSAT=z", 0, &notes);
     shows(&folder, "run job.sql --var FIRST=1 --var FROM_SHELL=2 --var LAST=3", 0, &["123"]);
-    shows(&folder, "run word-count --var A=b", 64, &["no script"]);
+    shows(&folder, "run word-count --var A=b", 64, &["no SQL script"]);
 }
 
 #[test]
@@ -259,7 +264,7 @@ fn a_manifest_gives_its_job_and_its_options() {
     ];
     let folder = project("manifests", &files);
     for job in ["k8s", "inline.yaml", "mounted.yaml"] {
-        shows(&folder, &format!("run {job} -v"), 0, &["holds", "parallelism.default = 3"]);
+        shows(&folder, &format!("run {job} -v"), 0, &["passed", "parallelism.default = 3"]);
     }
     shows(&folder, "run wrong.yaml", 64, &["wrong.yaml:9:"]);
     shows(&folder, "run lost.yaml", 64, &["`/opt/lost.sql` is not in the project"]);
@@ -340,8 +345,8 @@ fn medium_a_project_file_replaces_the_flags() {
     ];
     let folder = project("file", &files);
     for job in ["p", "./p/", "p/stormglass.toml"] {
-        shows(&folder, &format!("run {job} --case p.json"), 0, &["holds"]);
-        shows(&folder, "replay p.json", 0, &["holds"]);
+        shows(&folder, &format!("run {job} --case p.json"), 0, &["passed"]);
+        shows(&folder, "replay p.json", 0, &["passed"]);
     }
     let elsewhere = folder.shell("mkdir q; cd q; stormglass replay ../p.json");
     assert_shows(&elsewhere, 64, &["in.jsonl", "working directory"]);
@@ -368,8 +373,13 @@ streams: [{ from: s, to: out, grouping: { type: SHUFFLE } }]";
         ("topology", flux),
     ];
     let folder = project("consent", &files);
-    for command in ["run udf", "check udf", "upgrade udf udf", "run java/job.yaml", "run topology"]
-    {
+    for command in [
+        "run udf",
+        "check udf",
+        "review udf udf --savepoint-only",
+        "run java/job.yaml",
+        "run topology",
+    ] {
         shows(&folder, command, 64, &["--allow-programs"]);
     }
     shows(&folder, "run storm", 64, &["storm/job.yaml"]);
@@ -414,16 +424,16 @@ fn no_part_of_a_project_is_dropped_and_none_lies_outside() {
     shows(&folder, "run .", 64, &["a project within"]);
     shows(&folder, "run p --exclude \"$PWD/p/target\"", 64, &["nothing to run"]);
     for (keys, code, said) in [
-        ("samples.clicks = '../clicks.jsonl'", 64, "no file of the project's repository"),
+        ("samples.clicks = '../clicks.jsonl'", 64, "outside the project's repository"),
         ("expected.counts = 'missing.jsonl'", 64, "correct p/stormglass.toml"),
         ("facts = ['views: never deleted']", 64, "stormglass.toml:1"),
-        ("facts = ['clicks: never deleted']", 0, "holds"),
+        ("facts = ['clicks: never deleted']", 0, "passed"),
     ] {
         folder.write("p/stormglass.toml", keys);
         shows(&folder, "run p", code, &[said]);
     }
     folder.shell("ln -s ../clicks.jsonl p/link.sql");
-    shows(&folder, "run p", 64, &["p/link.sql: this is no file"]);
+    shows(&folder, "run p", 64, &["p/link.sql: this file is outside"]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 const JOB: &str = "\
 CREATE TABLE t (k STRING, a BIGINT, b BIGINT) WITH ('connector' = 'kafka', 'topic' = 't',
@@ -48,13 +48,13 @@ fn medium_harmless_edits_pass() {
     edit(folder, [JOB, " FROM", " -- all\n from"], "", 0, "no change:");
     edit(folder, [JOB, "t WHERE b", "t AS x WHERE x.b"], "", 0, "same results:");
     edit(folder, [JOB, "a BIGINT,", "unused INT, a BIGINT,"], "", 0, "same results:");
-    edit(folder, [JOB, "a + 1", "a + 2"], "", 0, "changed in p");
+    edit(folder, [JOB, "a + 1", "a + 2"], "", 0, "changed (columns: p");
     edit(
         folder,
         [JOB, "b > 0", "b > 50"],
         "--allow schema:x",
         0,
-        "--allow schema:x has no finding",
+        "--allow schema:x matches no finding",
     );
     let chain = JOB.replace("'print'", "'filesystem', 'path' = 's3://o', 'format' = 'json'");
     edit(
@@ -83,13 +83,13 @@ fn edits_that_rows_hide_do_not_pass() {
     edit(folder, [&computed, "abc", "abd"], "", 2, "unshown:o");
     edit(folder, [JOB, "a + 1", "CAST(k AS BIGINT)"], "", 1, "the new one fails");
     let guard = "CASE WHEN b = 7 THEN 0 ELSE CAST(k AS BIGINT) END";
-    edit(folder, [&JOB.replace("a + 1", guard), guard, "CAST(k AS BIGINT)"], "", 2, "text of k");
+    edit(folder, [&JOB.replace("a + 1", guard), guard, "CAST(k AS BIGINT)"], "", 2, "value of k");
     edit(folder, [&JOB.replace("json", "avro"), "b BIGINT", "b BIGINT, c INT"], "", 2, "fields:t");
     edit(folder, [JOB, "earliest", "latest"], "", 2, "options:t");
     edit(folder, [JOB, "p BIGINT", "q BIGINT"], "", 1, "o loses p; gains q");
     edit(folder, [&format!("ADD JAR 'a1.jar';{JOB}"), "a1", "a2"], "", 2, "statements");
     edit(folder, [&format!("{JOB}SELECT a FROM t"), "SELECT a FROM t", ""], "", 1, "no longer");
-    edit(folder, [&JOB.replace("a + 1", "zz"), "zz", "a"], "", 2, "old version does not open");
+    edit(folder, [&JOB.replace("a + 1", "zz"), "zz", "a"], "", 2, "old version cannot be loaded");
     edit(folder, [JOB, "a + 1", "zz"], "", 64, "new.sql");
     let second = "INSERT INTO o SELECT k, b FROM t;";
     let set = JOB.replace("INSERT", "BEGIN STATEMENT SET; INSERT") + "END;" + second;
@@ -144,10 +144,10 @@ fn medium_a_revision_has_its_own_files() {
     commit(folder);
     review(folder, ". --base HEAD", 0, "no change:");
     review(&Folder::new("review-outside"), "../review-git --base HEAD", 0, "no change:");
-    review(folder, ". --base=--output=x", 64, "is no commit");
+    review(folder, ". --base=--output=x", 64, "is not a commit");
     for (file, from, to, code, part) in [
         ("t.csv", "20", "21", 0, "edited: sample of t"),
-        ("c.yaml", "5s", "6s", 0, "other values of execution.checkpointing.interval"),
+        ("c.yaml", "5s", "6s", 0, "changed settings: execution.checkpointing.interval"),
         ("c.yaml", "64", "32", 1, "the maximum parallelism was 64 and is 32"),
         ("stormglass.toml", "[]", "['t: equal a are equal rows']", 0, "edited: facts"),
         ("stormglass.toml", "'a'", "'b'", 1, "o had 1 row on the sample"),
@@ -213,7 +213,7 @@ fn each_insert_has_its_own_savepoint_unless_it_is_in_a_set() {
     let old = sums().replace("INSERT", second);
     let both = format!("{old} INSERT INTO u SELECT k FROM t;");
     edit(folder, [&old, &old, &both], "", 0, "u is a new sink");
-    assert_eq!(folder.shell("stormglass upgrade old.sql new.sql").code, Some(0));
+    assert_eq!(folder.shell("stormglass review old.sql new.sql --savepoint-only").code, Some(0));
     let set = both.replacen("INSERT", "EXECUTE STATEMENT SET BEGIN INSERT", 1) + "END";
     edit(folder, [&both, &both, &set], "", 1, "jobs are regrouped");
 }

@@ -1,7 +1,7 @@
-//! Samples as their tools write them. All files have the same three rows.
+//! Tests of the sample file formats, as real tools write them. All files have the same three rows.
 
 use super::scripts::assert_shows;
-use crate::program::{Folder, ProgramOutput};
+use crate::executable::{CliOutput, Folder};
 
 const COLUMNS: &str = "id BIGINT, note STRING, price DECIMAL(10, 2), weight DOUBLE, gift BOOLEAN,
     placed TIMESTAMP(3), due DATE, code BYTES, tags ARRAY<STRING>, counts MAP<STRING, INT>,
@@ -23,14 +23,14 @@ fn kafka(columns: &str, format: &str) -> String {
     )
 }
 
-fn select(folder: &Folder, list: &str, table: &str, file: &str) -> ProgramOutput {
+fn select(folder: &Folder, list: &str, table: &str, file: &str) -> CliOutput {
     folder.write("job.sql", &format!("CREATE TABLE t {table}; SELECT {list} FROM t;"));
     folder.run(&["run", "job.sql", "--input", &format!("t={file}"), "--rows", "-"])
 }
 
 /// Returns the distinct rows, sorted.
 #[track_caller]
-fn rows(output: ProgramOutput) -> Vec<String> {
+fn rows(output: CliOutput) -> Vec<String> {
     assert_shows(&output, 0, &[]);
     let row = |line: &str| line.split_once("\"row\":").unwrap().1.to_string();
     let rows = std::collections::BTreeSet::from_iter(output.out.lines().map(row));
@@ -52,9 +52,11 @@ fn each_format_gives_the_same_rows() {
         ("json", parquet, cfg!(feature = "parquet")),
         ("protobuf", "orders.pb orders.kcat", cfg!(feature = "protobuf")),
     ] {
-        for file in files.split(' ').filter(|_| is_built) {
-            std::fs::copy(folder.path(file), folder.path("orders")).unwrap();
-            assert_eq!(read(format, "orders"), expected, "{file} as {format}");
+        if is_built {
+            for file in files.split(' ') {
+                std::fs::copy(folder.path(file), folder.path("orders")).unwrap();
+                assert_eq!(read(format, "orders"), expected, "{file} as {format}");
+            }
         }
     }
 }
@@ -103,7 +105,9 @@ fn a_change_event_in_avro_loses_the_names_of_its_unions() {
 fn medium_each_command_takes_the_partitions_of_a_dump() {
     let folder = samples("commands");
     rows(select(&folder, "id", &kafka("id INT", "json"), "json.kcat"));
-    for command in ["check", "upgrade job.sql", "review job.sql", "campaign --seeds 0..2"] {
+    for command in
+        ["check", "review --savepoint-only job.sql", "review job.sql", "campaign --seeds 0..2"]
+    {
         let line = format!("{command} job.sql --input t=json.kcat");
         assert_shows(&folder.run(&Vec::from_iter(line.split(' '))), 0, &[]);
     }
@@ -114,7 +118,7 @@ fn a_dump_without_its_beginning_or_with_two_topics_is_refused() {
     let folder = samples("refused");
     let (dump, table) = (folder.read("json.kcat"), kafka("id INT", "json"));
     folder.write("tail", &dump[20..]);
-    assert_shows(&select(&folder, "*", &table, "tail"), 64, &["tail:1", "no complete line"]);
+    assert_shows(&select(&folder, "*", &table, "tail"), 64, &["tail:1", "not a complete line"]);
     folder.write("mixed", &dump.replacen("json", "other", 1));
     assert_shows(&select(&folder, "*", &table, "mixed"), 64, &["mixed:2", "one file per topic"]);
     let both =
@@ -133,7 +137,7 @@ fn offsets_are_not_renumbered_where_that_changes_the_records_that_are_read() {
     let format = "json', 'scan.startup.mode' = 'specific-offsets',
         'scan.startup.specific-offsets' = 'partition:0,offset:71";
     let output = select(&folder, "*", &kafka("id INT", format), "later");
-    assert_shows(&output, 64, &["later:1", "offset 70 is 0 in a run"]);
+    assert_shows(&output, 64, &["later:1", "offset 70 becomes 0 in a run"]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Flink SQL scripts in place of scenarios.
 
-use crate::program::{Folder, ProgramOutput};
+use crate::executable::{CliOutput, Folder};
 
 const EXAMPLE: [&str; 4] = ["run", "example.sql", "--input", "orders=example-orders.jsonl"];
 
@@ -24,7 +24,7 @@ pub(super) fn job(test: &str, statements: &str) -> Folder {
 }
 
 #[track_caller]
-pub(super) fn assert_shows(output: &ProgramOutput, code: i32, parts: &[&str]) {
+pub(super) fn assert_shows(output: &CliOutput, code: i32, parts: &[&str]) {
     let text = format!("{}{}", output.out, output.err);
     assert_eq!(output.code, Some(code), "{text}");
     parts.iter().for_each(|part| assert!(text.contains(part), "no `{part}` in\n{text}"));
@@ -37,7 +37,7 @@ fn the_shipped_script_runs_on_its_rows() {
     assert_shows(
         &folder.run(&EXAMPLE),
         0,
-        &["holds", "3 rows of revenue", "--input orders=", "crash"],
+        &["passed", "3 rows of sink `revenue`", "--input orders=", "crash"],
     );
     let rows = folder.run(&[&EXAMPLE[..], &["--rows", "-", "--final"]].concat());
     assert_shows(&rows, 0, &["north", "100.40"]);
@@ -60,11 +60,18 @@ fn line_ends_of_windows_give_the_same_run() {
 #[test]
 fn other_commands_take_a_script() {
     let folder = job("commands", COUNT);
-    assert_shows(&folder.run(&["fault-plan", "job.sql"]), 0, &["crash"]);
+    assert_shows(&folder.run(&["run", "--dry-run", "job.sql"]), 0, &["crash"]);
     assert_shows(&folder.run(&["campaign", "job.sql", "--seeds", "3"]), 0, &["3 runs of job"]);
     let query = "SELECT n FROM counts WHERE page = 'a'";
-    let found =
-        folder.run(&["query-state", "job.sql", query, "--input", "clicks=clicks.jsonl", "--json"]);
+    let found = folder.run(&[
+        "explain",
+        "job.sql",
+        "--query",
+        query,
+        "--input",
+        "clicks=clicks.jsonl",
+        "--json",
+    ]);
     assert_shows(&found, 0, &["3"]);
 }
 
@@ -98,7 +105,7 @@ fn a_table_can_be_empty() {
     for file in ["none.jsonl", "none.csv"] {
         folder.write(file, "");
         let command = format!("stormglass run job.sql --input clicks={file}");
-        assert_shows(&folder.shell(&(command + " --expect counts=none.jsonl")), 0, &["holds"]);
+        assert_shows(&folder.shell(&(command + " --expect counts=none.jsonl")), 0, &["passed"]);
     }
 }
 
@@ -120,7 +127,7 @@ fn partitions_are_read_from_folders_and_committed_by_the_watermark() {
 }
 
 #[test]
-fn codes_of_changes_are_generated_and_judged() {
+fn codes_of_changes_are_generated_and_checked() {
     let folder = job(
         "codes",
         "CREATE TABLE log (op STRING) WITH ('topic' = 'log') LIKE clicks;
@@ -128,7 +135,7 @@ fn codes_of_changes_are_generated_and_judged() {
          CREATE MATERIALIZED TABLE history FRESHNESS = INTERVAL '3' SECOND
            AS SELECT * FROM TO_CHANGELOG(TABLE sums);",
     );
-    assert_shows(&folder.shell("stormglass run job.sql --rows -"), 0, &["holds", "UPDATE_BEFORE"]);
+    assert_shows(&folder.shell("stormglass run job.sql --rows -"), 0, &["passed", "UPDATE_BEFORE"]);
 }
 
 #[test]
@@ -143,8 +150,8 @@ fn medium_check_expects_the_retractions_that_codes_stand_for() {
 }
 
 #[test]
-fn all_mistakes_are_printed_with_their_places() {
-    let folder = job("mistakes", "SELECT pgae FROM clicks;\nSELECT * FROM clacks;\n");
+fn all_errors_are_printed_with_their_places() {
+    let folder = job("errors", "SELECT pgae FROM clicks;\nSELECT * FROM clacks;\n");
     assert_shows(&folder.run(&["run", "job.sql"]), 64, &["job.sql:6:8:", "job.sql:7:15:"]);
     let folder = job("unknown-input", COUNT);
     let output = folder.run(&["run", "job.sql", "--input", "click=clicks.jsonl"]);
@@ -192,7 +199,11 @@ fn a_scenario_names_a_script() {
     folder.write("counts.jsonl", "{\"page\": \"a\", \"n\": 3}\n{\"page\": \"b\", \"n\": 1}\n");
     assert_shows(&folder.run(&["run", "job.toml"]), 0, &["expected-rows", "1 of 1 took effect"]);
     folder.write("counts.jsonl", "{\"page\": \"a\", \"n\": 3}\n");
-    assert_shows(&folder.run(&["run", "job.toml"]), 1, &["broken: expected-rows"]);
+    assert_shows(
+        &folder.run(&["run", "job.toml"]),
+        1,
+        &["failed: the table of", "`expected-rows`"],
+    );
 }
 
 #[test]
@@ -200,12 +211,12 @@ fn a_time_to_live_is_a_hazard_unless_it_is_allowed() {
     let folder = job("ttl", &format!("SET 'table.exec.state.ttl' = '1 s';\n{COUNT}"));
     let run = ["run", "job.sql", "--input", "clicks=clicks.jsonl"];
     assert_shows(&folder.run(&run), 1, &["hazard: ttl leaves 1 row wrong", "line 7: "]);
-    let compare = "stormglass compare job.sql --recovery checkpoints,acking --seeds 2";
+    let compare = "stormglass sweep job.sql --recovery checkpoints,acking --seeds 2";
     assert_shows(&folder.shell(compare), 1, &["A hazard occurs in 2 of 2 runs"]);
     let allowed = folder.run(&[&run[..], &["--allow", "ttl"]].concat());
-    assert_shows(&allowed, 0, &["holds", "allowed hazard"]);
+    assert_shows(&allowed, 0, &["passed", "allowed hazard"]);
     let folder = job("long-ttl", &format!("SET 'table.exec.state.ttl' = '1 h';\n{COUNT}"));
-    assert_shows(&folder.run(&run), 0, &["holds"]);
+    assert_shows(&folder.run(&run), 0, &["passed"]);
 }
 
 const ORDERS: &str = "\
@@ -242,7 +253,7 @@ fn a_time_to_live_that_has_not_passed_excuses_no_bug() {
     let folder = job("excuse", &format!("{ORDERS}{query}"));
     let run = "stormglass run job.sql --allow ttl --bug retraction-ignored \
                --set checkpoint.mode=at-least-once --set 'fault=[]'";
-    assert_shows(&folder.shell(run), 1, &["broken"]);
+    assert_shows(&folder.shell(run), 1, &["failed"]);
 }
 
 #[test]
@@ -277,7 +288,7 @@ fn a_total_in_a_subquery_of_a_batch_job_is_not_null_at_first() {
     let statements = "SET execution.runtime-mode = batch;
         CREATE TABLE t (n BIGINT NOT NULL) WITH ('connector' = 'print');
         INSERT INTO t SELECT (SELECT COUNT(*) FROM clicks) FROM clicks";
-    assert_shows(&job("subquery_total", statements).run(&["run", "job.sql"]), 0, &["holds"]);
+    assert_shows(&job("subquery_total", statements).run(&["run", "job.sql"]), 0, &["passed"]);
 }
 
 #[test]
@@ -302,7 +313,7 @@ fn arguments_without_an_effect_are_refused() {
 }
 
 #[test]
-fn a_mistake_in_an_inline_script_shows_no_secret() {
+fn an_error_in_an_inline_script_shows_no_secret() {
     let folder = Folder::new("scripts-inline");
     let sql = r"SET 'password' = 'open-sesame'; SELEC\n1";
     folder.write("job.toml", &format!("topology.script = 'a'\nscripts.a = \"{sql}\""));
@@ -311,7 +322,7 @@ fn a_mistake_in_an_inline_script_shows_no_secret() {
 
 #[test]
 fn a_window_after_a_join_waits_for_the_end_of_a_table_without_watermarks() {
-    for (table, code, words) in [("counts", 0, "holds"), ("clicks", 64, "until `clicks` ends")] {
+    for (table, code, words) in [("counts", 0, "passed"), ("clicks", 64, "until `clicks` ends")] {
         let script = format!(
             "CREATE TABLE views (t TIMESTAMP(3), WATERMARK FOR t AS t) WITH ('topic' = 'views')
                 LIKE clicks;
@@ -327,7 +338,7 @@ fn a_look_up_takes_the_maximum_of_a_processing_time() {
     let script = "SELECT c.page, n FROM (SELECT page, MAX(t) AS t
             FROM (SELECT *, PROCTIME() AS t FROM clicks) GROUP BY page) AS c
         LEFT JOIN counts FOR SYSTEM_TIME AS OF c.t AS p ON c.page = p.page";
-    assert_shows(&job("maximum-time", script).run(&["run", "job.sql"]), 0, &["holds"]);
+    assert_shows(&job("maximum-time", script).run(&["run", "job.sql"]), 0, &["passed"]);
 }
 
 const PAGES: &str = "\
@@ -381,7 +392,7 @@ fn nothing_in_a_file_of_rows_is_silently_ignored() {
 }
 
 #[test]
-fn the_guarantee_of_a_sink_takes_effect_or_is_not_judged() {
+fn the_guarantee_of_a_sink_takes_effect_or_is_inconclusive() {
     let run = |guarantee: &str| {
         let statements = format!(
             "SET execution.runtime-mode = batch;
@@ -391,7 +402,7 @@ fn the_guarantee_of_a_sink_takes_effect_or_is_not_judged() {
         );
         job("guarantee", &statements).run(&["run", "job.sql"])
     };
-    assert_shows(&run("none"), 2, &["not judged: `sink.delivery-guarantee`", "runs as a stream"]);
+    assert_shows(&run("none"), 2, &["inconclusive: `sink.delivery-guarantee`", "runs as a stream"]);
     assert_shows(&run("exactly-once"), 64, &["transactions time out after 1s"]);
 }
 
@@ -415,7 +426,7 @@ fn the_buffer_of_an_interval_join_counts_once_as_memory() {
         SELECT a.k FROM v AS a JOIN v AS b
         ON a.k = b.k AND a.ts BETWEEN b.ts AND b.ts + INTERVAL '1' SECOND";
     let run = "stormglass run job.sql --set limits.memory=20MB --set topics.t.rows.count=20";
-    assert_shows(&job("buffer", query).shell(run), 0, &["holds"]);
+    assert_shows(&job("buffer", query).shell(run), 0, &["passed"]);
 }
 
 #[test]
@@ -430,7 +441,7 @@ fn recorded_applications_raise_no_false_alarm_under_random_faults() {
                 serde_json::from_slice(&std::fs::read(entry.path()).unwrap()).unwrap();
             folder.write(&name, case["script"].as_str().unwrap());
             let output = folder.run(&["campaign", &name, "--seeds", "4"]);
-            assert_shows(&output, 0, &["holds: 4 runs"]);
+            assert_shows(&output, 0, &["passed: 4 runs"]);
             jobs += 1;
         }
     }
@@ -449,7 +460,7 @@ fn materialized_tables_feed_their_readers_and_hide_replays() {
         let files = "--input clicks=clicks.jsonl --expect total=total.jsonl";
         folder.shell(&format!("stormglass run job.sql {files}"))
     };
-    assert_shows(&run("chained", tables), 0, &["holds: exactly-once", "1 row of total"]);
+    assert_shows(&run("chained", tables), 0, &["passed: exactly-once", "1 row of sink `total`"]);
     let printed = tables.replace("FRESHNESS", "WITH ('connector' = 'print') FRESHNESS");
     assert_shows(&run("printed", &printed), 0, &["of total, apart from the rows that replays"]);
 }

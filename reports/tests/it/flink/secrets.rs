@@ -1,7 +1,7 @@
 //! Plants secrets in each kind of input, and searches all that the commands print and write.
 
-use crate::program::Folder;
-use crate::programs::{assert_says, has_python};
+use crate::executable::Folder;
+use crate::subprocesses::{assert_says, has_python};
 
 /// A part of each planted secret.
 const CANARY: &str = "c4n4ry";
@@ -92,9 +92,9 @@ fn medium_a_run_shows_no_secret_and_repeats_without_them() {
     let folder = project("secrets-run");
     let run = format!("run ../old {VARIABLES} -v");
     let files = "--case a.json --html a.html --export jsonl=a.jsonl --rows rows.jsonl";
-    assert_keeps_secrets(&folder, &format!("{run} {files}"), 0, "of root");
-    assert_keeps_secrets(&folder, "replay a.json", 0, "holds");
-    let page = assert_keeps_secrets(&folder, &run, 0, "a stand-in for API_TOKEN, OLD_TOKEN");
+    assert_keeps_secrets(&folder, &format!("{run} {files}"), 0, "of sink `root`");
+    assert_keeps_secrets(&folder, "replay a.json", 0, "passed");
+    let page = assert_keeps_secrets(&folder, &run, 0, "a substitute for API_TOKEN, OLD_TOKEN");
     let (_, rerun) = page.rsplit_once("cargo run -- ").unwrap();
     let digest = |command: &str| {
         let json = assert_keeps_secrets(&folder, &format!("{command} --json"), 0, "");
@@ -115,10 +115,10 @@ fn no_command_shows_a_secret() {
         ("campaign ../old --seeds 2 --out runs --junit campaign.xml", 0),
         ("check ../old --junit check.xml", 1),
         ("check ../old --json", 1),
-        ("fault-plan ../old", 0),
+        ("run --dry-run ../old", 0),
         ("sweep ../old --vary checkpoint.interval=1s,2s --seeds 1 --out sweep", 0),
-        ("compare ../old ../new --seeds 1 --out compare", 0),
-        ("upgrade ../old ../new --junit upgrade.xml --case upgrade.json", 1),
+        ("sweep ../old ../new --seeds 1 --out compare", 0),
+        ("review ../old ../new --savepoint-only --junit upgrade.xml --case upgrade.json", 1),
         ("review ../old ../new --markdown a.md --sarif a.sarif --junit review.xml", 0),
         ("review ../old ../new --json", 0),
     ] {
@@ -174,7 +174,7 @@ fn medium_only_a_program_receives_its_secrets() {
         --set 'fault=[]' --logs --case a.json --html a.html --rows rows"#;
     assert_keeps_secrets(&folder, run, 0, "key __SECRET_API_TOKEN__");
     assert!(folder.read("out/rows").contains("\"root\""));
-    assert_keeps_secrets(&folder, "replay a.json", 0, "holds");
+    assert_keeps_secrets(&folder, "replay a.json", 0, "passed");
     let again = "stormglass replay a.json --allow-programs";
     assert!(folder.shell(&format!("cd out; {again}")).err.contains("STORM_CONF_DB_PASSWORD"));
 }

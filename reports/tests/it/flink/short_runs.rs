@@ -1,7 +1,7 @@
 //! The report of `run` on a script is short, and uses the names of that script.
 
 use super::scripts::{COUNT, assert_shows, job};
-use crate::program::{Folder, ProgramOutput};
+use crate::executable::{CliOutput, Folder};
 
 fn marketplace(test: &str) -> Folder {
     let folder = Folder::new(test);
@@ -10,22 +10,25 @@ fn marketplace(test: &str) -> Folder {
 }
 
 #[track_caller]
-fn assert_short(output: &ProgramOutput, code: i32, parts: &[&str]) {
+fn assert_short(output: &CliOutput, code: i32, parts: &[&str]) {
     let text = format!("{}{}", output.out, output.err);
     assert!(text.lines().count() <= 15, "{text}");
     assert!(text.lines().all(|line| line.chars().count() <= 100), "{text}");
+    // The names of invariants are the same for all kinds of job.
+    let text = text.replace("-equals-oracle`", "`");
     for word in ["oracle", "bolt", "spout", "tuple", "group-", "group[", "\\u{"] {
         assert!(!text.contains(word), "`{word}` in\n{text}");
     }
     let out = Vec::from_iter(text.split_whitespace()).join(" ");
-    assert_shows(&ProgramOutput { out, ..output.clone() }, code, parts);
+    assert_shows(&CliOutput { out, ..output.clone() }, code, parts);
 }
 
 #[test]
 #[ignore = "slow: a few seconds"]
 fn medium_five_sources_and_four_sinks_fit_into_fifteen_lines() {
-    let folder = marketplace("short-holds");
-    let parts = ["holds", "ON CONFLICT", "id-prefix; ", "rows of warehouse_stock", "--seed 0"];
+    let folder = marketplace("short-passed");
+    let parts =
+        ["passed", "ON CONFLICT", "id-prefix; ", "rows of sink `warehouse_stock`", "--seed 0"];
     let short = folder.run(&["run", "job.sql"]);
     assert_short(&short, 0, &parts);
     let full = folder.run(&["run", "job.sql", "--verbose"]);
@@ -36,8 +39,12 @@ fn medium_five_sources_and_four_sinks_fit_into_fifteen_lines() {
 #[test]
 fn a_finding_names_lines_and_columns() {
     let output =
-        marketplace("short-broken").shell("stormglass run job.sql --bug retraction-ignored");
-    assert_short(&output, 1, &["wrong rows", "aggregation[", "] in line ", "(country="]);
+        marketplace("short-failed").shell("stormglass run job.sql --bug retraction-ignored");
+    assert_short(
+        &output,
+        1,
+        &["failed: the final table", "aggregation[", "] in line ", "(country="],
+    );
 }
 
 const VIEW: &str = "CREATE VIEW totals AS SELECT page, COUNT(*) AS n FROM clicks\nGROUP BY page;\n";
@@ -53,7 +60,7 @@ fn a_hazard_has_the_line_of_its_view_and_a_remedy() {
 fn a_failing_operator_is_named_by_its_view() {
     let statements = VIEW.replace("COUNT(*)", "1 / (COUNT(*) - 2)") + "SELECT * FROM totals";
     let output = job("short-fails", &statements).run(&["run", "job.sql"]);
-    assert_short(&output, 2, &["not judged: the aggregation in line 7 (view totals) fails"]);
+    assert_short(&output, 2, &["inconclusive: the aggregation in line 7 (view totals) fails"]);
 }
 
 #[test]

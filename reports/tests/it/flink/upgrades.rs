@@ -1,6 +1,6 @@
-//! The command `upgrade`.
+//! The command `review --savepoint-only`.
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 const JOB: &str = "\
 CREATE TABLE t (k STRING, a BIGINT, b BIGINT) WITH ('connector' = 'kafka', 'topic' = 't',
@@ -24,7 +24,8 @@ fn upgrade(
 ) -> String {
     folder.write("old.sql", old);
     folder.write("new.sql", &old.replace(from, to));
-    let output = folder.run(&[&["upgrade", "old.sql", "new.sql"], options].concat());
+    let output =
+        folder.run(&[&["review", "--savepoint-only", "old.sql", "new.sql"], options].concat());
     let text = format!("{}{}", output.out, output.err);
     assert!(output.code == Some(code) && text.contains(part), "{:?}\n{text}", output.code);
     output.out
@@ -62,7 +63,7 @@ fn the_exit_code_follows_the_effects() {
 fn an_unchanged_job_lists_no_rows() {
     let folder = &Folder::new("upgrades-unchanged");
     let random = JOB.replace("SUM(b)", "RAND_INTEGER(1000)");
-    let page = upgrade(folder, [&random, "", ""], &[], 0, "what the script means");
+    let page = upgrade(folder, [&random, "", ""], &[], 0, "equal the batch result");
     assert!(!page.contains("unexpected"), "{page}");
 }
 
@@ -84,7 +85,7 @@ fn a_pause_and_a_drain_harm_an_unchanged_job() {
     upgrade(folder, [&expiring, "", ""], &["--pause", "60s"], 0, "the rows equal those");
     upgrade(folder, [&expiring, "", ""], &["--pause", "2h"], 1, "state is expired");
     upgrade(folder, [&expiring, "1 h", "10 ms"], &[], 0, "built with a time to live of 1 h");
-    let drained = folder.run(&["upgrade", "sales.sql", "sales.sql", "--drain"]);
+    let drained = folder.run(&["review", "--savepoint-only", "sales.sql", "sales.sql", "--drain"]);
     assert!(drained.out.contains("state is split"), "{}", drained.out);
 }
 
@@ -124,7 +125,7 @@ fn each_kind_of_change_has_its_verdict() {
         ([JOB, "'key.format' = 'json'", "'key.format' = 'csv'"], (1, "state is outdated")),
         ([&plain, "a FROM t", "SUM(a) FROM t GROUP BY k"], (1, "state is lost")),
         ([&silent.replace("GROUP", "WHERE b > 1 GROUP"), "b > 1", "b > 2"], (2, "no rows")),
-        ([JOB, "9092', 'prop", "9093', 'prop"], (2, "another address")),
+        ([JOB, "9092', 'prop", "9093', 'prop"], (2, "a new address")),
         ([JOB, "'g'", "'h'"], (0, "Changed options of t")),
         ([&user, "x.A", "x.B"], (2, "the class of `f`")),
     ] {
@@ -142,7 +143,7 @@ fn settings_and_pattern_variables_can_refuse_a_savepoint() {
     ] {
         let set = format!("SET {setting}; INSERT");
         let page = upgrade(folder, [JOB, "INSERT", &set], &["--native"], 1, why);
-        assert!(!page.contains("is cut"));
+        assert!(!page.contains("is capped"));
     }
     let table = JOB.split(';').next().unwrap().replace("b BIGINT", "pt AS PROCTIME()");
     let pattern = format!(
@@ -153,7 +154,7 @@ fn settings_and_pattern_variables_can_refuse_a_savepoint() {
 }
 
 #[test]
-fn restored_keys_are_audited_or_the_upgrade_is_not_judged() {
+fn restored_keys_are_audited_or_the_upgrade_is_inconclusive() {
     let folder = &Folder::new("upgrades-audit");
     let filtered = JOB.replace("GROUP", "WHERE a > 0 GROUP");
     let page = upgrade(folder, [&filtered, "a > 0", "a > 50"], &[], 0, "only to new records");
@@ -162,7 +163,7 @@ fn restored_keys_are_audited_or_the_upgrade_is_not_judged() {
     // These rows are those of the uninterrupted job, whose audit covers them.
     upgrade(folder, [&expiring, "1 h", "10 ms"], &[], 0, "only to new records; on");
     let shorter = [expiring.as_str(), "1 h", "1 s"];
-    upgrade(folder, shorter, &["--allow", "unaudited:other"], 2, "not judged: rows of `o`");
+    upgrade(folder, shorter, &["--allow", "unaudited:other"], 2, "inconclusive: rows of `o`");
     upgrade(folder, shorter, &["--allow", "unaudited:o"], 0, "o was not audited");
 }
 

@@ -1,4 +1,4 @@
-//! The table of kinds of job by commands and options. Each cell runs the program.
+//! A test matrix: each kind of job against each command and option. Each cell runs the binary.
 //!
 //! The tests of `tests/replicas` include this file for the rows of the protocol and the toy.
 
@@ -33,14 +33,14 @@ const REFUSED: [(&str, &str, &str); 19] = [
     ("toy", "--allow", "--allow"),
 ];
 
-/// The fields of `result` that `guide/json.md` promises.
+/// The fields of `result` that `guide/json.md` documents.
 const RESULT_FIELDS: &str =
     "effects hazards passed report seed sinks snapshot_diff summary verdict warnings";
 
 /// A job of one kind, which passes without faults and fails with `fault`.
 pub(crate) struct Row<'a> {
     pub(crate) kind: &'a str,
-    pub(crate) program: &'a str,
+    pub(crate) executable: &'a str,
     /// The folder with the files of the job.
     pub(crate) folder: &'a Path,
     pub(crate) variables: &'a [(&'a str, &'a str)],
@@ -58,10 +58,10 @@ pub(crate) struct Row<'a> {
 }
 
 impl Row<'_> {
-    /// Runs a line in which `sg` is the program, and returns its exit code and both outputs.
+    /// Runs a line in which `sg` is the binary, and returns its exit code and both outputs.
     fn shell(&self, line: &str) -> (i32, String, String) {
         let mut shell = Command::new("sh");
-        shell.args(["-c", &format!("sg() {{ '{}' \"$@\"; }}\n{line}", self.program)]);
+        shell.args(["-c", &format!("sg() {{ '{}' \"$@\"; }}\n{line}", self.executable)]);
         shell.current_dir(self.folder).envs(self.variables.iter().copied());
         let output = shell.output().unwrap();
         let [out, err] =
@@ -111,16 +111,16 @@ impl Row<'_> {
         self.cell("--fault", 0, &format!("sg run --fault none --snapshot kept --accept {job}"));
         let allowed = format!("--allow {} --snapshot kept --fault none", self.allow);
         self.cell("--allow", 0, &format!("sg run {allowed} {job}"));
-        let plan = self.cell("fault-plan", 0, &format!("sg fault-plan {fault} {job}")).unwrap();
+        let plan = self.cell("--dry-run", 0, &format!("sg run --dry-run {fault} {job}")).unwrap();
         assert!(plan.contains(self.fault.split(' ').next().unwrap()));
 
         let files = "--case a.case.json --junit run.xml --html run.html --snapshot kept";
         let json = self.cell("run", 1, &format!("sg run {fault} --json {files} {job}"));
-        assert!(json.as_ref().unwrap().contains("story.txt differs from this run"));
+        assert!(json.as_ref().unwrap().contains("history.txt differs from this run"));
         self.assert_result(json, false);
         self.assert_names_kind("a.case.json");
         assert!(
-            self.read("run.xml").contains("<failure") && self.read("run.html").contains("broken")
+            self.read("run.xml").contains("<failure") && self.read("run.html").contains("failed")
         );
 
         let python = concat!(env!("CARGO_MANIFEST_DIR"), "/../reports/python");
@@ -131,7 +131,7 @@ impl Row<'_> {
         );
         std::fs::write(self.folder.join("test_fixture.py"), test).unwrap();
         let variables =
-            format!("STORMGLASS_PROGRAM='{}' PYTHONPATH='{python}':$PYTHONPATH", self.program);
+            format!("STORMGLASS_PROGRAM='{}' PYTHONPATH='{python}':$PYTHONPATH", self.executable);
         let pytest = "python3 -B -m pytest -q -p stormglass.pytest_plugin -p no:cacheprovider";
         if std::env::var_os("STORMGLASS_SKIP_NOTHING").is_some() {
             self.cell("pytest", 0, &format!("{variables} {pytest} test_fixture.py"));
@@ -176,7 +176,7 @@ impl Row<'_> {
         let outputs = "--junit all.xml --html all.html";
         self.cell("merge", 1, &format!("sg merge one -o all --no-shrink {outputs} {consent}"));
         assert!(
-            self.read("all.xml").contains("<failure") && self.read("all.html").contains("broken")
+            self.read("all.xml").contains("<failure") && self.read("all.html").contains("failed")
         );
 
         let keys = format!("seeds = 1\n{}\n[[fault]]\n{}\n", self.project_file, self.fault_table);
@@ -189,7 +189,7 @@ impl Row<'_> {
         let first_row = |folder: &str| {
             let row: Value =
                 serde_json::from_str(&self.read(&format!("{folder}/rows.jsonl"))).unwrap();
-            [row["digest"].clone(), row["law"].clone()]
+            [row["digest"].clone(), row["invariant"].clone()]
         };
         assert_eq!(first_row("one"), first_row("two"));
     }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 /// Arguments of the example in the guide.
 const QUESTION: [&str; 6] =
@@ -84,7 +84,7 @@ fn advice_for(test: &str, scenario: &str, arguments: &str) -> Value {
 #[ignore = "slow: a search over settings"]
 fn tasks_that_share_cores_fall_behind_as_in_a_run() {
     let job = include_str!(
-        "../../../../tests/cases/combinations/not-judged/backlog-in-the-channels.toml"
+        "../../../../tests/cases/combinations/inconclusive/backlog-in-the-channels.toml"
     );
     let advice = advice_for("advice-cores", job, "--max-latency=1min");
     assert_eq!(advice["today"]["manages_per_s"].as_f64().map(f64::round), Some(27.0));
@@ -145,8 +145,8 @@ fn two_failures_give_the_times_of_all_eight() {
     let folder = Folder::new("advice-moments");
     let answers = include_str!("../../../../tests/golden/flink-rest/killed-1.20.json");
     folder.write("answers.json", answers);
-    let (_, import) = json(&folder, "import flink answers.json -o twin");
-    let (_, advice) = json(&folder, "advise twin/scenario.toml --mtbf=2d");
+    let (_, import) = json(&folder, "import flink answers.json -o model");
+    let (_, advice) = json(&folder, "advise model/scenario.toml --mtbf=2d");
     for path in ["/resumed", "/mean", "/typical/recovery", "/worst/recovery"] {
         let time = |report: &Value| report["recovery"].pointer(path).unwrap().as_f64().unwrap();
         let ratio = time(&advice["today"]) / time(&import);
@@ -184,8 +184,8 @@ fn a_question_that_makes_no_sense_is_answered_with_its_argument() {
         "--mtbf=0s",
         "--max-recovery=0s",
         "--mtbf=soon",
-        "--standstill=0s",
-        "--standstill=10h",
+        "--sync-time=0s",
+        "--sync-time=10h",
         "--workers=0",
         "--load=95",
         "--pause=0s",

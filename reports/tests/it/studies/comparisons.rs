@@ -1,10 +1,10 @@
-//! End-to-end tests of the `compare` command: its reports, files and exit codes.
+//! End-to-end tests of comparisons with `sweep`: its reports, files and exit codes.
 
-use crate::program::{Folder, ProgramOutput};
+use crate::executable::{CliOutput, Folder};
 
 /// Comparison of two recovery mechanisms on a small job with one crash.
 const SMALL: [&str; 6] = [
-    "compare",
+    "sweep",
     "word-count",
     "--recovery=checkpoints,stateful-bolts",
     "--set=input.words.count=3000",
@@ -12,7 +12,7 @@ const SMALL: [&str; 6] = [
     "--quiet",
 ];
 
-fn compare(test: &str, more: &[&str]) -> (Folder, ProgramOutput) {
+fn compare(test: &str, more: &[&str]) -> (Folder, CliOutput) {
     let folder = Folder::new(test);
     let output = folder.run(&[&SMALL[..], more].concat());
     (folder, output)
@@ -46,16 +46,16 @@ fn a_default_has_its_name_and_any_number_of_seeds_is_accepted() {
     assert!(output.out.contains("(default)") && !output.out.contains("none"), "{}", output.out);
 }
 
-/// The planted bug affects only checkpoints, so the variant with stateful bolts holds.
+/// The planted bug affects only checkpoints, so the variant with stateful bolts passes.
 #[test]
-fn a_broken_variant_decides_the_exit_code() {
+fn a_failed_variant_decides_the_exit_code() {
     let (folder, output) =
-        compare("comparison-broken", &["--seeds=2", "--bug=restore-one-too-far"]);
+        compare("comparison-failed", &["--seeds=2", "--bug=restore-one-too-far"]);
     assert_eq!(output.code, Some(1), "{output:?}");
-    assert!(output.out.starts_with("broken: 2 of 4 runs\n"), "{output:?}");
-    assert!(output.out.contains("Exactly-once is broken in 2 of 2 runs with checkpoints\n"));
-    let holds = output.out.lines().find(|line| line.starts_with("holds")).unwrap();
-    assert_eq!(holds.split_whitespace().collect::<Vec<_>>().join(" "), "holds 0 of 2 2 of 2");
+    assert!(output.out.starts_with("failed: 2 of 4 runs\n"), "{output:?}");
+    assert!(output.out.contains("Exactly-once is violated in 2 of 2 runs with checkpoints\n"));
+    let passed = output.out.lines().find(|line| line.starts_with("passed")).unwrap();
+    assert_eq!(passed.split_whitespace().collect::<Vec<_>>().join(" "), "passed 0 of 2 2 of 2");
     // The failing case is saved and reproduces.
     let case = "stormglass-runs/word-count-0-restore-one-too-far-checkpoints.case.json";
     assert!(output.out.contains(case), "{}", output.out);
@@ -68,7 +68,7 @@ fn runs_without_a_verdict_decide_the_exit_code() {
     let (_, output) =
         compare("comparison-overloaded", &["--seeds=1", "--set=topology.cpu.count=9ms"]);
     assert_eq!(output.code, Some(2), "{output:?}");
-    assert!(output.out.contains("not judged"), "{}", output.out);
+    assert!(output.out.contains("inconclusive"), "{}", output.out);
 }
 
 /// The oracle for changelog recovery cannot reproduce window timers.
@@ -77,7 +77,7 @@ fn a_result_that_was_not_compared_is_named_by_each_command() {
     let folder = Folder::new("not-compared");
     let small = ["page-views", "--set=input.for=3s", "--set=recovery=changelog"];
     let against = ["--seeds=1", "--against=cluster.workers=5"];
-    for (command, more) in [("run", &[][..]), ("campaign", &["--seeds=1"]), ("compare", &against)] {
+    for (command, more) in [("run", &[][..]), ("campaign", &["--seeds=1"]), ("sweep", &against)] {
         let out = folder.run(&[&[command], &small[..], more].concat()).out;
         let words = out.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(words.contains("the result was not compared"), "{command}: {out}");

@@ -8,7 +8,7 @@
 
 use serde_json::Value;
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 const HALF_LOADED: &str = include_str!("half-loaded.toml");
 
@@ -48,7 +48,7 @@ fn a_half_loaded_job_is_as_calculated() {
     let plot = json(&folder, "plot job.toml --mtbf 200s --seeds 1 -o out");
     assert_by_hand(&plot, |t| [1.0 / t + (1.0 + 0.4 * (t / 2.0 + 1.0)) / 200.0, 1.0 + t + 1.0]);
     // Young: sqrt(2 * 1 s * 200 s / 0.4) between two snapshots of 1 s.
-    for part in ["tried, 20 s to 40 s cost least", "your setting 20 s", "load 32.6 s", "Daly"] {
+    for part in ["of 20 s to 40 s", "your setting 20 s", "load 32.6 s", "Daly"] {
         assert!(folder.read("out/figure.svg").contains(part), "{part}");
     }
     assert!(folder.read("out/index.html").contains("One killed worker every 200 s"));
@@ -71,8 +71,8 @@ fn an_imported_job_is_as_calculated() {
     let folder = Folder::new("plot-import");
     let answers = include_str!("../../../../tests/golden/flink-rest/killed-1.20.json");
     folder.write("answers.json", answers);
-    json(&folder, "import flink answers.json -o twin");
-    assert_by_hand(&json(&folder, "plot twin/scenario.toml"), |t| {
+    json(&folder, "import flink answers.json -o model");
+    assert_by_hand(&json(&folder, "plot model/scenario.toml"), |t| {
         let age = t / 2.0 + 0.4;
         let cost = |snapshot: f64, load: f64| snapshot / t + (19.0 + load * age) / 3_600.0;
         [cost(0.005, 0.46).max(cost(0.037, 0.026)), (19.0 + 0.5 * age) / 0.5]

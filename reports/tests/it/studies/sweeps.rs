@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 /// Six runs of a small job.
 const SMALL: [&str; 8] = [
@@ -76,7 +76,7 @@ fn medium_what_makes_no_sense_is_refused() {
         (small_sweep(&["--out", "there"]), "--resume continues it"),
         (
             small_sweep(&["--resume", "there", "--set=cluster.cores=3"]),
-            "this folder has another sweep",
+            "this folder contains a different sweep",
         ),
         (vec!["sweep", "interval"], "a sweep needs a --vary"),
         (vec!["sweep"], "no job is named"),

@@ -1,4 +1,4 @@
-//! Tests that a panic in a bolt breaks an invariant, while a panic in the program is an internal
+//! Tests that a panic in a bolt violates an invariant, while a panic in Stormglass is an internal
 //! error.
 
 use std::ffi::OsString;
@@ -11,7 +11,7 @@ use stormglass_api::tuple::Tuple;
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 
-use crate::program::Folder;
+use crate::executable::Folder;
 
 #[derive(Clone, Debug)]
 struct Panics;
@@ -47,21 +47,21 @@ fn arguments(folder: &Folder, topology: &str) -> Vec<OsString> {
 }
 
 #[test]
-fn a_bolt_that_panics_breaks_an_invariant() {
+fn a_bolt_that_panics_violates_an_invariant() {
     let folder = Folder::new("panicking_bolt");
     let registry = Registry::default().with("panics", panics);
     let mut arguments = arguments(&folder, "panics");
     arguments.extend(["--case".into(), folder.path("it.case.json").into()]);
     let page = execute(arguments, &registry).unwrap();
-    assert_eq!(page.exit, ExitStatus::Broken);
+    assert_eq!(page.exit, ExitStatus::Failed);
     for part in ["no-panic", "this bolt cannot spell", "spell[0]", "p0@", "seed 0"] {
         assert!(page.text.contains(part), "`{part}` is not in:\n{}", page.text);
     }
 }
 
 #[test]
-fn a_panic_of_the_program_is_no_verdict() {
-    let folder = Folder::new("panicking_program");
+fn a_panic_of_stormglass_is_no_verdict() {
+    let folder = Folder::new("panicking_binary");
     let registry = Registry::default().with("unbuildable", unbuildable);
     let exit = with_arguments(&registry, arguments(&folder, "unbuildable").into_iter());
     assert_eq!(exit, ExitStatus::Internal);
@@ -71,6 +71,6 @@ fn a_panic_of_the_program_is_no_verdict() {
 fn reaching_a_limit_prints_no_panic() {
     let command = "RUST_BACKTRACE=1 stormglass run word-count --set limits.events=5000";
     let output = Folder::new("panics-limit").shell(command);
-    assert!(output.out.starts_with("not judged: the run reached its limit"), "{}", output.out);
+    assert!(output.out.starts_with("inconclusive: the run reached its limit"), "{}", output.out);
     assert_eq!((output.code, output.err.as_str()), (Some(2), ""));
 }

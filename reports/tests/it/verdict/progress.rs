@@ -1,7 +1,8 @@
-//! A job that stands still is overloaded, with a remedy that works, or it breaks `progress`.
+//! Tests that a stalled job is either reported as overloaded, with a remedy that works, or violates
+//! `progress`.
 
 use super::flat;
-use crate::program::Folder;
+use crate::executable::Folder;
 
 /// Runs a job of `tests/cases/progress`, and returns its report on one line.
 fn run(name: &str, options: &str) -> String {
@@ -17,14 +18,14 @@ fn assert_remedy(name: &str, options: &str, key: &str) {
     let report = run(name, options);
     let (verdict, rest) = report.split_once("it finishes with `").expect(&report);
     let (remedy, _) = rest.split_once('`').unwrap();
-    assert!(verdict.starts_with("not judged") && remedy.contains(key), "{report}");
+    assert!(verdict.starts_with("inconclusive") && remedy.contains(key), "{report}");
     let cured = run(name, &format!("{options} {remedy}"));
-    assert!(cured.starts_with("holds"), "{cured}");
+    assert!(cured.starts_with("passed"), "{cured}");
 }
 
 fn assert_stuck(name: &str, options: &str, words: &str) {
     let report = run(name, options);
-    assert!(report.starts_with("broken") && report.contains(words), "{report}");
+    assert!(report.starts_with("failed") && report.contains(words), "{report}");
 }
 
 #[test]
@@ -53,7 +54,11 @@ fn medium_replays_that_cause_replays_need_a_longer_timeout() {
 fn a_job_without_a_healthy_core_names_the_missing_part() {
     let fault = r#"--set 'fault=[{at="50%",crash={who="store",down="forever"}}]'"#;
     let report = run("burst", &format!("{fault} --set 'thresholds=[]'"));
-    assert!(report.starts_with("not judged: out of budget: lasting faults have left"), "{report}");
+    assert!(
+        report.starts_with("inconclusive: more faults than a cluster must tolerate")
+            && report.contains("permanent faults"),
+        "{report}"
+    );
 }
 
 #[test]
@@ -68,7 +73,7 @@ fn overload_excuses_no_threshold_of_a_user() {
 }
 
 #[test]
-fn a_failure_of_a_calm_generated_job_is_overload_only_if_its_work_ends() {
+fn a_failure_of_a_fault_free_generated_job_is_overload_only_if_its_work_ends() {
     assert_remedy("burst", "--set generated-files=true", "checkpoint.timeout");
     let throttled = "--set store.objects.requests=2/s --set checkpoint.timeout=10s";
     assert_stuck("burst", &format!("{throttled} --bug refused-request-forgotten"), "progress");
@@ -84,28 +89,28 @@ fn aligned_watermarks_that_wait_for_a_silent_partition_are_named() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_work_on_a_saturated_disk_may_outlast_the_lull() {
+fn medium_work_on_a_saturated_disk_may_outlast_the_convergence_timeout() {
     let report = run("saturated-disk-with-active-replication", "--seed 23874");
-    assert!(report.starts_with("holds"), "{report}");
+    assert!(report.starts_with("passed"), "{report}");
 }
 
 /// The faster copy finishes, but so does one at normal speed.
 #[test]
 fn a_job_that_waits_for_a_timer_is_not_overloaded() {
     assert_stuck("waits-for-a-timer", "", "progress");
-    let patient = run("waits-for-a-timer", "--set phases.lull=1min");
-    assert!(patient.starts_with("holds"), "{patient}");
+    let extended = run("waits-for-a-timer", "--set phases.recovery=1min");
+    assert!(extended.starts_with("passed"), "{extended}");
 }
 
 #[test]
 fn the_failures_of_an_upstream_job_are_not_those_of_its_reader() {
-    let report = run("calm-reader", "");
-    assert!(report.starts_with("holds"), "{report}");
+    let report = run("fault-free-reader", "");
+    assert!(report.starts_with("passed"), "{report}");
 }
 
 #[test]
-fn requests_behind_slow_network_cards_need_a_longer_timeout() {
-    assert_remedy("table-behind-slow-cards", "", "services.table.timeout");
+fn requests_behind_slow_nics_need_a_longer_timeout() {
+    assert_remedy("table-behind-slow-nics", "", "services.table.timeout");
 }
 
 #[test]
@@ -116,7 +121,7 @@ fn the_trial_of_a_remedy_gets_no_more_time_than_a_run() {
 #[test]
 fn a_congested_service_misses_no_deadline() {
     let report = run("slow-brokers", "");
-    assert!(report.starts_with("not judged: the job's work exceeds"), "{report}");
+    assert!(report.starts_with("inconclusive: the job's work exceeds"), "{report}");
 }
 
 /// A world that is fast from its start would refuse no request, and so hide the bug.
@@ -125,26 +130,29 @@ fn a_timeout_of_work_that_hangs_is_no_overload() {
     let report = run("throttled-store", "--bug refused-request-forgotten");
     assert!(report.starts_with("missed"), "{report}");
     let report = run("throttled-store", "");
-    assert!(report.starts_with("holds"), "{report}");
+    assert!(report.starts_with("passed"), "{report}");
 }
 
 #[test]
-fn the_lull_begins_when_a_slow_clock_has_reached_the_last_record() {
+fn the_recovery_phase_begins_when_a_slow_clock_has_reached_the_last_record() {
     let report = run("slow-clock-for-hours", "");
-    assert!(report.starts_with("holds"), "{report}");
+    assert!(report.starts_with("passed"), "{report}");
 }
 
 #[test]
-fn the_lull_begins_when_the_transaction_of_a_killed_job_expires() {
+fn the_recovery_phase_begins_when_the_transaction_of_a_killed_job_expires() {
     let report = run("topic-of-a-killed-job", "");
-    assert!(report.starts_with("holds") && report.contains("were hidden"), "{report}");
+    assert!(report.starts_with("passed") && report.contains("were hidden"), "{report}");
     assert_stuck("topic-of-a-killed-job", "--bug stable-offset-stuck", "progress");
 }
 
 #[test]
 fn a_submitted_job_can_be_overloaded() {
     let report = run("slow-submitted-job", "");
-    assert!(report.starts_with("not judged") && report.contains("checkpoint.timeout"), "{report}");
+    assert!(
+        report.starts_with("inconclusive") && report.contains("checkpoint.timeout"),
+        "{report}"
+    );
 }
 
 #[test]
@@ -157,5 +165,5 @@ fn medium_a_stuck_job_is_examined_before_its_input_ends() {
 #[test]
 fn rows_that_wait_for_a_dead_service_are_not_wrong() {
     let report = run("stranded-rows", "");
-    assert!(report.starts_with("not judged: out of budget"), "{report}");
+    assert!(report.starts_with("inconclusive: more faults than a cluster must"), "{report}");
 }

@@ -1,11 +1,11 @@
-//! The verdict of a script is about the table that a reader of its sink sees.
+//! Tests that the verdict on a script describes the table that a reader of its sink sees.
 
 use serde_json::{Value, json};
 
 use super::flat;
-use crate::program::Folder;
+use crate::executable::Folder;
 
-const MEANS: &str = "the result is what the script means";
+const EQUALS_BATCH: &str = "the result equals the batch result";
 const KAFKA: &str = "WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json')";
 const JDBC: &str = "WITH ('connector' = 'jdbc')";
 const TTL: &str = "SET 'table.exec.state.ttl' = '5 s';";
@@ -59,7 +59,7 @@ fn an_open_cell_hides_no_wrong_row() {
         let folder = insert("open_cell", "", &sink, &query);
         expect(&folder, "job.sql", 0, "the result is one that the script allows");
         let planted = "job.sql --bug retraction-ignored";
-        assert!(expect(&folder, planted, 1, "aggregation[").starts_with("broken"));
+        assert!(expect(&folder, planted, 1, "aggregation[").starts_with("failed"));
         assert!(differing_rows(&folder, planted)["unexplained"].as_u64() > Some(30));
     }
 }
@@ -70,7 +70,7 @@ fn a_time_to_live_excuses_only_its_own_rows() {
     let folder = insert("ttl_rows", TTL, &sink, COUNTS);
     expect(&folder, "job.sql", 1, "hazard: ttl leaves 2 rows wrong in o");
     let allowed = expect(&folder, "job.sql --allow ttl", 0, "allowed hazard ttl leaves 2 rows");
-    assert!(!allowed.contains(MEANS));
+    assert!(!allowed.contains(EQUALS_BATCH));
     for allow in ["", "--allow ttl"] {
         let page = expect(
             &folder,
@@ -78,20 +78,20 @@ fn a_time_to_live_excuses_only_its_own_rows() {
             1,
             "aggregation[",
         );
-        assert!(page.starts_with("broken") && !page.contains("Hazard: ttl"), "{page}");
+        assert!(page.starts_with("failed") && !page.contains("Hazard: ttl"), "{page}");
     }
 }
 
 #[test]
 fn replays_into_a_plain_sink_are_named_and_excuse_no_expected_row() {
     let folder = insert("replays", "", "(c BIGINT, n BIGINT) WITH ('connector' = 'print')", COUNTS);
-    let page = expect(&folder, "job.sql", 0, "of o differ, as a sink without transactions allows");
-    assert!(!page.contains(MEANS));
-    expect(&folder, "job.sql --set fault=[] --rows rows.jsonl --final", 0, MEANS);
+    let page = expect(&folder, "job.sql", 0, "of o, which a non-transactional sink permits");
+    assert!(!page.contains(EQUALS_BATCH));
+    expect(&folder, "job.sql --set fault=[] --rows rows.jsonl --final", 0, EQUALS_BATCH);
     let compared = "job.sql --set expected-rows.o=rows.jsonl";
-    assert!(!expect(&folder, compared, 0, "replays make").contains("not compared"));
+    assert!(!expect(&folder, compared, 0, "replays change").contains("not compared"));
     folder.write("rows.jsonl", folder.read("rows.jsonl").split_once('\n').unwrap().1);
-    expect(&folder, compared, 1, "broken");
+    expect(&folder, compared, 1, "failed");
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn rows_under_one_key_are_a_hazard_unless_the_script_chooses() {
     let sink = format!("(k INT PRIMARY KEY NOT ENFORCED, v INT) {JDBC}");
     for (clause, code, text) in [
         ("", 1, "sink-key leaves 2 rows wrong"),
-        ("ON CONFLICT DO DEDUPLICATE", 0, "and the result is"),
+        ("ON CONFLICT DO DEDUPLICATE", 0, "equals the batch result"),
     ] {
         let folder = insert("sink_key", "", &sink, &format!("SELECT k, v FROM t {clause}"));
         let rows = [(1, 1), (1, 2), (1, 3), (2, 1), (2, 1)];
@@ -132,12 +132,12 @@ fn each_of_several_causes_has_its_own_rows() {
     assert_eq!(differing_rows(&folder, "job.toml"), expected);
     expect(&folder, "job.toml --allow ttl", 1, "hazard: sink-key leaves 3 rows wrong in o;");
     expect(&folder, "job.toml --allow sink-key", 1, "hazard: ttl leaves 3 rows wrong in o, p;");
-    let page = expect(&folder, "job.toml --allow ttl,sink-key,late-rows", 0, "replays make");
+    let page = expect(&folder, "job.toml --allow ttl,sink-key,late-rows", 0, "replays change");
     assert!(page.contains("late rows make 4 visible rows of o, p differ"), "{page}");
 }
 
 #[test]
-fn a_stale_row_from_a_late_version_is_not_the_meaning() {
+fn a_stale_row_from_a_late_version_is_not_the_batch_result() {
     let text = format!(
         "CREATE TABLE t (k INT, rate INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) {KAFKA};
          CREATE VIEW rates AS SELECT k, rate, ts FROM (SELECT *, ROW_NUMBER() OVER
@@ -154,7 +154,7 @@ fn a_stale_row_from_a_late_version_is_not_the_meaning() {
     );
     assert!(
         !expect(&folder, "job.toml --allow late-rows", 0, "late rows make 1 visible row")
-            .contains(MEANS)
+            .contains(EQUALS_BATCH)
     );
 }
 
@@ -167,8 +167,8 @@ fn a_script_without_rows_is_untested_unless_none_are_expected() {
         "SELECT k FROM t WHERE v > 0",
     );
     add_records(&folder, [json!({ "k": 1, "w": 1 })], "");
-    expect(&folder, "job.toml", 0, "untested, because no sink got a row");
-    expect(&folder, "job.toml --set expected-rows.o=none", 0, MEANS);
+    expect(&folder, "job.toml", 0, "untested, because no sink received a row");
+    expect(&folder, "job.toml --set expected-rows.o=none", 0, EQUALS_BATCH);
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn a_long_mini_batch_reaches_the_sink_without_checkpoints() {
     let folder = insert("long_mini_batch", settings, sink, COUNTS);
     add_records(&folder, [1, 2, 1].map(|k| json!({ "k": k })), "guarantee = 'at-least-once'");
     for recovery in ["changelog", "acking", "stateful-bolts", "replay"] {
-        expect(&folder, &format!("job.toml --set recovery={recovery}"), 0, MEANS);
+        expect(&folder, &format!("job.toml --set recovery={recovery}"), 0, EQUALS_BATCH);
     }
 }
 
@@ -197,7 +197,7 @@ fn a_total_in_batch_mode_has_one_row_even_without_input() {
         folder.write("o.jsonl", &format!("{}\n", json!({ "n": total })));
         let records = [1, 2].map(|v| json!({ "k": 1, "v": v }));
         add_records(&folder, records, "expected-rows.o = 'o.jsonl'");
-        let page = expect(&folder, "job.toml", 0, MEANS);
+        let page = expect(&folder, "job.toml", 0, EQUALS_BATCH);
         assert!(page.contains(" 2 records checked"), "{page}");
     }
 }
@@ -212,7 +212,7 @@ fn a_join_in_batch_mode_emits_no_row_that_a_later_partner_retracts() {
     ] {
         let folder = insert("batch_join", "SET execution.runtime-mode = batch;", "(n INT)", query);
         add_records(&folder, [1, 1, 2].map(|v| json!({ "k": 1, "v": v })), "");
-        expect(&folder, "job.toml --rows o.jsonl", 0, MEANS);
+        expect(&folder, "job.toml --rows o.jsonl", 0, EQUALS_BATCH);
         assert_eq!(folder.read("o.jsonl").lines().count(), rows, "{query}");
     }
 }
@@ -229,7 +229,7 @@ fn aggregates_and_rankings_in_batch_mode_emit_only_final_rows() {
         let folder =
             insert("batch_rows", "SET execution.runtime-mode = batch;", "(n BIGINT)", query);
         add_records(&folder, [1, 2, 3].map(|v| json!({ "k": 1, "v": v })), "");
-        expect(&folder, "job.toml --rows o.jsonl", 0, MEANS);
+        expect(&folder, "job.toml --rows o.jsonl", 0, EQUALS_BATCH);
         assert_eq!(folder.read("o.jsonl").lines().count(), rows, "{query}");
     }
 }
@@ -248,14 +248,14 @@ fn a_window_that_outlasts_the_run_is_named_if_it_has_rows() {
         GROUP BY TUMBLE(p, INTERVAL '1' MINUTE)";
     let folder = insert("open_window", "", "(n BIGINT) WITH ('connector' = 'print')", query);
     add_records(&folder, [1, 2].map(|v| json!({ "v": v })), "");
-    expect(&folder, "job.toml", 0, "the input is shorter than a window of");
-    expect(&folder, "job.toml --set topics.t.rate=90/h", 0, "holds");
+    expect(&folder, "job.toml", 0, "the input is shorter than a processing-time window of");
+    expect(&folder, "job.toml --set topics.t.rate=90/h", 0, "passed");
     add_records(&folder, [0, 0, 0].map(|v| json!({ "v": v })), "");
     expect(&folder, "job.toml --set topics.t.rate=90/h", 0, "check the formats, the filters");
 }
 
 #[test]
-fn a_script_that_each_release_refuses_does_not_hold() {
+fn a_script_that_each_release_refuses_does_not_pass() {
     let sink = "(k INT, day INT) WITH ('connector' = 'print')";
     let folder = insert("refused", "", sink, "SELECT k, v FROM t");
     expect(&folder, "job.sql", 2, "`day` is a reserved word; `--allow flink-refusal`");
@@ -270,7 +270,7 @@ fn a_script_that_each_release_refuses_does_not_hold() {
 
 #[test]
 fn the_guarantee_ends_at_an_unknown_connector() {
-    let folder = insert("stand_in", "", "(k INT) WITH ('connector' = 'http')", "SELECT k FROM t");
+    let folder = insert("stub", "", "(k INT) WITH ('connector' = 'http')", "SELECT k FROM t");
     expect(&folder, "job.sql", 0, "at-least-once only up to the input of o");
     add_records(&folder, [json!({ "k": 1 })], "");
     let host = "name = 'host'\ntopology.name = 'word-count'
@@ -289,20 +289,20 @@ fn rows_that_only_the_end_of_a_sample_releases_are_counted() {
     );
     let folder = script("released_rows", &text);
     add_records(&folder, [3, 9, 17].map(|at| json!({ "k": 1, "ts": time(at) })), "");
-    expect(&folder, "job.toml", 0, "the end of the sample has released 1 of 3 rows");
+    expect(&folder, "job.toml", 0, "the end of the sample flushed 1 of 3 rows");
     add_records(&folder, [3, 4].map(|at| json!({ "k": 1, "ts": time(at) })), "");
     expect(&folder, "job.toml", 0, "o has rows only because the sample ends");
     add_records(&folder, [3, 9, 17].map(|at| json!({ "k": 1, "ts": time(at) })), "");
-    expect(&folder, "job.toml --set topics.t.partitions=4", 0, "released 3 of 3 rows");
+    expect(&folder, "job.toml --set topics.t.partitions=4", 0, "flushed 3 of 3 rows");
     let campaign = folder.shell("stormglass campaign job.sql --input t=t.jsonl -s 1").out;
-    assert!(flat(&campaign).contains("released 1 of 3 rows"), "{campaign}");
+    assert!(flat(&campaign).contains("flushed 1 of 3 rows"), "{campaign}");
     let stop = "operation = [{ at = '40%', stop-with-savepoint = {} }]";
     add_records(&folder, (0..12).map(|at| json!({ "k": 1, "ts": time(at * 4) })), stop);
-    assert!(!expect(&folder, "job.toml", 0, "holds").contains("has released"));
+    assert!(!expect(&folder, "job.toml", 0, "passed").contains("flushed"));
 }
 
 #[test]
-fn a_watermark_that_no_input_can_move_does_not_hold() {
+fn a_watermark_that_no_input_can_move_does_not_pass() {
     let windows = "SELECT k, COUNT(*) FROM t GROUP BY k, TUMBLE(ts, INTERVAL '8' SECOND)";
     let tasks = "SET 'parallelism.default' = '2';";
     let idle = format!("{tasks} SET 'table.exec.source.idle-timeout' = '1 min';");
@@ -315,7 +315,7 @@ fn a_watermark_that_no_input_can_move_does_not_hold() {
         (tasks, windows, "job.sql --input t=t.jsonl", 0, "only if t has a partition for each"),
         (tasks, "SELECT k, 1 FROM t", "job.toml", 0, "none lost"),
         (idle.as_str(), windows, "job.toml", 0, "none lost"),
-        ("", windows, unused, 1, "has the share 0"),
+        ("", windows, unused, 1, "its share is 0"),
     ] {
         let job = format!(
             "{settings} CREATE TABLE t (k INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) {KAFKA};
@@ -336,13 +336,15 @@ fn an_unused_processing_time_changes_nothing() {
            INTERVAL '1' MINUTE)) GROUP BY window_start, window_end;"
     );
     let page = expect(&script("unused_proctime", &text), "job.sql -v", 0, "whole-input");
-    assert!(!page.contains("not compared") && !page.contains("cells open"), "{page}");
+    assert!(!page.contains("not compared") && !page.contains("cells undetermined"), "{page}");
 }
 
 #[test]
 fn shards_that_share_a_key_are_not_merged_in_silence() {
     let deduplicate = "SET 'table.exec.source.cdc-events-duplicate' = 'true';";
-    for (setting, code, verdict) in [("", 0, MEANS), (deduplicate, 1, "source-key leaves 1 row")] {
+    for (setting, code, verdict) in
+        [("", 0, EQUALS_BATCH), (deduplicate, 1, "source-key leaves 1 row")]
+    {
         let text = format!(
             "{setting} CREATE TABLE t (db STRING METADATA FROM 'database_name' VIRTUAL,
                id INT PRIMARY KEY NOT ENFORCED, name STRING) WITH ('connector' = 'mysql-cdc');
@@ -414,7 +416,7 @@ fn an_endless_input_leaves_only_the_waiting_rows_open() {
     let folder = script("waiting_rows", &text);
     let records = [3, 4, 9, 5, 10, 17].map(|at| json!({ "k": 1, "ts": time(at) }));
     add_records(&folder, records, "input.endless = true");
-    expect(&folder, "job.toml --allow late-rows", 0, "leave 2 of 6 cells open");
+    expect(&folder, "job.toml --allow late-rows", 0, "leave 2 of 6 cells undetermined");
     assert_eq!(differing_rows(&folder, "job.toml"), json!({ "late-rows": 1 }));
 }
 
@@ -432,7 +434,7 @@ fn a_sink_is_compared_with_the_records_that_a_queue_has_left() {
     );
     folder.write("job.toml", &scenario);
     expect(&folder, "job.toml", 1, "hazard: dead-letters");
-    expect(&folder, "job.toml --allow dead-letters", 0, &format!("otherwise {MEANS}"));
+    expect(&folder, "job.toml --allow dead-letters", 0, &format!("otherwise {EQUALS_BATCH}"));
     let planted = differing_rows(&folder, "job.toml --bug retraction-ignored");
     assert!(planted["unexplained"].as_u64() > Some(0));
 }
@@ -477,23 +479,23 @@ fn expected_rows_may_leave_out_only_repeats() {
     for sink in [plain, &format!("(k INT PRIMARY KEY NOT ENFORCED) {JDBC}")] {
         let folder = crashing_job("only_repeats", sink, "SELECT k FROM t");
         expect(&folder, "job.toml --expect o=t.jsonl", 0, "expected-rows of o");
-        let lasting = crashing_job(
-            "lasting_rows",
+        let final_run = crashing_job(
+            "final_rows_of_a_crash",
             "(k INT) WITH ('connector' = 'paimon')",
             "SELECT k FROM t",
         );
-        expect(&lasting, &format!("{SHORT_QUEUE} --rows o.jsonl --final"), 0, MEANS);
-        folder.write("o.jsonl", &lasting.read("o.jsonl"));
+        expect(&final_run, &format!("{SHORT_QUEUE} --rows o.jsonl --final"), 0, EQUALS_BATCH);
+        folder.write("o.jsonl", &final_run.read("o.jsonl"));
         expect(&folder, &format!("{SHORT_QUEUE} --expect o=o.jsonl"), 1, "unexpected");
     }
 }
 
 #[test]
-fn the_rows_of_a_lost_attempt_are_judged_alike_in_both_checkpoint_modes() {
+fn the_rows_of_a_lost_attempt_are_checked_alike_in_both_checkpoint_modes() {
     let sink = format!("(id INT PRIMARY KEY NOT ENFORCED, k INT) {JDBC}");
     for (query, code, text) in [
         ("SELECT RAND_INTEGER(1000000000), k FROM t", 1, "hazard: recovery leaves"),
-        ("SELECT k, k FROM t WHERE NOW() < TO_TIMESTAMP_LTZ(1767225612000, 3)", 0, "holds"),
+        ("SELECT k, k FROM t WHERE NOW() < TO_TIMESTAMP_LTZ(1767225612000, 3)", 0, "passed"),
     ] {
         let folder = crashing_job("lost_attempt", &sink, query);
         for mode in ["exactly-once", "at-least-once"] {
@@ -530,7 +532,7 @@ fn a_large_input_is_evaluated_only_for_a_reason() {
         let folder = super::query("large_input", sql, &format!("{punctual}{last}"));
         assert!(
             !expect(&folder, "q.toml --set input.rate=10k/s --allow late-rows", 0, text)
-                .contains(MEANS)
+                .contains(EQUALS_BATCH)
         );
     }
 }
@@ -542,7 +544,7 @@ fn a_row_that_still_waits_for_its_partner_in_processing_time_is_not_missing() {
          SELECT x.k, y.v FROM t x FULL JOIN t y
          ON x.k = y.v AND y.pt BETWEEN x.pt AND x.pt + INTERVAL '1' HOUR"
     );
-    expect(&script("waits-for-partner", &text), "job.sql", 0, "cells open");
+    expect(&script("waits-for-partner", &text), "job.sql", 0, "cells undetermined");
 }
 
 #[test]
@@ -550,7 +552,7 @@ fn a_run_warns_of_a_defect_of_flink_unless_its_rows_avoid_it() {
     let query = "SELECT v FROM t QUALIFY ROW_NUMBER() OVER (ORDER BY v) = 1";
     let folder = script("flink-defect", &format!("CREATE TABLE t (v INT) {KAFKA}; {query};"));
     let warning = "line 1: a defect of Flink 2.3 (top-1-without-retraction";
-    let warns = |arguments| expect(&folder, arguments, 0, MEANS).contains(warning);
+    let warns = |arguments| expect(&folder, arguments, 0, EQUALS_BATCH).contains(warning);
     assert!(warns("job.sql") && !warns("job.sql --allow flink-defects"));
     for (second, is_new_leader) in [(1, true), (3, false)] {
         add_records(&folder, [json!({ "v": 2 }), json!({ "v": second })], "");

@@ -1,7 +1,7 @@
-//! Topologies on Storm's own workers. Their sources are in `tests/programs/storm`.
+//! Topologies on Storm's own workers. Their sources are in `tests/applications/storm`.
 
-use super::kafka_programs::Project;
-use crate::program::ProgramOutput;
+use super::kafka_applications::Project;
+use crate::executable::CliOutput;
 
 mod both_engines;
 
@@ -10,7 +10,7 @@ fn project(test: &str) -> Option<Project> {
 }
 
 /// `topology` is a class and its argument.
-fn storm(project: &Project, command: &str, topology: &str) -> ProgramOutput {
+fn storm(project: &Project, command: &str, topology: &str) -> CliOutput {
     let ((class, way), clients) = (topology.split_once(' ').unwrap(), &project.clients);
     let input = if class == "FromKafka" { "--input in=in.jsonl" } else { "" };
     let jars = format!("app.jar --class-path '{clients}/3.9.1' --storm '{clients}/storm'");
@@ -48,22 +48,22 @@ fn a_storm_jar_has_all_commands() {
 
 #[test]
 #[ignore = "slow: minutes"]
-fn mistakes_of_topologies_are_found_and_named() {
-    let Some(project) = project("storm-mistakes") else { return };
-    let mistakes = [
-        ("Words unanchored", "no-anchor of split"),
-        ("Words early-ack", "ack-before-work of split"),
-        ("Words no-ack", "no-ack of split"),
-        ("Words no-replay", "no-replay of lines"),
-        ("Words field", "state-in-field of count"),
-        ("Words memory", "state-in-field of count"),
+fn bugs_of_topologies_are_found_and_named() {
+    let Some(project) = project("storm-bugs") else { return };
+    let bugs = [
+        ("Words unanchored", "`no-anchor` failed at `split`"),
+        ("Words early-ack", "`ack-before-work` failed at `split`"),
+        ("Words no-ack", "`no-ack` failed at `split`"),
+        ("Words no-replay", "`no-replay` failed at `lines`"),
+        ("Words field", "`state-in-field` failed at `count`"),
+        ("Words memory", "`state-in-field` failed at `count`"),
         ("Words unregistered", "`split` has a value that cannot be serialized"),
-        ("Words reused", "changed-after-emit of split"),
-        ("Words long-window", "window-outlasts-timeout of count"),
+        ("Words reused", "`changed-after-emit` failed at `split`"),
+        ("Words long-window", "`window-outlasts-timeout` failed at `count`"),
         ("FromKafka memory", "state-in-field"),
-        ("Batches non-transactional", "batch-counted-twice of b-0"),
+        ("Batches non-transactional", "`batch-counted-twice` failed at `b-0`"),
     ];
-    for (topology, finding) in mistakes {
+    for (topology, finding) in bugs {
         let campaign = storm(&project, "campaign --max-fail 1", topology);
         assert!(campaign.code == Some(1) && campaign.out.contains(finding));
     }
@@ -71,7 +71,7 @@ fn mistakes_of_topologies_are_found_and_named() {
 
 #[test]
 #[ignore = "slow: minutes"]
-fn right_topologies_hold_and_repeat_in_a_cold_jvm() {
+fn right_topologies_pass_and_repeat_in_a_cold_jvm() {
     let Some(project) = project("storm-right") else { return };
     let topologies =
         ["Words plain", "Words stateful", "Words window", "FromKafka copy", "Batches opaque"];

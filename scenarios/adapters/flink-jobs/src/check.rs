@@ -1,19 +1,21 @@
-//! The verdict on a Java job of Flink. The other checkers have judged the cluster around its
-//! operators; the host compares the results of the operators themselves.
+//! Adds the host's diagnosis of a Flink job to the outcome of a run. The other checkers verify the
+//! simulated cluster around the operators; the host compares the operators' own results.
+//!
+//! The host runs the job's real Flink operators in a JVM on behalf of the simulated tasks.
 
 use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::cluster::ClusterHost;
 use stormglass_flink_host::delays::RestoreDelay;
-use stormglass_flink_host::diagnosis::{self, Diagnosis, Mistake, ReleasedRows};
+use stormglass_flink_host::diagnosis::{self, Diagnosis, ReleasedRows, RootCause};
 use stormglass_flink_host::graph::{Chain, JobSink, JobSinkKind};
 use stormglass_flink_host::job::LoadedJob;
-use stormglass_flink_host::protocol::{StateFate, StateMatch};
+use stormglass_flink_host::protocol::{RestoreStatus, StateMatch};
 use stormglass_flink_rules::options::table::PARALLELISM;
 use stormglass_format::budget::Name;
 use stormglass_format::host::Hosting;
 use stormglass_format::scenario::{Guarantee, Operation, Scenario};
 use stormglass_scenarios::outcome::assumptions::Assumed;
-use stormglass_scenarios::outcome::fates::{Fate, FateEffect, FateRule};
+use stormglass_scenarios::outcome::record_outcomes::{OutcomeEffect, OutcomeRule, RecordOutcome};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, UpgradeEffect, UpgradedState, Why};
 use stormglass_scenarios::run::host::EndedRun;
 use stormglass_scenarios::run::{self, Setup, SpareTasks, add_stuck_rows, states_partitions};
@@ -23,53 +25,62 @@ use stormglass_verdict::finding::{Finding, Subject, UserText, Violation, WrongRo
 use crate::settings::JarSettings;
 
 /// Adds the check `same-rows` to an outcome, and a finding if that does not pass.
-pub(crate) fn judge(host: &ClusterHost, run: &mut EndedRun<'_>, outcome: &mut RunOutcome) {
+pub(crate) fn check_run(host: &ClusterHost, run: &mut EndedRun<'_>, outcome: &mut RunOutcome) {
     update_states(run, host, outcome);
     let (setup, late) = (run.setup(), &mut run.late_rows);
     let scenario = &setup.scenario;
-    let has_meaning = scenario.hosting() == Hosting::Script && scenario.lack_of_meaning().is_none();
+    let has_batch_result =
+        scenario.hosting() == Hosting::Script && scenario.why_no_batch_result().is_none();
     let job = job_of(&setup.topology).expect("a host has a job");
     add_assumptions(scenario, job, &mut outcome.assumptions);
-    let result = diagnose(host, has_meaning, outcome).and_then(|all| {
-        all.into_iter().for_each(|found| apply(found, setup, job, late, outcome));
-        outcome.unjudged().map_or(Ok(()), |_| Err(Skipped::AlreadyDecided))
+    let result = diagnose(host, has_batch_result, outcome).and_then(|diagnoses| {
+        diagnoses.into_iter().for_each(|diagnosed| apply(diagnosed, setup, job, late, outcome));
+        outcome.inconclusive_reason().map_or(Ok(()), |_| Err(Skipped::AlreadyDecided))
     });
+    // An upgraded job has no comparable rows, so diagnose the upgrade itself, unless its results
+    // are allowed to change.
     let may_change =
         scenario.hosting() == Hosting::Script || scenario.allows(Operation::UPGRADE_HAZARD);
     if result == Err(Skipped::Upgraded) && !may_change && outcome.findings.is_empty() {
-        for found in diagnosis::of_upgrade(host) {
-            apply(found, setup, job, late, outcome);
+        for diagnosed in diagnosis::of_upgrade(host) {
+            apply(diagnosed, setup, job, late, outcome);
         }
     }
-    let is_asked = scenario.origin.as_written().has_key("topology.jar.restore-delay")
+    let asks_for_delay = scenario.origin.as_written().has_key("topology.jar.restore-delay")
         && JarSettings::of(scenario).is_ok_and(|jar| jar.restore_delay != RestoreDelay::None);
     let note = match host.delay_note() {
         Some(note) => (!outcome.findings.is_empty()).then_some(note),
-        None => is_asked.then(|| {
-            "topology.jar.restore-delay had no effect: no restore had such a time to wait for"
+        None => asks_for_delay.then(|| {
+            "topology.jar.restore-delay had no effect: no restore had a timer, TTL or watermark to \
+             wait for"
                 .into()
         }),
     };
     if let Some(note) = note {
         let component = Name(job.graph.name.clone());
-        outcome.warnings.push(Warning::Program { component, note: UserText(note) });
+        outcome.warnings.push(Warning::UserCode { component, note: UserText(note) });
     }
-    if !has_meaning {
+    if !has_batch_result {
         outcome.checks.push(CheckFacts::new(CheckKind::SameRows, result));
     }
 }
 
-fn add_assumptions(scenario: &Scenario, job: &LoadedJob, all: &mut Vec<Assumed>) {
+/// Adds what the verdict assumes without checking it: settings, stubbed sources, and sinks that are
+/// replaced or give no guarantee.
+fn add_assumptions(scenario: &Scenario, job: &LoadedJob, assumptions: &mut Vec<Assumed>) {
     let graph = &job.graph;
-    all.extend(graph.assumptions.iter().cloned().map(|condition| Assumed::Setting { condition }));
+    assumptions
+        .extend(graph.assumptions.iter().cloned().map(|condition| Assumed::Setting { condition }));
     if scenario.hosting() == Hosting::Script {
         return;
     }
     if graph.checkpoint_interval_ms.is_none() && !scenario.decides_checkpoints() {
-        all.push(Assumed::Setting { condition: "your cluster enables checkpoints".into() });
+        assumptions.push(Assumed::Setting { condition: "your cluster enables checkpoints".into() });
     }
     for source in graph.chains.iter().filter_map(|chain| chain.source.as_ref()) {
-        all.extend(source.is_stand_in.then(|| Assumed::Source { source: source.name.clone() }));
+        if source.is_stub {
+            assumptions.push(Assumed::Source { source: source.name.clone() });
+        }
     }
     for JobSink { name, kind, .. } in &graph.sinks {
         let reason = (*kind == JobSinkKind::KafkaNoGuarantee).then_some(
@@ -77,25 +88,31 @@ fn add_assumptions(scenario: &Scenario, job: &LoadedJob, all: &mut Vec<Assumed>)
              rows; set AT_LEAST_ONCE",
         );
         if reason.is_some() || job.spec.replaced.contains(name) {
-            all.push(Assumed::Sink { sink: name.clone(), reason: reason.map(String::from) });
+            assumptions
+                .push(Assumed::Sink { sink: name.clone(), reason: reason.map(String::from) });
         }
     }
 }
 
 /// Returns the effect of an upgrade on a state of a jar.
-pub(crate) fn hosted_state(found: StateMatch, ignores_unclaimed: bool) -> UpgradedState {
-    let effect = match found.fate {
-        StateFate::Kept => UpgradeEffect::Kept,
-        StateFate::Unknown => UpgradeEffect::Unknown,
-        StateFate::New => UpgradeEffect::New,
-        StateFate::Incompatible => UpgradeEffect::RefusedAtTaskStart,
-        StateFate::Unclaimed if !ignores_unclaimed => UpgradeEffect::RefusedAtSubmission,
-        StateFate::Unclaimed | StateFate::Unused => UpgradeEffect::Lost,
+pub(crate) fn hosted_state(state_match: StateMatch, ignores_unclaimed: bool) -> UpgradedState {
+    let effect = match state_match.status {
+        RestoreStatus::Kept => UpgradeEffect::Kept,
+        RestoreStatus::Unknown => UpgradeEffect::Unknown,
+        RestoreStatus::New => UpgradeEffect::New,
+        RestoreStatus::Incompatible => UpgradeEffect::RefusedAtTaskStart,
+        RestoreStatus::Unclaimed if !ignores_unclaimed => UpgradeEffect::RefusedAtSubmission,
+        RestoreStatus::Unclaimed | RestoreStatus::Unused => UpgradeEffect::Lost,
     };
-    UpgradedState { component: found.operator, state: found.state, effect, reason: found.reason }
+    UpgradedState {
+        component: state_match.operator,
+        state: state_match.state,
+        effect,
+        reason: state_match.reason,
+    }
 }
 
-/// Marks the states of an upgrade as kept that the new job has asked for while it ran.
+/// Marks the states of an upgrade as kept if the new job registered them while it ran.
 fn update_states(run: &EndedRun<'_>, host: &ClusterHost, outcome: &mut RunOutcome) {
     let Some(facts) = outcome.upgrades.last_mut().filter(|facts| facts.has_started) else { return };
     let is_open = |effect| matches!(effect, UpgradeEffect::Unknown | UpgradeEffect::Lost);
@@ -103,12 +120,15 @@ fn update_states(run: &EndedRun<'_>, host: &ClusterHost, outcome: &mut RunOutcom
         && let Some(job) = job_of(&run.setup().topology)
     {
         match host.session.match_states(job) {
-            Ok(all) => {
-                // A job that has started has ignored each unclaimed state.
-                facts.states = all.into_iter().map(|one| hosted_state(one, true)).collect();
+            Ok(matches) => {
+                // If the job started, it ignored all unclaimed state.
+                facts.states = matches
+                    .into_iter()
+                    .map(|state_match| hosted_state(state_match, true))
+                    .collect();
                 run.add_start_effects(&mut facts.states);
             }
-            Err(failure) => outcome.warnings.push(Warning::Program {
+            Err(failure) => outcome.warnings.push(Warning::UserCode {
                 component: Name(job.graph.name.clone()),
                 note: UserText(format!("the states that it has used are not known: {failure}")),
             }),
@@ -116,20 +136,22 @@ fn update_states(run: &EndedRun<'_>, host: &ClusterHost, outcome: &mut RunOutcom
     }
 }
 
-/// The rows of a script that `has_meaning` have been compared with that.
+/// Diagnoses a run. If it `has_batch_result`, the script's rows were already compared with that.
 fn diagnose(
     host: &ClusterHost,
-    has_meaning: bool,
+    has_batch_result: bool,
     outcome: &RunOutcome,
 ) -> Result<Vec<Diagnosis>, Skipped> {
     let in_graph = diagnosis::unstable_key(host).or_else(|| diagnosis::failing_transactions(host));
-    if let Some(mistake) = in_graph.filter(|_| outcome.violations().is_empty()) {
-        Ok(vec![Diagnosis::Mistake(mistake)])
+    if let Some(root_cause) = in_graph
+        && outcome.violations().is_empty()
+    {
+        Ok(vec![Diagnosis::Bug(root_cause)])
     } else if host.session.has_changed_job() {
         Err(Skipped::Upgraded)
     } else if outcome.code_failure().is_some() {
-        Ok(vec![Diagnosis::Mistake(diagnosis::of_exception(host).ok_or(Skipped::AlreadyDecided)?)])
-    } else if has_meaning || !outcome.findings.is_empty() {
+        Ok(vec![Diagnosis::Bug(diagnosis::of_exception(host).ok_or(Skipped::AlreadyDecided)?)])
+    } else if has_batch_result || !outcome.findings.is_empty() {
         Err(Skipped::AlreadyDecided)
     } else if !host.has_read_all() {
         Err(Skipped::Unfinished)
@@ -138,17 +160,21 @@ fn diagnose(
     }
 }
 
+/// Records one diagnosis in the outcome as a warning, an assumption, a violation or a reason to be
+/// inconclusive. Rows that Flink dropped as late go to `late`.
 fn apply(
-    found: Diagnosis,
+    diagnosis: Diagnosis,
     setup: &Setup,
     job: &LoadedJob,
-    late: &mut Vec<Fate>,
+    late: &mut Vec<RecordOutcome>,
     outcome: &mut RunOutcome,
 ) {
     let Setup { scenario, topology, .. } = setup;
-    match found {
+    match diagnosis {
         Diagnosis::Remark { sink, text } => {
-            outcome.warnings.push(Warning::Program { component: Name(sink), note: UserText(text) });
+            outcome
+                .warnings
+                .push(Warning::UserCode { component: Name(sink), note: UserText(text) });
         }
         Diagnosis::Volatile { sink, parts } => {
             outcome.assume(Assumed::Volatile { sink, parts: Vec::from_iter(parts) });
@@ -175,7 +201,7 @@ fn apply(
             let is_stated = readers.all(|spout| states_partitions(scenario, spout))
                 && (*tasks != Chain::DEFAULT_PARALLELISM
                     || job.spec.options.contains_key(PARALLELISM));
-            SpareTasks { source, tasks: *tasks, is_stated }.judge(
+            SpareTasks { source, tasks: *tasks, is_stated }.check(
                 scenario,
                 released(rows),
                 outcome,
@@ -184,26 +210,33 @@ fn apply(
         Diagnosis::Late { chain, rows } => {
             let place = &job.graph.chains[chain].name;
             let detail = Some("Flink drops them without any fault".into());
-            late.push(Fate {
+            late.push(RecordOutcome {
                 detail,
-                ..Fate::new(FateRule::LateRows, FateEffect::Lost, place, rows)
+                ..RecordOutcome::new(OutcomeRule::LateRows, OutcomeEffect::Lost, place, rows)
             });
         }
-        Diagnosis::Damage { sink, counts, has_committer, mistake } => {
-            // A guarantee that follows from another sink says nothing about this one.
+        Diagnosis::Anomalies { sink, counts, has_committer, root_cause } => {
+            // A guarantee that was inferred from another sink does not apply to this one.
             let stated =
                 scenario.origin.as_written().has_key("guarantee").then_some(scenario.guarantee);
-            let promise = if has_committer { Some(Guarantee::ExactlyOnce) } else { stated };
-            let refused =
-                outcome.fates.judge_rows(&scenario.allow_hazards, &sink, promise, counts, None);
+            let guarantee = if has_committer { Some(Guarantee::ExactlyOnce) } else { stated };
+            let refused = outcome.record_outcomes.check_rows(
+                &scenario.allow_hazards,
+                &sink,
+                guarantee,
+                counts,
+                None,
+            );
             let names = Vec::from_iter(refused.iter().map(|rule| format!("{rule}:{sink}")));
             if !names.is_empty() {
-                report(mistake, &names, outcome);
+                report(root_cause, &names, outcome);
             }
         }
-        Diagnosis::Mistake(mistake) => report(mistake, &[], outcome),
+        Diagnosis::Bug(root_cause) => report(root_cause, &[], outcome),
         Diagnosis::Undecided(why) => {
-            outcome.findings.doubt(Cause::Undecided, Why::RowsNotComparable { why: UserText(why) });
+            outcome
+                .findings
+                .mark_inconclusive(Cause::Undecided, Why::RowsNotComparable { why: UserText(why) });
         }
     }
 }
@@ -213,18 +246,18 @@ fn released(ReleasedRows { sink, rows, all }: ReleasedRows) -> run::ReleasedRows
 }
 
 /// Adds a violation. `allowances` are the names that together accept it, if any do.
-fn report(mistake: Mistake, allowances: &[String], outcome: &mut RunOutcome) {
-    let Mistake { chain, operator, cause, mut effect, steps, rows } = mistake;
+fn report(root_cause: RootCause, allowances: &[String], outcome: &mut RunOutcome) {
+    let RootCause { chain, operator, cause, mut effect, steps, rows } = root_cause;
     let rows = rows.into_iter().map(|(row, copies)| (vec![row.as_str().into()], copies));
     let example = WrongRows(rows.collect());
     if !allowances.is_empty() {
         effect += &format!(". `--allow {}` accepts that", allowances.join(","));
     }
-    let [operator, mistake, effect, steps] =
+    let [operator, cause, effect, steps] =
         [operator, cause, effect, steps.join("\n")].map(UserText);
     outcome.findings.violations.push(Violation {
         subject: Subject::Component(Name(chain)),
-        finding: Finding::OperatorDiverged { operator, mistake, effect, steps, example },
+        finding: Finding::OperatorDiverged { operator, cause, effect, steps, example },
         at: outcome.ended,
         events: Vec::new(),
     });

@@ -1,5 +1,5 @@
-//! A Java job of Flink: loads its jar, and builds its topology. `implied` has the keys of the
-//! scenario that follow from its graph. A script runs on Flink as such a job, too.
+//! Loads the jar of a Flink job, and builds its topology. `implied` derives scenario keys from its
+//! graph. A SQL script that runs on Flink is handled as such a job too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::script::topology::on_flink;
 use crate::settings::{JarBackend, JarSettings};
 
 pub(crate) mod implied;
-mod stand_in;
+mod stub;
 pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
@@ -30,7 +30,8 @@ mod tests;
 /// Parallelism of a script that sets none, as on the built-in engine.
 const SCRIPT_PARALLELISM: &str = "2";
 
-/// A topic of a job, or a source that was read once.
+/// A Kafka topic that a job reads, or another source whose elements were recorded when the job was
+/// loaded.
 struct JobTopic<'a> {
     name: &'a str,
     source: &'a JobSource,
@@ -98,6 +99,7 @@ fn load_all(
     files.map(|file| load(jar, file, origin, host)).collect()
 }
 
+/// Returns the error for a job that needs `--allow-programs`, listing what it would run and access.
 fn refusal(jar: &JarSettings, file: &str, origin: &SourceText) -> Diagnostic {
     let kind = origin.hosted_script().map_or("jar", |_| "script, which runs on Flink");
     let mut help = format!("add --allow-programs if you trust this {kind}:\n{file}");
@@ -116,6 +118,7 @@ fn refusal(jar: &JarSettings, file: &str, origin: &SourceText) -> Diagnostic {
     Diagnostic::new(origin.source(), "this job would start programs").help(help)
 }
 
+/// Returns the description from which the host JVM loads the job. Paths are made absolute.
 fn spec(jar: &JarSettings, file: &str, origin: &SourceText) -> JobSpec {
     let absolute = |name: &str| {
         let path = folder_of(origin.source()).join(name);
@@ -159,6 +162,7 @@ pub fn release_of(flink: &FlinkInstallation) -> &'static str {
     if flink.version.starts_with("1.") { "1.20" } else { "2.3" }
 }
 
+/// Checks that the installation matches `topology.flink-version`, if that is set.
 fn check_release(origin: &SourceText, flink: &FlinkInstallation) -> Result<(), Diagnostic> {
     let key = "topology.flink-version";
     match origin.document().and_then(|tree| tree.find(key)?.as_text()) {
@@ -172,6 +176,8 @@ fn check_release(origin: &SourceText, flink: &FlinkInstallation) -> Result<(), D
     }
 }
 
+/// Converts a failure to load the job into a diagnostic, which points at the script's line if Flink
+/// refused a statement.
 fn load_failure(file: &str, origin: &SourceText, failure: HostFailure) -> Diagnostic {
     if let (HostFailureKind::Refused(refusal), Some(text)) = (failure.kind, origin.hosted_script())
     {
@@ -188,8 +194,9 @@ fn load_failure(file: &str, origin: &SourceText, failure: HostFailure) -> Diagno
         return Diagnostic::new(file, message).help(help).in_script(text, line);
     }
     let operator = failure.operator.map(|operator| format!("{operator}: ")).unwrap_or_default();
-    let is_unjudged = matches!(failure.kind, HostFailureKind::Forbidden | HostFailureKind::Lost);
-    Diagnostic { is_unjudged, ..Diagnostic::new(file, operator + &failure.message) }
+    let is_inconclusive =
+        matches!(failure.kind, HostFailureKind::Forbidden | HostFailureKind::Lost);
+    Diagnostic { is_inconclusive, ..Diagnostic::new(file, operator + &failure.message) }
 }
 
 /// Returns the script as Flink has planned it, if it runs there.
@@ -219,8 +226,8 @@ pub fn jar_jobs(scenario: &Scenario, host: &FlinkHost) -> Result<Vec<Arc<LoadedJ
     }
 }
 
-/// Returns the elements of the source that was read once, and whose settings are at `path`.
-/// Both jobs of an upgrade must have each offset, so the shorter list counts.
+/// Returns the recorded elements of the source whose settings are at `path`. Every offset must
+/// exist in both jobs of an upgrade, so the shorter list is used.
 ///
 /// # Errors
 /// As [`jar_jobs`].
@@ -231,8 +238,8 @@ pub(crate) fn recorded_elements(
 ) -> Result<Vec<String>, Diagnostic> {
     let jobs = jar_jobs(scenario, host)?;
     let topics = jobs.iter().flat_map(|job| topics_of(&job.graph));
-    let here = topics.filter(|topic| topic.path_in(scenario) == path);
-    let shortest = here.min_by_key(|topic| topic.source.recorded.len());
+    let at_path = topics.filter(|topic| topic.path_in(scenario) == path);
+    let shortest = at_path.min_by_key(|topic| topic.source.recorded.len());
     Ok(shortest.map(|topic| topic.source.recorded.clone()).unwrap_or_default())
 }
 
@@ -271,10 +278,12 @@ pub(crate) fn jar_topology(
 
 fn check_parallelism(scenario: &Scenario, graph: &JobGraph) -> Result<(), InvalidValue> {
     for chain in &graph.chains {
-        let (name, most) = (&chain.name, chain.max_parallelism);
-        if let Some(tasks) = scenario.topology.parallelism.get(name).filter(|it| **it > most) {
+        let (name, maximum) = (&chain.name, chain.max_parallelism);
+        if let Some(tasks) =
+            scenario.topology.parallelism.get(name).filter(|tasks| **tasks > maximum)
+        {
             let message = format!("{tasks} tasks exceed the maximum parallelism of `{name}`");
-            let help = format!("write at most {most}");
+            let help = format!("write at most {maximum}");
             return invalid(format!("topology.parallelism.{name}"), message, help);
         }
     }
@@ -288,12 +297,14 @@ fn bind_topics(
 ) -> Result<BTreeMap<String, String>, InvalidValue> {
     let mut bound = BTreeMap::<String, String>::new();
     for topic in topics_of(graph) {
-        let (name, ours) = (topic.name, topic.name_in(scenario));
-        if let Some((other, _)) = bound.iter().find(|(other, to)| **to == ours && *other != name) {
+        let (name, scenario_topic) = (topic.name, topic.name_in(scenario));
+        if let Some((other, _)) =
+            bound.iter().find(|(other, to)| **to == scenario_topic && *other != name)
+        {
             let message = format!("the scenario has one topic for both `{other}` and `{name}`");
             return invalid("topics", message, "if the sources have changed, save a new case");
         }
-        let settings = scenario.topics.get(&ours).unwrap_or(&scenario.input);
+        let settings = scenario.topics.get(&scenario_topic).unwrap_or(&scenario.input);
         let has_rows = matches!(settings.source, InputSource::Rows { .. });
         if topic.is_recorded() && !has_rows {
             let message = format!("the source `{name}` makes its own records");
@@ -304,7 +315,7 @@ fn bind_topics(
             let message = format!("no rows are generated for the topic `{name}`");
             return invalid(topic.path_in(scenario), message, format!("add --input {name}=FILE"));
         }
-        bound.insert(name.to_string(), ours);
+        bound.insert(name.to_string(), scenario_topic);
     }
     Ok(bound)
 }

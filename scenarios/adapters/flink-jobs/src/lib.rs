@@ -1,8 +1,11 @@
-//! The host of Flink jars, and of SQL scripts that run on the user's Flink.
+//! Connects scenarios to the Flink host, for Flink jars and for SQL scripts that run on the user's
+//! Flink.
+//! The host runs the job's real Flink operators in a JVM, while the cluster around them is
+//! simulated.
 //!
 //! * `settings` declares the keys below `topology.jar`.
 //! * `jar` loads a job, and builds its topology.
-//! * [`script`] has the topology of a script, and runs it without a cluster.
+//! * [`script`] builds the topology of a script, and runs it without a cluster.
 //! * `check` compares the results of the operators.
 
 use std::any::Any;
@@ -86,8 +89,10 @@ impl JobLoader for FlinkHost {
 impl Host for FlinkHost {
     fn start(&self, setup: &Setup) -> Box<dyn HostRun> {
         let mut host = ClusterHost::new(&setup.topology, &setup.log).expect("it has built the job");
-        if let Some(loaded) = job_of(&setup.topology).filter(|_| setup.suspends_expiry) {
-            let job = script::expiry::load_lasting(loaded, None);
+        if let Some(loaded) = job_of(&setup.topology)
+            && setup.suspends_expiry
+        {
+            let job = script::expiry::load_without_ttl(loaded, None);
             host.replace_job(&job.expect("`can_suspend_expiry` has loaded it"));
         }
         if let Some(session) = setup.savepoint.as_ref().and_then(|saved| session_of(saved)) {
@@ -97,25 +102,31 @@ impl Host for FlinkHost {
     }
 
     fn describe(&self, topology: &Topology) -> Option<HostedOperators> {
-        let (graph, mut found) = (&job_of(topology)?.graph, HostedOperators::default());
+        let (graph, mut operators) = (&job_of(topology)?.graph, HostedOperators::default());
         for source in graph.chains.iter().filter_map(|chain| chain.source.as_ref()) {
-            found.with_moving_start.extend(source.has_moving_start.then(|| source.name.clone()));
-            found.is_endless |= source.is_truncated || !source.topics.is_empty();
+            if source.has_moving_start {
+                operators.with_moving_start.push(source.name.clone());
+            }
+            operators.is_endless |= source.is_truncated || !source.topics.is_empty();
         }
         for operator in graph.chains.iter().flat_map(|chain| &chain.operators) {
-            found.retrying.extend(operator.retries_calls.then(|| operator.label.clone()));
-            found.compacting.extend(operator.compacts_files.then(|| operator.label.clone()));
+            if operator.retries_calls {
+                operators.retrying.push(operator.label.clone());
+            }
+            if operator.compacts_files {
+                operators.compacting.push(operator.label.clone());
+            }
         }
         for sink in &graph.sinks {
             if matches!(sink.kind, JobSinkKind::Committing | JobSinkKind::KafkaExactlyOnce) {
-                found.committing.push(sink.name.clone());
+                operators.committing.push(sink.name.clone());
             }
         }
-        Some(found)
+        Some(operators)
     }
 }
 
-/// Returns the calls from which a JVM gets the snapshots. A start from offsets has none.
+/// Returns the session from which a JVM rebuilds the savepoint. A start from offsets has none.
 fn session_of(savepoint: &Savepoint) -> Option<&Session> {
     savepoint.host_state.as_ref()?.downcast_ref()
 }
@@ -145,11 +156,14 @@ impl HostRun for FlinkRun {
     ) -> Result<Option<Vec<UpgradedState>>, Why> {
         let session = session_of(saved).filter(|_| saved.is_for_changed_job);
         let Some((session, job)) = session.zip(job_of(new)) else { return Ok(Some(Vec::new())) };
-        let all = session.match_states(job).map_err(|failure| Why::RowsNotComparable {
+        let matches = session.match_states(job).map_err(|failure| Why::RowsNotComparable {
             why: UserText(format!("the states could not be matched: {}", failure.message)),
         })?;
         Ok(Some(
-            all.into_iter().map(|found| check::hosted_state(found, ignores_unclaimed)).collect(),
+            matches
+                .into_iter()
+                .map(|state_match| check::hosted_state(state_match, ignores_unclaimed))
+                .collect(),
         ))
     }
 
@@ -158,6 +172,6 @@ impl HostRun for FlinkRun {
     }
 
     fn check(&self, run: &mut EndedRun<'_>, outcome: &mut RunOutcome) {
-        check::judge(&self.0, run, outcome);
+        check::check_run(&self.0, run, outcome);
     }
 }

@@ -1,4 +1,7 @@
-//! Runs a script on the user's Flink by a [`Schedule`].
+//! Runs a SQL script on the user's Flink step by step, following a [`Schedule`].
+//!
+//! No cluster is simulated. Each step gives the clock, the records that arrive, and whether it ends
+//! with a checkpoint or a crash.
 
 use std::sync::Arc;
 
@@ -42,8 +45,8 @@ pub fn run_on_flink(
         let is_visible = |insert: &&Insert| !step.end.is_crash() || !has_transactions(job, insert);
         let of_sink = |insert: &Insert| {
             let table = target_name(job, insert);
-            let own = rows.iter().filter(|row| is_row_of(&loaded.graph, row, table));
-            (insert.sink.clone(), own.map(|row| row.change.clone()).collect())
+            let sink_rows = rows.iter().filter(|row| is_row_of(&loaded.graph, row, table));
+            (insert.sink.clone(), sink_rows.map(|row| row.change.clone()).collect())
         };
         changes.push(SinkChanges::from_iter(job.inserts.iter().filter(is_visible).map(of_sink)));
     }
@@ -76,7 +79,7 @@ fn source_record(StepRecord { table, position, record }: &StepRecord) -> SourceR
     SourceRecord::new(table, position.partition().0, position.offset(), record)
 }
 
-/// Reads `VALUES`, and keeps the tasks without further records from holding back the watermark.
+/// Reads `VALUES`, and stops tasks without further records from holding back the watermark.
 fn open_sources(graph: &JobGraph, run: &mut LocalRun) -> Result<(), HostFailure> {
     for (chain, source) in sources(graph) {
         let tasks = run.tasks(chain).to_vec();
@@ -98,7 +101,7 @@ impl HostedDriver {
     }
 
     /// Returns the driver of a job that starts from a savepoint of this one at `clock`, and the
-    /// fate of each state. This job can continue.
+    /// restore status of each state. This job can continue.
     ///
     /// # Errors
     /// If the host fails.
@@ -125,12 +128,15 @@ impl HostedDriver {
             run.start()?;
         }
         run.jump_to(step.clock)?;
-        let stored = records.clone().filter(|record| {
+        // Records of lookup tables are stored first, so that lookups in this step find them.
+        let lookup_records = records.clone().filter(|record| {
             graph.tables.iter().any(|table| table.is_looked_up && table.name == record.table)
         });
         let any_task = run.tasks(0)[0];
         run.call(
-            stored.map(|record| (any_task, TaskAction::Store(source_record(record)))).collect(),
+            lookup_records
+                .map(|record| (any_task, TaskAction::Store(source_record(record))))
+                .collect(),
         )?;
         if !self.is_running {
             open_sources(graph, run)?;

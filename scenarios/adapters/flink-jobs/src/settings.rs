@@ -1,4 +1,4 @@
-//! The keys that name a Java job of Flink.
+//! The scenario keys below `topology.jar`, which describe a Flink job in Java.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,11 @@ use stormglass_sim::settings::{POSITIVE, Ranges, SettingsValue, settings};
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Names;
 
-/// A Java job of Flink. Paths are relative to the scenario.
+/// A Flink job in Java. Paths are relative to the scenario.
 #[settings]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JarSettings {
-    /// The jar, or a script. Without `topology.script`, that runs with its real connectors.
+    /// The jar, or a SQL script. Without `topology.script`, a script runs with its real connectors.
     pub file: String,
     /// The class whose `main` builds the job. If absent, the one that the manifest names.
     #[setting(default)]
@@ -38,13 +38,13 @@ pub struct JarSettings {
     /// times are faster to simulate; with 0s, `explain --record` can follow a record.
     #[setting(default = Span::ZERO)]
     pub buffer_timeout: Span,
-    /// Time that passes at a restore, only on the clock of the operators. With "timers" or "ttl",
-    /// one outage lasts until restored timers are due or state expires, if an hour is enough. With
-    /// "watermark", a restored source emits one after its first record.
+    /// Extra time at a restore, on the operators' clock only. "timers" and "ttl" extend one outage
+    /// until restored timers are due or state expires, up to an hour. "watermark" lets a restored
+    /// source emit a watermark after its first record.
     #[setting(default = RestoreDelay::None)]
     pub restore_delay: RestoreDelay,
-    /// Sources and sinks that are not started. Such a source reads the topic with its name, and of
-    /// such a sink only the input is kept.
+    /// Sources and sinks to replace by stubs. A stub source reads the topic with its name, and a
+    /// stub sink records its input.
     #[setting(default)]
     pub replace: Vec<String>,
     /// Addresses ("host:port") that the job may connect to, and folders that it may write in.
@@ -56,19 +56,19 @@ pub struct JarSettings {
     /// Real time that `main`, or any call of an operator, may take.
     #[setting(default = Span::secs(60), range = POSITIVE)]
     pub timeout: Span,
-    /// Options of Flink, as in its config.yaml.
+    /// Flink options, as in config.yaml.
     #[setting(default)]
     pub options: BTreeMap<String, String>,
-    /// Folder of Flink, unless `--flink` names one. If absent, FLINK_HOME or the Python package
+    /// Flink's folder, unless `--flink` names one. If absent, FLINK_HOME or the Python package
     /// apache-flink-libraries.
     #[setting(default)]
     pub flink: Option<String>,
-    /// Whether seeds vary the faults, the backend, the buffers and the parallelism, as far as the
-    /// scenario leaves them open. `campaign job.jar` sets it.
+    /// Whether seeds vary the faults, backend, buffers and parallelism that the scenario does not
+    /// set. `campaign job.jar` sets it.
     #[setting(default = false)]
     pub varies: bool,
-    /// Whether a task on a paused or isolated worker continues to run after its successor has
-    /// started, as in Flink. With false, it has no more effects outside of the job.
+    /// Whether a task on a paused or isolated worker keeps running after its successor has started,
+    /// as in Flink. With false, it has no further external effects.
     #[setting(default = true)]
     pub zombies: bool,
 }
@@ -96,7 +96,7 @@ impl JarSettings {
     /// Reads the settings of a job that this host has accepted.
     pub(crate) fn of(scenario: &Scenario) -> Result<JarSettings, Diagnostic> {
         let keys = scenario.topology.jar.as_ref().expect("the job runs on Flink");
-        JarSettings::read(&keys.0).map_err(|mistake| scenario.origin.locate_error(mistake))
+        JarSettings::read(&keys.0).map_err(|error| scenario.origin.locate_error(error))
     }
 
     pub(crate) fn check(&self, scenario: &Scenario) -> Result<(), InvalidValue> {
@@ -105,8 +105,8 @@ impl JarSettings {
         if self.restore_delay != RestoreDelay::None
             && (is_upgraded || scenario.hosting() == Hosting::Script)
         {
-            let message = "`topology.jar.restore-delay` does not go with a job on Flink: a script \
-                           or an upgrade is judged by the clock of the cluster";
+            let message = "`topology.jar.restore-delay` cannot be used with a script or an \
+                           upgrade: their rows are checked against the cluster's clock";
             return invalid("topology.jar.restore-delay", message, "remove it");
         }
         Ok(())

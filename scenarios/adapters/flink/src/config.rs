@@ -1,7 +1,8 @@
-//! The configuration of a cluster: `config.yaml`, `flink-conf.yaml`, or the reply of its REST API.
+//! Reads the configuration of a Flink cluster from `config.yaml`, `flink-conf.yaml`, or its REST
+//! API.
 //!
-//! `files` loads keys and values. The table of options says what they mean. `advice` goes the other
-//! way, from a scenario to options.
+//! `files` loads keys and values, and the option table says what they mean. `advice` converts in
+//! the other direction, from a scenario to Flink options.
 
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
@@ -22,7 +23,7 @@ mod files;
 pub use advice::advised_options;
 pub(crate) use files::flink_resources;
 
-/// The file of Flink 1, which is read line by line.
+/// The legacy file of Flink 1, which is read line by line.
 const OLD_FILE: &str = "flink-conf.yaml";
 
 #[derive(Clone, Debug)]
@@ -41,7 +42,7 @@ pub enum UnusedKey {
     Unknown,
     /// Only the other release of Flink has it.
     OtherRelease,
-    /// Flink prefers this name of the option, which is set, too.
+    /// The option is also set under this name, which takes precedence.
     Replaced(&'static str),
     /// Flink reads it only if `restart-strategy.type` names its strategy.
     OtherStrategy,
@@ -57,8 +58,8 @@ pub fn restart_strategy(options: &FlinkOptions, has_checkpoints: bool) -> Restar
         .expect("the names are a scenario's")
 }
 
-/// Returns the keys of a scenario. The restart strategy has all of its parameters, so that it
-/// replaces another.
+/// Converts Flink options to scenario keys. The restart strategy is written with all its
+/// parameters, so that it fully replaces the scenario's.
 pub(crate) fn complete_keys(options: &FlinkOptions) -> Vec<ScenarioKey> {
     let mut keys = options.scenario_keys();
     for key in keys.iter_mut().filter(|key| key.option.key == table::RESTART_STRATEGY) {
@@ -120,7 +121,7 @@ impl FlinkConfig {
         self.entries.iter().map(|(key, (value, _))| (key.as_str(), value.as_str()))
     }
 
-    /// Whether any of its options bears on a script.
+    /// Whether any of its options affects a script.
     pub fn has_effect(&self) -> bool {
         self.loaded().any(|(key, value)| has_effect(key, value))
     }
@@ -211,7 +212,7 @@ impl FlinkConfig {
                 keys.map(|set| Override::new(set.key, set.value).with_origin(&origin(set.option))),
             );
         }
-        // The scenario accounts for these, and a saved case keeps them.
+        // The scenario reports these options, and a saved case keeps them.
         for (key, value) in self.loaded().filter(|(key, value)| can_bear_on_result(key, value)) {
             let setting = Override::at(&["topology", "flink-options", key], value);
             overrides.push(setting.with_origin(&self.source));
@@ -236,6 +237,7 @@ impl FlinkConfig {
                 });
             };
             let option = table::find(key).filter(|option| is_used(option));
+            // Of an option's current and deprecated keys, Flink reads the first that is set.
             let preferred = match option {
                 Some(option) => self.written_key(option.key),
                 None => keys.find(|key| self.entries.contains_key(*key)),

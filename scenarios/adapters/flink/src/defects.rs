@@ -1,4 +1,5 @@
-//! Tells defects of Stormglass from hazards of a script, by the references of a run.
+//! Distinguishes defects in Stormglass from hazards in a script, by comparing with the reference
+//! results.
 
 use stormglass_api::topology::{ReadPartition, Topology};
 use stormglass_audit::auditor::AuditViolation;
@@ -13,8 +14,9 @@ pub(crate) fn describe(topology: &Topology, violation: &AuditViolation) -> Strin
     format!("{}: {violation}", topology.component(violation.component).name)
 }
 
-/// Makes the control run over the records of `steps`. Describes a defect if the sink then has wrong
-/// rows that no hazard explains. `topology` has the job's reference.
+/// Runs the job over the records of `steps` with rules such as state expiry turned off (the control
+/// run). Describes a defect if the sink then has wrong rows that no hazard explains. `topology`
+/// must carry the job's oracle.
 pub(crate) fn in_plan(
     job: &Job,
     topology: &Topology,
@@ -23,15 +25,15 @@ pub(crate) fn in_plan(
 ) -> Option<String> {
     let input = job.tables.iter().map(|table| {
         let records = steps.iter().flat_map(|step| &step.records);
-        let own = records.filter(|placed| placed.table == table.name);
-        ReadPartition::only(&table.name, own.map(|placed| placed.record.clone()))
+        let table_records = records.filter(|placed| placed.table == table.name);
+        ReadPartition::only(&table.name, table_records.map(|placed| placed.record.clone()))
     });
     let oracle = JobOracle::of(topology).expect("the topology has a reference");
     let comparison =
         InputComparison::new(oracle, topology, input.collect(), ReadOrder::ByPartition);
     let reference = oracle.sink(sink)?;
-    let check = comparison.check_plan(reference, &comparison.meaning(reference).ok()?).ok()?;
+    let check = comparison.check_plan(reference, &comparison.batch_result(reference).ok()?).ok()?;
     let is_wrong = check.deviations.iter().any(|rows| rows.cause == DeviationCause::Unexplained);
-    let wrong_rows = is_wrong.then(|| "its rows are not what the script means".to_string());
+    let wrong_rows = is_wrong.then(|| "its rows differ from the batch result".to_string());
     Some(format!("the plan of {sink}: {}", check.wrong_step.or(wrong_rows)?))
 }

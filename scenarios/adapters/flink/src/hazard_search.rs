@@ -1,20 +1,24 @@
-//! Searches for small inputs and faults with which a script gives other rows than it means.
+//! The hazard search of `check`: looks for small inputs and faults with which a SQL script's rows
+//! differ from its batch result.
 //!
-//! Each sink is checked on its own. `search` draws a `case` for each `trial` and seed. The
-//! `subject` runs it with the audited operators of a real run, and compares the sink with its
-//! `reference`. A wrong case is shrunk to a `finding`, on which `remedies` are tried, and which
-//! `replay` runs again. `state` measures operators. `verdict` judges the script by all sinks.
-//! `commits` and `other_json` search for causes of warnings, and `ties` tells which ties are one.
+//! Each sink is checked separately. A `trial` is one way to disturb the job, such as a crash or a
+//! late row. `search` generates a random `case` for each trial and seed. The `subject` runs the
+//! case with the same audited operators as a real run, and compares the sink with its `reference`.
+//! A failing case is shrunk to a `finding`; `remedies` tries fixes on it, and `replay` reruns it.
+//! `verdict` combines the results of all sinks.
 //!
-//! `on_flink` repeats the search with a `hosted_sink`. If the meaning of a query is unknown, it
-//! compares with the `undisturbed` run.
+//! `state` measures the state size of operators. `commits` and `other_json` search for the causes
+//! of warnings, and `ties` decides which ties are only a warning.
+//!
+//! `on_flink` repeats the search on the user's Flink, with a `hosted_sink`. If the batch result of
+//! a query is unknown, it compares with the `undisturbed` run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stormglass_flink_rules::{HazardKind, PlanHazard, script_hazards};
 pub use stormglass_generated_rows::user_data::{FlawKind, SampleFlaw, StatedFact, UserData};
-use stormglass_reference_sql::meaning::{OpenCause, OpenPart};
+use stormglass_reference_sql::batch_result::{OpenCause, OpenPart};
 use stormglass_sim::settings::SettingsError;
 use stormglass_sql_plan::Script;
 
@@ -49,15 +53,15 @@ mod trial;
 mod undisturbed;
 mod verdict;
 
-/// Number of wrong cases of a trial and a cause that are shrunk, in search of the smallest.
+/// Number of failing cases per trial and cause that are shrunk to find the smallest.
 const SHRUNK_CASES: usize = 6;
 /// Steps and changes per seed after which a trial ends early. Long sliding windows reach it.
 const WORK_PER_SEED: usize = 400;
-/// Work before which a trial does not end unless it has compared a case.
+/// Minimum work of a trial that has not compared a case yet.
 const LEAST_WORK: usize = 8_000;
 /// Maximum number of further seeds for a trial that has compared no case.
 const EXTRA_SEEDS: usize = 1_000;
-/// Number of seeds for which one case of replays in another order stands, with its several crashes.
+/// Number of seeds that one reordered-replay case counts for, since it contains several crashes.
 const SEEDS_PER_REPLAY_CASE: usize = 3;
 
 /// The limits of a trial. Work is counted as in [`Subject::work`].
@@ -90,29 +94,31 @@ impl Effort {
     }
 }
 
+/// The result of the search for one sink.
 #[derive(Clone, Debug, Default)]
 pub struct SinkCheck {
     pub sink: String,
     pub basis: CheckBasis,
     /// At most one finding for each kind of cause.
     pub findings: Vec<CheckFinding>,
-    /// The trials that were made, each with the number of cases that were compared and had rows.
+    /// The trials that ran, each with the number of compared cases that had rows.
     pub tried: Vec<(CheckTrial, u64)>,
     /// Number of these cases that are excerpts of samples, if the sink reads one.
     pub sampled: Option<u64>,
-    /// The trials that apply to the sink, but were not asked for.
+    /// The trials that apply to the sink, but run only on request.
     pub assumed: Vec<CheckTrial>,
-    /// The trials that were not made on Flink, because they need the meaning of the query.
+    /// The trials that were not made on Flink, because they need the batch result of the query.
     pub untried: Vec<CheckTrial>,
     /// The reasons why undisturbed cases had no expected rows, each with the number of cases.
     pub undetermined: BTreeMap<String, u64>,
     /// The trials in which the job has failed, each with its first error and the number of cases.
     pub failures: Vec<(CheckTrial, String, u64)>,
-    /// The hazards that the plan allows, of the kinds that no case has shown.
+    /// The hazards that the plan allows, but that no case has shown.
     pub unshown: Vec<PlanHazard>,
-    /// The reasons why the query left values of undisturbed cases open, with the number of cases.
+    /// The reasons why the query left values of undisturbed cases nondeterministic, with the number
+    /// of cases.
     pub open: BTreeMap<OpenCause, u64>,
-    /// The hazards that our engine has shown, and Flink has not.
+    /// The hazards that appeared on the built-in engine, but not on Flink.
     pub unconfirmed: Vec<PlanHazard>,
     /// The reason why the search on Flink has ended early.
     pub obstacle: Option<String>,
@@ -120,12 +126,12 @@ pub struct SinkCheck {
     pub commits: Option<CommitFinding>,
     /// The case of each finding.
     shrunk: Vec<Case>,
-    /// The first hazard of each kind by which an operator left a result to the order of its rows.
+    /// The first hazard of each kind in which an operator's result depended on row order.
     order_hazards: Vec<PlanHazard>,
 }
 
-/// Checks each sink. `text` is that of the script. The trials of the hazards that are `asked`
-/// for are made although nearly every job fails them. `on_trial` is called before each trial.
+/// Checks each sink. `text` is the script's source. Trials that nearly every job fails run only for
+/// the hazards that are `asked` for. `on_trial` is called before each trial.
 ///
 /// # Errors
 /// If rows cannot be generated.
@@ -153,6 +159,8 @@ pub fn search_hazards(
             check.assumed.push(CheckTrial::ReplayOrder);
         }
         let shown: Vec<_> = check.findings.iter().filter_map(CheckFinding::kind).collect();
+        // Lookup hazards are not reported if `TRY_RESOLVE` removes them, or if the search assumes
+        // that looked-up rows do not change during a replay.
         let is_resolved = |hazard: &PlanHazard| {
             hazard.is_lookup
                 && hazard.kind == HazardKind::NonDeterministic
@@ -164,10 +172,10 @@ pub fn search_hazards(
         check.unshown = script_hazards(&script);
         check.unshown.append(&mut check.order_hazards);
         for (trial, _) in &check.tried {
-            if let CheckTrial::KnownLateness(at) = trial
+            if let CheckTrial::KnownLateness(table_index) = trial
                 && subject.can_drop_late_rows()
             {
-                let table = &script.job.tables[*at].description;
+                let table = &script.job.tables[*table_index].description;
                 check.unshown.push(PlanHazard::of_table(HazardKind::LateRows, &insert.sink, table));
             }
         }
@@ -217,7 +225,7 @@ impl SinkCheck {
         self.undetermined.values().sum::<u64>() > self.cases()
     }
 
-    /// Makes the trials that apply. `begin` is called before each.
+    /// Runs the trials that apply. `begin` is called before each.
     fn add_trials(
         &mut self,
         subject: &Subject<'_>,
@@ -227,7 +235,7 @@ impl SinkCheck {
         for (trial, is_default) in subject.trials() {
             if !is_default && trial.hazard().is_none_or(|kind| !subject.asked.contains(&kind)) {
                 self.assumed.push(trial);
-            } else if subject.can_judge(trial) {
+            } else if subject.can_check(trial) {
                 self.add_trial(subject, text, trial, &begin(trial));
             } else {
                 self.untried.push(trial);
@@ -240,8 +248,8 @@ impl SinkCheck {
         }
     }
 
-    /// Repeats the trials with excerpts of the samples. This takes nothing from the results of
-    /// generated rows, but a finding with the same cause gets the user's rows.
+    /// Repeats the trials with excerpts of the user's samples. Results from generated rows are
+    /// kept, but a finding with the same cause then shows the user's rows.
     fn add_sampled_trials(
         &mut self,
         subject: &Subject<'_>,
@@ -249,8 +257,9 @@ impl SinkCheck {
         begin: &dyn Fn(CheckTrial) -> Effort,
     ) {
         let mut trials = Vec::from_iter(self.tried.iter().map(|(trial, _)| *trial));
-        trials
-            .extend(trials.contains(&CheckTrial::Reordering).then_some(CheckTrial::SlowPartition));
+        if trials.contains(&CheckTrial::Reordering) {
+            trials.push(CheckTrial::SlowPartition);
+        }
         let mut sampled = SinkCheck::of(&self.sink);
         for trial in trials {
             let effort = Effort { rows: CaseRows::Sampled, ..begin(trial) };
@@ -276,21 +285,24 @@ impl SinkCheck {
                 other.cause.is_some() && other.cause == finding.cause && subject.hosted.is_none()
             };
             match self.findings.iter().position(is_alike) {
-                Some(at) => (self.findings[at], self.shrunk[at]) = (finding, case),
+                Some(index) => (self.findings[index], self.shrunk[index]) = (finding, case),
                 None => self.add_finding(finding, case),
             }
         }
     }
 
+    /// Runs the cases of one trial until its `effort` is spent, and turns the wrong ones into
+    /// findings.
     fn add_trial(&mut self, subject: &Subject<'_>, text: &str, trial: CheckTrial, effort: &Effort) {
         let (mut compared, mut wrong, mut blames) = (0, Vec::new(), Vec::<Option<Blame>>::new());
         subject.work.set(0);
         for (drawn, seed) in (effort.first_seed..u64::MAX).enumerate() {
             // On Flink, a seed without rows costs little and is replaced.
-            let least = if subject.hosted.is_some() { effort.cases as u64 / 2 } else { 1 };
-            let extra = if compared < least && self.can_compare() { EXTRA_SEEDS } else { 0 };
+            let min_compared = if subject.hosted.is_some() { effort.cases as u64 / 2 } else { 1 };
+            let extra_seeds =
+                if compared < min_compared && self.can_compare() { EXTRA_SEEDS } else { 0 };
             let work = if compared == 0 { effort.work.max(LEAST_WORK) } else { effort.work };
-            if drawn >= effort.cases.saturating_add(extra) || subject.work.get() >= work {
+            if drawn >= effort.cases.saturating_add(extra_seeds) || subject.work.get() >= work {
                 break;
             }
             let Some((result, case)) = try_seed(subject, trial, seed, effort.rows) else {
@@ -300,15 +312,15 @@ impl SinkCheck {
                 Ok(comparison) => {
                     compared += u64::from(!comparison.found.is_empty() || comparison.is_wrong());
                     self.note_openings(subject, &case, &comparison.openings);
-                    let by_order = comparison.order_dependence.as_ref();
-                    if by_order.is_some_and(|part| subject.assumes_away(&case, part)) {
+                    let order_dependence = comparison.order_dependence.as_ref();
+                    if order_dependence.is_some_and(|part| subject.assumes_away(&case, part)) {
                         continue;
                     }
                     let blame = comparison.is_wrong().then(|| subject.blame(&case, &comparison));
-                    let alike = blames.iter().filter(|other| **other == blame).count();
+                    let same_blame_count = blames.iter().filter(|other| **other == blame).count();
                     let is_settled =
                         subject.hosted.is_some() && blame.is_some_and(|blame| self.has(blame));
-                    if blame.is_some() && alike < effort.shrunk_cases && !is_settled {
+                    if blame.is_some() && same_blame_count < effort.shrunk_cases && !is_settled {
                         blames.push(blame);
                         wrong.push((case, comparison));
                     }
@@ -328,6 +340,7 @@ impl SinkCheck {
         }
     }
 
+    /// Counts a case that could not be compared.
     fn note_void(&mut self, trial: CheckTrial, void: Void) {
         match void {
             Void::Fails(error) => match self.failures.last_mut() {
@@ -337,11 +350,12 @@ impl SinkCheck {
             },
             Void::Obstacle(_) => {}
             _ if trial != CheckTrial::Changes => {}
-            Void::NoMeaning(why) => *self.undetermined.entry(why.to_string()).or_default() += 1,
+            Void::NoBatchResult(why) => *self.undetermined.entry(why.to_string()).or_default() += 1,
             Void::Unfit => *self.undetermined.entry("rows were late".into()).or_default() += 1,
         }
     }
 
+    /// Records the parts of a case's result that the query leaves nondeterministic, such as ties.
     fn note_openings(&mut self, subject: &Subject<'_>, case: &Case, openings: &[OpenPart]) {
         let trial = case.trial;
         if trial == CheckTrial::Changes {
@@ -389,6 +403,7 @@ impl SinkCheck {
         }
     }
 
+    /// Whether a finding with this cause exists already.
     fn has(&self, blame: Blame) -> bool {
         self.findings.iter().any(|finding| finding.blame == blame)
     }

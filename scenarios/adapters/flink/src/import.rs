@@ -1,19 +1,19 @@
-//! The scenario of a running job, from the replies of Flink's REST API.
+//! `import flink`: builds a scenario that models a running job, from Flink's REST API.
 //!
-//! `requests` asks a [`JobManager`], and `answers` keeps the replies without secrets. `job`
-//! computes the job's numbers from them, `failures` its history, and `twin` the scenario.
-//! `comparison` puts the real job beside the simulated one.
+//! `requests` queries a [`JobManager`], and `answers` stores the responses without secrets. From
+//! them, `job` computes the job's metrics, `failures` its failure history, and `model` the
+//! scenario. `comparison` compares the real job with the simulated one.
 
 mod answers;
 mod comparison;
 mod failures;
 mod job;
+mod model;
 mod requests;
-mod twin;
 
 pub use answers::Recording;
 pub use comparison::{Compared, JobComparison, VertexComparison};
 pub use failures::{PastFailure, failure_history, failure_table};
 pub use job::{FlinkJob, ImportWarning};
+pub use model::{JobModel, ModelSetting};
 pub use requests::{JobManager, RecordingStep, record};
-pub use twin::{Twin, TwinSetting};

@@ -1,14 +1,14 @@
-//! Questions about Apache Flink as a product. Nothing here reads a file or prints.
+//! Flink-specific analyses of jobs and clusters. Nothing here reads a file or prints.
 //!
 //! * [`config`] reads the configuration of a cluster.
-//! * [`project`] makes one script of the files in which a job is kept.
-//! * [`hazard_search`] searches such runs for small inputs with which a hazard occurs.
+//! * [`project`] combines the files of a project into one SQL script.
+//! * [`hazard_search`] searches for small inputs with which a script shows a hazard.
 //! * [`upgrade`] starts a changed script from the state of an old one, as Flink would.
-//! * [`import`] makes the scenario of a running job from the replies of its REST API.
+//! * [`import`] builds the scenario of a running job from its REST API.
+//! * `defects` distinguishes Stormglass's own defects from the hazards of a script.
 //!
-//! Two crates in this folder lie below the scenario files, which use them: `rules` knows options,
-//! hazards, defects and the growth of state, and `generated-rows` makes up the input of a script.
-//! * `defects` tells our own defects from the hazards of a script.
+//! Two related crates are in `scenarios/sql`, because scenario files depend on them: `rules` knows
+//! options, hazards, defects and state growth, and `rows` generates the input of a script.
 
 pub mod config;
 mod defects;

@@ -1,15 +1,15 @@
-//! Makes one script of the files in which a job is kept.
+//! Combines the files of a Flink SQL project into one script.
 //!
 //! * [`manifest`] finds the job of a `FlinkDeployment` or `FlinkSessionJob`.
-//! * [`content`] knows a file by its text.
+//! * [`content`] detects the kind of a file from its text.
 //! * [`deployment`] finds the release and the settings in Compose files, images and builds.
-//! * [`programs`] takes statements from Python and Java.
+//! * [`source_files`] extracts statements from Python and Java.
 //! * [`dbt`] turns compiled models into statements.
-//! * [`placeholders`] fills `${NAME}`.
+//! * [`placeholders`] fills in `${NAME}`.
 //! * `outline` finds the names that each statement declares and needs.
-//! * `selection` tells the jobs of a folder from its other SQL.
+//! * `selection` separates the jobs of a folder from its other SQL.
 //! * `linker` puts the statements in order.
-//! * `join` takes these steps.
+//! * `join` runs these steps.
 
 use stormglass_format::problem::source_map::{LEFT_OUT_MARK, UNREAD_MARK};
 
@@ -23,20 +23,22 @@ mod linker;
 pub mod manifest;
 mod outline;
 pub mod placeholders;
-pub mod programs;
 mod selection;
+pub mod source_files;
 
-/// The part that a file has in a project.
+/// The role of a file in a project.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SqlRole {
     /// Runs at the start of each session, as with `sql-client.sh -i`.
     Init,
     /// Runs in one session with the other named files, in their order.
     Named,
-    /// Lies in a folder. With an insert it has a session of its own; without, it prepares others.
+    /// Found in a folder. With an insert it runs in its own session; otherwise it sets up other
+    /// files.
     Found,
-    /// Comes from a program. With an insert it has a session of its own; without, it is a catalog.
-    Program,
+    /// Comes from a source file. With an insert it has a session of its own; without, it is a
+    /// catalog.
+    SourceFile,
     /// Only supplies the declarations that other files need.
     Catalog,
 }
@@ -45,7 +47,7 @@ pub enum SqlRole {
 pub const ONLY_QUERIES: &str = "queries without INSERT";
 pub const NOT_NEEDED: &str = "no job needs them";
 
-/// A file of SQL, or the SQL within another file. Marks of the source map can give its lines.
+/// A SQL file, or the SQL embedded in another file. Source-map marks can give its original lines.
 #[derive(Clone, Debug)]
 pub struct SqlFile {
     pub path: String,
@@ -75,7 +77,8 @@ impl JoinedScript {
         self.left_out.push((path.into(), reason));
     }
 
-    /// Records that a file bears on the job, but is not understood. The job is then not judged.
+    /// Records that a file affects the job, but is not understood. The verdict is then
+    /// inconclusive.
     pub fn leave_unread(&mut self, path: &str, line: Option<usize>, reason: &'static str) {
         self.mark(UNREAD_MARK, &line.map_or(path.into(), |line| format!("{path}:{line}")));
         self.leave_out(path, reason);

@@ -1,12 +1,14 @@
-//! Upgrades: a job is stopped with a savepoint, and a changed job starts from it.
+//! Checks upgrades of SQL jobs: a job is stopped with a savepoint, and a changed job starts from
+//! it.
 //!
 //! Flink 2.3 matches state by the position of an operator, and by the names and types of its
 //! states. It never compares their meaning.
 //!
-//! `planner` derives Flink's `graph` from our plan, with the type and meaning of all fields.
-//! Each `version` of the job reads the `input` by a schedule. `restore` applies Flink's checks, has
-//! `transfer` convert the state, and makes the `findings`. `sinks` checks the rows that the old job
-//! has left. `verdict` judges a start by the findings. With `on_flink`, the restore is real.
+//! `planner` derives Flink's operator `graph` from our plan, with the type and meaning of all state
+//! fields. Each `version` of the job reads the `input` by a schedule. `restore` applies Flink's
+//! checks, converts the state with `transfer`, and produces the `findings`. `sinks` checks the rows
+//! that the old job has left. `verdict` derives the verdict from the findings. With `on_flink`, a
+//! real Flink performs the restore.
 //!
 //! A review also compares the jobs without a savepoint: their `edits`, the `definitions` of their
 //! sinks by a `normal_form` of their plans, and their `rows`.
@@ -27,7 +29,7 @@ pub use self::on_flink::HostedUpgrade;
 pub use self::restore::UpgradeOptions;
 use self::restore::restore;
 pub use self::verdict::{ChangeSample, SinkDifference, StartFinding, UpgradeAllowance};
-use self::version::{JobVersion, RunningJob, SinkMeaning};
+use self::version::{JobVersion, RunningJob, SinkBatchResult};
 
 mod definitions;
 pub mod edits;
@@ -65,7 +67,7 @@ impl From<HostFailure> for UpgradeObstacle {
     }
 }
 
-/// Returns the statements `SET` whose options are not in the table.
+/// Returns the `SET` statements whose options are not in the table of known Flink options.
 fn passed_over(script: &Script) -> impl Iterator<Item = &TableOption> {
     script.settings().sets.iter().filter(|set| table::find(&set.key).is_none())
 }
@@ -91,6 +93,8 @@ fn chains(version: &JobVersion) -> Vec<Vec<&'static str>> {
     chains
 }
 
+/// Returns the operators and connectors whose upgrade was never recorded on a real Flink, so that
+/// their model is unverified.
 fn unrecorded(version: &JobVersion) -> impl Iterator<Item = String> {
     version.graph.iter().filter(|operator| !operator.is_recorded).map(|operator| {
         let table = operator.table.filter(|_| operator.key.is_none());
@@ -103,53 +107,59 @@ fn unrecorded(version: &JobVersion) -> impl Iterator<Item = String> {
 fn compare_declarations(both: [&JobVersion; 2], findings: &mut UpgradeFindings) {
     let [old, new] = both.map(|job| &job.graph);
     findings.is_changed =
-        old.len() != new.len() || old.iter().zip(new).any(|(was, is)| !was.is_like(is));
+        old.len() != new.len() || old.iter().zip(new).any(|(before, after)| !before.is_like(after));
     let [old, new] = both.map(|version| {
         version.graph.iter().filter_map(|operator| {
             Some((operator, &version.job.tables[operator.table?].description))
         })
     });
-    for (operator, is) in new {
-        let same = old.clone().filter(|(earlier, was)| {
-            earlier.kind == operator.kind && (was.name == is.name || was.place == is.place)
+    for (operator, after) in new {
+        let same = old.clone().filter(|(earlier, before)| {
+            earlier.kind == operator.kind
+                && (before.name == after.name || before.place == after.place)
         });
-        let Some((saved, was)) = same.min_by_key(|(_, was)| was.name != is.name) else { continue };
-        for key in edits::changed_options([was, is]) {
-            let changed = findings.changed_options.entry(is.declared_name.clone()).or_default();
+        let Some((saved, before)) = same.min_by_key(|(_, before)| before.name != after.name) else {
+            continue;
+        };
+        for key in edits::changed_options([before, after]) {
+            let changed = findings.changed_options.entry(after.declared_name.clone()).or_default();
             changed.insert(key);
         }
         let needs_contents = saved.inputs.is_empty() || saved.reads_updates;
-        if needs_contents && was.place == is.place && was.storage != is.storage {
-            findings.moved_table = Some(is.declared_name.clone());
+        if needs_contents && before.place == after.place && before.storage != after.storage {
+            findings.moved_table = Some(after.declared_name.clone());
         }
     }
 }
 
-/// Judges the final tables of each attempt. `reference` is the uninterrupted job, which had written
+/// Checks the final tables of each attempt. `reference` is the uninterrupted job, which had written
 /// `before` at the stop.
-fn compare_with_meanings(
+fn compare_with_batch_results(
     reference: &RunningJob<'_>,
     before: &SinkChanges,
     findings: &mut UpgradeFindings,
 ) {
-    let mut meanings = reference.meanings().unwrap_or_default();
+    let mut batch_results = reference.batch_results().unwrap_or_default();
     let wrong = Vec::from_iter(
-        meanings.extract_if(.., |meaning| !meaning.allows(before, &findings.uninterrupted)),
+        batch_results
+            .extract_if(.., |batch_result| !batch_result.allows(before, &findings.uninterrupted)),
     );
     if reference.flink.is_some() {
-        let (own, none) = (reference.own_changes(), SinkChanges::new());
-        let defect = wrong.iter().find(|wrong| own.iter().any(|own| wrong.allows(own, &none)));
+        let (built_in, no_changes) = (reference.own_changes(), SinkChanges::new());
+        let defect = wrong
+            .iter()
+            .find(|wrong| built_in.iter().any(|built_in| wrong.allows(built_in, &no_changes)));
         findings.wrong_on_flink = defect.map(|wrong| wrong.sink.name.clone());
     } else if findings.violation.is_none() {
         findings.violation = wrong.iter().find_map(|wrong| reference.plan_defect(&wrong.sink.name));
     }
-    meanings.retain(SinkMeaning::knows_all_rows);
+    batch_results.retain(SinkBatchResult::knows_all_rows);
     for attempt in &mut findings.attempts {
         let Some(outputs) = &attempt.outputs else { continue };
-        let judged = meanings
-            .iter()
-            .map(|meaning| (meaning.sink.name.clone(), meaning.allows(&findings.before, outputs)));
-        attempt.is_as_meant = judged.collect();
+        let checked = batch_results.iter().map(|batch_result| {
+            (batch_result.sink.name.clone(), batch_result.allows(&findings.before, outputs))
+        });
+        attempt.equals_batch_result = checked.collect();
     }
 }
 
@@ -209,6 +219,8 @@ pub fn upgrade(
     let mut new_outcome = reference.read(input, input.stop);
     let audit = reference.saved_audit();
     if new_outcome.is_ok() {
+        // Also restart the unchanged new job from its own state, to tell the effects of any restart
+        // from those of the upgrade.
         let undrained = UpgradeOptions { drains: false, ..options };
         let runs = true;
         let restart = restore(&reference, &new, &audit, input, undrained, runs)?;
@@ -235,6 +247,8 @@ pub fn upgrade(
         options.ignores_unclaimed = !options.ignores_unclaimed;
         findings.attempts.push(restore(&stopped, &new, &audit, input, options, runs)?);
     }
+    // If the old job left other rows in an updating sink than the new job would have, compare the
+    // final tables too.
     for (_, sink) in sinks::sinks(&new).filter(|(_, sink)| sink.has_updates && sink.place.is_some())
     {
         let (written, expected) = ((&old, &findings.before), (&new, &reference_before));
@@ -252,8 +266,8 @@ pub fn upgrade(
     }
     findings.violation =
         stopped.violation().or_else(|| reference.violation()).or(findings.violation);
-    if runs && hosted.is_none_or(|hosted| hosted.has_meaning) {
-        compare_with_meanings(&reference, &reference_before, &mut findings);
+    if runs && hosted.is_none_or(|hosted| hosted.has_batch_result) {
+        compare_with_batch_results(&reference, &reference_before, &mut findings);
     }
     compare_declarations([&old, &new], &mut findings);
     match hosted {
@@ -265,6 +279,8 @@ pub fn upgrade(
     Ok(findings)
 }
 
+/// Records what the model cannot decide: replaced function classes, unverified operators, and
+/// settings that it ignores.
 fn add_limits_of_model(
     scripts: [&Script; 2],
     [old, new]: [&JobVersion; 2],

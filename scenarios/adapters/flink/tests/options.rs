@@ -1,4 +1,4 @@
-//! Each option of Flink acts alike from `SET` and from `config.yaml`.
+//! Tests that each Flink option has the same effect from `SET` and from `config.yaml`.
 
 use stormglass_flink::config::FlinkConfig;
 use stormglass_flink_rules::options::table::{self, Effect, FlinkOption};
@@ -133,7 +133,7 @@ fn a_scenario_without_a_script_gets_the_same_keys() {
 }
 
 #[test]
-fn a_mistake_names_its_place() {
+fn an_error_names_its_place() {
     let parse = |yaml| FlinkConfig::parse(yaml, "config.yaml", FlinkVersion::Any).unwrap();
     let refused = parse("a: b\ntable.exec.state.ttl: long").options(FlinkOption::acts_on_script);
     let refused = refused.unwrap_err().to_string();

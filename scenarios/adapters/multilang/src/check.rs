@@ -1,8 +1,21 @@
-//! The verdict on a job with child processes. No oracle can execute them, so the rows of its sinks
-//! are compared with those of the same job without faults. That says nothing unless the children
-//! repeat their answers, and the rows do not depend on timing.
+//! Checks a job with multilang subprocesses.
+//!
+//! No reference implementation can execute a subprocess, so a run with faults is compared with a
+//! baseline: the same job without faults and rebalances.
+//!
+//! 1. Run the baseline. If that fails too, its findings are reported.
+//! 2. Compare the rows of each sink, and apply the delivery guarantee to the difference.
+//! 3. Before reporting a violation, rule out two other explanations, which make the run
+//!    inconclusive: a subprocess is nondeterministic, or the rows depend on message delays.
+//!
+//! An *external* component is a spout or bolt that runs as a subprocess. A run's *journal* records
+//! the requests to its subprocesses and their answers.
+//!
+//! A row is *missing* if only the baseline has it, *changed* if the baseline does not have it, and
+//! *repeated* if the run has too many copies. Changed and repeated rows are *surplus* rows. A
+//! finding calls the number of missing rows `lost`, and its example of a surplus row `extra`.
 
-#![allow(clippy::result_large_err, reason = "a doubt is returned once per run")]
+#![allow(clippy::result_large_err, reason = "it is returned once per run")]
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,11 +26,11 @@ use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
 use stormglass_format::scenario::Operation;
-use stormglass_multilang::{ChildJournal, DamageCause, SecondRun};
+use stormglass_multilang::{AnomalyCause, SecondRun, SubprocessJournal};
 use stormglass_runner::difference::{AnomalyCounts, RowDifference};
-use stormglass_scenarios::outcome::fates::{FateRule, Fates};
+use stormglass_scenarios::outcome::record_outcomes::{OutcomeRule, RecordOutcomes};
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows, VisibleChange};
-use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Why};
+use stormglass_scenarios::outcome::{Cause, InconclusiveReason, RunOutcome, Why};
 use stormglass_scenarios::run::host::EndedRun;
 use stormglass_scenarios::run::{Setup, component_name};
 use stormglass_sim::time::Instant;
@@ -27,19 +40,20 @@ use stormglass_verdict::finding::{Finding, Invariant, Subject, UserText, Violati
 use crate::Subprocesses;
 use crate::components::RunPrograms;
 
-/// The difference between two tables of a sink.
+/// The difference between a sink's rows in the baseline and in another run.
 #[derive(Debug, Default)]
-struct Damage {
+struct Anomalies {
     counts: AnomalyCounts,
     missing_rows: Vec<Vec<Value>>,
-    /// A row that is missing, and the last wrong one with the same key.
+    /// A missing row and a surplus row, both from the key with the most anomalies.
     example: [Option<UserText>; 2],
 }
 
-impl Damage {
-    fn between(expected: &SinkRows, found: &SinkRows) -> Damage {
+impl Anomalies {
+    fn between(expected: &SinkRows, found: &SinkRows) -> Anomalies {
         let tables = [expected.counts(), found.counts()];
-        // Rows without a key are grouped by their first value.
+        // Group the distinct rows of both runs by key, latest first. Rows without a key are grouped
+        // by their first value.
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         let mut seen = BTreeSet::new();
         for VisibleChange { key, row, .. } in expected.changes.iter().chain(&found.changes).rev() {
@@ -48,8 +62,8 @@ impl Damage {
                 groups.entry((key, first_value)).or_default().push(row);
             }
         }
-        let (mut damage, mut worst) = (Damage::default(), (0, 0));
-        damage.counts.expected = tables[0].values().map(|copies| copies.unsigned_abs()).sum();
+        let (mut anomalies, mut worst) = (Anomalies::default(), (0, 0));
+        anomalies.counts.expected = tables[0].values().map(|copies| copies.unsigned_abs()).sum();
         for latest_first in groups.into_values() {
             let mut rows = RowDifference::default();
             for row in latest_first {
@@ -57,19 +71,18 @@ impl Damage {
                 rows.add(row, *expected, *found);
             }
             let AnomalyCounts { missing, changed, repeated, .. } = rows.counts(0, |_| ());
-            damage.counts.missing += missing;
-            damage.counts.changed += changed;
-            damage.counts.repeated += repeated;
-            damage.missing_rows.extend(rows.missing.iter().map(|row| row.values.to_vec()));
-            // The examples are a missing and a surplus row of the group with the most damage.
+            anomalies.counts.missing += missing;
+            anomalies.counts.changed += changed;
+            anomalies.counts.repeated += repeated;
+            anomalies.missing_rows.extend(rows.missing.iter().map(|row| row.values.to_vec()));
             let size = (rows.missing.len() as u64 + changed, repeated);
             if size > worst {
                 worst = size;
-                damage.example = [rows.missing.first(), rows.surplus().next()]
+                anomalies.example = [rows.missing.first(), rows.surplus().next()]
                     .map(|row| row.map(|row| UserText(row.json())));
             }
         }
-        damage
+        anomalies
     }
 }
 
@@ -79,88 +92,121 @@ fn is_rebalance(operation: &Operation) -> bool {
 
 /// Runs the job without faults and rebalances. With a fork, its messages have other delays.
 fn run_without_faults(setup: &Setup, fork: Option<Fork>, outcome: &mut RunOutcome) -> RunOutcome {
-    let is_trusting = setup.record.trusts_children || fork.is_some();
+    // The caller passes a fork only after `check_determinism` has succeeded, so that run need not
+    // check again.
+    let skips_determinism_check = setup.record.trusts_subprocesses || fork.is_some();
     let mut setup =
         setup.clone().without_faults().recording(|record| record.rows = RowRecording::All);
     Arc::make_mut(&mut setup.scenario).thresholds.clear();
     setup.plan.operations.retain(|spec| !is_rebalance(&spec.operation));
-    (setup.plan.forks, setup.bugs) = (Vec::from_iter(fork), Vec::new());
-    setup.record.trusts_children = is_trusting;
-    let other = setup.run();
-    outcome.children.add_run(&other.children);
-    other
+    setup.plan.forks = Vec::from_iter(fork);
+    setup.bugs = Vec::new();
+    setup.record.trusts_subprocesses = skips_determinism_check;
+    let fault_free = setup.run();
+    outcome.subprocesses.add_run(&fault_free.subprocesses);
+    fault_free
 }
 
-fn journal(outcome: &RunOutcome) -> &ChildJournal {
-    let own = outcome.children.own.as_deref().and_then(|own| (own as &dyn Any).downcast_ref());
+/// Returns the journal of the run's own job, as opposed to those of related runs (`others`).
+fn journal(outcome: &RunOutcome) -> &SubprocessJournal {
+    let own = outcome.subprocesses.own.as_deref().and_then(|own| (own as &dyn Any).downcast_ref());
     let Subprocesses(journal) = own.expect("this host has started the run");
     journal
 }
 
-/// Checks that the children repeat their answers.
-fn verify(
+/// Checks that a new subprocess of each component gives the recorded answers again.
+///
+/// `extent` selects how much is repeated: the first requests (`Brief`), the first requests and a
+/// wait for unrequested answers (`Extended`), or all requests (`Whole`).
+fn check_determinism(
     setup: &Setup,
     outcome: &RunOutcome,
     extent: impl Fn(&Component) -> SecondRun,
-) -> Result<(), Unjudged> {
-    for component in setup.topology.externals().filter(|_| !setup.record.trusts_children) {
+) -> Result<(), InconclusiveReason> {
+    if setup.record.trusts_subprocesses {
+        return Ok(());
+    }
+    for component in setup.topology.externals() {
         if let Err(why) = journal(outcome).verify(component, extent(component)) {
             let why = Why::NotRepeatable { component: component.id, why: UserText(why) };
-            return Err(Unjudged::new(Cause::Undecided, why));
+            return Err(InconclusiveReason::new(Cause::Undecided, why));
         }
     }
     Ok(())
 }
 
-/// Adds the checks, findings and warnings of programs to an outcome.
-pub(crate) fn judge(run: &EndedRun<'_>, outcome: &mut RunOutcome) {
+/// Adds the checks, findings and warnings of subprocesses to an outcome.
+pub(crate) fn check_run(run: &EndedRun<'_>, outcome: &mut RunOutcome) {
     let setup = run.setup();
+    // Keep the calls of Python functions with the outcome, because a replay needs their results.
     if let Some(programs) = setup.scenario.origin.host_state::<RunPrograms>() {
-        let mut calls = ChildJournal::default();
+        let mut calls = SubprocessJournal::default();
         programs.files.values().for_each(|file| calls.add_calls(file));
-        outcome.children.others.push(Arc::new(Subprocesses(calls)));
+        outcome.subprocesses.others.push(Arc::new(Subprocesses(calls)));
     }
     if setup.topology.externals().next().is_none() {
         return;
     }
+    add_warnings(setup, outcome);
+    let is_disturbed = setup.has_faults()
+        || setup.plan.operations.iter().any(|spec| is_rebalance(&spec.operation));
+    count_spout_tuples(setup, is_disturbed, outcome);
+    let result =
+        if is_disturbed { check_faults(run, outcome) } else { check_fault_free(setup, outcome) };
+    if let Err(reason) = result {
+        outcome.findings.inconclusive_reasons.push(reason);
+    }
+}
+
+/// Warns of emissions that would crash a real Storm worker, and of tuples that were never acked.
+fn add_warnings(setup: &Setup, outcome: &mut RunOutcome) {
     for component in setup.topology.externals() {
         let defects = journal(outcome).defects(component);
         let notes = defects.into_iter().chain(journal(outcome).unacked(component));
-        outcome.warnings.extend(notes.map(|note| Warning::Program {
+        outcome.warnings.extend(notes.map(|note| Warning::UserCode {
             component: component_name(component),
             note: UserText(note),
         }));
     }
-    let is_disturbed = setup.has_faults()
-        || setup.plan.operations.iter().any(|spec| is_rebalance(&spec.operation));
+}
+
+/// Counts the tuples of external spouts as the input, in place of the records of their topics.
+fn count_spout_tuples(setup: &Setup, is_disturbed: bool, outcome: &mut RunOutcome) {
     for spout in setup.topology.spouts().filter(|spout| spout.is_external) {
-        // The records only carry the tuples, and one record can carry several in turn.
-        let records: u64 =
-            spout.partitions.clone().map(|at| setup.log.partitions[usize::from(at)].len()).sum();
+        // The subprocess produces the tuples. The topic's records only set their pace: each read of
+        // a record lets the spout emit at most one tuple.
+        let records: u64 = spout
+            .partitions
+            .clone()
+            .map(|partition| setup.log.partitions[usize::from(partition)].len())
+            .sum();
+        // `taken` counts the new tuples, without replays.
         let (tuples, _) = journal(outcome).taken(spout);
         outcome.flow.records = outcome.flow.records.saturating_sub(records) + tuples;
+        // Duplicate outputs were counted per record, which is only valid if records and tuples
+        // correspond one to one. After faults, `compare_rows` counts them from the rows instead.
         if is_disturbed || tuples != records {
             outcome.duplicates.outputs = 0;
         }
     }
-    let result = if is_disturbed { judge_faults(run, outcome) } else { judge_calm(setup, outcome) };
-    outcome.findings.doubts.extend(result.err());
 }
 
 fn is_stuck(outcome: &RunOutcome) -> bool {
     outcome.violations().first().map(Violation::invariant) == Some(Invariant::Progress)
 }
 
-/// Judges a run without faults and rebalances, which has nothing to be compared with.
-fn judge_calm(setup: &Setup, outcome: &RunOutcome) -> Result<(), Unjudged> {
-    if outcome.program_failure().is_some() {
+/// Checks a run without faults and rebalances, which has nothing to be compared with.
+fn check_fault_free(setup: &Setup, outcome: &RunOutcome) -> Result<(), InconclusiveReason> {
+    if outcome.subprocess_failure().is_some() {
         return Ok(());
     }
+    // A bolt that emits asynchronously, after it has answered a request, could explain a finding or
+    // empty sinks. In that case the second subprocess also waits for such late output.
     let is_suspicious =
         !outcome.findings.is_empty() || outcome.published.values().all(|rows| *rows == 0);
-    verify(setup, outcome, |component| {
+    check_determinism(setup, outcome, |component| {
         let is_bolt = !component.inputs.is_empty();
-        if is_suspicious && is_bolt { SecondRun::Patient } else { SecondRun::Brief }
+        if is_suspicious && is_bolt { SecondRun::Extended } else { SecondRun::Brief }
     })
 }
 
@@ -173,121 +219,154 @@ fn violation(culprit: &Component, finding: Finding, at: Instant) -> Violation {
     }
 }
 
-/// Judges a run with faults or rebalances by the same job without them.
-fn judge_faults(run: &EndedRun<'_>, outcome: &mut RunOutcome) -> Result<(), Unjudged> {
+/// Checks a run with faults or rebalances against the same job without them.
+fn check_faults(run: &EndedRun<'_>, outcome: &mut RunOutcome) -> Result<(), InconclusiveReason> {
     let (setup, topology) = (run.setup(), &run.setup().topology);
     let failure = outcome
-        .program_failure()
+        .subprocess_failure()
         .map(|(component, error, output)| (component, error.clone(), output.clone()));
-    let holds = outcome.findings.is_empty();
-    let is_complete = holds && run.is_complete();
-    let check = outcome.checks.len();
-    let why = if holds && !is_complete { Skipped::Unfinished } else { Skipped::AlreadyDecided };
+    let has_passed = outcome.findings.is_empty();
+    let can_compare_rows = has_passed && run.is_complete();
+    // The comparison of rows counts as skipped until it is done.
+    let check_index = outcome.checks.len();
+    let why =
+        if has_passed && !can_compare_rows { Skipped::Unfinished } else { Skipped::AlreadyDecided };
     outcome.checks.push(CheckFacts::new(CheckKind::SameRows, Err(why)));
-    if !(is_complete || is_stuck(outcome) || failure.is_some() && outcome.effective_faults() > 0) {
+    let has_failed_under_faults = failure.is_some() && outcome.effective_faults() > 0;
+    // The baseline supplies the expected rows. For a stuck run or a failed subprocess, it shows
+    // whether the faults are the cause.
+    let needs_baseline = can_compare_rows || is_stuck(outcome) || has_failed_under_faults;
+    if !needs_baseline {
         return Ok(());
     }
-    let fault_free = run_without_faults(setup, None, outcome);
-    let failed = fault_free.fates.rules.iter().filter(|fate| fate.rule == FateRule::FailedTuples);
-    outcome.fates.rules.extend(failed.cloned());
-    if !fault_free.findings.is_empty() {
-        outcome.findings.adopt_fault_free(fault_free.findings);
+    let baseline = run_without_faults(setup, None, outcome);
+    let failed_tuples = baseline
+        .record_outcomes
+        .rules
+        .iter()
+        .filter(|entry| entry.rule == OutcomeRule::FailedTuples);
+    outcome.record_outcomes.rules.extend(failed_tuples.cloned());
+    if !baseline.findings.is_empty() {
+        outcome.findings.adopt_fault_free(baseline.findings);
         return Ok(());
     }
     if let Some((component, error, output)) = failure {
-        verify(setup, outcome, |_| SecondRun::Whole)?;
-        let finding = Finding::ProgramFailed { component, error, output };
+        // The baseline has passed, so the faults made the subprocess fail.
+        check_determinism(setup, outcome, |_| SecondRun::Whole)?;
+        let finding = Finding::SubprocessFailed { component, error, output };
         let failed = violation(topology.component(component), finding, outcome.ended);
         outcome.findings.violations.push(failed);
         return Ok(());
     }
-    let first_fault = outcome.faults.iter().filter_map(|fault| fault.at).min();
-    for spout in topology.spouts().filter(|spout| spout.is_external) {
-        let (tuples, last_taken) = journal(&fault_free).taken(spout);
-        if first_fault.is_some_and(|fault| last_taken < fault) {
-            outcome.warnings.push(Warning::SpoutRanDry { spout: component_name(spout), tuples });
-        }
-    }
-    if !is_complete {
+    warn_of_exhausted_spouts(setup, &baseline, outcome);
+    if !can_compare_rows {
         return Ok(());
     }
-    let violations = compare_rows(run, &fault_free, outcome)?;
-    outcome.checks[check] = CheckFacts::new(CheckKind::SameRows, Ok(()));
+    let violations = compare_rows(run, &baseline, outcome)?;
+    outcome.checks[check_index] = CheckFacts::new(CheckKind::SameRows, Ok(()));
     outcome.findings.violations.extend(violations);
     Ok(())
 }
 
-/// Compares the rows of each sink with those of the run without faults. Damage that other delays
-/// alone cause leaves the run not judged.
+/// Warns of each external spout that emits its last tuple before the first fault.
+fn warn_of_exhausted_spouts(setup: &Setup, baseline: &RunOutcome, outcome: &mut RunOutcome) {
+    let first_fault = outcome.faults.iter().filter_map(|fault| fault.at).min();
+    for spout in setup.topology.spouts().filter(|spout| spout.is_external) {
+        let (tuples, last_taken) = journal(baseline).taken(spout);
+        if first_fault.is_some_and(|fault| last_taken < fault) {
+            outcome.warnings.push(Warning::SpoutRanDry { spout: component_name(spout), tuples });
+        }
+    }
+}
+
+/// Records the anomalies of a sink. Returns whether the guarantee and `--allow` forbid them.
+fn violates_guarantee(
+    setup: &Setup,
+    outcomes: &mut RecordOutcomes,
+    sink: &Component,
+    counts: AnomalyCounts,
+    cause: Option<String>,
+) -> bool {
+    let (allowed, guarantee) = (&setup.scenario.allow_hazards, Some(setup.scenario.guarantee));
+    !outcomes.check_rows(allowed, &sink.name, guarantee, counts, cause).is_empty()
+}
+
+/// Compares the rows of each sink with those of the baseline, and returns the violations.
 fn compare_rows(
     run: &EndedRun<'_>,
-    fault_free: &RunOutcome,
+    baseline: &RunOutcome,
     outcome: &mut RunOutcome,
-) -> Result<Vec<Violation>, Unjudged> {
+) -> Result<Vec<Violation>, InconclusiveReason> {
     let setup = run.setup();
     let Setup { scenario, topology, .. } = setup;
-    let fails = |fates: &mut Fates, sink: &str, counts, cause| {
-        let guarantee = Some(scenario.guarantee);
-        !fates.judge_rows(&scenario.allow_hazards, sink, guarantee, counts, cause).is_empty()
-    };
-    let (mut violations, mut other_delays, mut all_repeated) = (Vec::new(), None, 0);
-    for (index, (found, expected)) in run.rows().iter().zip(&fault_free.rows).enumerate() {
-        let damage = Damage::between(expected, found);
-        let AnomalyCounts { missing: lost, changed, repeated, .. } = damage.counts;
+    let (mut violations, mut all_repeated) = (Vec::new(), 0);
+    // A second baseline with other message delays. It is only run once a violation is found.
+    let mut other_delays: Option<RunOutcome> = None;
+    for (index, (found, expected)) in run.rows().iter().zip(&baseline.rows).enumerate() {
+        let anomalies = Anomalies::between(expected, found);
+        let AnomalyCounts { missing: lost, changed, repeated, .. } = anomalies.counts;
         if lost + changed + repeated == 0 {
             continue;
         }
         let sink = topology.find(&found.sink).expect("rows belong to sinks");
         let emitter = topology.component(sink.inputs[0].from);
-        let (culprit, cause) = find_cause(run, sink, &damage, outcome, fault_free).unzip();
+        let (culprit, cause) = find_cause(run, sink, &anomalies, outcome, baseline).unzip();
         all_repeated += repeated;
         let detail = cause.as_ref().map(ToString::to_string);
-        if !fails(&mut outcome.fates, &sink.name, damage.counts, detail) {
+        if !violates_guarantee(setup, &mut outcome.record_outcomes, sink, anomalies.counts, detail)
+        {
             continue;
         }
-        if other_delays.is_none() && !setup.record.trusts_children {
-            verify(setup, outcome, |_| SecondRun::Whole)?;
+        if other_delays.is_none() && !setup.record.trusts_subprocesses {
+            check_determinism(setup, outcome, |_| SecondRun::Whole)?;
             let fork = Fork { at: Instant::ZERO, n: 1 };
             other_delays = Some(run_without_faults(setup, Some(fork), outcome));
         }
-        if let Some(other) = &other_delays
-            && other.findings.is_empty()
-            && fails(
-                &mut Fates::default(),
-                &sink.name,
-                Damage::between(expected, &other.rows[index]).counts,
-                None,
-            )
-        {
+        // If other delays alone violate the guarantee, the faults cannot be blamed.
+        let depends_on_timing = match &other_delays {
+            Some(other) if other.findings.is_empty() => {
+                let counts = Anomalies::between(expected, &other.rows[index]).counts;
+                violates_guarantee(setup, &mut RecordOutcomes::default(), sink, counts, None)
+            }
+            _ => false,
+        };
+        if depends_on_timing {
+            // Name the `key` setting of the sink, or that of its emitter if the scenario does not
+            // declare the sink.
             let is_declared = scenario.topology.components.contains_key(&*sink.name);
             let owner = if is_declared { sink } else { emitter };
             let key = Name(format!("topology.components.{}.key", owner.name));
             let why = Why::TimingDecides { sink: component_name(sink), key };
-            outcome.findings.doubt(Cause::Undecided, why);
+            outcome.findings.mark_inconclusive(Cause::Undecided, why);
             continue;
         }
-        let (sink, [missing, extra]) = (component_name(sink), damage.example);
-        let finding = Finding::RowsDamaged { sink, lost, changed, repeated, missing, extra, cause };
+        let sink = component_name(sink);
+        let [missing, extra] = anomalies.example;
+        let finding =
+            Finding::RowAnomalies { sink, lost, changed, repeated, missing, extra, cause };
         violations.push(violation(culprit.unwrap_or(emitter), finding, outcome.ended));
     }
     outcome.duplicates.outputs = outcome.duplicates.outputs.max(all_repeated);
     Ok(violations)
 }
 
-/// Returns the program that has damaged the rows of a sink, and how.
+/// Returns the component that has caused anomalies in the rows of a sink, and how.
 fn find_cause<'a>(
     run: &'a EndedRun<'_>,
     sink: &'a Component,
-    damage: &Damage,
+    anomalies: &Anomalies,
     outcome: &mut RunOutcome,
-    fault_free: &RunOutcome,
+    baseline: &RunOutcome,
 ) -> Option<(&'a Component, UserText)> {
     let upstream = run.upstream(sink);
-    let DamageCause { component, text } = if damage.counts.missing + damage.counts.changed > 0 {
-        // The search adds the answers of its trials.
-        let mut children = journal(outcome).clone();
-        let cause = children.cause_of_loss(journal(fault_free), &upstream, &damage.missing_rows);
-        outcome.children.own = Some(Arc::new(Subprocesses(children)));
+    let has_losses = anomalies.counts.missing + anomalies.counts.changed > 0;
+    let AnomalyCause { component, text } = if has_losses {
+        // `cause_of_loss` tests each suspected cause on a new subprocess and records its answers,
+        // so it works on a copy of the journal, which then replaces the original.
+        let mut subprocesses = journal(outcome).clone();
+        let cause =
+            subprocesses.cause_of_loss(journal(baseline), &upstream, &anomalies.missing_rows);
+        outcome.subprocesses.own = Some(Arc::new(Subprocesses(subprocesses)));
         cause?
     } else {
         journal(outcome).cause_of_repeats(&upstream)?

@@ -1,4 +1,7 @@
-//! The subprocesses of a scenario, and the permission to start them.
+//! Sets up the multilang subprocesses of a scenario, and checks the permission to start them.
+//!
+//! These subprocesses are Storm shell components and the Python files of SQL functions. `Programs`
+//! says where their replies come from, or that starting them is refused.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +13,7 @@ use stormglass_format::problem::{Diagnostic, InvalidValue, invalid};
 use stormglass_format::scenario::{ComponentSpec, Scenario, folder_of};
 use stormglass_format::storm_topology::components::{TICKS, json_table};
 use stormglass_multilang::{
-    ChildProgram, Programs, PythonFile, Secrets, ShellBolt, ShellSpec, ShellSpout, StormJob,
+    ExternalProgram, Programs, PythonFile, Secrets, ShellBolt, ShellSpec, ShellSpout, StormJob,
 };
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::function_calls::JsonFunctions;
@@ -20,7 +23,7 @@ use stormglass_topologies::Registry;
 use crate::settings::StormSettings;
 
 const KRYO: &str = "topology.kryo.register";
-/// The settings of Storm, among the defaults below, that a component may override.
+/// The Storm settings, among the defaults below, that a component may override.
 const PER_COMPONENT: [&str; 3] = [TICKS, "topology.max.spout.pending", "topology.debug"];
 
 /// The source of the answers in one run, and the files of its SQL functions by name.
@@ -45,11 +48,11 @@ fn program(
     command: Vec<String>,
     env: BTreeMap<String, String>,
     folder: &str,
-) -> ChildProgram {
+) -> ExternalProgram {
     let run = scenario.origin.host_state::<RunPrograms>();
     let (programs, seed) = run.map(|run| (run.programs.clone(), run.seed)).unwrap_or_default();
     let folder = folder_of(scenario.origin.source()).join(folder);
-    ChildProgram {
+    ExternalProgram {
         command,
         env,
         folder,
@@ -64,11 +67,11 @@ fn component_program(
     scenario: &Scenario,
     storm: &StormSettings,
     spec: &ComponentSpec,
-) -> ChildProgram {
+) -> ExternalProgram {
     program(scenario, storm, spec.command.clone(), spec.env.clone(), &storm.folder)
 }
 
-/// Returns the scenario of one run, whose children get their answers from `programs`.
+/// Returns the scenario of one run, whose subprocesses get their answers from `programs`.
 ///
 /// # Errors
 /// If it has programs, and these are refused. The error lists them.
@@ -84,22 +87,23 @@ pub(crate) fn with_programs(
     };
     let files = scenario.topology.functions.values().map(|function| &function.file);
     let files = BTreeMap::from_iter(files.map(|file| (file.clone(), python(file))));
-    let shells = scenario.topology.components.values().filter(|spec| spec.kind.is_program());
-    let all = shells.map(|spec| component_program(&scenario, &storm, spec));
-    let all = Vec::from_iter(all.chain(files.values().cloned()));
-    let commands: BTreeSet<String> = all.iter().map(|program| format!("\n{program}")).collect();
+    let shells = scenario.topology.components.values().filter(|spec| spec.kind.is_subprocess());
+    let external = shells.map(|spec| component_program(&scenario, &storm, spec));
+    let external = Vec::from_iter(external.chain(files.values().cloned()));
+    let commands: BTreeSet<String> =
+        external.iter().map(|program| format!("\n{program}")).collect();
     if let Programs::Refused = programs {
         let commands = String::from_iter(commands);
         let mut help = format!("add --allow-programs if you trust these commands:{commands}");
         if Secrets::names_in(&commands).next().is_some() {
-            help += "\nstand-ins hide parts of them: read these in the file";
+            help += "\nsecrets in them are masked: read the full commands in the file";
         }
         let problem = Diagnostic::new(scenario.origin.source(), "this job would start programs");
         return Err(problem.help(help));
     }
-    let programs = programs.for_job(&all);
+    let programs = programs.for_job(&external);
     let open = |program| {
-        Arc::new(PythonFile::new(ChildProgram { programs: programs.clone(), seed, ..program }))
+        Arc::new(PythonFile::new(ExternalProgram { programs: programs.clone(), seed, ..program }))
     };
     let files = files.into_iter().map(|(name, program)| (name, open(program))).collect();
     let run = Arc::new(RunPrograms { programs, seed, files });
@@ -108,7 +112,7 @@ pub(crate) fn with_programs(
     Ok(scenario)
 }
 
-/// Returns the defaults of Storm that children commonly read.
+/// Returns the defaults of Storm that subprocesses commonly read.
 fn storm_defaults(scenario: &Scenario) -> Json {
     json!({
         "storm.id": format!("{}-1-0", scenario.topology.name),
@@ -125,7 +129,7 @@ fn storm_defaults(scenario: &Scenario) -> Json {
     })
 }
 
-/// Returns the facts that the programs share, if they are added to `builder`.
+/// Returns the facts that the subprocesses share, if they are added to `builder`.
 ///
 /// # Errors
 /// If `topology.storm` is invalid.
@@ -149,6 +153,7 @@ fn shared_facts(scenario: &Scenario, storm: &StormSettings, builder: &TopologyBu
     StormJob { conf, hidden_sinks, is_strict: storm.strict }
 }
 
+/// Returns the command, streams and Storm configuration of the shell component `name`.
 fn shell_spec(
     scenario: &Scenario,
     name: &str,
@@ -165,7 +170,7 @@ fn shell_spec(
     let tick = match conf.get(TICKS).unwrap_or(&job.conf[TICKS]) {
         Json::Null => None,
         period if let Some(seconds @ ..=86_400) = period.as_u64() => {
-            Some(Span::secs(seconds)).filter(|_| seconds > 0)
+            (seconds > 0).then_some(Span::secs(seconds))
         }
         other => {
             let message = format!("{TICKS} is {other}");

@@ -1,6 +1,6 @@
-//! Topologies of Storm's Flux, read as Flux 2.8.4 reads them, and turned into scenarios.
+//! Reads Storm Flux topology files as Flux 2.8.4 does, and converts them to scenarios.
 //!
-//! `document` has properties and YAML 1.1, and `classes` the Java classes that are known.
+//! `document` handles properties and YAML 1.1, and `classes` the supported Java classes.
 
 use std::collections::BTreeMap;
 
@@ -73,7 +73,7 @@ fn read_input(stream: &Entry) -> Result<ComponentInput, Diagnostic> {
         }
         _ => {
             return Err(kind
-                .error(format!("`{text}` is no type of grouping"))
+                .error(format!("`{text}` is not a grouping type"))
                 .help("write SHUFFLE, FIELDS, ALL, GLOBAL, DIRECT, LOCAL_OR_SHUFFLE or NONE"));
         }
     };
@@ -92,7 +92,7 @@ impl FluxTopology {
         let main = files.load(path, &mut flux.notes, &mut flux.secrets)?;
         if let Ok(version) = main.require("apiVersion") {
             return Err(version
-                .error("this is a manifest of Kubernetes, not a topology of Flux")
+                .error("this is a manifest for Kubernetes, not a Flux topology")
                 .help("name the job's .sql file, and this file after --flink-config"));
         }
         // Each document, and whether it overrides the earlier ones.
@@ -136,17 +136,17 @@ impl FluxTopology {
             let mut config = read_config(&document.get("config"))?;
             config.retain(|key, _| overrides || !flux.config.contains_key(key));
             flux.config.extend(config);
-            let mut own = BTreeMap::new();
+            let mut in_document = BTreeMap::new();
             for list in ["components", "spouts", "bolts"] {
                 for entry in document.get(list).items()? {
-                    let earlier = own.insert((list, entry.require("id")?.text()?), entry);
+                    let earlier = in_document.insert((list, entry.require("id")?.text()?), entry);
                     flux.notes.extend(earlier.map(|earlier| {
                         earlier.note("a later entry has the same id, and replaces this one")
                     }));
                 }
             }
-            own.retain(|key, _| overrides || !defined.contains_key(key));
-            defined.extend(own);
+            in_document.retain(|key, _| overrides || !defined.contains_key(key));
+            defined.extend(in_document);
             streams.extend(document.get("streams").items()?);
         }
         flux.wire(&defined, &streams)?;
@@ -172,9 +172,10 @@ impl FluxTopology {
             let component = match FluxComponent::read(entry, is_spout, &beans, &mut self.notes) {
                 Ok(component) => component,
                 Err(mut problem) => {
-                    problem
-                        .help
-                        .take_if(|help| refusals.iter().any(|it| it.help.as_ref() == Some(&*help)));
+                    // All refused classes are reported together, but each help text only once.
+                    problem.help.take_if(|help| {
+                        refusals.iter().any(|refusal| refusal.help.as_ref() == Some(&*help))
+                    });
                     refusals.push(problem);
                     continue;
                 }
@@ -216,11 +217,11 @@ impl FluxTopology {
                 Ok(_) => {
                     self.notes.push(stream.note("a later or included entry replaces this stream"))
                 }
-                Err(at) => {
+                Err(index) => {
                     input
                         .check(&declared)
                         .map_err(|wrong| stream.error(wrong.message).help(wrong.help))?;
-                    bolt.inputs.insert(at, input);
+                    bolt.inputs.insert(index, input);
                 }
             }
         }
@@ -297,7 +298,7 @@ impl FluxTopology {
             }
             let mut streams = component.streams.clone();
             streams.retain(|name, fields| {
-                component.kind.is_program() && (name != DEFAULT_STREAM || !fields.is_empty())
+                component.kind.is_subprocess() && (name != DEFAULT_STREAM || !fields.is_empty())
             });
             let values = [
                 ("kind", component.kind.write()),
@@ -320,7 +321,7 @@ impl FluxTopology {
     }
 }
 
-/// Converts JSON to settings. Null becomes a text that a child receives as null.
+/// Converts JSON to settings. Null becomes a text that a subprocess receives as null.
 pub fn json_tree(json: &Value) -> TreeNode {
     match json {
         Value::Null => json_tree(&stormglass_api::value::Value::json("null").as_str().into()),
@@ -331,8 +332,8 @@ pub fn json_tree(json: &Value) -> TreeNode {
         },
         Value::String(text) => text.as_str().into(),
         Value::Array(items) => SettingsTree::List(items.iter().map(json_tree).collect()).into(),
-        Value::Object(all) => TreeNode::table(
-            all.iter().map(|(key, value)| TreeEntry::new(key, json_tree(value))).collect(),
+        Value::Object(fields) => TreeNode::table(
+            fields.iter().map(|(key, value)| TreeEntry::new(key, json_tree(value))).collect(),
         ),
     }
 }

@@ -1,9 +1,11 @@
-//! The host of jobs with multilang spouts and bolts, or with SQL functions in Python.
+//! Connects scenarios to the multilang host, for spouts and bolts in other languages and for SQL
+//! functions in Python.
 //!
-//! It owns `topology.storm`, and starts the programs of `topology.functions` and
-//! `topology.components`. The core declares those two: it plans the functions and wires the graph.
+//! It owns the keys of `topology.storm`, and starts the programs of `topology.functions` and
+//! `topology.components`. The core declares those two, since it plans the functions and wires the
+//! graph.
 //!
-//! * `components` starts them as subprocesses, and [`flux`] reads Storm's own files.
+//! * `components` starts them as subprocesses, and [`flux`] reads Storm's Flux files.
 //! * `settings` declares its keys.
 //! * `check` compares a run with the same job without faults.
 
@@ -17,7 +19,7 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_format::host::{Hosting, JobLoader};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
-use stormglass_multilang::{ChildJournal, Programs};
+use stormglass_multilang::{Programs, SubprocessJournal};
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::journal::Journal;
 use stormglass_scenarios::run::Setup;
@@ -35,6 +37,8 @@ mod settings;
 pub use components::storm_job;
 use settings::StormSettings;
 
+/// The host, that is, the adapter that runs external code, for multilang jobs. `Programs` says
+/// whether it may start subprocesses.
 #[derive(Clone, Debug, Default)]
 pub struct MultilangHost(pub Programs);
 
@@ -73,7 +77,7 @@ impl Host for MultilangHost {
 
 /// The subprocesses of one run.
 #[derive(Clone, Debug, Default)]
-struct Subprocesses(ChildJournal);
+struct Subprocesses(SubprocessJournal);
 
 impl HostRun for Subprocesses {
     fn boxed_clone(&self) -> Box<dyn HostRun> {
@@ -95,7 +99,7 @@ impl HostRun for Subprocesses {
     }
 
     fn check(&self, run: &mut EndedRun<'_>, outcome: &mut RunOutcome) {
-        check::judge(run, outcome);
+        check::check_run(run, outcome);
     }
 }
 

@@ -5,18 +5,18 @@ use stormglass_format::scenario::{Scenario, TopologySettings};
 use stormglass_sim::settings::{SettingsValue, settings};
 use stormglass_sim::time::Span;
 
-/// Settings of all programs of a topology.
+/// Settings of all subprocesses of a topology.
 #[settings]
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct StormSettings {
     /// Working directory of spouts and bolts, relative to the scenario.
     #[setting(default = String::new())]
     pub folder: String,
-    /// Settings that the children receive. "topology.tick.tuple.freq.secs" also makes ticks.
+    /// Settings that the subprocesses receive. "topology.tick.tuple.freq.secs" also makes ticks.
     #[setting(default)]
     #[serde(skip_serializing_if = "TopologySettings::is_absent")]
     pub conf: TopologySettings,
-    /// Real time in which a child must finish a turn.
+    /// Real time within which a subprocess must answer a request.
     #[setting(default = Span::secs(10))]
     pub timeout: Span,
     /// Number of calls without a tuple after which a spout is taken to have no more.
@@ -30,6 +30,6 @@ pub(crate) struct StormSettings {
 impl StormSettings {
     pub(crate) fn of(scenario: &Scenario) -> Result<StormSettings, Diagnostic> {
         StormSettings::read(&scenario.topology.storm.0)
-            .map_err(|mistake| scenario.origin.locate_error(mistake))
+            .map_err(|error| scenario.origin.locate_error(error))
     }
 }

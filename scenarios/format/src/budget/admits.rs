@@ -1,4 +1,7 @@
 //! Checks whether one more fault keeps a plan within the fault budget.
+//!
+//! The budget is the set of faults that a cluster must survive, such as the loss of a minority of
+//! its coordinators.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,10 +18,13 @@ use crate::scenario::{Harm, Operation, Role, Scenario, Target};
 /// Reason why a fault would exceed the budget of a plan.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BudgetExceeded {
+    /// Effect of the rejected fault.
     pub harm: Harm,
+    /// Role of the process that the fault would hit.
     pub role: Role,
     /// Guarantee that would remain after the fault.
     pub guarantee: BudgetGuarantee,
+    /// Explanation for the user.
     pub reason: String,
 }
 
@@ -44,7 +50,7 @@ pub fn check_budget(
     let harm = candidate.action.kind().harm();
     for &role in target_roles(candidate) {
         if scenario.loses_input(candidate.action.kind(), role) {
-            let reason = "the input lies on that disk".to_string();
+            let reason = "the input is stored on that disk".to_string();
             return Err(BudgetExceeded { harm, role, guarantee: BudgetGuarantee::MayStop, reason });
         }
         let has_replicas = has_enough_replicas(scenario, plan, candidate, role);
@@ -69,7 +75,7 @@ fn target_roles(fault: &PlannedFault) -> &'static [Role] {
         (None, Trigger::On(on)) => match on.role() {
             role @ (Role::Worker | Role::Client | Role::Coordinator) => only(role),
             // Events that several services report.
-            _ => &[Role::Broker, Role::Store, Role::Receiver],
+            _ => &[Role::Broker, Role::Store, Role::SinkSystem],
         },
         (None, Trigger::At(_)) => only(Role::Coordinator),
     }
@@ -94,6 +100,7 @@ fn has_enough_replicas(
         let is_close = role != Role::Store || within_repair_time(scenario, fault, candidate);
         destroys && is_close && target_roles(fault).contains(&role)
     };
+    // Count the distinct members that may be destroyed. An unresolved target counts as a new one.
     let (mut known, mut unknown) = (BTreeSet::new(), 0);
     for fault in plan.faults.iter().filter(overlaps).chain([candidate]) {
         match fault.target {
@@ -124,11 +131,11 @@ fn min_voters(scenario: &Scenario) -> u32 {
 }
 
 /// Returns whether data destroyed by one fault may still be missing when the other is injected.
-fn within_repair_time(scenario: &Scenario, one: &PlannedFault, other: &PlannedFault) -> bool {
-    let (Trigger::At(one), Trigger::At(other)) = (&one.trigger, &other.trigger) else {
+fn within_repair_time(scenario: &Scenario, first: &PlannedFault, second: &PlannedFault) -> bool {
+    let (Trigger::At(first), Trigger::At(second)) = (&first.trigger, &second.trigger) else {
         return true;
     };
-    let gap = (*one).max(*other).since((*one).min(*other));
+    let gap = (*first).max(*second).since((*first).min(*second));
     // Bit rot is found when a replica is verified, or becomes irrelevant after later checkpoints.
     // Incremental files may be needed forever, and verifying many of them is slow. The input is
     // never verified or re-replicated.
@@ -142,7 +149,7 @@ fn repair_time(scenario: &Scenario) -> Span {
     let checkpoint = &scenario.checkpoint;
     let replaced =
         (checkpoint.interval + checkpoint.timeout) * (u64::from(checkpoint.retained) + 1);
-    replaced + scenario.store.lost_after + scenario.network.patience
+    replaced + scenario.store.lost_after + scenario.network.tcp_timeout
 }
 
 /// Checks that the coordinators' clocks stay within the drift bound that a Raft lease assumes.
@@ -169,7 +176,7 @@ fn check_lease_drift(
         return Ok(());
     }
     let why = format!(
-        "a lease trusts clocks to part by {bound} millionths at most, and these do by {spread}"
+        "a lease tolerates a clock drift of {bound} ppm, but the clocks drift by {spread} ppm"
     );
     let (harm, role) = (Harm::ClockDrift, Role::Coordinator);
     Err(BudgetExceeded { harm, role, guarantee: BudgetGuarantee::Outside, reason: why })

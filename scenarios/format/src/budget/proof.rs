@@ -7,17 +7,12 @@ use std::fmt;
 
 use serde::{Serialize, Serializer};
 use stormglass_cluster::observation::fact::{Fact, IsFact};
-use stormglass_sim::fault::DamageKind;
+use stormglass_sim::fault::DataLossKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 /// Path of a coordinator's Raft log, which holds its vote and its entries.
 pub const COORDINATOR_LOG: &str = "coordinator/raft.log";
-
-/// Returns the path of the log of a service that sinks write to.
-pub fn service_log(service: &str) -> String {
-    format!("{service}/transactions.log")
-}
 
 /// Name of a component, process or file.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
@@ -37,15 +32,20 @@ impl fmt::Display for Name {
     }
 }
 
+/// A copy of a file that a fault has destroyed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct DestroyedCopy {
+    /// The node that held the copy.
     #[serde(skip)]
     pub node: NodeId,
     /// Name of the node, for example `store-2`.
     pub who: Name,
+    /// Path of the file on that node.
     pub file: Name,
+    /// How the data was lost.
     #[serde(serialize_with = "how")]
-    pub how: DamageKind,
+    pub how: DataLossKind,
+    /// Time of the loss.
     #[serde(rename = "at_ns", serialize_with = "instant")]
     pub at: Instant,
     /// Number of the fault in the plan, counted from 1, if known.
@@ -57,42 +57,58 @@ pub struct DestroyedCopy {
 #[serde(rename_all = "kebab-case", tag = "gone")]
 pub enum LossProof {
     /// The remaining coordinators do not form a quorum.
-    Quorum { voters: usize, logs: Vec<DestroyedCopy> },
-    /// Lasting faults have left too few reachable processes of a role or a service.
-    Core { part: Name },
+    Quorum {
+        /// Number of voting coordinators, including the lost ones.
+        voters: usize,
+        /// The Raft logs that were destroyed.
+        logs: Vec<DestroyedCopy>,
+    },
+    /// Permanent faults have left too few reachable processes of a role or a service.
+    Core {
+        /// Name of the role or service.
+        part: Name,
+    },
     /// No store has an intact copy of a file that a completed checkpoint needs.
     Checkpoint {
+        /// Id of the checkpoint.
         checkpoint: u32,
+        /// Path of the lost file.
         file: Name,
         /// Stores that held a copy.
         #[serde(skip)]
         holders: Vec<NodeId>,
-        /// Damage to each copy.
+        /// The loss of each copy.
         copies: Vec<DestroyedCopy>,
     },
-    /// The only copy of unread sink output was destroyed with the log of the receiver or a service.
-    Outputs { log: DestroyedCopy },
+    /// The only copy of unread sink output was destroyed with the log of the sink system or a
+    /// service.
+    Outputs {
+        /// The log that was destroyed.
+        log: DestroyedCopy,
+    },
     /// A transaction expired before it was committed, though the scenario assumes that none does.
     Assumption {
         /// Time for which the transaction waited for its commit.
         #[serde(rename = "outage_ns", serialize_with = "span")]
         outage: Span,
+        /// The transaction timeout that it exceeded.
         #[serde(rename = "timeout_ns", serialize_with = "span")]
         timeout: Span,
     },
 }
 
+/// Returns the size of a majority of `voters`.
 pub const fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-fn how<S: Serializer>(how: &DamageKind, to: S) -> Result<S::Ok, S::Error> {
+fn how<S: Serializer>(how: &DataLossKind, to: S) -> Result<S::Ok, S::Error> {
     to.serialize_str(match how {
-        DamageKind::Rotted => "rotted",
-        DamageKind::Overwritten => "overwritten",
-        DamageKind::NeverWritten => "never-written",
-        DamageKind::NeverSynced => "never-synced",
-        DamageKind::Wiped => "wiped",
+        DataLossKind::Rotted => "rotted",
+        DataLossKind::Overwritten => "overwritten",
+        DataLossKind::NeverWritten => "never-written",
+        DataLossKind::NeverSynced => "never-synced",
+        DataLossKind::Wiped => "wiped",
     })
 }
 fn instant<S: Serializer>(at: &Instant, to: S) -> Result<S::Ok, S::Error> {

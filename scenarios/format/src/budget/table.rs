@@ -1,4 +1,7 @@
 //! The fault budget table: the guarantee of each service under each effect of a fault.
+//!
+//! The fault budget is the set of faults that a cluster must tolerate. A `Harm` is the effect of a
+//! fault, such as a delay or a lost disk.
 
 use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
 use stormglass_connectors::rabbitmq::RabbitMqSettings;
@@ -18,8 +21,10 @@ pub enum BudgetGuarantee {
     Outside,
 }
 
+/// One entry of the fault budget table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BudgetCell {
+    /// What the service still guarantees.
     pub guarantee: BudgetGuarantee,
     /// Reason why the guarantee is limited; empty for [`BudgetGuarantee::Survives`].
     pub reason: &'static str,
@@ -44,8 +49,8 @@ pub enum Service {
     /// Keeps objects.
     Objects,
     /// Receives what sinks publish.
-    Receiver,
-    /// Has a replica of the distributed table.
+    SinkSystem,
+    /// Holds a replica of the distributed table.
     Table,
     /// Uses the cluster from outside.
     Clients,
@@ -54,6 +59,7 @@ pub enum Service {
 }
 
 impl Service {
+    /// Classifies the processes of a role in this scenario.
     pub fn for_role(role: Role, scenario: &Scenario) -> Service {
         match role {
             Role::Worker | Role::Supervisor => Service::Worker,
@@ -65,7 +71,7 @@ impl Service {
             },
             Role::Store if scenario.store.objects.is_some() => Service::Objects,
             Role::Store => Service::Store,
-            Role::Receiver => Service::Receiver,
+            Role::SinkSystem => Service::SinkSystem,
             Role::Table => Service::Table,
             Role::Service => Service::Named,
             Role::Client | Role::Operator | Role::QueryClient | Role::Writer => Service::Clients,
@@ -79,7 +85,8 @@ impl Service {
 /// store with each file. Services with a single member pass false.
 pub const fn cell(harm: Harm, service: Service, has_replicas: bool) -> BudgetCell {
     use Service::{
-        Broker, Clients, Coordinator, Named, Names, Objects, Queue, Receiver, Store, Table, Worker,
+        Broker, Clients, Coordinator, Named, Names, Objects, Queue, SinkSystem, Store, Table,
+        Worker,
     };
     match (harm, service) {
         // Nothing durable is lost. A process that cannot use its disk exits and is restarted.
@@ -98,11 +105,11 @@ pub const fn cell(harm: Harm, service: Service, has_replicas: bool) -> BudgetCel
              source reports them missing and stops",
         ),
         (Harm::LostInput, Queue) => {
-            outside("a queue has no offsets: it deletes each record when it is acknowledged")
+            outside("a queue has no offsets: it deletes each record on acknowledgement")
         }
-        (Harm::LostInput, Names) => outside("no file of the input is ever removed"),
+        (Harm::LostInput, Names) => outside("input files are never deleted"),
         (Harm::LostChanges, Broker | Named) => {
-            outside("Debezium loses these changes without an error, and no job can get them back")
+            outside("Debezium silently loses these changes, and no job can recover them")
         }
         (Harm::LostInput | Harm::LostChanges, _) => SURVIVES,
         // A worker's disk only has copies of files in the stores. The others store nothing.
@@ -121,28 +128,27 @@ pub const fn cell(harm: Harm, service: Service, has_replicas: bool) -> BudgetCel
             "the only copy of a checkpoint file may be lost: then the job cannot restore it",
         ),
         (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Objects) => may_stop(
-            "an object store is simulated without copies of its own: a checkpoint may lose an \
-             object",
+            "the object store is simulated without replicas, so a checkpoint may lose an object",
         ),
-        (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Receiver) => {
-            outside("the receiver's log has the only copy of output that has not been read yet")
+        (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, SinkSystem) => {
+            outside("the sink system's log has the only copy of output that has not been read yet")
         }
         (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Named) => {
             outside("an external system is trusted to keep the data that it has confirmed")
         }
         (Harm::LostDisk, Table) if has_replicas => SURVIVES,
         (Harm::LostDisk, Table) => {
-            outside("a write may have counted that only this node of the table had")
+            outside("an acknowledged write may have been stored only on this table node")
         }
         (Harm::Corruption | Harm::LostWrites, Table) => outside(
-            "a node of the table that unknowingly lost rows can make a quorum forget them, and one \
-             with a corrupt file stays down",
+            "a table node that silently lost rows can make a quorum forget them, and one with a \
+             corrupt file stays down",
         ),
         (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Broker) => {
             may_stop("the broker's file has the only copy of the committed offsets")
         }
         (Harm::Corruption, Names) => {
-            may_stop("without its list of files the name node stays down, and nobody can read them")
+            may_stop("without its file list the name node stays down, and the files cannot be read")
         }
         (Harm::LostWrites | Harm::LostDisk, Names) => {
             outside("the name node has the only list of files")

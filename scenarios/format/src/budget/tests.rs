@@ -119,8 +119,8 @@ fn a_lease_trusts_clocks() {
     let lease =
         scenario("cluster.coordinators = 3\nraft = { lease = true, drift-bound = \"12%\" }");
     let drift = |who, percent: i32| {
-        let (by, lasting) = (Drift(percent * 10_000), Span::secs(5));
-        fault(1, who, PlannedAction::DriftClock { by, lasting })
+        let (by, duration) = (Drift(percent * 10_000), Span::secs(5));
+        fault(1, who, PlannedAction::DriftClock { by, duration })
     };
     let first = drift(coordinator(1), 7);
     assert_eq!(check_budget(&lease, &plan(&[]), &first), Ok(()));
@@ -142,9 +142,9 @@ fn a_lease_trusts_clocks() {
 
 #[test]
 fn transient_faults_are_admitted() {
-    let lasting = Span::secs(5);
+    let duration = Span::secs(5);
     for &role in Role::ALL {
-        let pause = fault(1, Target::Any(role), PlannedAction::Pause { lasting });
+        let pause = fault(1, Target::Any(role), PlannedAction::Pause { duration });
         assert_eq!(check_budget(&scenario(""), &plan(&[]), &pause), Ok(()), "{role}");
     }
 }

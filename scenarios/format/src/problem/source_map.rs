@@ -1,33 +1,39 @@
-//! The comments by which a script that was joined from several files names them, like `#line` in C.
-//! They are part of its text, so they survive in cases, and when statements are edited.
+//! Marker comments in a SQL script that was concatenated from several files. Like `#line` in C,
+//! they map each line back to its file. They are part of the script's text, so they survive in
+//! saved cases and when statements are edited.
 
 use std::fmt;
 use std::ops::Range;
 
 use crate::problem::{Diagnostic, SourceLocation};
 
-/// Precedes the number and the file of the next line.
+/// Marker followed by the line number and the file name of the next line.
 pub const LINE_MARK: &str = "--#line ";
-/// Precedes the name of a file of the project that is no part of the script.
+/// Marker followed by the name of a project file that is not part of the script.
 pub const LEFT_OUT_MARK: &str = "--#left-out ";
-/// Precedes the name of a file of the project that bears on the job, but is not understood. Its
-/// line can follow after a colon.
+/// Marker followed by the name of a project file that affects the job but could not be parsed. A
+/// line number can follow after a colon.
 pub const UNREAD_MARK: &str = "--#unread ";
-/// Precedes the name of a manifest that starts each new version of the job without its state.
+/// Marker followed by the name of a manifest that deploys each new version of the job without
+/// state.
 pub const STATELESS_MARK: &str = "--#stateless ";
 
-/// A line of one of the user's files. Its text names the file unless the script has no other.
+/// A line in one of the user's files. It displays the file name only if the script consists of
+/// several files.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ScriptPlace {
+    /// Name of the file.
     pub file: String,
-    /// Counted from 1.
+    /// Line number, counted from 1.
     pub line: usize,
     is_joined: bool,
 }
 
 impl ScriptPlace {
-    /// Locates a byte of the script that is named `script`.
+    /// Locates the byte at `offset` in `text`. `script` is the file name to use if no marker names
+    /// another.
     pub fn new(script: &str, text: &str, offset: usize) -> ScriptPlace {
+        // Search the preceding lines backwards for the nearest marker.
         let before = text[..text.floor_char_boundary(offset)].rsplit('\n').skip(1);
         let marked = before.clone().enumerate().find_map(|(distance, comment)| {
             let (first, file) = comment.strip_prefix(LINE_MARK)?.split_once(' ')?;
@@ -38,7 +44,7 @@ impl ScriptPlace {
         marked.unwrap_or(ScriptPlace { file: script.into(), line, is_joined: false })
     }
 
-    /// Returns the file, unless the script is one file.
+    /// Returns the file name if the script was concatenated from several files.
     pub fn joined_file(self) -> Option<String> {
         self.is_joined.then_some(self.file)
     }
@@ -56,7 +62,7 @@ impl fmt::Display for ScriptPlace {
 }
 
 impl Diagnostic {
-    /// Places the error at a range of the script that is its source.
+    /// Sets the location to a range of the script, mapped back to the original file and line.
     pub fn in_script(self, text: &str, range: Range<usize>) -> Diagnostic {
         let ScriptPlace { file, line, .. } = ScriptPlace::new(&self.source, text, range.start);
         let location = SourceLocation { line, ..SourceLocation::from_range(text, range) };
@@ -69,25 +75,26 @@ pub fn marked<'a>(text: &'a str, mark: &str) -> Vec<&'a str> {
     text.lines().filter_map(|line| line.strip_prefix(mark)).collect()
 }
 
-/// Returns the sentence on the files that keep a joined script from being judged.
+/// Returns the reason why a script is inconclusive if some of its project's files could not be
+/// parsed.
 pub fn unread_reason(text: &str) -> Option<String> {
     let places = marked(text, UNREAD_MARK);
     let files = places.iter().map(|place| match place.rsplit_once(':') {
         Some((file, line)) if line.parse::<usize>().is_ok() => file,
         _ => place,
     });
-    let (first, all) = (places.first()?, Vec::from_iter(files).join(","));
+    let (first, file_list) = (places.first()?, Vec::from_iter(files).join(","));
     let (subject, them) = match places.len() {
         1 => (format!("{first} has"), "it"),
         count => (format!("{count} files have"), "them"),
     };
     Some(format!(
-        "{subject} SQL or settings of Flink that are not read; `--exclude {all}` judges the job \
-         without {them}"
+        "{subject} SQL or Flink settings that could not be read; `--exclude {file_list}` checks \
+         the job without {them}"
     ))
 }
 
-/// Returns the comments that concern the whole project, each after a line break.
+/// Returns the markers that concern the whole project, each preceded by a line break.
 pub(crate) fn project_marks(text: &str) -> String {
     let marks = [LEFT_OUT_MARK, UNREAD_MARK, STATELESS_MARK];
     let is_mark = |line: &&str| marks.iter().any(|mark| line.starts_with(mark));

@@ -1,3 +1,5 @@
+//! Tests of how diagnostics are located and printed.
+
 use stormglass_sim::settings::{nearest, suggest};
 
 use super::*;
@@ -39,11 +41,11 @@ fn a_range_over_several_lines_is_shown_to_its_end() {
 
 #[test]
 fn a_long_line_is_shortened_around_the_range() {
-    let shown = marked(&format!("{}mistake{}", "a, ".repeat(500), ", b".repeat(500)), "mistake");
+    let shown = marked(&format!("{}invalid{}", "a, ".repeat(500), ", b".repeat(500)), "invalid");
     let lines: Vec<&str> = shown.lines().collect();
     assert_eq!(lines[0], "q.sql:1:1501: wrong");
     assert!(lines.iter().all(|line| line.len() <= SNIPPET_WIDTH), "{shown}");
-    assert_eq!(lines[2].find("mistake"), lines[3].find("^^^^^^^"), "{shown}");
+    assert_eq!(lines[2].find("invalid"), lines[3].find("^^^^^^^"), "{shown}");
 }
 
 #[test]

@@ -14,6 +14,7 @@ use stormglass_sim::units::Share;
 
 use super::document::parse_shipped;
 use super::overrides::{Alternative, Override};
+use crate::renamed::stable_fingerprint;
 
 /// A choice that each seed makes.
 #[settings]
@@ -23,7 +24,7 @@ pub struct DrawSpec {
     pub name: String,
     /// Alternatives, all equally likely. Each is a table of scenario keys with an optional `label`.
     pub one_of: Vec<Alternative>,
-    /// Whether consecutive seeds take the alternatives in turn, and not at random.
+    /// Whether consecutive seeds cycle through the alternatives instead of drawing them at random.
     #[setting(default = false)]
     pub in_turn: bool,
 }
@@ -58,13 +59,18 @@ impl TreeForm for Alternative {
 serde_as_tree!(Alternative, schema = TreeNode::json_schema);
 
 /// Flattens nested tables into one override per key, and collects the values for a label.
-fn flatten(table: &[TreeEntry], path: &[&str], all: &mut Vec<Override>, values: &mut Vec<String>) {
+fn flatten(
+    table: &[TreeEntry],
+    path: &[&str],
+    overrides: &mut Vec<Override>,
+    values: &mut Vec<String>,
+) {
     for TreeEntry { key, value, .. } in table {
         let path = [path, &[key]].concat();
         match &value.tree {
-            SettingsTree::Table(nested) => flatten(nested, &path, all, values),
+            SettingsTree::Table(nested) => flatten(nested, &path, overrides, values),
             tree => {
-                all.push(Override::quoted(&path, value.clone()));
+                overrides.push(Override::quoted(&path, value.clone()));
                 values.push(match tree {
                     SettingsTree::Text(text) => text.clone(),
                     SettingsTree::Flag(true) => key.clone(),
@@ -77,13 +83,14 @@ fn flatten(table: &[TreeEntry], path: &[&str], all: &mut Vec<Override>, values: 
 }
 
 impl DrawSpec {
-    pub(crate) fn unusual() -> Vec<DrawSpec> {
+    /// Returns the built-in choices of unusual settings, from `random_knobs.toml`.
+    pub(crate) fn random_knobs() -> Vec<DrawSpec> {
         let choice = |TreeEntry { key, value, .. }: &TreeEntry| DrawSpec {
             name: key.clone(),
             one_of: Vec::read(value).expect("a test reads all of them"),
             in_turn: false,
         };
-        parse_shipped(include_str!("unusual.toml")).entries().iter().map(choice).collect()
+        parse_shipped(include_str!("random_knobs.toml")).entries().iter().map(choice).collect()
     }
 
     /// Returns true for `share` of all seeds. Depends only on the seed and the name.
@@ -94,12 +101,12 @@ impl DrawSpec {
 
     /// Returns the alternative of a seed. Depends only on the seed and the name.
     pub(crate) fn choose(&self, seed: u64) -> &Alternative {
-        let purpose = [fingerprint(b"draw"), fingerprint(self.name.as_bytes())];
+        let purpose = [fingerprint(b"draw"), stable_fingerprint(&self.name)];
         let count = self.one_of.len() as u64;
-        let at = match self.in_turn {
+        let index = match self.in_turn {
             true => seed % count,
             false => RandomStream::new(seed, &purpose).below(count),
         };
-        &self.one_of[at as usize]
+        &self.one_of[index as usize]
     }
 }

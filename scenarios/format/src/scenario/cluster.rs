@@ -17,8 +17,8 @@ use super::{DetectorKind, Role, ServiceSpec, Target, Time};
 /// Maximum number of stores. Each is one bit in the set of a file's holders.
 const MAX_STORES: u16 = 64;
 
-/// Minimum of `network.patience`. Opening a connection takes several round trips.
-const MIN_PATIENCE: Span = Span::millis(100);
+/// Minimum of `network.tcp-timeout`. Opening a connection takes several round trips.
+const MIN_TIMEOUT: Span = Span::millis(100);
 
 /// Minimum send buffer size. Control messages that do not fit are dropped.
 const MIN_SEND_BUFFER: Size = Size(4 << 10);
@@ -31,8 +31,8 @@ pub enum Profile {
     Catalog,
     /// Storm's defaults (`conf/defaults.yaml`): a heartbeat timeout of 30 s, checked every 10 s.
     Storm,
-    /// Flink 1.20 with a session cluster, its own defaults and the costs of a small job: heartbeats
-    /// every 10 s, a restart strategy, slot sharing and failover by region.
+    /// The defaults of a Flink 1.20 session cluster, with the costs measured for a small job:
+    /// heartbeats every 10 s, a restart strategy, slot sharing and failover by region.
     Flink,
 }
 
@@ -40,15 +40,15 @@ pub enum Profile {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 #[names(what = "a failover strategy", plural = "strategies")]
 pub enum Failover {
-    /// All tasks.
+    /// All tasks, as with `RestartAllFailoverStrategy` in Flink 1.20.
     Full,
-    /// The lost tasks, and those that channels connect with them.
+    /// The lost tasks and all tasks connected to them by channels, as with
+    /// `RestartPipelinedRegionFailoverStrategy` in Flink 1.20.
     Region,
 }
 
-/// Machines, processes and failure detection. Besides the machines of the workers there is one
-/// for each coordinator, store, table node and client, one for the broker and one for the
-/// receiver.
+/// Machines, processes and failure detection. Besides the worker machines, there is one machine for
+/// each coordinator, store, table node and client, one for the broker and one for the sink system.
 #[settings]
 #[derive(Clone, PartialEq, Debug)]
 pub struct ClusterSettings {
@@ -65,12 +65,12 @@ pub struct ClusterSettings {
     /// "1..7".
     #[setting(default = Between::just(1), range = 1..=Self::MAX_COORDINATORS)]
     pub coordinators: Between<u16>,
-    /// Number of clients that read and write the replicated metadata all the time, each on a
-    /// machine of its own. They test whether it is linearizable. Every third one only reads.
+    /// Number of clients that continuously read and write the replicated metadata to test its
+    /// linearizability, each on its own machine. Every third client only reads.
     #[setting(default = 0, range = 0..=10_000)]
     pub clients: u16,
-    /// Number of brokers, each on a machine of its own and with a copy of the whole input. A
-    /// record can be read when all brokers that are in sync have it.
+    /// Number of brokers, each on its own machine and with a replica of the whole input. A record
+    /// can be read once all in-sync replicas have it.
     #[setting(default = 1, range = 1..=7)]
     pub brokers: u16,
     /// Number of stores that keep checkpoints, each on a machine of its own.
@@ -83,11 +83,11 @@ pub struct ClusterSettings {
     /// Number of CPU cores of each machine.
     #[setting(default = 2, draw = "1|4", range = 1..=1_000)]
     pub cores: u16,
-    /// Number of racks. The machines of each role are distributed over them in turn, beginning
-    /// with the first rack.
+    /// Number of racks. The machines of each role are assigned to racks round-robin, starting with
+    /// the first rack.
     #[setting(default = 1, draw = "2|3", range = 1..)]
     pub racks: u16,
-    /// Number of zones. The racks are distributed over them in turn.
+    /// Number of zones. Racks are assigned to zones round-robin.
     #[setting(default = 1, range = 1..)]
     pub zones: u16,
     /// Time between two heartbeats of a worker.
@@ -96,7 +96,7 @@ pub struct ClusterSettings {
     /// A worker is suspected after this time without a heartbeat.
     #[setting(default = Span::secs(5))]
     pub heartbeat_timeout: Span,
-    /// Time between two checks of the coordinator for failed or new processes.
+    /// Interval at which the coordinator checks for failed or new processes.
     #[setting(default = Span::millis(500), draw = "'100ms'|'2s'", range = MIN_PERIOD..)]
     pub monitor_interval: Span,
     /// Failure detector: "fixed" uses `heartbeat-timeout`, "phi" uses `phi-threshold`.
@@ -114,8 +114,8 @@ pub struct ClusterSettings {
     /// enough. Needs `restart-strategy`.
     #[setting(default = 0, draw = "1|2", when = "fault, restart-strategy")]
     pub heartbeat_failures: u16,
-    /// Tasks that restart with recovery = "checkpoints": all ("full"), or the lost ones and those
-    /// that channels connect with them ("region").
+    /// Tasks that restart with recovery = "checkpoints": all ("full"), or the lost tasks and those
+    /// connected to them by channels ("region").
     #[setting(default = Failover::Full, when = "recovery=checkpoints")]
     pub failover: Failover,
     /// Strategy for placing tasks on workers.
@@ -166,11 +166,11 @@ pub struct CalibrationFacts {
     pub error: Share,
 }
 
-/// Clients that query keyed state from outside of the topology.
+/// Clients that query keyed state from outside the topology.
 #[settings]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QuerySettings {
-    /// Number of clients. Each has a machine of its own and one query at a time.
+    /// Number of clients. Each runs on its own machine and sends one query at a time.
     #[setting(default = 1, range = 1..)]
     pub clients: u16,
     /// The component whose state is queried. It must be keyed by one field.
@@ -193,10 +193,10 @@ pub struct NetworkSettings {
     /// Additional latency of a packet between two zones.
     #[setting(default = Span::ZERO, draw = "'2ms'|'10ms'", when = "cluster.zones")]
     pub between_zones: Span,
-    /// Bandwidth of each machine's network card in each direction. If absent, unlimited.
+    /// Bandwidth of each machine's NIC in each direction. If absent, unlimited.
     #[setting(default, draw = "'2MB/s'", when = "!state.bytes-per-key", range = Bandwidth(1)..)]
     pub bandwidth: Option<Bandwidth>,
-    /// Bandwidth of the network cards of worker machines, if it differs from `bandwidth`.
+    /// Bandwidth of the NICs of worker machines, if it differs from `bandwidth`.
     #[setting(default, range = Bandwidth(1)..)]
     pub worker_bandwidth: Option<Bandwidth>,
     /// Share of datagrams that are lost. Connections retransmit, so for them a loss is only a
@@ -208,8 +208,8 @@ pub struct NetworkSettings {
     #[setting(default = Share(0), draw = "'2%'|'10%'", range = Share(0)..=Share::percent(100))]
     pub duplicate: Share,
     /// Time after which a connection is reset if its sent data is not acknowledged.
-    #[setting(default = Span::secs(10), draw = "'3s'|'5s'", when = "fault", range = MIN_PATIENCE..)]
-    pub patience: Span,
+    #[setting(default = Span::secs(10), draw = "'3s'|'5s'", when = "fault", range = MIN_TIMEOUT..)]
+    pub tcp_timeout: Span,
     /// An idle connection is reset when the other end could not be reached for this time.
     #[setting(default = Span::secs(30), draw = "'3s'", range = POSITIVE)]
     pub keepalive: Span,
@@ -235,27 +235,28 @@ pub struct DiskSettings {
     pub bandwidth: Bandwidth,
 }
 
-/// The phases of a run: warm-up, fault window and recovery.
+/// The phases of a run: warm-up, faults and recovery.
 #[settings]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Phases {
-    /// The fault window: faults are injected while this part of the input arrives.
+    /// The fault phase: faults are injected while this part of the input arrives.
     #[setting(default = Between { min: Share::percent(20), max: Share::percent(80) })]
     #[setting(draw = "'10%..90%'", when = "fault")]
-    pub storm: Between<Share>,
-    /// Maximum time for the job to finish after the last fault and the end of the input, including
-    /// any backlog. If absent, the job must keep up with its input and gets 60s. The job always
-    /// gets at least the sum of the timeouts of a failover and a checkpoint.
+    pub faults: Between<Share>,
+    /// The recovery phase: maximum time to finish after the last fault and the end of the input,
+    /// including any backlog. If absent, the job must keep up with its input and gets 60s. The job
+    /// always gets at least the sum of the timeouts of a failover and a checkpoint.
     #[setting(default, not_drawn = "more time would hide a stall")]
-    pub lull: Option<Span>,
-    /// Skips the heartbeats, polls and empty checkpoints of a healthy cluster that waits for the
-    /// next record or fault, after the first five minutes. Clocks, timers and expiries run on.
+    pub recovery: Option<Span>,
+    /// Whether to skip the heartbeats, polls and empty checkpoints of a healthy cluster that is
+    /// waiting for the next record or fault. Skipping starts after the first five minutes. Clocks,
+    /// timers and expiry still advance.
     #[setting(default = true)]
     pub skip_quiet: bool,
 }
 
-/// Limits on the work of the machine that runs the simulation. A run that reaches one ends and
-/// is not judged.
+/// Limits on the work that simulating one run may take. A run that reaches a limit ends and is
+/// inconclusive.
 #[settings]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LimitSettings {
@@ -265,7 +266,7 @@ pub struct LimitSettings {
     pub events: Option<u64>,
     /// Maximum memory for state and tuples, as estimated by the simulation. If absent, 1GB,
     /// plus 8kB per record and 64 times the size of the input.
-    #[setting(default, not_drawn = "a run that reaches a limit is not judged")]
+    #[setting(default, not_drawn = "a run that reaches a limit is inconclusive")]
     pub memory: Option<Size>,
 }
 
@@ -273,13 +274,13 @@ impl Phases {
     /// Returns the window in which faults are injected, relative to the start of the run, for an
     /// input of the given duration.
     pub fn fault_window(&self, duration: Span) -> Between<Span> {
-        Time::Storm.resolve(self.storm, duration)
+        Time::FaultPhase.resolve(self.faults, duration)
     }
 }
 
 impl Profile {
     /// Returns the profile's default restart strategy. Since 1.19, Flink's default with checkpoints
-    /// is `exponential-delay`. Trident learns of a lost batch only by its timeout.
+    /// is `exponential-delay`. Trident notices a lost batch only when it times out.
     pub(super) fn restart_strategy(self, scenario: &super::Scenario) -> Option<RestartStrategy> {
         match self {
             Profile::Storm if scenario.recovery == super::RecoveryMechanism::MicroBatches => {
@@ -293,6 +294,7 @@ impl Profile {
 }
 
 impl ClusterSettings {
+    /// Returns the defaults of a profile.
     pub fn for_profile(profile: Profile) -> ClusterSettings {
         let catalog = ClusterSettings::default();
         match profile {
@@ -307,10 +309,10 @@ impl ClusterSettings {
                 ..catalog
             },
             // `heartbeat.interval`, `heartbeat.timeout`, `heartbeat.rpc-failure-threshold` and
-            // `slot.request.timeout` are the defaults of Flink 1.20. The costs were measured with
-            // Flink 1.20.5: a new task manager gets tasks after 3.7 s, slot allocation takes 130
-            // ms, restoring an almost empty state 200 ms, class loading 270 ms, and two tasks
-            // restore 505 MB in 1.5 s.
+            // `slot.request.timeout` are the defaults of Flink 1.20 (`HeartbeatManagerOptions`,
+            // `JobManagerOptions`). The costs were measured with Flink 1.20.5: a new task manager
+            // gets tasks after 3.7 s, slot allocation takes 130 ms, restoring an almost empty state
+            // 200 ms, class loading 270 ms, and two tasks restore 505 MB in 1.5 s.
             Profile::Flink => ClusterSettings {
                 profile,
                 heartbeat_interval: Span::secs(10),
@@ -345,7 +347,7 @@ impl ClusterSettings {
             Role::Store => self.stores.into(),
             Role::Broker => self.brokers.into(),
             Role::Table => self.services.get(role.name()).map_or(0, |table| table.nodes.into()),
-            Role::Receiver => 1,
+            Role::SinkSystem => 1,
             Role::Writer => self.writers.into(),
             Role::Service => {
                 self.named_services().map(|(_, service)| u32::from(service.nodes)).sum()
@@ -354,22 +356,24 @@ impl ClusterSettings {
         }
     }
 
-    /// Returns the services that do not have the name and the machines of a role.
+    /// Returns the services that have their own name and machines, as opposed to those that
+    /// implement a role such as `broker`.
     pub fn named_services(&self) -> impl Iterator<Item = (&String, &ServiceSpec)> {
         self.services.iter().filter(|(name, _)| !Role::NAMES.contains(&name.as_str()))
     }
 
-    /// Returns the kind of a service. `broker` and `receiver` are Kafka unless they are listed.
+    /// Returns the kind of a service. `broker` and `sink-system` are Kafka unless they are listed.
     pub fn kind_of(&self, service: &str) -> &str {
         self.services.get(service).map_or(KafkaSettings::KIND, |service| &service.kind)
     }
 
+    /// Whether the service of a role is Kafka.
     pub fn is_kafka(&self, role: Role) -> bool {
         self.kind_of(role.name()) == KafkaSettings::KIND
     }
 
-    /// Returns the settings of a role's service, or the defaults if it has none of this type.
-    /// Building the topology reports their mistakes.
+    /// Returns the settings of a role's service, or the defaults if they cannot be read as an `S`.
+    /// Invalid settings are reported when the topology is built.
     pub fn settings_of<S: SettingsValue + Default>(&self, role: Role) -> S {
         let service = self.services.get(role.name());
         service.and_then(|service| S::read(&service.settings.0).ok()).unwrap_or_default()
@@ -380,7 +384,7 @@ impl ClusterSettings {
     pub fn service_members(&self) -> impl Iterator<Item = (&str, Target)> {
         self.named_services().flat_map(|(name, service)| {
             (1..=u32::from(service.nodes)).map(move |number| {
-                let number = Some(number).filter(|_| service.nodes > 1);
+                let number = (service.nodes > 1).then_some(number);
                 (name.as_str(), Target::Service(name.clone(), number))
             })
         })
@@ -427,6 +431,7 @@ impl ClusterSettings {
     /// Whether two ends of a link are always on one machine.
     pub(crate) fn share_machine(&self, from: &Target, to: &Target) -> bool {
         let coordinators = Between::just(self.coordinators.max);
+        // Use the most coordinators that a seed can draw, so that the answer holds for every seed.
         let largest = ClusterSettings { coordinators, ..self.clone() };
         self.possible_members(from).is_some() && largest.candidates(from, Some(to)).is_empty()
     }

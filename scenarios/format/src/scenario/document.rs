@@ -3,6 +3,9 @@
 //! The text is parsed once. A seed's alternatives and the user's settings are applied to copies of
 //! the tree, from which typed values are read. Overrides are located as if they were
 //! lines appended to the text, so one kind of location covers both.
+//!
+//! Implied keys are defaults that a job's script, jar or sample files supply. The keys that the
+//! user wrote are merged over them.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +35,7 @@ use super::script::{ScenarioScript, flink_version, release_number};
 use super::topology::component::FunctionSpec;
 use crate::problem::source_map::project_marks;
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
+use crate::renamed::rename_keys;
 use crate::secrets::{Secrets, hide_in_snippet, hide_in_toml, hide_in_tree};
 
 /// Source text of a scenario, kept to show errors at their location. All values compare equal, so
@@ -39,23 +43,24 @@ use crate::secrets::{Secrets, hide_in_snippet, hide_in_toml, hide_in_tree};
 #[derive(Clone, Default)]
 pub struct SourceText(Arc<Document>);
 
-/// The job of a scenario with `generate`, until a seed has drawn one.
+/// Placeholder job of a scenario with `generate`, used until a seed has drawn the real one.
 const BEFORE_GENERATION: &str = "topology.name = 'word-count'
     input = { rate = '30/s', words = { count = 180, vocabulary = 12 } }";
 
-/// The table in which a text holds the keys that its jar implies.
+/// The table under which a scenario's text stores the keys that its jar implies.
 const KEYS_OF_JAR: &str = "implied-by-jar";
-/// The table in which a text holds the keys that the sample of each topic implies.
+/// The table under which a scenario's text stores the keys that each topic's sample file implies.
 const KEYS_OF_SAMPLES: &str = "implied-by-samples";
 
-/// The key with the stub of a script that only its host can plan.
-pub const STAND_IN_KEY: &str = "scripts.stand-in";
+/// The key that holds the stub of a script that only Flink can plan. The stub declares the same
+/// tables.
+pub const STUB_KEY: &str = "scripts.stub";
 
-/// Shipped keys that a scenario can start from.
+/// A built-in set of keys that a scenario can extend.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 #[names(what = "a base", plural = "bases")]
 pub enum ScenarioBase {
-    /// A replicated cluster with rare events and unusual settings, for random faults.
+    /// A replicated cluster with buggify points and randomised knobs, for random faults.
     Swarm,
 }
 
@@ -82,22 +87,26 @@ struct Document {
 }
 
 impl Document {
+    /// Builds the tree from its layers: the base, the implied keys, the text, the `drawn`
+    /// alternatives and the user's overrides. Reuses the parsed script of `earlier` if it is the
+    /// same.
     fn read(
         file: Arc<ParsedFile>,
         drawn: &[&Alternative],
         earlier: &SourceText,
     ) -> Result<SourceText, Diagnostic> {
-        let locate = |mistake| file.diagnostic(mistake);
+        let locate = |error| file.diagnostic(error);
         let mut tree = file.merged_tree(drawn).map_err(locate)?;
         if tree.get("generate").is_some() {
             // The other keys are checked with the job that they override.
             let mut written = std::mem::replace(&mut tree, parse_shipped(BEFORE_GENERATION));
-            let own = ["name", "summary", "generate"].map(|key| take_entry(&mut written, key));
-            merge(&mut tree, &TreeNode::table(own.into_iter().flatten().collect()), "")
+            let retained = ["name", "summary", "generate"].map(|key| take_entry(&mut written, key));
+            merge(&mut tree, &TreeNode::table(retained.into_iter().flatten().collect()), "")
                 .map_err(locate)?;
         }
         if file.tree.get("project").is_none() {
-            // These overrides have chosen the files of the job. Printed commands need them.
+            // These overrides have already selected the job's files. They are kept only for printed
+            // commands.
             take_entry(&mut tree, "project");
         }
         if let Some(entry) = take_entry(&mut tree, "base") {
@@ -111,7 +120,9 @@ impl Document {
             add_samples(&mut implied.value, &samples).map_err(locate)?;
             tree = over_keys_of_jar(tree, implied.value).map_err(locate)?;
         }
-        if let Some((_, name, _)) = named_script(&tree).filter(|_| runs_on_flink(&tree)) {
+        if let Some((_, name, _)) = named_script(&tree)
+            && runs_on_flink(&tree)
+        {
             let mut keys = TreeNode::default();
             keys.set("topology.jar.file", name);
             merge(&mut tree, &keys, "").map_err(locate)?;
@@ -138,7 +149,7 @@ impl Document {
         Ok(SourceText(Arc::new(document)))
     }
 
-    /// Places an error in an implied key at the option of Flink that is its source.
+    /// Locates an error in an implied key at the Flink option from which the key was derived.
     fn error_at_option(&self, path: &str, message: &str) -> Option<Diagnostic> {
         let script = self.script.as_ref()?;
         let key = &script.options.source_of(path)?.key;
@@ -159,7 +170,7 @@ impl Document {
 fn named_script(tree: &TreeNode) -> Option<(&TreeNode, &str, Option<&str>)> {
     let node = tree.find("topology.script")?;
     let name = node.as_text()?;
-    let text = tree.get("scripts").and_then(|all| all.value.get(name)?.value.as_text());
+    let text = tree.get("scripts").and_then(|scripts| scripts.value.get(name)?.value.as_text());
     Some((node, name, text))
 }
 
@@ -167,11 +178,12 @@ fn runs_on_flink(tree: &TreeNode) -> bool {
     tree.find("topology.engine").and_then(TreeNode::as_text) == Some("flink")
 }
 
-fn stand_in_text(tree: &TreeNode) -> Option<&str> {
-    tree.find(STAND_IN_KEY).filter(|_| runs_on_flink(tree))?.as_text()
+fn stub_text(tree: &TreeNode) -> Option<&str> {
+    tree.find(STUB_KEY).filter(|_| runs_on_flink(tree))?.as_text()
 }
 
-/// All that a parsed script depends on: its name, texts, engine and release; options; and job.
+/// Everything that a parsed script depends on: its name, text, stub, engine and Flink release; its
+/// options; and the selected job.
 type ScriptKeys<'a> = ([Option<&'a str>; 5], Vec<(String, String)>, Option<usize>);
 
 fn script_keys(tree: &TreeNode) -> ScriptKeys<'_> {
@@ -182,7 +194,7 @@ fn script_keys(tree: &TreeNode) -> ScriptKeys<'_> {
     let (name, text) = named_script(tree).map(|(_, name, text)| (name, text)).unzip();
     let release = release.map(|value| value.as_text().unwrap_or_default());
     let engine = tree.find("topology.engine").and_then(TreeNode::as_text);
-    ([name, text.flatten(), stand_in_text(tree), engine, release], options.collect(), job_of(tree))
+    ([name, text.flatten(), stub_text(tree), engine, release], options.collect(), job_of(tree))
 }
 
 /// Returns the number of the job that the scenario selects, if it does not run all.
@@ -195,14 +207,14 @@ fn job_of(tree: &TreeNode) -> Option<usize> {
 fn keep_keys_of_job(written: &mut TreeNode, script: &ScenarioScript) {
     let inserts = &script.script().job.inserts;
     for section in ["topics", "expected-rows"] {
-        let is_own = |entry: &TreeEntry| match section {
+        let belongs_to_job = |entry: &TreeEntry| match section {
             "topics" => script.topic_of(&entry.key).is_some(),
             _ => inserts.iter().any(|insert| insert.sink == entry.key),
         };
         if written.get(section).is_some()
             && let SettingsTree::Table(entries) = &mut written.child(section).tree
         {
-            entries.retain(is_own);
+            entries.retain(belongs_to_job);
         }
     }
 }
@@ -252,7 +264,7 @@ fn with_implied_keys(
             && let Some(other) = tables_with_file.insert(&table.name, &entry.key)
         {
             let message = format!("`{other}` and `{}` read the same records", entry.key);
-            let help = "give a file to one of them";
+            let help = "set a file for only one of them";
             return Err(SettingsError::new(entry.key_span.clone(), message, help));
         }
         let entry = TreeEntry { key: table.name.clone(), ..entry.clone() };
@@ -266,11 +278,12 @@ fn with_implied_keys(
     let others = (!topics.entries().is_empty()).then(|| TreeEntry::new("topics", topics));
     merge(&mut tree, &TreeNode::table(input.into_iter().chain(others).collect()), "")?;
     merge(&mut tree, &written, "")?;
-    for (at, table) in script.topics().into_iter().enumerate() {
+    // A sample file is replayed at its recorded pace, unless the user has set a rate.
+    for (index, table) in script.topics().into_iter().enumerate() {
         let topic =
-            if at == 0 { tree.child("input") } else { tree.child("topics").child(&table.name) };
+            if index == 0 { tree.child("input") } else { tree.child("topics").child(&table.name) };
         let has_rate = with_rate.contains(&&table.name)
-            || at == 0 && written.find("input").is_some_and(sets_rate);
+            || index == 0 && written.find("input").is_some_and(sets_rate);
         if has_file(topic) && !has_rate {
             topic.set("pace", "recorded");
         }
@@ -316,7 +329,7 @@ struct ParsedFile {
     /// Overrides as lines appended to the text, each preceded by a newline.
     override_lines: String,
     overrides: Vec<TreeNode>,
-    /// The values of the stand-ins in the text.
+    /// The real values of the placeholders that replace secrets in the text.
     secrets: Secrets,
 }
 
@@ -332,7 +345,11 @@ impl PartialEq for SourceText {
 }
 
 impl SourceText {
-    /// Parses a text and applies overrides to it. The script of `earlier` is not parsed again.
+    /// Parses a text and applies overrides to it. If `earlier` has the same script, its parsed form
+    /// is reused.
+    ///
+    /// # Errors
+    /// If the text, an override or the script cannot be parsed.
     pub fn read(
         text: &str,
         source: &str,
@@ -343,7 +360,8 @@ impl SourceText {
         file.with(settings.iter().cloned().map(Into::into).collect())?.document(earlier)
     }
 
-    /// Applies overrides to a tree that a program has built. Its text is only for cases.
+    /// Applies overrides to a tree built in code. A text is generated from the tree, for saving in
+    /// cases.
     pub(crate) fn from_tree(
         mut tree: TreeNode,
         source: &str,
@@ -368,7 +386,8 @@ impl SourceText {
         file.with(settings)?.document(&SourceText::default())
     }
 
-    /// Returns the values of the stand-ins in the text and the overrides.
+    /// Returns the real values of the placeholders that replace secrets in the text and the
+    /// overrides.
     pub fn secrets(&self) -> Secrets {
         let file = &self.0.file;
         let mut secrets = file.secrets.clone();
@@ -376,13 +395,14 @@ impl SourceText {
         secrets
     }
 
-    /// Adds the values of stand-ins that were in the keys before they were read.
+    /// Adds the real values of secrets that were replaced before the scenario was read.
     pub fn add_secrets(&mut self, secrets: &Secrets) {
         Arc::make_mut(&mut Arc::make_mut(&mut self.0).file).secrets.add(secrets);
     }
 
-    /// Like [`SourceText::read`], but loads the script that a text without `scripts` names. The
-    /// script is appended to the text without its secrets, so that cases do not need the file.
+    /// Like [`SourceText::read`], but also loads the script file if the text does not embed it
+    /// under `scripts`. The script is appended to the text without its secrets, so that cases do
+    /// not need the file.
     pub(crate) fn read_with_script(
         text: &str,
         source: &str,
@@ -390,7 +410,7 @@ impl SourceText {
         read: &FileReader<'_>,
     ) -> Result<SourceText, Diagnostic> {
         let mut file = ParsedFile::read(text, source, "")?.with(settings.to_vec())?;
-        let tree = file.merged_tree(&[]).map_err(|mistake| file.diagnostic(mistake))?;
+        let tree = file.merged_tree(&[]).map_err(|error| file.diagnostic(error))?;
         if let (Some((_, name, None)), None) = (named_script(&tree), file.tree.get("scripts")) {
             let mut scripts = TreeNode::default();
             add_script(&mut scripts, name, &read(name)?);
@@ -400,11 +420,15 @@ impl SourceText {
     }
 
     /// Appends the keys that a jar implies to the text.
+    ///
+    /// # Errors
+    /// If the keys cannot be merged with the text.
     pub fn with_keys_of_jar(&self, keys: TreeNode) -> Result<SourceText, Diagnostic> {
         self.with_table(KEYS_OF_JAR, keys)
     }
 
-    /// Appends the keys that samples imply, unless there are none or the text has them.
+    /// Appends the keys that sample files imply. Returns `None` if there are none, or if the text
+    /// already has them.
     pub(crate) fn with_keys_of_samples(
         &self,
         keys: TreeNode,
@@ -423,6 +447,7 @@ impl SourceText {
         ParsedFile::clone(&self.0.file).append(implied)?.document(self)
     }
 
+    /// Whether the text already contains the keys that its jar implies.
     pub fn has_keys_of_jar(&self) -> bool {
         self.0.file.tree.get(KEYS_OF_JAR).is_some()
     }
@@ -452,6 +477,7 @@ impl SourceText {
         parse(text, 0).is_ok_and(|tree| tree.find("topology.jar.file").is_some())
     }
 
+    /// Returns the parsed `topology.script`, if there is one.
     pub fn script(&self) -> Option<&ScenarioScript> {
         self.0.script.as_deref()
     }
@@ -473,13 +499,14 @@ impl SourceText {
     ) -> Result<SourceText, Diagnostic> {
         let document = &*self.0;
         if !document.is_written {
-            let message = "a scenario built in Rust has no folder for its programs";
-            return Err(Diagnostic::new("", message).help("parse it from a text"));
+            let message = "a scenario built in Rust has no folder for its application code";
+            return Err(Diagnostic::new("", message).help("parse it from TOML"));
         }
         let script = document.file.script(&document.tree, open)?.map(Arc::new);
         Ok(SourceText(Arc::new(Document { script, host_state: Some(state), ..document.clone() })))
     }
 
+    /// Returns the state set by [`Self::with_host_state`], if it is a `T`.
     pub fn host_state<T: Any>(&self) -> Option<&T> {
         (self.0.host_state.as_deref()? as &dyn Any).downcast_ref()
     }
@@ -489,14 +516,15 @@ impl SourceText {
         Document::read(Arc::clone(&self.0.file), drawn, self)
     }
 
-    /// Returns all keys but one that the text or an override sets.
+    /// Returns an override for every key that the text or an override sets, except for the
+    /// top-level `key`.
     pub fn settings_except(&self, key: &str) -> Vec<Override> {
         let mut tree = self.as_written().0.tree.clone();
         take_entry(&mut tree, key);
         Override::for_each_value(&[], &tree)
     }
 
-    /// Returns the text and its overrides without any key that they imply, to locate an error.
+    /// Returns only what the user wrote: the text and its overrides, without any implied keys.
     pub fn as_written(&self) -> SourceText {
         let Ok(tree) = self.0.file.merged_tree(&[]) else { return SourceText::default() };
         let file = Arc::clone(&self.0.file);
@@ -517,8 +545,8 @@ impl SourceText {
     pub fn text_and_settings(&self) -> Option<(&str, &[String])> {
         self.0.is_written.then_some((&self.0.file.text, &self.0.settings))
     }
-    /// As [`Self::text_and_settings`], for a case. A script keeps only the text that has an
-    /// effect, and a placeholder only a value that is part of this text.
+    /// Like [`Self::text_and_settings`], but reduced for saving in a case. The script keeps only
+    /// the statements that have an effect, and `project.vars` only the values that occur in them.
     pub fn for_case(&self) -> Option<(String, Vec<String>)> {
         let (text, settings) = self.text_and_settings()?;
         let (Some(parsed), Some((_, name, Some(whole)))) =
@@ -564,6 +592,7 @@ impl SourceText {
     pub fn error_at_value(&self, path: &str, message: impl Into<String>) -> Diagnostic {
         self.error_at(path, |found| found.value, message.into())
     }
+    /// Like [`Self::error_at_value`], but marks the key instead of its value.
     pub fn error_at_key(&self, path: &str, message: impl Into<String>) -> Diagnostic {
         self.error_at(path, |found| found.key, message.into())
     }
@@ -572,30 +601,30 @@ impl SourceText {
         self.error_at_value(&wrong.path, wrong.message).help(wrong.help)
     }
     /// Converts an error with a byte range to a diagnostic with line and column.
-    pub fn locate_error(&self, mistake: SettingsError) -> Diagnostic {
-        let span = if self.0.is_written { mistake.span } else { 0..0 };
-        self.0.file.diagnostic(SettingsError { span, ..mistake })
+    pub fn locate_error(&self, error: SettingsError) -> Diagnostic {
+        let span = if self.0.is_written { error.span } else { 0..0 };
+        self.0.file.diagnostic(SettingsError { span, ..error })
     }
     /// Locates an error inside `text`, the string value at `path`, such as an SQL query.
     pub(crate) fn locate_in_string(
         &self,
         path: &str,
         text: &str,
-        mistake: SettingsError,
+        error: SettingsError,
     ) -> Diagnostic {
         let Document { file, tree, .. } = &*self.0;
         let origin = find(tree, path).and_then(|found| {
             Some(found.value.start + file.text.get(found.value.clone())?.find(text)?)
         });
-        let place = mistake.span.clone();
+        let place = error.span.clone();
         match origin {
             Some(start) => file.diagnostic(SettingsError {
                 span: start + place.start..start + place.end,
-                ..mistake
+                ..error
             }),
             // The string contains escapes, or does not come from the file.
-            None => Diagnostic::new(path, mistake.message)
-                .help(mistake.help)
+            None => Diagnostic::new(path, error.message)
+                .help(error.help)
                 .at(SourceLocation::from_range(text, place)),
         }
     }
@@ -620,7 +649,8 @@ impl SourceText {
 }
 
 impl ParsedFile {
-    /// Parses a text, and hides its secrets. The lines of an `earlier` version have none left.
+    /// Parses a text and redacts its secrets. Lines that also occur in the `earlier` version are
+    /// already redacted.
     fn read(text: &str, source: &str, earlier: &str) -> Result<ParsedFile, Diagnostic> {
         if text.trim_start().starts_with('{') {
             let problem = Diagnostic::new(source, "this is JSON, not a scenario");
@@ -628,20 +658,20 @@ impl ParsedFile {
         }
         let mut file =
             ParsedFile { source: source.into(), text: text.into(), ..Default::default() };
-        file.tree = parse(text, 0).map_err(|mistake| file.syntax_error(mistake))?;
+        file.tree = parse(text, 0).map_err(|error| file.syntax_error(error))?;
         let known = BTreeSet::from_iter(earlier.split_inclusive('\n'));
         let added = text.split_inclusive('\n').filter(|line| !known.contains(line));
         if may_have_secret(&String::from_iter(added))
             && let Some(hidden) = hide_in_toml(text, &file.tree, &mut file.secrets)
         {
             file.text = hidden;
-            file.tree = parse(&file.text, 0).map_err(|mistake| file.syntax_error(mistake))?;
+            file.tree = parse(&file.text, 0).map_err(|error| file.syntax_error(error))?;
         }
         Ok(file)
     }
 
-    fn syntax_error(&self, mistake: SettingsError) -> Diagnostic {
-        hide_in_snippet(self.diagnostic(mistake))
+    fn syntax_error(&self, error: SettingsError) -> Diagnostic {
+        hide_in_snippet(self.diagnostic(error))
     }
 
     /// Returns a copy with these overrides in place of its own.
@@ -652,7 +682,7 @@ impl ParsedFile {
         for setting in &file.settings {
             let (line, start) = (setting.line()?, file.text.len() + file.override_lines.len() + 1);
             file.override_lines += &format!("\n{line}");
-            let mut tree = parse(&line, start).map_err(|mistake| file.syntax_error(mistake))?;
+            let mut tree = parse(&line, start).map_err(|error| file.syntax_error(error))?;
             tree.span = start..start + line.len();
             file.overrides.push(tree);
         }
@@ -675,7 +705,7 @@ impl ParsedFile {
     /// Returns the text's tree with the drawn alternatives and then the user's overrides applied.
     fn merged_tree(&self, drawn: &[&Alternative]) -> Result<TreeNode, SettingsError> {
         let mut tree = self.tree.clone();
-        // Lines become tables at once, so that an override such as `fault.1.at` finds its key.
+        // Expand one-line faults first, so that an override such as `fault.1.at` finds its key.
         expand_lines(&mut tree)?;
         for over in drawn.iter().map(|chosen| &chosen.overrides).chain(&self.overrides) {
             merge(&mut tree, over, "")?;
@@ -684,6 +714,8 @@ impl ParsedFile {
         Ok(tree)
     }
 
+    /// Parses and plans the script that `tree` names. If only Flink can plan it, parses its stub,
+    /// or returns `None` while there is no stub yet.
     fn script(
         &self,
         tree: &TreeNode,
@@ -708,10 +740,10 @@ impl ParsedFile {
         };
         let functions = tree.find("topology.functions").into_iter().flat_map(TreeNode::entries);
         let functions = functions.map(function).collect::<Result<_, _>>();
-        let functions = functions.map_err(|mistake| self.diagnostic(mistake))?;
+        let functions = functions.map_err(|error| self.diagnostic(error))?;
         let mut cluster = FlinkOptions::new(version.transpose()?.unwrap_or_default());
         if let Some([2, ..3]) = release.and_then(TreeNode::as_text).and_then(release_number) {
-            // Flink 2.3 was the first to demand that clause.
+            // Releases before Flink 2.3 do not require `ON CONFLICT`.
             cluster.set("table.exec.sink.require-on-conflict", "false").expect("it is a flag");
         }
         for TreeEntry { key, value, .. } in
@@ -725,14 +757,14 @@ impl ParsedFile {
         let options = ScriptOptions { functions, job: job_of(tree), ..cluster.for_script() };
         let mut parsed = ScenarioScript::parse_with(name, text, &cluster, options);
         if parsed.is_err() && runs_on_flink(tree) {
-            // Flink itself decides what its release refuses.
+            // Leave it to Flink to reject what its release does not support.
             cluster = cluster.with_version(FlinkVersion::Any);
             parsed = ScenarioScript::parse(name, text, &cluster, Vec::new());
         }
         let mut script = match parsed {
             Err(problem) if runs_on_flink(tree) => {
-                // The stand-in is added when Flink has planned the script.
-                let Some(tables) = stand_in_text(tree) else { return Ok(None) };
+                // The stub is added when Flink has planned the script.
+                let Some(tables) = stub_text(tree) else { return Ok(None) };
                 let tables = &format!("{tables}{}", project_marks(text));
                 let Ok(mut script) = ScenarioScript::parse(name, tables, &cluster, Vec::new())
                 else {
@@ -758,8 +790,8 @@ impl ParsedFile {
     }
 
     /// Converts an error in the text or in an override to a located diagnostic.
-    fn diagnostic(&self, mistake: SettingsError) -> Diagnostic {
-        let SettingsError { span: range, message, help, suggested_key: meant } = mistake;
+    fn diagnostic(&self, error: SettingsError) -> Diagnostic {
+        let SettingsError { span: range, message, help, suggested_key: meant } = error;
         let help = match help.is_empty() && !meant.is_empty() {
             true => format!("did you mean `{meant}`?"),
             false => help,
@@ -772,15 +804,16 @@ impl ParsedFile {
         if range.start <= self.text.len() {
             return problem(&self.source).at(SourceLocation::from_range(&self.text, range));
         }
+        // The range is in an override. Name its fault line or its origin, or else `--set`.
         let number = self.overrides.iter().position(|tree| tree.span.contains(&range.start));
-        if let Some(faults) = number.and_then(|at| self.overrides[at].find("fault"))
+        if let Some(faults) = number.and_then(|index| self.overrides[index].find("fault"))
             && let SettingsTree::List(faults) = &faults.tree
             && let Some(line) =
                 faults.iter().find(|fault| fault.span == range).and_then(TreeNode::as_text)
         {
             return problem(&format!("fault `{line}`"));
         }
-        if let Some(origin) = number.and_then(|at| self.settings[at].origin.as_ref()) {
+        if let Some(origin) = number.and_then(|index| self.settings[index].origin.as_ref()) {
             return problem(origin);
         }
         let place =
@@ -801,7 +834,7 @@ pub fn to_toml(table: &TreeNode, path: &str) -> String {
     let is_section = |entry: &&TreeEntry| {
         !entry.value.entries().is_empty() && (path.is_empty() || entry.value.to_string().len() > 60)
     };
-    // A text of several lines keeps them, if it needs no escapes.
+    // Write a multi-line string as a block if it needs no escapes.
     let is_block = |text: &&str| {
         let is_plain = |letter: char| !letter.is_control() || "\n\t".contains(letter);
         text.contains('\n')
@@ -848,7 +881,9 @@ fn convert_table(table: DeTable<'_>, start: usize) -> SettingsTree {
     let entry = |(key, value): (Spanned<_>, _)| {
         let key_span = start + key.span().start..start + key.span().end;
         let key = String::from(key.into_inner());
-        TreeEntry { key, key_span, value: convert_value(value, start) }
+        let mut value = convert_value(value, start);
+        rename_keys(&key, &mut value);
+        TreeEntry { key, key_span, value }
     };
     SettingsTree::Table(table.into_iter().map(entry).collect())
 }
@@ -892,8 +927,8 @@ fn merge(base: &mut TreeNode, overrides: &TreeNode, path: &str) -> Result<(), Se
             for entry in entries {
                 let exclusive =
                     EXCLUSIVE_KEYS.iter().find(|group| group.contains(&entry.key.as_str()));
-                if let Some(group) =
-                    exclusive.filter(|_| !base_entries.iter().any(|e| e.key == entry.key))
+                if let Some(group) = exclusive
+                    && !base_entries.iter().any(|existing_entry| existing_entry.key == entry.key)
                 {
                     base_entries.retain(|entry| !group.contains(&entry.key.as_str()));
                 }
@@ -915,8 +950,9 @@ fn merge(base: &mut TreeNode, overrides: &TreeNode, path: &str) -> Result<(), Se
         (SettingsTree::List(list), SettingsTree::Table(entries)) => {
             for entry in entries {
                 let count = list.len();
-                let at = entry.key.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
-                let Some(element) = at.and_then(|at| list.get_mut(at)) else {
+                let index =
+                    entry.key.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
+                let Some(element) = index.and_then(|index| list.get_mut(index)) else {
                     let name = path.trim_end_matches('.');
                     let message = format!("`{name}.{}` does not exist", entry.key);
                     let help = match count {
@@ -960,8 +996,10 @@ fn find<'a>(tree: &'a TreeNode, path: &str) -> Option<EntryRanges<'a>> {
             }),
             SettingsTree::List(list) => {
                 let (number, after) = rest.split_once('.').unwrap_or((rest, ""));
-                let at = number.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
-                at.and_then(|at| list.get(at)).map(|element| (&element.span, element, after))
+                let index = number.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
+                index
+                    .and_then(|index| list.get(index))
+                    .map(|element| (&element.span, element, after))
             }
             _ => None,
         };

@@ -25,10 +25,11 @@ pub(super) mod trigger;
 pub struct FaultSpec {
     /// Time or event at which the fault is injected.
     pub when: TriggerSpec,
+    /// Effect of the fault.
     pub action: ActionSpec,
     /// Target process; for a link, the sending end.
     pub target: Target,
-    /// Number of repetitions, each with new random values. `u32::MAX` means until the fault window
+    /// Number of repetitions, each with new random values. `u32::MAX` means until the fault phase
     /// ends.
     pub times: Between<u32>,
     /// Interval between repetitions. If absent, the time of each is drawn independently.
@@ -55,7 +56,8 @@ impl FaultSpec {
         FaultSpec { when, action, target, times, every, poisson, chance }
     }
 
-    /// Returns a copy in which a key of the action has one of its [`ActionKey::names`].
+    /// Returns a copy in which `key` of the action is set to `name`, one of its
+    /// [`ActionKey::names`].
     ///
     /// # Panics
     /// If the action has no such key or value.
@@ -88,6 +90,7 @@ impl FaultSpec {
 /// Time or event at which a fault is injected.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TriggerSpec {
+    /// At a time that the seed draws.
     At(Time),
     /// At the n-th occurrence of an event or phase.
     On(EventTriggerSpec),
@@ -118,36 +121,36 @@ impl TriggerSpec {
 #[settings]
 #[derive(Clone, PartialEq, Debug)]
 struct Written {
-    /// Time of the fault: "30s", "20%..40%" of the input's duration, or "storm" for any time in the
-    /// fault window.
+    /// Time of the fault: "30s", "20%..40%" of the input's duration, or "fault-phase" for any time
+    /// in the fault phase.
     #[setting(default)]
     at: Option<Time>,
     /// Event that triggers the fault as soon as it is observed.
     #[setting(default)]
     on: Option<EventTriggerSpec>,
     /// Number of injections, each with new random values: a number or a range such as "3..5". If
-    /// absent, one; with `every` or `poisson`, the fault repeats until the fault window ends.
+    /// absent, one; with `every` or `poisson`, the fault repeats until the fault phase ends.
     #[setting(default)]
     times: Option<Between<u32>>,
     /// Time between two injections, such as "2s..4s". If absent, each time is chosen independently.
     #[setting(default)]
     every: Option<Between<Span>>,
-    /// Mean time between two injections, as a Poisson process. Needs `at = "storm"`.
+    /// Mean time between two injections, as a Poisson process. Needs `at = "fault-phase"`.
     #[setting(default)]
     poisson: Option<Span>,
-    /// Share of seeds that have the fault.
+    /// Share of seeds that include the fault.
     #[setting(default = FaultSpec::CERTAIN)]
     chance: Share,
 }
 
-/// Returns the value of an absent `times`: a periodic fault repeats until the fault window ends.
+/// Returns the value of an absent `times`: a periodic fault repeats until the fault phase ends.
 fn default_times(is_periodic: bool) -> Between<u32> {
     Between::just(if is_periodic { u32::MAX } else { 1 })
 }
 
 impl TreeForm for FaultSpec {
     fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
-        let (written, found) = read_beside::<Written>(from, ActionKind::NAMES)?;
+        let (written, action_entries) = read_beside::<Written>(from, ActionKind::NAMES)?;
         let when = match (written.at, written.on) {
             (Some(at), None) => TriggerSpec::At(at),
             (None, Some(on)) => TriggerSpec::On(on),
@@ -161,9 +164,10 @@ impl TreeForm for FaultSpec {
                 return Err(SettingsError::new(at, message, "remove one of them"));
             }
         };
-        let none = ["the fault has no action", "add one, such as `crash = { who = \"worker-2\" }`"];
-        let several = ["actions", "write one `[[fault]]` for each action"];
-        let entry = exactly_one(&found, from, none, several)?;
+        let if_none =
+            ["the fault has no action", "add one, such as `crash = { who = \"worker-2\" }`"];
+        let if_several = ["actions", "write one `[[fault]]` for each action"];
+        let entry = exactly_one(&action_entries, from, if_none, if_several)?;
         let (action, target) = ActionSpec::read_with_target(entry)?;
         let Written { times, every, poisson, chance, .. } = written;
         let times = times.unwrap_or(default_times(every.is_some() || poisson.is_some()));

@@ -19,7 +19,7 @@ pub(super) mod topic;
 /// Maximum number of generated records. A run holds all of them in memory.
 pub const MAX_RECORDS: u64 = 50_000_000;
 
-/// The input: records that arrive evenly, round-robin over the partitions. Give `csv`, `jsonl`,
+/// The input: records that arrive evenly, round-robin over the partitions. Set `csv`, `jsonl`,
 /// `words`, `generator` or `topic`.
 #[settings]
 #[derive(Clone, Debug, PartialEq)]
@@ -30,18 +30,18 @@ pub struct InputSettings {
     pub partitions: u16,
     /// Rate at which records arrive in virtual time.
     pub rate: Rate,
-    /// Whether records arrive at the "rate", or at their "recorded" times: their timestamps, or
-    /// else the event time of their table. All such topics share one clock. The file of a script's
-    /// table is "recorded" unless it has a `rate` or a `burst`.
+    /// Whether records arrive at the configured "rate", or at their "recorded" times: their
+    /// timestamps, or else the event time of their table. All recorded topics share one clock. A
+    /// file for a script's table defaults to "recorded" unless it has a `rate` or a `burst`.
     #[setting(default = Pace::Rate, structural)]
     pub pace: Pace,
-    /// Origin of the records. Its key is that of its variant.
+    /// Source of the records. It is written under the name of its variant, such as `csv`.
     #[setting(skip, default = InputSource::words(1, 1, 0.0))]
     pub source: InputSource,
-    /// Bursts: the rate rises for a while, again and again. If absent, the rate is constant.
+    /// Recurring periods with a higher rate. If absent, the rate is constant.
     #[setting(default)]
     pub burst: Option<Burst>,
-    /// Share of records in which one character is damaged, so that they cannot be parsed. If
+    /// Share of records in which one character is corrupted, so that they cannot be parsed. If
     /// absent, none.
     #[setting(default)]
     pub poison: Option<Between<Share>>,
@@ -52,34 +52,36 @@ pub struct InputSettings {
     /// topics of the broker.
     #[setting(default, range = MIN_DURATION..)]
     pub retention: Option<Between<Span>>,
-    /// Relative numbers of records for the partitions in turn, such as [4, 1, 0]; with 0 a
-    /// partition stays empty. If empty, all partitions get as many.
+    /// Relative numbers of records per partition, such as [4, 1, 0]; a partition with 0 stays
+    /// empty. If empty, records are spread evenly.
     #[setting(default)]
     pub shares: Vec<u32>,
-    /// Records arrive for this long; the others are left out. If absent, all arrive. Without a
-    /// source, all records are one word, which suits `topology.vertices`.
+    /// Duration of the input; later records are left out. If absent, all records arrive. Without a
+    /// source, every record is the same word, which is enough for `topology.vertices`.
     #[setting(default, key = "for", range = MIN_DURATION..)]
-    pub lasting: Option<Span>,
-    /// The only records that arrive, by their numbers from 1 in the order of arrival, such as
-    /// [8, "20..25"]. They keep their times and partitions. `shrink` writes this. If empty, all.
+    pub duration: Option<Span>,
+    /// Restricts the input to these records, numbered from 1 in order of arrival, such as [8,
+    /// "20..25"]. They keep their times and partitions. `shrink` writes this key. If empty, all
+    /// records arrive.
     #[setting(default)]
     pub keep: Vec<Between<u32>>,
-    /// The records of this first part of the input's duration are there when the job starts. Their
-    /// latency counts from the start. Only `input` can set it, for all topics. If absent, none.
+    /// Initial backlog: the records of this first part of the input are already available when the
+    /// job starts. Their latency is measured from the start. Only `input` can set it, for all
+    /// topics. If absent, there is no backlog.
     #[setting(default, range = MIN_DURATION..)]
     pub backlog: Option<Span>,
-    /// Whether more could follow the last record. Spouts then never learn of an end, and windows
-    /// that event time has not closed stay open. Only `input` can set it, for all topics.
+    /// Whether the input is unbounded. Spouts then never see its end, and windows that event time
+    /// has not closed stay open. Only `input` can set it, for all topics.
     #[setting(default, structural)]
     pub endless: bool,
-    /// Where the records lie until a spout reads them: in a "topic" of the broker, in "local-files"
-    /// on every worker's machine, in "stored-files" in the replicated store; or nowhere, with
-    /// "spout", which makes them itself. A local or stored file holds 1,000 records of a partition
-    /// and can be read when the last one has arrived. If absent, "topic"; other topics then lie
-    /// where `input` does.
+    /// Where records are stored until a spout reads them: in a "topic" of the broker, in
+    /// "local-files" on every worker machine, or in "stored-files" in the replicated store. With
+    /// "spout", the spout generates them itself. A local or stored file holds 1,000 records of a
+    /// partition, and can be read once the last of them has arrived. If absent, "topic" for
+    /// `input`; other topics use the medium of `input`.
     #[setting(default, structural)]
     pub medium: Option<Medium>,
-    /// Named service in which the records lie, in place of a `medium`.
+    /// Named service that stores the records, instead of a `medium`.
     #[setting(default)]
     pub service: Option<String>,
 }
@@ -145,7 +147,7 @@ pub enum InputSource {
         headers: Vec<String>,
     },
     /// Generated rows for a table of `topology.script`, or the records that a source of
-    /// `topology.jar` makes itself.
+    /// `topology.jar` generates itself.
     Rows {
         /// Approximate number of records. They arrive in the time that this number needs at `rate`.
         #[setting(default = GENERATED_ROWS)]
@@ -154,14 +156,14 @@ pub enum InputSource {
         #[setting(default, range = 1..)]
         limit: Option<u64>,
     },
-    /// Words by a Zipf law: the word of rank r has a weight of 1 / r^skew.
+    /// Words from a Zipf distribution: the word of rank r has a weight of 1 / r^skew.
     Words {
         /// Number of records.
         count: u64,
         /// Number of different words to draw from.
         #[setting(default = 5_000)]
         vocabulary: u32,
-        /// Exponent of the Zipf law, 0 to 8. With 0 all words are equally frequent.
+        /// Exponent of the Zipf distribution, 0 to 8. With 0 all words are equally frequent.
         #[setting(default = 1.0, draw = "0.0|2.0", when = "count", range = 0.0..=8.0)]
         skew: f64,
         /// Interval at which other words become the frequent ones. If absent, the ranks never
@@ -215,13 +217,14 @@ pub struct Burst {
     pub every: Between<Span>,
     /// Duration of a burst.
     #[setting(key = "for", range = MIN_DURATION..)]
-    pub lasting: Between<Span>,
+    pub duration: Between<Span>,
 }
 
 impl InputSource {
     /// Ending of a file whose lines are whole records, with key and value.
     pub const RECORDS_ENDING: &str = ".records.jsonl";
 
+    /// Returns the name of the CSV or JSON lines file, if the records come from one.
     pub fn file(&self) -> Option<&str> {
         match self {
             InputSource::Csv { file, .. } | InputSource::Jsonl { file, .. } => Some(file),
@@ -254,7 +257,7 @@ impl InputSettings {
             repeats: None,
             retention: None,
             shares: Vec::new(),
-            lasting: None,
+            duration: None,
             keep: Vec::new(),
             backlog: None,
             endless: false,
@@ -268,6 +271,8 @@ impl InputSettings {
 const ARRIVAL_KEYS: [&str; 8] =
     ["backlog", "rate", "pace", "burst", "poison", "repeats", "shares", "for"];
 
+/// Gives access to the derived serialization of `InputSettings`, which covers all keys except the
+/// source.
 #[derive(Serialize, Deserialize)]
 struct DeclaredKeys(#[serde(with = "InputSettings")] InputSettings);
 
@@ -276,17 +281,18 @@ impl TreeForm for InputSettings {
         let mut from = from.clone();
         if from.get("topic").is_some() {
             if let Some(entry) = ARRIVAL_KEYS.iter().find_map(|key| from.get(key)) {
-                let message = format!("`{}` does not go with `topic`", entry.key);
+                let message = format!("`{}` cannot be combined with `topic`", entry.key);
                 let help = "remove it: records arrive when the other scenario publishes them";
                 return Err(SettingsError::new(entry.key_span.clone(), message, help));
             }
+            // `rate` is a required key, so a placeholder is supplied.
             from = from.with_defaults(&TreeNode::table(vec![TreeEntry::new("rate", "1/s")]));
         }
         let (DeclaredKeys(input), found) = read_beside(&from, InputSource::NAMES)?;
         let source = match found.as_slice() {
             [entry] => InputSource::read_variant(entry)?,
-            [] if let Some(lasting) = input.lasting => {
-                let count = libm::ceil(input.rate.as_per_second() * lasting.as_secs_f64());
+            [] if let Some(duration) = input.duration => {
+                let count = libm::ceil(input.rate.as_per_second() * duration.as_secs_f64());
                 InputSource::words(count.max(1.0) as u64, 1, 0.0)
             }
             [] => {

@@ -14,19 +14,22 @@ use super::document::{exactly_one, with_variants};
 use super::topology::TopologySettings;
 use super::{EventTriggerSpec, RecoveryMechanism, Role, Target, Time};
 use crate::json;
+use crate::renamed::OPERATION_TIMEOUT;
 
 /// An operation as written in a scenario, with a range of times from which each seed draws one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OperationSpec {
-    /// Time of the request, or from which it waits for `on`.
+    /// Time of the request, or the time from which it waits for `on`.
     pub at: Time,
+    /// The event at which the request should arrive, if any.
     pub on: Option<EventTriggerSpec>,
+    /// The request.
     pub operation: Operation,
     /// Time after which the operator stops waiting for a reply; never if absent.
-    pub patience: Option<Span>,
+    pub timeout: Option<Span>,
 }
 
-/// A request of an operator to the cluster. It is retried until it succeeds or its `patience`
+/// A request of an operator to the cluster. It is retried until it succeeds or its `timeout`
 /// expires.
 #[settings]
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -58,8 +61,8 @@ pub enum Operation {
         #[setting(default)]
         drain: Option<bool>,
     },
-    /// Ends the job, and deploys it again against the same services, changed or not. State is
-    /// matched by the names of components and states. Absent keys of the job stay as they are.
+    /// Stops the job and redeploys it against the same services, with or without changes. State is
+    /// matched by component and state name. Absent keys keep their current values.
     Upgrade {
         /// The way in which the old job ends. If absent, "savepoint".
         #[setting(default)]
@@ -88,13 +91,13 @@ pub enum Operation {
         #[setting(default)]
         query: Option<String>,
         /// New value of `topology.jar.file`. Its state is matched by the rules of Flink.
-        #[setting(default, not_drawn = "a generated job starts no program")]
+        #[setting(default, not_drawn = "a generated job starts no subprocess")]
         jar: Option<String>,
         /// Number of tasks by component. Other components keep theirs.
         #[setting(default)]
         parallelism: BTreeMap<String, u16>,
-        /// Whether saved state that the new job does not have is dropped. Otherwise the new job is
-        /// refused.
+        /// Whether saved state that no component of the new job claims is dropped. Otherwise the
+        /// new job is rejected.
         #[setting(default = false)]
         ignore_unclaimed_state: bool,
     },
@@ -136,9 +139,9 @@ pub enum StartFrom {
     Savepoint,
     /// The latest retained checkpoint.
     Checkpoint,
-    /// No state, and the offsets of the last commit.
+    /// No state; sources start at the last committed offsets.
     Offsets,
-    /// No state, and the beginning of the input.
+    /// No state; sources start at the beginning of the input.
     Nothing,
 }
 
@@ -154,17 +157,22 @@ pub enum JobIdentity {
 
 /// The step from one deployment to the next: an upgrade with its defaults filled in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct HandOver {
+pub struct Redeployment {
+    /// How the old job ends.
     pub stop: StopMode,
+    /// The state with which the new job starts.
     pub from: StartFrom,
+    /// Whether the new job keeps the old job's id.
     pub job_id: JobIdentity,
+    /// Time between the end of the old job and the start of the new cluster.
     pub downtime: Span,
     /// Whether more than the parallelism may change.
     pub changes_job: bool,
+    /// Whether saved state that the new job does not claim is dropped.
     pub ignores_unclaimed: bool,
 }
 
-impl HandOver {
+impl Redeployment {
     fn describe(self) -> String {
         let stop = match self.stop {
             StopMode::Savepoint => "",
@@ -185,22 +193,22 @@ impl HandOver {
 #[settings]
 #[derive(Clone, PartialEq, Debug)]
 struct Written {
-    /// Time of the request: "30s", "20%..40%" of the input's duration, or "storm" for any time in
-    /// the fault window.
+    /// Time of the request: "30s", "20%..40%" of the input's duration, or "fault-phase" for any
+    /// time in the fault phase.
     at: Time,
-    /// A trigger as that of a fault. The request then arrives at about the first such step after
-    /// `at`, if one comes during the input. Later operations wait for it.
+    /// A trigger, written as for a fault. The request then arrives at about the first matching
+    /// event after `at`, if one occurs during the input. Later operations wait for it.
     #[setting(default)]
     on: Option<EventTriggerSpec>,
     /// Time after which the operator stops retrying; the operation may still take effect. If
     /// absent, the request is retried until it succeeds.
     #[setting(default)]
-    patience: Option<Span>,
+    timeout: Option<Span>,
 }
 
 impl TreeForm for OperationSpec {
     fn read_tree(from: &TreeNode) -> Result<Self, SettingsError> {
-        let (Written { at, on, patience }, found) = read_beside(from, Operation::NAMES)?;
+        let (Written { at, on, timeout }, found) = read_beside(from, Operation::NAMES)?;
         let none = [
             "the operation has no request",
             "add a request, such as `rebalance = { workers = 8 }`",
@@ -213,10 +221,10 @@ impl TreeForm for OperationSpec {
             let message = format!("expected tasks by component, found {}", tasks.describe());
             return Err(tasks.error(message, "write, for example, `parallelism = { count = 3 }`"));
         }
-        Ok(OperationSpec { at, on, operation: Operation::read_variant(request)?, patience })
+        Ok(OperationSpec { at, on, operation: Operation::read_variant(request)?, timeout })
     }
     fn write_tree(&self) -> TreeNode {
-        let written = Written { at: self.at, on: self.on.clone(), patience: self.patience };
+        let written = Written { at: self.at, on: self.on.clone(), timeout: self.timeout };
         written.write().concat(self.operation.write())
     }
 }
@@ -228,7 +236,9 @@ impl OperationSpec {
         let (when, operation) = (self.at.rng_key(), self.operation.write());
         let mut entries =
             Vec::from([TreeEntry::new("when", when), TreeEntry::new("operation", operation)]);
-        entries.extend(self.patience.map(|patience| TreeEntry::new("patience", patience.write())));
+        if let Some(timeout) = self.timeout {
+            entries.push(TreeEntry::new(OPERATION_TIMEOUT, timeout.write()));
+        }
         json::to_line(&TreeNode::table(entries))
     }
 }
@@ -258,7 +268,7 @@ impl Operation {
         }
     }
 
-    /// Whether it ends event time before it stops the job.
+    /// Whether the operation emits the final watermark before it stops the job.
     pub const fn drains(&self) -> bool {
         matches!(
             self,
@@ -267,12 +277,13 @@ impl Operation {
         )
     }
 
+    /// Whether this is an [`Operation::Upgrade`].
     pub const fn is_upgrade(&self) -> bool {
         matches!(self, Operation::Upgrade { .. })
     }
 
     /// Returns `None` unless this is an upgrade.
-    pub fn hand_over(&self) -> Option<HandOver> {
+    pub fn redeployment(&self) -> Option<Redeployment> {
         let Operation::Upgrade {
             stop,
             from,
@@ -290,7 +301,7 @@ impl Operation {
             return None;
         };
         let stop = stop.unwrap_or(StopMode::Savepoint);
-        Some(HandOver {
+        Some(Redeployment {
             stop,
             from: from.unwrap_or(match stop {
                 StopMode::Savepoint | StopMode::Drain => StartFrom::Savepoint,
@@ -321,13 +332,16 @@ impl Operation {
         }
     }
 
+    /// Returns a short description for reports, such as `rebalance to 8 workers`.
     pub fn describe(&self) -> String {
         let list = |numbers: &[u16]| Vec::from_iter(numbers.iter().map(u16::to_string)).join(", ");
         match self {
             Operation::Rebalance { workers, executors } => {
-                let workers = workers.iter().map(|n| format!("{n} workers"));
-                let executors =
-                    executors.iter().map(|(name, n)| format!("{n} executors of {name}"));
+                let suffix = |n: &u16| if *n == 1 { "" } else { "s" };
+                let workers = workers.iter().map(|n| format!("{n} worker{}", suffix(n)));
+                let executors = executors
+                    .iter()
+                    .map(|(name, n)| format!("{n} executor{} of {name}", suffix(n)));
                 format!("rebalance to {}", workers.chain(executors).collect::<Vec<_>>().join(", "))
             }
             Operation::Leave { who } => format!("{who} leaves"),
@@ -336,7 +350,7 @@ impl Operation {
             Operation::StopWithSavepoint { drain: Some(true) } => "drain and stop".to_string(),
             Operation::StopWithSavepoint { .. } => "stop with savepoint".to_string(),
             Operation::Upgrade { parallelism, .. } => {
-                let mut text = self.hand_over().map(HandOver::describe).unwrap_or_default();
+                let mut text = self.redeployment().map(Redeployment::describe).unwrap_or_default();
                 text.extend(
                     parallelism.iter().map(|(name, n)| format!(", parallelism {n} of {name}")),
                 );

@@ -1,4 +1,7 @@
-//! An override of one key of a scenario, which a user types or a program builds.
+//! Overrides of single scenario keys, from `--set` or built in code.
+//!
+//! An override is recorded as `key.path=value` in *cases* (saved runs) and in printed commands, so
+//! that the run can be repeated. The value is TOML, except that a string may omit its quotes.
 
 use std::fmt;
 use std::ops::Deref;
@@ -12,16 +15,18 @@ use super::document::parse;
 use crate::problem::Diagnostic;
 use crate::secrets::{Secrets, hide_in_toml, hide_in_tree};
 
-/// An override. It dereferences to `key.path=value`, as cases and commands record it, with
-/// stand-ins for its secrets.
+/// An override of one key. It dereferences to `key.path=value`, the form that cases and commands
+/// record, with placeholders instead of secrets.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub struct Override {
+    /// The recorded form, `key.path=value`.
     text: String,
     /// Length of the key in `text`. A key in quotes may contain `=`.
     key_len: usize,
-    /// The argument or file to blame for a mistake, in place of `--set`.
+    /// The argument or file to blame for an error, in place of `--set`.
     pub origin: Option<String>,
+    /// The real values of the placeholders in the override.
     pub secrets: Secrets,
 }
 
@@ -34,6 +39,7 @@ impl Override {
     /// Sets the key at a path whose parts may contain dots, as the names of tables do.
     pub fn at(path: &[&str], value: impl Into<TreeNode>) -> Override {
         let mut setting = Override::quoted(path, value.into());
+        // Record a string value without its quotes if it would be read back as the same string.
         let bare = setting.text_value();
         if !is_toml(&bare) && bare.trim() == bare && !bare.contains(char::is_control) {
             setting.text = format!("{}={bare}", setting.key());
@@ -41,7 +47,7 @@ impl Override {
         setting
     }
 
-    /// Like [`Override::at`], but the recorded form keeps the quotes of a text.
+    /// Like [`Override::at`], but the recorded form keeps the quotes of a string value.
     pub(super) fn quoted(path: &[&str], mut value: TreeNode) -> Override {
         let mut secrets = Secrets::default();
         hide_in_tree(path, &mut value, &mut secrets);
@@ -67,6 +73,7 @@ impl Override {
         &self.text[..self.key_len]
     }
 
+    /// Returns the part after the `=`, with any quotes.
     pub fn written_value(&self) -> &str {
         self.text.get(self.key_len + 1..).unwrap_or_default()
     }
@@ -84,7 +91,7 @@ impl Override {
         Override { origin: Some(origin.into()), ..self }
     }
 
-    /// Returns the override for the table `new`, if it sets a key of the table `old`.
+    /// Moves a key of the table `old` to the table `new`. Any other override is returned unchanged.
     #[must_use]
     pub fn moved(mut self, old: &[&str], new: &str) -> Override {
         if let Some(rest) = self.text.strip_prefix(&(dotted(old) + ".")) {
@@ -94,7 +101,7 @@ impl Override {
         self
     }
 
-    /// Returns the override as a line of TOML, in which a value that is no TOML has quotes.
+    /// Returns the override as a line of TOML. A value that is not valid TOML is quoted.
     pub(super) fn line(&self) -> Result<String, Diagnostic> {
         if self.key_len == self.text.len() {
             let problem = Diagnostic::new("--set", format!("`{self}` has no value"));
@@ -120,6 +127,7 @@ impl From<String> for Override {
     fn from(text: String) -> Override {
         let key_len = text.find('=').unwrap_or(text.len());
         let mut setting = Override { text, key_len, origin: None, secrets: Secrets::default() };
+        // Replace any secrets by placeholders. An override that does not parse is kept as it is.
         if may_have_secret(&setting.text)
             && let Ok(line) = setting.line()
             && let Ok(tree) = parse(&line, 0)
@@ -166,19 +174,20 @@ impl fmt::Display for Override {
     }
 }
 
-/// One group of settings that a seed may draw.
+/// One of several groups of settings that a scenario offers. The seed of a run selects one group.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Alternative {
     /// Short label: the scenario's `label` key, or else the values that are set.
     pub label: String,
-    /// Overrides key by key, as cases record them.
+    /// The settings as a flat list with one override per key, as cases record them.
     pub settings: Vec<Override>,
-    /// Overrides as a table of keys.
+    /// The same settings as a nested table, as the scenario writes them.
     pub(crate) overrides: TreeNode,
 }
 
-/// Returns the overrides that replace all faults of a job, written and random, with these lines
-/// and tables. They are checked when the overrides are applied.
+/// Returns the overrides that replace all of a job's faults, including the random ones of `chaos`,
+/// with `faults`. Each fault is a string in the one-line fault syntax or a table, and is validated
+/// when the overrides are applied.
 pub fn fault_overrides(faults: Vec<TreeNode>) -> [Override; 2] {
     let no_chaos = Override::new("chaos", SettingsTree::List(Vec::new()));
     [Override::new("fault", SettingsTree::List(faults)), no_chaos]

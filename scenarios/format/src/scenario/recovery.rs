@@ -35,7 +35,7 @@ pub enum RecoveryMechanism {
 
 impl Scenario {
     /// Returns the consumer groups of a job with changelogs, each with its service. A valid job has
-    /// at most one. Building the topology reports mistakes in their keys.
+    /// at most one. Building the topology reports errors in their keys.
     pub fn stream_groups(&self) -> impl Iterator<Item = (&str, ConsumerGroupSettings)> {
         let services = self.cluster.services.iter();
         services.filter(|_| self.recovery == RecoveryMechanism::Changelog).filter_map(
@@ -46,7 +46,8 @@ impl Scenario {
         )
     }
 
-    /// Lets the sessions of that group detect the failures of workers.
+    /// Defaults the workers' heartbeat interval and timeout to those of the consumer group, whose
+    /// sessions detect failures.
     pub(super) fn use_group_heartbeats(&mut self) {
         let Some((_, group)) = self.stream_groups().next() else { return };
         if !self.origin.has_key("cluster.heartbeat-timeout") {
@@ -59,6 +60,8 @@ impl Scenario {
 }
 
 impl RecoveryMechanism {
+    /// Returns the engine's configuration for the scenario's mechanism, with that mechanism's
+    /// settings.
     pub const fn engine_config(scenario: &Scenario) -> Recovery {
         let Scenario { acking, changelog, micro_batches, active_replication, replay, .. } =
             *scenario;

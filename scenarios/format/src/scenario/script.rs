@@ -30,11 +30,12 @@ pub use self::jobs::TableOrigin;
 pub(super) const GENERATED_ROWS: u64 = 200;
 /// Checkpoint interval of a script that sets none.
 const DEFAULT_INTERVAL: Span = Span::secs(2);
-/// Longest checkpoint interval that is taken from a script. An idle cluster costs time, too.
+/// Longest checkpoint interval that is taken from a script. Longer ones are capped, because
+/// simulating an idle cluster takes time too.
 pub const MAX_SCRIPT_INTERVAL: Span = Span::secs(60);
 /// Shortest duration of the input.
 const MIN_DURATION: Span = Span::secs(20);
-/// Longest window in processing time that the input waits for.
+/// Longest processing-time window for which the input is extended.
 const MAX_WINDOW: Span = Span::secs(300);
 
 /// Highest default rate of a topic, in records per second.
@@ -45,16 +46,17 @@ const MAX_RATE: u64 = 1_000;
 pub struct ScenarioScript {
     /// Name of the file, for messages.
     pub file: String,
-    /// The options at its last insert: those of the cluster, and its own.
+    /// The options in effect at the script's last insert: the cluster's options, overridden by the
+    /// script's.
     pub options: FlinkOptions,
-    /// The reason why only Flink plans the script. Text and plan are then those of a stand-in with
-    /// the same tables.
+    /// The error of the built-in planner, if only Flink can plan the script. The text and the plan
+    /// are then those of a stub with the same tables.
     pub unplanned: Option<Diagnostic>,
     pub(super) is_hosted: bool,
     text: String,
     /// Indices of the tables that are read.
     sources: Vec<usize>,
-    /// Names of the topics whose one record starts literal rows; `None` stands for `input`.
+    /// Names of the internal topics of `VALUES` clauses; `None` stands for `input`.
     internal_topics: Vec<Option<String>>,
     /// A script is never changed, so a panic cannot leave it inconsistent.
     script: AssertUnwindSafe<Script>,
@@ -64,7 +66,7 @@ impl ScenarioScript {
     /// Parses and plans a script, which starts with the options of its `cluster`.
     ///
     /// # Errors
-    /// All mistakes, each with its place.
+    /// All errors, each with its place.
     pub fn parse(
         file: &str,
         text: &str,
@@ -81,9 +83,11 @@ impl ScenarioScript {
         options: ScriptOptions,
     ) -> Result<ScenarioScript, Diagnostic> {
         let script = Script::parse(text, &options).map_err(|errors| {
-            let mut all = errors.into_iter().map(|error| locate(file, text, error.error));
-            let first = all.next().unwrap_or_else(|| Diagnostic::new(file, "this is no script"));
-            Diagnostic { others: all.collect(), ..first }
+            let mut problems = errors.into_iter().map(|error| locate(file, text, error.error));
+            let first = problems
+                .next()
+                .unwrap_or_else(|| Diagnostic::new(file, "this is not a SQL script"));
+            Diagnostic { others: problems.collect(), ..first }
         })?;
         let (file, text) = (file.to_string(), text.to_string());
         let mut parsed = ScenarioScript {
@@ -111,23 +115,25 @@ impl ScenarioScript {
         self.internal_topics.iter().any(|topic| topic.as_deref() == name)
     }
 
+    /// Returns the parsed and planned script.
     pub fn script(&self) -> &Script {
         &self.script
     }
 
-    /// Returns the notes that apply to its engine. Flink has the functions, and reads all
-    /// statements, settings and hints itself. It cannot check the options of a replaced connector.
+    /// Returns the notes that apply to the engine that runs the script. Most do not apply on Flink,
+    /// which has the functions and reads all statements, settings and hints itself. Flink cannot
+    /// check the options of a replaced connector, so those notes remain.
     pub fn notes(&self) -> impl Iterator<Item = &ScriptNote> + Clone {
         self.script.notes().iter().filter(|note| {
             let is_for_own_engine = matches!(note.ignored, Some(IgnoredInput::Function(_)))
                 || note.kind == ScriptNoteKind::Version && note.topic != NoteTopic::TableOptions
-                || note.topic == NoteTopic::Other && note.kind != ScriptNoteKind::StandIn;
+                || note.topic == NoteTopic::Other && note.kind != ScriptNoteKind::Stub;
             self.unplanned.is_none() && !(self.is_hosted && is_for_own_engine)
         })
     }
 
-    /// Returns the place and the reason, if the chosen release of Flink does not start the script.
-    /// Without a choice, all releases must refuse it. Defects that are `allowed` do not count.
+    /// Returns the location and the reason if the chosen Flink release would reject the script. If
+    /// no release is chosen, all must reject it. Defects that are `allowed` do not count.
     pub fn refusal(&self, allowed: &[String]) -> Option<String> {
         let defect_of = |script: &Script| {
             flink_defects(script).into_iter().find(|FlinkDefect { kind, .. }| {
@@ -135,12 +141,14 @@ impl ScenarioScript {
             })
         };
         let notes = self.notes().filter(|note| note.kind == ScriptNoteKind::Version);
-        let (location, reason) = match notes.min_by_key(|note| note.topic == NoteTopic::OnConflict)
-        {
-            Some(note) => (note.location.clone(), note.text.clone()),
-            None => defect_of(self.script()).map(|it| (it.location, it.kind.to_string()))?,
-        };
+        let (location, reason) =
+            match notes.min_by_key(|note| note.topic == NoteTopic::OnConflict) {
+                Some(note) => (note.location.clone(), note.text.clone()),
+                None => defect_of(self.script())
+                    .map(|defect| (defect.location, defect.kind.to_string()))?,
+            };
         let mut text = format!("{}: {reason}", self.place(&location));
+        // Without a chosen release, the script counts as rejected only if 1.20 rejects it too.
         if self.script.job.version == FlinkVersion::Any {
             let flink_version = FlinkVersion::V1_20;
             let options = ScriptOptions { flink_version, ..self.script.options.clone() };
@@ -163,10 +171,10 @@ impl ScenarioScript {
     /// Names the sinks of the inserts at `locations`, if the script has several: ` (into totals)`.
     pub fn sinks_at(&self, locations: &[&Range<usize>]) -> String {
         let inserts = &self.script().job.inserts;
-        let meant = inserts
+        let selected = inserts
             .iter()
             .filter(|insert| insert.target.is_some() && locations.contains(&&insert.location));
-        let sinks = Vec::from_iter(meant.map(|insert| insert.sink.as_str()));
+        let sinks = Vec::from_iter(selected.map(|insert| insert.sink.as_str()));
         if inserts.len() < 2 || sinks.is_empty() {
             return String::new();
         }
@@ -178,12 +186,12 @@ impl ScenarioScript {
         self.place(location).line
     }
 
-    /// Returns the files of its project that do not run.
+    /// Returns the project files that are not part of the run.
     pub fn left_out(&self) -> Vec<&str> {
         marked(&self.text, LEFT_OUT_MARK)
     }
 
-    /// Returns the words by which these files limit a verdict.
+    /// Returns the caveat that [`Self::left_out`] adds to a verdict, such as `without a.sql`.
     pub fn left_out_caveat(&self) -> Option<String> {
         match self.left_out()[..] {
             [] => None,
@@ -192,12 +200,13 @@ impl ScenarioScript {
         }
     }
 
-    /// Returns the sentence on the files of its project that keep it from being judged.
+    /// Returns the reason why the script is inconclusive if some project files could not be parsed.
     pub fn unread_reason(&self) -> Option<String> {
         unread_reason(&self.text)
     }
 
-    /// Returns its manifest, if that starts each new version without the state of the old one.
+    /// Returns the name of the project's manifest, if it deploys each new version without the
+    /// previous state.
     pub fn stateless_manifest(&self) -> Option<&str> {
         marked(&self.text, STATELESS_MARK).pop()
     }
@@ -225,7 +234,7 @@ impl ScenarioScript {
         tables
     }
 
-    /// Returns the table after which the topic of the table `name` is named.
+    /// Returns the table that names the topic which the table `name` reads.
     pub fn topic_of(&self, name: &str) -> Option<&TableDescription> {
         let sources = self.sources();
         let first = |table: &TableDescription| {
@@ -241,7 +250,8 @@ impl ScenarioScript {
     /// Returns the first job of each group of jobs that can share a simulated cluster.
     pub fn job_groups(&self) -> Vec<usize> {
         let job = &self.script.job;
-        let firsts = job.inserts.iter().filter_map(|it| job.jobs_beside(it.job).pop_first());
+        let firsts =
+            job.inserts.iter().filter_map(|insert| job.jobs_beside(insert.job).pop_first());
         Vec::from_iter(BTreeSet::from_iter(firsts))
     }
 
@@ -261,7 +271,7 @@ impl ScenarioScript {
             || applied.any(|option| option.value.eq_ignore_ascii_case("AT_LEAST_ONCE"))
     }
 
-    /// Whether the job never ends on Flink. A run gives each table an end.
+    /// Whether the job would never end on Flink. In a simulated run, every table is bounded.
     pub fn is_endless(&self) -> bool {
         let job = &self.script.job;
         let streamed = (0..job.tables.len()).filter(|at| job.is_streamed(*at));
@@ -270,7 +280,7 @@ impl ScenarioScript {
             && tables.any(|table| !table.is_internal && !is_bounded(table))
     }
 
-    /// Returns the sinks that show a row only when they commit it.
+    /// Returns the transactional sinks, whose rows become visible only at a commit.
     pub fn committing_sinks(&self) -> BTreeSet<&str> {
         let mut outputs = self.script.outputs();
         outputs.retain(|output| output.target.is_some_and(TableDescription::is_transactional));
@@ -306,7 +316,7 @@ impl ScenarioScript {
         }
     }
 
-    /// Returns the keys of the scenario of a script that no scenario names.
+    /// Returns the default scenario for a script that is run without a scenario file.
     pub fn own_scenario(file: &str, text: &str) -> TreeNode {
         let mut keys = default_faults();
         keys.set("topology.script", file);
@@ -315,8 +325,8 @@ impl ScenarioScript {
         keys
     }
 
-    /// Returns the implied keys, with all topics under `topics`. Settings of barriers and services
-    /// are left out unless the scenario `has_barriers`.
+    /// Returns the implied keys, with all topics under `topics`. Barrier and service settings are
+    /// included only if `has_barriers` is true.
     pub(super) fn implied_keys(&self, has_barriers: bool) -> TreeNode {
         let mut keys = TreeNode::default();
         for ScenarioKey { option, key, value } in self.options.scenario_keys() {
@@ -337,13 +347,14 @@ impl ScenarioScript {
         {
             keys.set("topology.jar.backend", "heap");
         }
-        let last = self
+        let file_name = self
             .file
             .trim_end_matches("stormglass.toml")
             .rsplit(['/', '\\'])
             .find(|part| !part.is_empty())
             .unwrap_or_default();
-        let name = Path::new(last).file_stem().and_then(|stem| stem.to_str()).unwrap_or("project");
+        let name =
+            Path::new(file_name).file_stem().and_then(|stem| stem.to_str()).unwrap_or("project");
         let job = self.script.options.job.map_or(String::new(), |job| format!("-job-{job}"));
         keys.set("name", format!("{name}{job}"));
         keys.set("topology.name", name);
@@ -364,17 +375,17 @@ impl ScenarioScript {
         outputs.dedup_by_key(|output| output.sink);
         let timeout =
             outputs.iter().filter_map(|output| output.target?.transaction_timeout()).min();
-        let mut is_exact = !self.options.is_at_least_once();
+        let mut is_exactly_once = !self.options.is_at_least_once();
         for output in outputs {
             let Some(table) = output.target else { continue };
             let delivery = delivery(table);
-            is_exact &= delivery.is_transactional();
+            is_exactly_once &= delivery.is_transactional();
             *keys.at("topology.sinks").child(output.sink) = delivery.to_string().into();
             let Some((name, kind)) = service(table).filter(|_| has_barriers) else { continue };
             *keys.at("topology.services").child(output.sink) = name.into();
             keys.at("services").child(name).set("kind", kind);
         }
-        keys.set("guarantee", if is_exact { "exactly-once" } else { "at-least-once" });
+        keys.set("guarantee", if is_exactly_once { "exactly-once" } else { "at-least-once" });
         let is_off = has_barriers && self.options.are_checkpoints_off();
         keys.set(
             "checkpoint.interval",
@@ -397,7 +408,7 @@ impl ScenarioScript {
     }
 }
 
-/// Returns the faults of a script that no scenario names, and of a Flux file.
+/// Returns the default faults for a script or a Flux file that is run without a scenario file.
 pub fn default_faults() -> TreeNode {
     parse_shipped(
         r#"fault = [
@@ -416,7 +427,8 @@ fn delivery(table: &TableDescription) -> Delivery {
     }
 }
 
-/// Returns the name and kind of the service of a sink. Others write to the default receiver.
+/// Returns the name and kind of the service that a sink table writes to, or `None` for the default
+/// sink system.
 fn service(table: &TableDescription) -> Option<(&'static str, &'static str)> {
     match table.connector {
         TableConnector::Jdbc => Some(("jdbc", "postgres")),
@@ -434,8 +446,8 @@ fn locate(file: &str, text: &str, error: SettingsError) -> Diagnostic {
     }
 }
 
-/// Returns the known release whose rules apply to the one with this number: 1.20 to Flink 1, and
-/// 2.3 to Flink 2.
+/// Returns the supported release whose rules apply to the release `name`: 1.20 for Flink 1.x, and
+/// 2.3 for Flink 2.x.
 ///
 /// # Errors
 /// A message that lists the known releases.
@@ -444,7 +456,7 @@ pub fn flink_version(name: &str) -> Result<FlinkVersion, String> {
         Some([1, ..=20]) => Ok(FlinkVersion::V1_20),
         Some([2, ..=3]) => Ok(FlinkVersion::V2_3),
         _ => Err(format!(
-            "`{name}` is no known release of Flink: write one up to \"1.20\" or \"2.3\""
+            "`{name}` is not a known Flink release: write one up to \"1.20\" or \"2.3\""
         )),
     }
 }
@@ -465,8 +477,8 @@ pub fn is_jar(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|ending| ending.eq_ignore_ascii_case("jar"))
 }
 
-/// Returns the folder to which the files of a scenario are relative. For a script or a jar that is
-/// the working directory, and so it is for a folder, whose name ends with `/`.
+/// Returns the folder against which a scenario's file names are resolved. For a script, a jar or a
+/// project folder (whose name ends with `/`), that is the working directory.
 pub fn folder_of(scenario: &str) -> &Path {
     let is_job = is_script(scenario) || is_jar(scenario) || scenario.ends_with('/');
     Path::new(scenario).parent().filter(|_| !is_job).unwrap_or(Path::new(""))

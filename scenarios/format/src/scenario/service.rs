@@ -38,8 +38,8 @@ impl TreeForm for ServiceSpec {
         Ok(ServiceSpec { kind, nodes, settings })
     }
     fn write_tree(&self) -> TreeNode {
-        let own = Written { kind: self.kind.clone(), nodes: self.nodes };
-        own.write().concat(self.settings.0.clone())
+        let common_keys = Written { kind: self.kind.clone(), nodes: self.nodes };
+        common_keys.write().concat(self.settings.0.clone())
     }
 }
 serde_as_tree!(ServiceSpec, schema = Written::json_schema);

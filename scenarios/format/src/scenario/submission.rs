@@ -14,7 +14,7 @@ pub struct SubmissionSpec {
     /// ignored.
     pub scenario: String,
     /// Time of the submission: "30s", "20%..40%" of the duration of this scenario's input, or
-    /// "storm" for any time in the fault window.
+    /// "fault-phase" for any time in the fault phase.
     pub at: Time,
     /// Settings that change the other scenario, such as "input.rate=5k/s".
     #[setting(default)]

@@ -1,3 +1,5 @@
+//! Tests of parsing scenarios, and the helpers that the modules below share.
+
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Between;
 use stormglass_topologies::Registry;
@@ -9,9 +11,9 @@ use crate::{examples, json};
 mod actions;
 mod alternatives;
 mod control;
+mod errors;
 mod fault_lines;
 mod interval;
-mod mistakes;
 mod operations;
 mod restart;
 mod settings;
@@ -94,7 +96,7 @@ fn everything_can_be_written() {
         bandwidth = "1Gbit/s"
         loss = "0.1%"
         duplicate = "5ppm"
-        patience = "20s"
+        tcp-timeout = "20s"
         keepalive = "40s"
         send-buffer = "16KiB"
         [disk]
@@ -114,8 +116,8 @@ fn everything_can_be_written() {
         drift = "1%"
         offset = "5s"
         [phases]
-        storm = "10%..90%"
-        lull = "2min"
+        faults = "10%..90%"
+        recovery = "2min"
         [[operation]]
         at = "30%..35%"
         rebalance = { workers = 8, executors = { count = 4 } }
@@ -123,7 +125,7 @@ fn everything_can_be_written() {
         at = "40%"
         leave = { who = "supervisor-3" }
         [[operation]]
-        at = "storm"
+        at = "fault-phase"
         transfer = {}
         [[operation]]
         at = "1s"
@@ -141,15 +143,15 @@ fn everything_can_be_written() {
         chance = "60%"
         isolate = { who = "leader", for = "1s", ways = "out" }
         [[fault]]
-        at = "storm"
+        at = "fault-phase"
         times = "2..4"
         drift-clock = { who = "follower", by = "-10%..10%", for = "5s" }
         [[fault]]
-        at = "storm"
+        at = "fault-phase"
         poisson = "8s"
         step-clock = { who = "coordinator-2", by = "-10s..10s" }
         [[fault]]
-        at = "storm"
+        at = "fault-phase"
         slow-link = { from = "worker-of:count", to = "store", extra = "50ms", for = "3s" }
         "#,
     )
@@ -186,7 +188,7 @@ fn targets_are_printed_as_they_are_read() {
     ] {
         assert_eq!(Target::parse(text).unwrap().to_string(), text);
     }
-    assert_eq!(Target::parse("receiver-1"), Target::parse("receiver"));
+    assert_eq!(Target::parse("sink-system-1"), Target::parse("sink-system"));
     for event in EventKind::ALL {
         assert_eq!(EventKind::parse(event.name()), Ok(*event));
     }

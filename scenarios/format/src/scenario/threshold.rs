@@ -31,7 +31,8 @@ pub enum Metric {
     /// Maximum duration of a checkpoint.
     #[name = "checkpoint-duration.max"]
     CheckpointMax,
-    /// The longest recovery, from the fault until outputs are as timely as without faults.
+    /// The longest recovery time, from a fault until output latency is back at its fault-free
+    /// level.
     #[name = "recovery-time.max"]
     RecoveryTimeMax,
     /// Maximum number of records that have arrived and are not read yet.
@@ -45,7 +46,7 @@ pub enum Metric {
     AbortedCheckpoints,
     /// Number of errors that spouts and bolts have returned.
     Errors,
-    /// Number of rare events that show a failure, such as time-outs, takeovers and rollbacks.
+    /// Number of probe hits that indicate a failure, such as timeouts, takeovers and rollbacks.
     FailureSymptoms,
 }
 
@@ -86,6 +87,7 @@ pub enum UnknownRecovery {
 /// The value of a metric. Values of one metric have the same variant.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum MetricValue {
+    /// A duration.
     Time(Span),
     /// A number of records or events.
     Records(u64),
@@ -93,15 +95,19 @@ pub enum MetricValue {
     Rate(u64),
 }
 
+/// A limit on a metric, such as `latency.p99 < 2s`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Threshold {
+    /// The metric that is limited.
     pub metric: Metric,
+    /// How the metric must compare with the limit.
     pub comparison: Comparison,
     /// Invariant: a rate limit is a whole number of records per second.
     pub limit: MetricValue,
 }
 
 impl Threshold {
+    /// Whether a measured value is within the limit.
     pub fn is_met(&self, value: MetricValue) -> bool {
         match self.comparison {
             Comparison::Less => value < self.limit,
@@ -111,7 +117,7 @@ impl Threshold {
         }
     }
 
-    /// Whether it is an upper limit on failures, which also an unfinished run can exceed.
+    /// Whether this is an upper limit on a failure count, which even an unfinished run can exceed.
     pub fn limits_failures(&self) -> bool {
         use Metric::{AbortedCheckpoints, Errors, FailureSymptoms, Restarts};
         matches!(self.metric, Restarts | AbortedCheckpoints | Errors | FailureSymptoms)

@@ -42,8 +42,8 @@ pub struct TopologyChoice {
     /// Delivery mode by sink. Other sinks keep the mode that the topology sets.
     #[setting(default)]
     pub sinks: BTreeMap<String, Delivery>,
-    /// Sinks whose tuples replace or delete the row of their key, in transactions. A transactional
-    /// table of a script does so if it has a primary key.
+    /// Sinks whose tuples transactionally replace or delete the row with their key. A transactional
+    /// table of a script does this if it has a primary key.
     #[setting(default)]
     pub upserts: Vec<String>,
     /// Service by component: the one that a sink writes to, or in which a bolt looks up rows.
@@ -66,49 +66,53 @@ pub struct TopologyChoice {
     /// settings of checkpoints. Keys of the scenario override these.
     #[setting(default)]
     pub script: Option<String>,
-    /// Number of a job of the script, from 1. It runs with the jobs that have its checkpoints,
-    /// restarts, state backend and parallelism. With 0, all run with the settings of the last.
+    /// Number of the job to run from the script, counted from 1. Jobs with the same checkpoint,
+    /// restart, state backend and parallelism settings run with it. With 0, all jobs run with the
+    /// settings of the last one.
     #[setting(default, not_drawn = "a generated script has one set of settings")]
     pub job: Option<u16>,
-    /// Statements that hold for all records of a table of the script, such as "orders: never
-    /// deleted". Generated rows keep to them. `--fact` adds one.
+    /// Facts that hold for all records of a script's table, such as "orders: never deleted".
+    /// Generated rows respect them. `--fact` adds one.
     #[setting(default, not_drawn = "a generated job takes any rows")]
     pub facts: Vec<String>,
     /// The planner and operators that run the script: "stormglass", or "flink" for those of your
     /// installation, with the settings of `jar`. `--flink` sets it.
-    #[setting(default, not_drawn = "a generated job starts no program")]
+    #[setting(default, not_drawn = "a generated job starts no subprocess")]
     pub engine: Option<ScriptEngine>,
-    /// Release of Flink whose refusals apply to the script: "1.20" or "2.3". An earlier one has
-    /// the rules of the next. If absent, a script that either of them takes is accepted.
+    /// Flink release whose restrictions apply to the script: "1.20" or "2.3". Earlier releases use
+    /// the rules of the next of these two. If absent, a script is accepted if either release
+    /// accepts it.
     #[setting(default)]
     pub flink_version: Option<String>,
-    /// Options of Flink that apply to the script unless it sets them, such as
-    /// "table.exec.state.ttl" = "1h". `--flink-config` writes them.
+    /// Flink options that apply to the script unless it sets them, such as "table.exec.state.ttl" =
+    /// "1h". `--flink-config` writes them.
     #[setting(default)]
     pub flink_options: BTreeMap<String, String>,
     /// Vertices by name, in place of code. `import flink` writes them for a running job.
     #[setting(default)]
     pub vertices: BTreeMap<String, Vertex>,
-    /// Components by name: programs in any language, Kafka spouts and sinks.
+    /// Components by name: subprocesses in any language, Kafka spouts and sinks.
     #[setting(default)]
     pub components: BTreeMap<String, ComponentSpec>,
-    /// Whether `components` are added to the topology `name`, and replace those with their names.
+    /// Whether `components` extend the registered topology `name`. They replace its components of
+    /// the same name.
     #[setting(default = false, structural)]
     pub extends: bool,
-    /// Settings of all programs.
-    #[setting(default, not_drawn = "a generated job starts no program")]
+    /// Settings of all subprocesses.
+    #[setting(default, not_drawn = "a generated job starts no subprocess")]
     #[serde(skip_serializing_if = "TopologySettings::is_absent")]
     pub storm: TopologySettings,
     /// Functions of the script that are written in Python, by name. `--functions` writes them.
-    #[setting(default, not_drawn = "a generated job starts no program")]
+    #[setting(default, not_drawn = "a generated job starts no subprocess")]
     pub functions: BTreeMap<String, FunctionSpec>,
-    /// A Java job of Flink. It implies the names, a topic for each source, the guarantee and a
-    /// small cluster. Keys of the scenario override these. In `parallelism`, "*" stands for all
-    /// chains that can be rescaled.
-    #[setting(default, not_drawn = "a generated job starts no program")]
+    /// A Flink job written in Java. It implies the names, a topic for each source, the guarantee
+    /// and a small cluster. Keys of the scenario override these. In `parallelism`, "*" stands for
+    /// all operator chains that can be rescaled.
+    #[setting(default, not_drawn = "a generated job starts no subprocess")]
     pub jar: Option<TopologySettings>,
 }
 
+/// The engine that plans and executes a SQL script.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 #[names(what = "an engine", plural = "engines")]
 pub enum ScriptEngine {
@@ -139,7 +143,7 @@ impl Hosting {
 }
 
 impl TopologyChoice {
-    /// Whether the scenario makes a sink write rows under keys.
+    /// Whether the scenario makes a sink write by key: idempotently, or with upserts.
     pub fn writes_by_key(&self, sink: &str) -> bool {
         self.sinks.get(sink) == Some(&Delivery::Idempotent)
             || self.upserts.iter().any(|name| name == sink)
@@ -157,14 +161,18 @@ impl PartialEq for TopologySettings {
     }
 }
 
-fn is_same(one: &TreeNode, other: &TreeNode) -> bool {
-    let (SettingsTree::Table(ours), SettingsTree::Table(theirs)) = (&one.tree, &other.tree) else {
-        return one.to_string() == other.to_string();
+fn is_same(left: &TreeNode, right: &TreeNode) -> bool {
+    let (SettingsTree::Table(left_entries), SettingsTree::Table(right_entries)) =
+        (&left.tree, &right.tree)
+    else {
+        return left.to_string() == right.to_string();
     };
     let has_match = |entry: &TreeEntry| {
-        theirs.iter().any(|other| other.key == entry.key && is_same(&other.value, &entry.value))
+        right_entries
+            .iter()
+            .any(|right| right.key == entry.key && is_same(&right.value, &entry.value))
     };
-    ours.len() == theirs.len() && ours.iter().all(has_match)
+    left_entries.len() == right_entries.len() && left_entries.iter().all(has_match)
 }
 impl Eq for TopologySettings {}
 

@@ -1,4 +1,5 @@
-//! The topology of `topology.components`.
+//! Builds and validates the topology that `topology.components` describes: multilang spouts and
+//! bolts, Kafka spouts and sinks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,19 +16,20 @@ use stormglass_sim::time::Span;
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{ComponentInput, ComponentRole, ComponentSpec, Scenario, StormGrouping};
 
-/// The fields of Storm's `KafkaSpout`.
+/// The fields that `KafkaSpout` emits by default (`DefaultRecordTranslator` in Storm 2.8).
 pub const KAFKA_FIELDS: [&str; 5] = ["topic", "partition", "offset", "key", "value"];
 /// The key of a Kafka spout's `conf` that has the name of its topic.
 pub const KAFKA_TOPIC: &str = "topic";
+/// The Storm setting for the interval of tick tuples, in seconds.
 pub const TICKS: &str = "topology.tick.tuple.freq.secs";
 /// Maximum number of processes of a run.
-const MAX_CHILDREN: u64 = 200;
+const MAX_SUBPROCESSES: u64 = 200;
 
-/// Adds the spout or bolt with this name, which is a program, without its inputs.
-pub type AddProgram<'a> = dyn for<'b> Fn(&'b mut TopologyBuilder, &str) -> Added<'b> + 'a;
+/// Adds the spout or bolt with this name, which is a subprocess, without its inputs.
+pub type AddSubprocess<'a> = dyn for<'b> Fn(&'b mut TopologyBuilder, &str) -> Added<'b> + 'a;
 type Added<'a> = Result<&'a mut ComponentBuilder, InvalidValue>;
 
-/// Holds the name of the topic, which it emits with each record.
+/// Emits each record with the [`KAFKA_FIELDS`]. The value is the topic's name.
 #[derive(Clone, Debug)]
 struct KafkaSpout(Value);
 
@@ -52,7 +54,7 @@ impl Spout for KafkaSpout {
     }
 }
 
-/// Converts a table of settings. TOML has no null, so a text may be a [`Value::json`].
+/// Converts a table of settings to JSON. TOML has no null, so a string may hold a [`Value::json`].
 pub fn json_table(table: &TreeNode) -> Map<String, Json> {
     fn convert(node: &TreeNode) -> Json {
         match &node.tree {
@@ -74,6 +76,8 @@ fn names(fields: &[String]) -> Vec<&str> {
 }
 
 impl ComponentSpec {
+    /// Returns the fields of each stream that the component emits. A bolt that declares none gets a
+    /// stream that carries the tuples it acks.
     pub fn declared_streams(&self) -> BTreeMap<String, Vec<String>> {
         let mut streams = self.streams.clone();
         if !self.fields.is_empty() {
@@ -86,11 +90,12 @@ impl ComponentSpec {
 }
 
 impl Scenario {
-    /// Returns the sinks for the streams of programs that nothing reads: name, emitter and stream.
+    /// Returns the sinks for the streams of subprocesses that nothing reads: name, emitter and
+    /// stream.
     pub fn result_sinks(&self, builder: &TopologyBuilder) -> Vec<[String; 3]> {
         let mut sinks = Vec::new();
         for (name, spec) in
-            self.topology.components.iter().filter(|(_, spec)| spec.kind.is_program())
+            self.topology.components.iter().filter(|(_, spec)| spec.kind.is_subprocess())
         {
             for stream in spec.declared_streams().into_keys() {
                 if !self.read_streams(builder, name).contains_key(&stream) {
@@ -107,8 +112,10 @@ impl Scenario {
     pub fn read_streams(&self, builder: &TopologyBuilder, emitter: &str) -> BTreeMap<String, bool> {
         let inputs = self.topology.components.values().flat_map(|spec| &spec.inputs);
         let inputs = inputs.filter(|input| input.from == emitter);
-        let own = inputs.map(|input| (&*input.stream, input.grouping == StormGrouping::Direct));
-        own.chain(builder.subscriptions_to(emitter))
+        let declared =
+            inputs.map(|input| (&*input.stream, input.grouping == StormGrouping::Direct));
+        declared
+            .chain(builder.subscriptions_to(emitter))
             .map(|(name, is_direct)| (name.into(), is_direct))
             .collect()
     }
@@ -117,7 +124,7 @@ impl Scenario {
     pub(crate) fn add_components(
         &self,
         builder: &mut TopologyBuilder,
-        add_program: &AddProgram<'_>,
+        add_subprocess: &AddSubprocess<'_>,
     ) -> Result<(), InvalidValue> {
         let components = &self.topology.components;
         components.keys().for_each(|name| builder.remove(name));
@@ -125,8 +132,8 @@ impl Scenario {
         for (name, spec) in components {
             let topic = if self.topics.contains_key(name) { name } else { "input" };
             let component = match spec.kind {
-                ComponentRole::Bolt => add_program(builder, name)?,
-                ComponentRole::Spout => add_program(builder, name)?.reads(topic),
+                ComponentRole::Bolt => add_subprocess(builder, name)?,
+                ComponentRole::Spout => add_subprocess(builder, name)?.reads(topic),
                 ComponentRole::KafkaSpout => {
                     let real = spec.conf.0.find(KAFKA_TOPIC).and_then(TreeNode::as_text);
                     let spout = KafkaSpout(real.unwrap_or(topic).into());
@@ -156,6 +163,7 @@ impl Scenario {
                 }
             }
         }
+        // Give each unread stream a sink, which upserts if the stream has the component's `key`.
         let mut keyed = BTreeSet::new();
         for [name, from, stream] in &sinks {
             let spec = &components[from];
@@ -198,6 +206,11 @@ fn declared_fields(builder: &TopologyBuilder) -> DeclaredFields<'_> {
 }
 
 impl ComponentInput {
+    /// Checks the subscription against the declared streams and their fields.
+    ///
+    /// # Errors
+    /// If the component, the stream or a field does not exist, or if `fields` does not match the
+    /// grouping.
     pub fn check(&self, declared: &DeclaredFields<'_>) -> Result<(), InvalidValue> {
         let ComponentInput { from, stream, grouping, fields } = self;
         let Some(streams) = declared.get(from.as_str()) else {
@@ -211,7 +224,7 @@ impl ComponentInput {
         let needs_fields = matches!(grouping, StormGrouping::Fields | StormGrouping::PartialKey);
         let has_fields = !fields.is_empty();
         if has_fields != needs_fields {
-            let message = "`fields` and `grouping` do not go together";
+            let message = "`fields` does not match the `grouping`";
             let help = "write grouping = \"fields\" and at least one field, or neither";
             return invalid("fields", message, help);
         }
@@ -226,18 +239,19 @@ impl ComponentInput {
     }
 }
 
+/// Checks that each component has the keys of its kind, and limits the number of subprocesses.
 pub(crate) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
-    let (choice, mut children) = (&scenario.topology, 0);
+    let (choice, mut subprocesses) = (&scenario.topology, 0);
     for (name, spec) in &choice.components {
         let path = |key: &str| format!("topology.components.{name}.{key}");
-        if spec.kind.is_program() && spec.command.is_empty() {
+        if spec.kind.is_subprocess() && spec.command.is_empty() {
             let message = format!("`{name}` has no command");
             let help = "write e.g. command = [\"python3\", \"split.py\"]";
             return invalid(path("command"), message, help);
         }
         let lengths = [spec.command.len(), spec.fields.len(), spec.streams.len(), spec.env.len()];
-        if !spec.kind.is_program() && lengths != [0; 4] {
-            let message = "only a program has `command`, `fields`, `streams` and `env`";
+        if !spec.kind.is_subprocess() && lengths != [0; 4] {
+            let message = "only a subprocess has `command`, `fields`, `streams` and `env`";
             return invalid(path("kind"), message, "remove them");
         }
         if spec.kind.is_spout() != spec.inputs.is_empty() {
@@ -247,16 +261,16 @@ pub(crate) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         }
         let tasks = choice.parallelism.get(name).copied().unwrap_or(spec.tasks);
         if spec.kind == ComponentRole::Spout && scenario.topic_of(name).partitions < tasks {
-            let message = format!("some of the {tasks} tasks of `{name}` would never be asked");
+            let message = format!("some of the {tasks} tasks of `{name}` would have no partition");
             return invalid(path("tasks"), message, format!("give its input {tasks} `partitions`"));
         }
-        children += u64::from(tasks) * u64::from(spec.kind.is_program());
+        subprocesses += u64::from(tasks) * u64::from(spec.kind.is_subprocess());
     }
-    if children > MAX_CHILDREN {
+    if subprocesses > MAX_SUBPROCESSES {
         return invalid(
             "topology.parallelism",
-            format!("each run would start {children} processes"),
-            format!("set `topology.parallelism.NAME`, for at most {MAX_CHILDREN} tasks in all"),
+            format!("each run would start {subprocesses} processes"),
+            format!("set `topology.parallelism.NAME`, for at most {MAX_SUBPROCESSES} tasks in all"),
         );
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The settings of Storm that bear on a topology's result, and are not simulated.
+//! Finds Storm settings that can affect a topology's result but are not simulated.
 
 use std::collections::BTreeSet;
 
@@ -17,20 +17,24 @@ const JAVA: &str = "Storm runs this Java class";
 
 pub(crate) fn unsimulated(scenario: &Scenario) -> Vec<UnsimulatedInput> {
     let (mut inputs, mut limits) = (Vec::new(), BTreeSet::new());
-    // Kafka spouts and sinks need no host, so these settings are judged here.
+    // Kafka spouts and sinks need no host, so these settings are checked here.
     let shared = scenario.topology.storm.0.find("conf").map(json_table).unwrap_or_default();
     for (key, value) in &shared {
         let difference = difference(key, value).or_else(|| missing_key(key, value, scenario));
         inputs.extend(difference.map(|text| UnsimulatedInput::new(key, text)).or(misspelt(key)));
     }
     for spec in scenario.topology.components.values() {
-        let own = json_table(&spec.conf.0);
-        inputs.extend(own.keys().filter_map(|key| misspelt(key)));
+        let component_conf = json_table(&spec.conf.0);
+        inputs.extend(component_conf.keys().filter_map(|key| misspelt(key)));
         if spec.kind.is_spout() {
-            limits.insert(own.get(MAX_PENDING).or(shared.get(MAX_PENDING)).and_then(Json::as_u64));
+            limits.insert(
+                component_conf.get(MAX_PENDING).or(shared.get(MAX_PENDING)).and_then(Json::as_u64),
+            );
         }
         if matches!(spec.kind, ComponentRole::KafkaSpout | ComponentRole::Sink) {
-            inputs.extend(own.iter().filter_map(|(key, value)| kafka_property(key, value)));
+            inputs.extend(
+                component_conf.iter().filter_map(|(key, value)| kafka_property(key, value)),
+            );
         }
     }
     if limits.len() > 1 {
@@ -39,6 +43,7 @@ pub(crate) fn unsimulated(scenario: &Scenario) -> Vec<UnsimulatedInput> {
     inputs
 }
 
+/// Returns what Storm would do differently with this setting, if anything.
 fn difference(key: &str, value: &Json) -> Option<&'static str> {
     let is_empty = value.is_null()
         || value.as_array().is_some_and(Vec::is_empty)
@@ -62,7 +67,8 @@ fn difference(key: &str, value: &Json) -> Option<&'static str> {
     })
 }
 
-/// Finds a setting that a scenario hands to its children, without the key that gives it effect.
+/// Finds a setting that is passed to subprocesses, but has no effect on the simulation because the
+/// matching scenario key is not set.
 fn missing_key(key: &str, value: &Json, scenario: &Scenario) -> Option<&'static str> {
     let lacks = |path| !scenario.origin.has_key(path);
     Some(match (key, value.as_u64()?) {
@@ -75,9 +81,10 @@ fn missing_key(key: &str, value: &Json, scenario: &Scenario) -> Option<&'static 
     })
 }
 
+/// Detects a key that looks like a misspelling of a setting that affects the result.
 fn misspelt(key: &str) -> Option<UnsimulatedInput> {
     const DECISIVE: [&str; 5] = [ACKERS, MAX_PENDING, TIMEOUT, HAS_TIMEOUTS, TICKS];
-    /// Other settings of Storm, whose names are as near to those as a misspelling.
+    /// Valid Storm settings whose names could be mistaken for misspellings of those above.
     const SIMILAR: [&str; 6] = [
         "topology.acker.tasks",
         "topology.eventlogger.executors",
@@ -90,14 +97,14 @@ fn misspelt(key: &str) -> Option<UnsimulatedInput> {
     (meant != key && DECISIVE.contains(&meant)).then(|| UnsimulatedInput::misspelt(key, meant))
 }
 
-/// Judges a property of `KafkaSpoutConfig.Builder` or `KafkaBolt`.
+/// Checks a property of `KafkaSpoutConfig.Builder` or `KafkaBolt`.
 pub fn kafka_property(name: &str, value: &Json) -> Option<UnsimulatedInput> {
     let difference = match name {
         "processingGuarantee" if value != "AT_LEAST_ONCE" => "Storm can lose records",
         "firstPollOffsetStrategy" if value != "UNCOMMITTED_EARLIEST" && value != "EARLIEST" => {
             "Storm can skip records"
         }
-        "retry" => "Storm can give a record up after its retries",
+        "retry" => "Storm can drop a record after its last retry",
         "fireAndForget" if value == true => "Storm acks a tuple before it is written",
         _ => return None,
     };

@@ -12,6 +12,7 @@ pub trait Quantum: Text + SettingsValue + Copy + Ord + Debug {
     fn word(self) -> u64;
     /// Decodes a value from the result of [`Quantum::word`].
     fn of_word(word: u64) -> Self;
+    /// Rounds the value to a number of significant decimal digits.
     fn rounded(self, digits: u32) -> Self {
         Self::of_word(rounded(self.word(), digits))
     }
@@ -30,6 +31,7 @@ pub fn rounded(n: u64, digits: u32) -> u64 {
 
 /// Form of quantities: ranges ([`Stated`]) or values ([`Drawn`]).
 pub trait Form: Clone + Debug + PartialEq + Eq {
+    /// Representation of a quantity of type `T` in this form.
     type Of<T: Quantum>: Text + SettingsValue + Clone + Debug + PartialEq + Eq;
 }
 

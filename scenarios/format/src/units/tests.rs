@@ -1,3 +1,5 @@
+//! Tests of parsing and printing numbers with units.
+
 use std::fmt::Debug;
 
 use stormglass_sim::time::Span;
@@ -63,7 +65,7 @@ fn bandwidths_and_sizes() {
     assert_eq!(Size::parse("1TB"), Ok(Size(1_000_000_000_000)));
     assert_eq!(Size(64 << 20).print(), "64MiB");
     assert_eq!(Bandwidth(200_000_000).print(), "200MB/s");
-    assert!(error::<Bandwidth>("3bit/s").contains("not a whole number of bytes a second"));
+    assert!(error::<Bandwidth>("3bit/s").contains("not a whole number of bytes per second"));
     assert!(error::<Bandwidth>("1Gbps").starts_with(
         "`Gbps` is not a unit of bandwidth
 write"

@@ -29,7 +29,7 @@ pub(super) fn check(
             check_partition(cluster, *shape, *among, target, role)
         }
         Action::RefuseMemory { at, .. } if allocating_role(*at) != role => {
-            let help = format!("aim at a `{}`", allocating_role(*at));
+            let help = format!("target a `{}`", allocating_role(*at));
             invalid("at", format!("a {role} does not allocate memory for {at}"), help)
         }
         _ => Ok(()),
@@ -41,19 +41,19 @@ fn check_role(kind: ActionKind, target: &Target, role: Role) -> Result<(), Inval
     let is_external = matches!(role, Role::Client | Role::Operator);
     let kills = kind.kills() || matches!(kind, ActionKind::CrashLoop | ActionKind::LimitMemory);
     if kills && is_external {
-        let help = "use `isolate` or `pause`: a crash would lose what it has requested";
-        let message = format!("`{target}` cannot be crashed: it only uses the cluster");
+        let help = "use `isolate` or `pause`: a crash would lose its pending requests";
+        let message = format!("`{target}` cannot be crashed: it is outside the cluster");
         return invalid(key, message, help);
     }
     if matches!(kind, ActionKind::Rewind | ActionKind::Trim)
         && !matches!(role, Role::Broker | Role::Service)
     {
-        return invalid(key, format!("a {role} stores no input records"), "aim at the `broker`");
+        return invalid(key, format!("a {role} stores no input records"), "target the `broker`");
     }
     if kind.entry().scope == Scope::Files
         && (is_external || matches!(role, Role::QueryClient | Role::Writer))
     {
-        let help = "aim at a `store`, a `coordinator` or a `worker`";
+        let help = "target a `store`, a `coordinator` or a `worker`";
         return invalid(key, format!("a {role} has no files"), help);
     }
     Ok(())
@@ -73,7 +73,7 @@ fn check_downtime(
         (Some(_), Role::Worker) => invalid(
             "down",
             "a worker is restarted by its supervisor",
-            "remove `down`; `cluster.restart-delay` says when",
+            "remove `down`, or set `cluster.restart-delay`",
         ),
         (None, role) if role != Role::Worker => {
             let help = "add how long it is down: `down = \"2s\"`";
@@ -116,7 +116,7 @@ fn lower_bound(kind: ActionKind, key: &str) -> Option<(&'static str, &'static st
         ("run", _) => ("at least 1", "1 loses each packet independently"),
         ("nth", _) => ("at least 1", "1 is the next message"),
         ("times" | "count" | "records", _) => ("at least 1", ""),
-        ("size", _) => ("greater than 0", "write such as \"1MiB\""),
+        ("size", _) => ("greater than 0", "write a size such as \"1MiB\""),
         ("for" | "down" | "age", _) => ("greater than 0", ""),
         _ => return None,
     })
@@ -141,23 +141,23 @@ fn check_quantities(action: &ActionSpec) -> Result<(), InvalidValue> {
             invalid("every", "`every` must be longer than `down`", help)
         }
         Action::DriftClock { by, .. } if *by == Between::just(Drift(0)) => {
-            invalid("by", "`by` must not be 0%", "write such as \"10%\"")
+            invalid("by", "`by` must not be 0%", "write a drift such as \"10%\"")
         }
         Action::DriftClock { by, .. } => check_range("by", *by, Drift(-MAX_SLOWDOWN_PPM)..),
         Action::StepClock { by } | Action::SmearClock { by, .. }
             if *by == Between::just(SignedSpan(0)) =>
         {
-            invalid("by", "`by` must not be 0s", "write such as \"-10s\"")
+            invalid("by", "`by` must not be 0s", "write a step such as \"-10s\"")
         }
-        Action::SmearClock { by, lasting }
-            if -i128::from(by.min.0) >= i128::from(lasting.min.as_nanos()) =>
+        Action::SmearClock { by, duration }
+            if -i128::from(by.min.0) >= i128::from(duration.min.as_nanos()) =>
         {
-            let help = "take longer, or write a smaller step";
+            let help = "raise `for`, or write a smaller step";
             invalid("by", "the clock would run backwards: a smear must be shorter than `for`", help)
         }
-        Action::StrobeClock { by, period, lasting } => {
+        Action::StrobeClock { by, period, duration } => {
             check_range("by", *by, POSITIVE)?;
-            check_range("period", *period, Span::millis(1)..=lasting.min)
+            check_range("period", *period, Span::millis(1)..=duration.min)
         }
         _ => Ok(()),
     }

@@ -1,5 +1,5 @@
-//! Checks the settings of sinks that write whole micro-batches. Each pair of spout and state may
-//! claim any guarantee, so that a run can show how it breaks.
+//! Validates the settings of sinks that write whole micro-batches. Any combination of spout kind
+//! and state kind may claim any guarantee, so that a run can show how the guarantee is violated.
 
 use stormglass_api::topology::{ComponentKind, Delivery, Topology};
 use stormglass_cluster::micro_batches::batch_table::TableKind;
@@ -16,7 +16,7 @@ pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
     let help = "remove it, or name one in `topology.sinks`";
     let aggregating = sink_with(Delivery::Aggregating);
     if aggregating.is_none() && batches.state != TableKind::Opaque {
-        let message = format!("`{name}` has no aggregating sink that would have a state");
+        let message = format!("`{name}` has no aggregating sink, so `state` has no effect");
         return invalid("micro-batches.state", message, help);
     }
     if batches.partition_persist {
@@ -30,8 +30,9 @@ pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
     let Some(sink) = aggregating else { return Ok(()) };
     if scenario.recovery != RecoveryMechanism::MicroBatches {
         let (sink, mechanism) = (&sink.name, scenario.recovery.name());
-        let message =
-            format!("`{sink}` adds up batches, and there are none with recovery = \"{mechanism}\"");
+        let message = format!(
+            "`{sink}` aggregates batches, but there are none with recovery = \"{mechanism}\""
+        );
         return invalid("recovery", message, "set recovery = \"micro-batches\"");
     }
     check_whole_batches(scenario, &sink.name)

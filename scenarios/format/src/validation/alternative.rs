@@ -1,4 +1,6 @@
 //! Validates every combination of `draw` alternatives, and selects the combination of a seed.
+//!
+//! A `draw` lists alternatives, each a table of overrides, of which every seed picks one.
 
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
@@ -12,7 +14,8 @@ use crate::scenario::{Alternative, DrawSpec, Scenario};
 /// Maximum number of combinations per scenario, since all are validated at parse time.
 const MAX_COMBINATIONS: usize = 512;
 
-/// A draw repeats an alternative to give it more turns.
+/// Returns the alternatives without duplicates. A draw can repeat an alternative to give it more
+/// weight.
 fn distinct_alternatives(draw: &DrawSpec) -> Vec<&Alternative> {
     let mut distinct: Vec<&Alternative> = Vec::new();
     for alternative in &draw.one_of {
@@ -41,18 +44,18 @@ impl Scenario {
 
     /// Returns whether seeds differ in any setting other than the number of coordinators.
     pub fn draws_settings(&self) -> bool {
-        self.generate.is_some() || !self.draws.is_empty() || self.unusual_settings.0 > 0
+        self.generate.is_some() || !self.draws.is_empty() || self.random_knobs.0 > 0
     }
 
-    /// Applies the alternatives and unusual settings that `seed` draws, and lists them in `drew`.
+    /// Applies the alternatives and randomised knobs that `seed` draws, and lists them in `drew`.
     fn with_alternatives(&self, seed: u64) -> Scenario {
         let mut chosen: Vec<&Alternative> =
             self.draws.iter().map(|draw| draw.choose(seed)).collect();
         let mut names: Vec<&String> = self.draws.iter().map(|draw| &draw.name).collect();
         let mut drawn = self.combine(&chosen).expect("every combination was checked when read");
-        let share = drawn.unusual_settings;
-        let unusual = if share.0 > 0 { DrawSpec::unusual() } else { Vec::new() };
-        for draw in unusual.iter().filter(|draw| draw.is_enabled(seed, share)) {
+        let share = drawn.random_knobs;
+        let knobs = if share.0 > 0 { DrawSpec::random_knobs() } else { Vec::new() };
+        for draw in knobs.iter().filter(|draw| draw.is_enabled(seed, share)) {
             let mut paths = draw.one_of.iter().flat_map(Alternative::paths);
             if paths.any(|path| drawn.origin.has_key(path)) {
                 continue;
@@ -69,9 +72,10 @@ impl Scenario {
         }
         let labels = chosen.iter().map(|alternative| alternative.label.clone());
         let drew = names.into_iter().cloned().zip(labels).collect();
-        Scenario { drew, unusual_settings: Share(0), ..drawn }
+        Scenario { drew, random_knobs: Share(0), ..drawn }
     }
 
+    /// Returns the validated scenario with the `chosen` alternatives applied.
     fn combine(&self, chosen: &[&Alternative]) -> Result<Scenario, Diagnostic> {
         let mut scenario = Scenario::from_source(self.origin.with_drawn(chosen)?)?;
         scenario.draws.clear();
@@ -86,7 +90,7 @@ impl Scenario {
             return Ok(());
         }
         if self.origin.text_and_settings().is_none() {
-            let message = "`draw` and `unusual-settings` need a scenario that was read from a text";
+            let message = "`draw` and `random-knobs` need a scenario that was read from a text";
             return Err(Diagnostic::new("", message).help("write the scenario in TOML"));
         }
         let written = Scenario::from_source(self.origin.clone())?;
@@ -125,6 +129,7 @@ impl Scenario {
             let help = format!("at most {MAX_COMBINATIONS} are supported: remove some");
             return Err(problem.help(help));
         };
+        // `number` is read as a mixed-radix number, with one digit for each draw.
         for mut number in 0..combinations {
             let mut chosen = Vec::new();
             for one_of in &draws {

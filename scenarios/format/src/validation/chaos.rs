@@ -25,7 +25,7 @@ fn check_generator(cluster: &ClusterSettings, generator: &Generator) -> Result<(
         Generator::Attrition { who, .. } | Generator::Rolling { who, .. }
             if !who.is_in_cluster() =>
         {
-            let message = format!("a {who} cannot be restarted: it only uses the cluster");
+            let message = format!("a {who} cannot be restarted: it is outside the cluster");
             invalid("who", message, "choose a role of the cluster, such as \"worker\"")
         }
         Generator::Steady(means) => {

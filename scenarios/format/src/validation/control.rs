@@ -21,7 +21,7 @@ fn check_worker_replacement(scenario: &Scenario) -> Result<(), InvalidValue> {
     let workers = cluster.members(Role::Worker);
     if u32::from(cluster.spares) >= workers {
         let message =
-            format!("with {} spare workers of {workers} none does anything", cluster.spares);
+            format!("no worker is left to run tasks: {} of {workers} are spares", cluster.spares);
         return invalid("cluster.spares", message, "write less than the number of workers");
     }
     if cluster.heartbeat_failures > 0 && scenario.restart_strategy.is_none() {
@@ -32,7 +32,7 @@ fn check_worker_replacement(scenario: &Scenario) -> Result<(), InvalidValue> {
     let busy = cluster.deploy_time + cluster.load_time;
     let max_busy = cluster.heartbeat_timeout.scale(1, 2);
     if busy > max_busy {
-        let message = format!("a worker that is busy for {busy} counts as dead");
+        let message = format!("a worker that is busy for {busy} is suspected to be dead");
         let help = format!(
             "write at most half of the timeout, {max_busy}, and the rest as `cluster.init-time`"
         );
@@ -49,7 +49,11 @@ fn check_raft(scenario: &Scenario) -> Result<(), InvalidValue> {
             "an election timeout of {} is too short: a leader sends heartbeats every {heartbeat}",
             timeout.min
         );
-        return invalid("raft.election-timeout", message, "write the time of several heartbeats");
+        return invalid(
+            "raft.election-timeout",
+            message,
+            "write a timeout of several heartbeat intervals",
+        );
     }
     Ok(())
 }
@@ -58,7 +62,7 @@ fn check_raft(scenario: &Scenario) -> Result<(), InvalidValue> {
 fn check_elections(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (path, timeout) = ("raft.election-timeout", scenario.raft.election_timeout);
     if timeout.min == timeout.max {
-        let message = "with equal timeouts all followers would stand for election at once";
+        let message = "with equal timeouts all followers would start an election at once";
         return invalid(path, message, "write a range such as \"150ms..300ms\"");
     }
     let vote_time = scenario.network.latency.max * 2 + scenario.disk.sync;
@@ -67,7 +71,7 @@ fn check_elections(scenario: &Scenario) -> Result<(), InvalidValue> {
             "an election timeout of {} is too short: a vote takes up to {vote_time}",
             timeout.min
         );
-        return invalid(path, message, "write several times as much");
+        return invalid(path, message, "write a timeout several times as long");
     }
     Ok(())
 }
@@ -86,6 +90,7 @@ fn drift_range(scenario: &Scenario) -> (i64, i64) {
     (slowest, fastest)
 }
 
+/// Checks that a Raft lease is safe under the planned clock drift, and outlasts a heartbeat.
 fn check_clocks(scenario: &Scenario) -> Result<(), InvalidValue> {
     const MILLION: i64 = 1_000_000;
     let raft = &scenario.raft;

@@ -12,7 +12,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     captured.try_for_each(|place| check_statements(&place))
 }
 
-/// Checks a topic whose records are the statements of a database's application.
+/// Checks a topic whose records are the statements that an application runs on a database.
 fn check_statements(place: &TopicPlace<'_>) -> Result<(), InvalidValue> {
     let input = place.settings;
     match &input.source {
@@ -24,21 +24,26 @@ fn check_statements(place: &TopicPlace<'_>) -> Result<(), InvalidValue> {
             return invalid(place.path("csv"), message, "remove `key`, `timestamp` and `headers`");
         }
         InputSource::Csv { .. } if input.partitions > 1 => {
-            let message = "a file has the statements for one table, and each partition is a table";
+            let message =
+                "a file holds statements for one table, but each partition is a separate table";
             return invalid(place.path("partitions"), message, "set partitions = 1");
         }
         InputSource::Csv { .. } | InputSource::Generator { .. } => {}
         _ => {
-            let message = "the input is not what an application does to a database";
+            let message = "the input does not consist of database statements";
             let help = "set `generator`, such as { name = \"orders\" }, or `csv`";
             return invalid(place.path("").trim_end_matches('.'), message, help);
         }
     }
-    let once = "a database writes each change once, and as it is";
+    let once = "a database logs each change once and intact";
     let unsupported = [
         ("poison", input.poison.is_some(), once),
         ("repeats", input.repeats.is_some(), once),
-        ("retention", input.retention.is_some(), "a database keeps the changes for its reader"),
+        (
+            "retention",
+            input.retention.is_some(),
+            "a database keeps its changes until they are read",
+        ),
     ];
     match unsupported.iter().find(|(_, is_set, _)| *is_set) {
         Some((key, _, message)) => invalid(place.path(key), *message, "remove it"),
@@ -61,7 +66,7 @@ pub(super) fn check_view(scenario: &Scenario, topology: &Topology) -> Result<(),
         }
         let kind = topology.sinks().find(|sink| sink.name == name.as_str()).map(|sink| &sink.kind);
         if !matches!(kind, Some(ComponentKind::Sink(Delivery::Idempotent))) {
-            let message = format!("`{name}` is no idempotent sink: it has no rows to compare");
+            let message = format!("`{name}` is not an idempotent sink: it has no rows to compare");
             return invalid(path, message, "name a sink of this kind, or remove it");
         }
     }

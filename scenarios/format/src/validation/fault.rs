@@ -1,4 +1,4 @@
-//! Checks faults.
+//! Validates the faults of a scenario: their times, repetitions, targets and actions.
 
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::debezium::service::DebeziumSettings;
@@ -10,8 +10,8 @@ use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{ActionKind, FaultSpec, Harm, Role, Scenario, Target, Time, TriggerSpec};
 
 impl Scenario {
-    /// Whether a further fault fits the cluster. Its components, the media and the wire format are
-    /// not checked.
+    /// Whether one more fault is valid for the cluster. Component names, input media and the wire
+    /// format are not checked.
     pub fn accepts_fault(&self, fault: &FaultSpec) -> bool {
         let keeps_lease_safe = || {
             let mut with_fault = self.clone();
@@ -46,8 +46,8 @@ fn check_repetition(fault: &FaultSpec) -> Result<(), InvalidValue> {
         let help = "remove the fault, or write a share such as \"60%\"";
         return invalid("chance", "`chance` is 0%: this fault never happens", help);
     }
-    if fault.poisson.is_some() && fault.when != TriggerSpec::At(Time::Storm) {
-        return invalid("poisson", "`poisson` needs `at = \"storm\"`", "");
+    if fault.poisson.is_some() && fault.when != TriggerSpec::At(Time::FaultPhase) {
+        return invalid("poisson", "`poisson` needs `at = \"fault-phase\"`", "");
     }
     if fault.poisson.is_some() && fault.every.is_some() {
         let message = "use either `poisson` or `every`, not both";
@@ -56,7 +56,7 @@ fn check_repetition(fault: &FaultSpec) -> Result<(), InvalidValue> {
     match gap {
         None => check_range("times", fault.times, 1..=FaultSpec::MAX_TIMES),
         Some((key, _)) if matches!(fault.when, TriggerSpec::On(_)) => {
-            let help = "remove it: each time waits for an event of its own";
+            let help = "remove it: each repetition waits for its own event";
             invalid(key, "`every` cannot be combined with `on`", help)
         }
         Some((key, gap)) => check_range(key, gap, FaultSpec::MIN_GAP..),
@@ -82,8 +82,8 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
     if action.kind().harm() == Harm::LostChanges
         && cluster.kind_of(service) != DebeziumSettings::KIND
     {
-        let help = "aim at a service of the kind `debezium`";
-        return invalid("who", format!("`{target}` is no database that Debezium reads"), help);
+        let help = "target a service of the kind `debezium`";
+        return invalid("who", format!("`{target}` is not a database that Debezium reads"), help);
     }
     if matches!(action.kind(), ActionKind::Rewind | ActionKind::Trim) {
         let holds_sole_copy = match target {
@@ -94,14 +94,14 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
             _ => cluster.brokers == 1,
         };
         if !holds_sole_copy || cluster.kind_of(service) != KafkaSettings::KIND {
-            let help = "aim at a service of the kind `kafka` with one node, in which a topic lies";
-            let message = format!("`{service}` is no single broker with input records");
+            let help = "target a single-node service of the kind `kafka` that stores a topic";
+            let message = format!("`{service}` is not a single broker with input records");
             return invalid("who", message, help);
         }
     }
     if scenario.loses_input(action.kind(), role) {
         let help = "remove the fault, or change `input.medium` or `services.broker`";
-        return invalid("who", "the input lies in files on that disk, and would be lost", help);
+        return invalid("who", "the input files on that disk would be lost", help);
     }
     match action.to() {
         Some(to) if scenario.cluster.share_machine(target, to) => invalid(

@@ -1,4 +1,4 @@
-//! Refuses the settings with which the cluster cannot run hosted operators.
+//! Rejects settings that are not supported for a job that runs on Flink's own operators.
 
 use crate::host::Hosting;
 use crate::problem::{InvalidValue, invalid};
@@ -14,6 +14,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     if !scenario.hosting().is_complete() {
         return Ok(());
     }
+    // `Hosting::Job` is a jar; the other case is a SQL script that Flink plans.
     let is_job = scenario.hosting() == Hosting::Job;
     let functions = [("topology.functions", !topology.functions.is_empty())];
     refuse("", &functions, "it takes Java functions from `--class-path`")?;
@@ -21,7 +22,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("topology.max-parallelism", topology.max_parallelism.is_some()),
         ("topology.services", !topology.services.is_empty() && is_job),
         ("services.broker", !scenario.cluster.is_kafka(Role::Broker)),
-        ("services.receiver", scenario.cluster.kind_of("receiver") == RabbitMqSettings::KIND),
+        ("services.sink-system", scenario.cluster.kind_of("sink-system") == RabbitMqSettings::KIND),
     ];
     refuse("", &other_jobs, "its code defines the job and its sinks")?;
     let other_recovery = [
@@ -34,7 +35,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("state.backend", scenario.state.backend == StateBackend::Remote),
         ("queries", scenario.queries.is_some()),
     ];
-    refuse("", &other_state, "its state lies in `topology.jar.backend`")?;
+    refuse("", &other_state, "its state is kept in `topology.jar.backend`")?;
     refuse("", &[("submit", !scenario.submissions.is_empty())], "it runs alone on its cluster")?;
     scenario.topic_places().try_for_each(|place| check_topic(&place, is_job))?;
     for (number, fault) in (1..).zip(&scenario.faults) {
@@ -58,7 +59,7 @@ fn check_topic(place: &TopicPlace<'_>, is_job: bool) -> Result<(), InvalidValue>
         ("retention", topic.retention.is_some()),
         ("repeats", topic.repeats.is_some()),
     ];
-    refuse(&table, &open_inputs, "it is judged by the whole of a fixed input")?;
+    refuse(&table, &open_inputs, "its checks need a complete, fixed input")?;
     let is_recorded = is_job && matches!(topic.source, InputSource::Rows { .. });
     let changes = [
         ("partitions", is_recorded && topic.partitions != 1),
@@ -70,6 +71,6 @@ fn check_topic(place: &TopicPlace<'_>, is_job: bool) -> Result<(), InvalidValue>
 /// Refuses the first key that is used. `table` is empty, or ends with a dot.
 fn refuse(table: &str, keys: &[(&str, bool)], reason: &str) -> Result<(), InvalidValue> {
     let Some((key, _)) = keys.iter().find(|(_, is_used)| *is_used) else { return Ok(()) };
-    let message = format!("`{table}{key}` does not go with a job on Flink: {reason}");
+    let message = format!("`{table}{key}` is not supported for a job on Flink: {reason}");
     invalid(format!("{table}{key}"), message, "remove it")
 }

@@ -1,4 +1,4 @@
-//! Checks the input.
+//! Validates the rate, the size and the partition shares of an input topic.
 
 use stormglass_sim::settings::check_range;
 

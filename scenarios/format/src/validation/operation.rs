@@ -11,7 +11,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     for (number, spec) in (1..).zip(&scenario.operations) {
         let OperationSpec { at, operation, .. } = spec;
         let path = format!("operation.{number}");
-        at.ordering_range(scenario.phases.storm)
+        at.ordering_range(scenario.phases.faults)
             .check_ranges()
             .map_err(|wrong| wrong.under("at").under(&path))?;
         if let Some(on) = &spec.on {
@@ -49,7 +49,7 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
                 Target::Member(Role::Supervisor, number) if *number <= supervisors => Ok(()),
                 Target::Member(Role::Supervisor, _) => invalid(
                     "who",
-                    format!("`{who}` does not exist: the cluster has {supervisors} supervisors"),
+                    format!("`{who}` does not exist: the last supervisor is number {supervisors}"),
                     "raise `cluster.workers`, which includes supervisors that join later",
                 ),
                 _ => {
@@ -64,7 +64,7 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
         }
         Operation::StopWithSavepoint { .. } if !is_last(scenario, spec) => {
             let message = "other operations may come after the job has stopped";
-            invalid("", message, "move it behind all other operations")
+            invalid("", message, "move it after all other operations")
         }
         Operation::Upgrade { name, settings, sql, query, jar, .. } => {
             let changes_job =
@@ -74,18 +74,20 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
                 scenario.operations.iter().take_while(|other| !std::ptr::eq(*other, spec));
             let mut earlier = earlier.filter(|other| other.operation.is_upgrade());
             if !earlier.all(|other| always_precedes(scenario, other, spec)) {
-                let help = "list them in order, at times of one kind that do not overlap";
+                let help = "list them in order, at times of one kind (percent or seconds) that do \
+                            not overlap";
                 invalid("", "the upgrade may come before an earlier one in the list", help)
             } else if !scenario.submissions.is_empty() {
                 let message = "an upgrade replaces the workers that submitted topologies share";
                 invalid("", message, "remove `submit`")
             } else if changes_job && scenario.topology.script.is_some() {
-                let help = "compare two scripts with `stormglass upgrade old.sql new.sql`";
+                let help =
+                    "compare two scripts with `stormglass review old.sql new.sql --savepoint-only`";
                 invalid("", "only the parallelism of a script can change", help)
             } else if changes_job && scenario.hosting() == Hosting::Job {
-                invalid("", "only a jar starts from the savepoint of a jar", "write `upgrade.jar`")
+                invalid("", "a jar can only be upgraded to another jar", "write `upgrade.jar`")
             } else if jar.is_some() && scenario.hosting() != Hosting::Job {
-                invalid("jar", "a jar starts only from the savepoint of a jar", "remove it")
+                invalid("jar", "only a jar can be upgraded to a jar", "remove it")
             } else if query.is_some() && !has_sql {
                 invalid("query", "the query has no tables", "declare them in `upgrade.sql`")
             } else {
@@ -94,7 +96,7 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
         }
         Operation::Kill {} if !is_last(scenario, spec) => {
             let message = "other operations may come after the topology was killed";
-            invalid("", message, "move it behind all other operations")
+            invalid("", message, "move it after all other operations")
         }
         Operation::Deactivate {} if scenario.recovery == RecoveryMechanism::MicroBatches => {
             let message = "a deactivated spout would not finish its batch";
@@ -102,7 +104,7 @@ pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result
         }
         Operation::Deactivate {} if !is_ended_later(scenario, spec) => {
             let message = "the topology may remain inactive for ever: its input is never processed";
-            invalid("", message, "add an operation `activate = {}` or `kill = {}` behind it")
+            invalid("", message, "add a later operation `activate = {}` or `kill = {}`")
         }
         Operation::Transfer {}
         | Operation::Savepoint {}
@@ -120,10 +122,12 @@ fn is_last(scenario: &Scenario, last: &OperationSpec) -> bool {
     others.all(|spec| always_precedes(scenario, spec, last))
 }
 
+/// Whether `first` comes no later than `second` in every seed. Absolute times and percentages
+/// cannot be compared.
 fn always_precedes(scenario: &Scenario, first: &OperationSpec, second: &OperationSpec) -> bool {
-    let storm = scenario.phases.storm;
+    let fault_phase = scenario.phases.faults;
     first.at.is_absolute() == second.at.is_absolute()
-        && first.at.ordering_range(storm).max <= second.at.ordering_range(storm).min
+        && first.at.ordering_range(fault_phase).max <= second.at.ordering_range(fault_phase).min
 }
 
 /// Whether the topology is activated or killed after an operation in every seed.
@@ -134,6 +138,7 @@ fn is_ended_later(scenario: &Scenario, first: &OperationSpec) -> bool {
     })
 }
 
+/// Checks that the new Raft group has a voter, and lists only existing coordinators, each once.
 fn check_members(
     scenario: &Scenario,
     voters: &[u16],
@@ -162,16 +167,16 @@ fn check_members(
 /// Checks that a supervisor alternates between joining and leaving, in the same order in every
 /// seed.
 fn check_join_order(scenario: &Scenario, supervisor: u32) -> Result<(), InvalidValue> {
-    let storm = scenario.phases.storm;
+    let fault_phase = scenario.phases.faults;
     let numbered = (1..).zip(&scenario.operations);
     let mut changes: Vec<(usize, &OperationSpec)> =
         numbered.filter(|(_, spec)| spec.operation.supervisor() == Some(supervisor)).collect();
-    changes.sort_by_key(|(_, spec)| spec.at.ordering_range(storm).min);
+    changes.sort_by_key(|(_, spec)| spec.at.ordering_range(fault_phase).min);
     for pair in changes.windows(2) {
         let [(_, before), (number, after)] = pair else { continue };
         let path = format!("operation.{number}.at");
         if before.at.is_absolute() != after.at.is_absolute()
-            || after.at.ordering_range(storm).min <= before.at.ordering_range(storm).max
+            || after.at.ordering_range(fault_phase).min <= before.at.ordering_range(fault_phase).max
         {
             let message = format!(
                 "join and leave of supervisor-{supervisor} overlap: their order is undefined"
@@ -182,7 +187,7 @@ fn check_join_order(scenario: &Scenario, supervisor: u32) -> Result<(), InvalidV
         let name = after.operation.name();
         if before.operation.name() == name {
             let message = format!("supervisor-{supervisor} would {name} twice in a row");
-            return invalid(path, message, "let it join and leave in turn");
+            return invalid(path, message, "alternate between `join` and `leave`");
         }
     }
     Ok(())

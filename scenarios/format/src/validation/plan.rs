@@ -42,7 +42,7 @@ impl Plan {
             at: Time::At(Between::just(planned.at.since(Instant::ZERO))),
             on: None,
             operation: planned.operation.clone(),
-            patience: planned.patience,
+            timeout: planned.timeout,
         });
         specs.collect()
     }
@@ -52,13 +52,13 @@ impl Plan {
 fn check_fault(scenario: &Scenario, fault: &PlannedFault) -> Result<(), InvalidValue> {
     // Prefer the resolved target, which is more specific than the planned one.
     let resolved_target = fault.resolved.as_ref().map(|resolved| Target::parse(&resolved.target));
-    let struck =
+    let parsed_target =
         resolved_target.transpose().or_else(|error| invalid("", error.message, error.help))?;
     // A run can resolve the target to the other end of its link.
     let has_link = |from: &&Target| {
         fault.action.to().is_none_or(|to| !scenario.cluster.share_machine(from, to))
     };
-    let target = struck.as_ref().filter(has_link).unwrap_or(&fault.target);
+    let target = parsed_target.as_ref().filter(has_link).unwrap_or(&fault.target);
     let tree = fault.trigger.write().concat(fault.action.write_with_target(target));
     let spec = FaultSpec::read(&tree).or_else(|error| invalid("", error.message, error.help))?;
     super::fault::check_action(scenario, &spec).map_err(|wrong| wrong.under(spec.action.name()))

@@ -27,7 +27,7 @@ pub(super) fn check_clients(scenario: &Scenario, topology: &Topology) -> Result<
         }
         let path = match scenario.topology.services.contains_key(name.as_str()) {
             true => format!("topology.services.{name}"),
-            false => "services.receiver".to_string(),
+            false => "services.sink-system".to_string(),
         };
         if scenario.guarantee == Guarantee::AtMostOnce {
             let message = format!("`{name}` publishes a message again until the queue confirms it");

@@ -10,13 +10,16 @@ use crate::scenario::{
     Alignment, DetectorKind, Guarantee, Operation, RecoveryMechanism, Scenario, StateBackend,
 };
 
-/// Minimum interval of the checkpoint spout, as in Storm.
+/// Minimum interval of the checkpoint spout, as in `CheckpointSpout` of Storm 2.8.
 const MIN_SPOUT_INTERVAL: Span = Span::millis(100);
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let mechanism = scenario.recovery;
     if scenario.guarantee == Guarantee::AtMostOnce && mechanism != RecoveryMechanism::Acking {
-        let message = format!("recovery = \"{}\" reads records again", mechanism.name());
+        let message = format!(
+            "recovery = \"{}\" replays records, which at-most-once forbids",
+            mechanism.name()
+        );
         return invalid("guarantee", message, "set recovery = \"acking\"");
     }
     if (scenario.guarantee, mechanism.max_guarantee())
@@ -40,6 +43,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         let message = format!("{copies} copies of a task need as many workers; there are {slots}");
         return invalid("active-replication.copies", message, "write at least 1, or add workers");
     }
+    // Reject settings that belong to another recovery mechanism.
     let is_unset = [
         (RecoveryMechanism::Acking, scenario.acking == Default::default()),
         (RecoveryMechanism::MicroBatches, scenario.micro_batches == Default::default()),
@@ -61,12 +65,15 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     check_barriers(scenario)
 }
 
+/// Checks the consumer group of a job with changelogs: there is at most one, and its session
+/// settings agree with the cluster's failure detection.
 fn check_stream_group(scenario: &Scenario) -> Result<(), InvalidValue> {
     let mut groups = scenario.stream_groups();
     let Some((service, group)) = groups.next() else { return Ok(()) };
     let (path, cluster) = (format!("services.{service}.group"), &scenario.cluster);
     if let Some((other, _)) = groups.next() {
-        let message = format!("a job with changelogs is one group, and `{other}` has one, too");
+        let message =
+            format!("a job with changelogs has one consumer group, but `{other}` declares another");
         return invalid(path, message, "remove one of them");
     }
     if group.assignor.is_some() || group.protocol != Default::default() {
@@ -104,8 +111,8 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     let uses_changelogs = scenario.recovery.uses_changelogs();
     if uses_changelogs && !scenario.checkpoint.event_time {
         let message = format!(
-            "with \"{name}\" a task restarts alone, and those before it do not repeat their \
-            watermarks: its windows would never close"
+            "with \"{name}\" a task restarts alone, and upstream tasks do not repeat their \
+             watermarks: its windows would never close"
         );
         let help = "remove it, or set recovery = \"checkpoints\"";
         return invalid("checkpoint.event-time", message, help);
@@ -124,8 +131,7 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     };
     if !is_supported {
         let message = format!(
-            "backend \"{}\" says how checkpoints save state, but recovery = \"{name}\" \
-             {actual_behavior}",
+            "backend \"{}\" needs checkpoints, but recovery = \"{name}\" {actual_behavior}",
             backend.name()
         );
         let help = match uses_changelogs {
@@ -148,17 +154,17 @@ fn check_acking(scenario: &Scenario) -> Result<(), InvalidValue> {
     let commits_state = scenario.recovery == RecoveryMechanism::StatefulBolts;
     if commits_state && acking.message_timeout <= interval {
         let message = format!(
-            "a timeout of {} is too short: trees are acked every {interval}, with the state",
+            "a timeout of {} is too short: tuples are acked only at checkpoints, every {interval}",
             acking.message_timeout
         );
-        let help = "write the time of several checkpoint intervals";
+        let help = "write a timeout of several checkpoint intervals";
         return invalid("acking.message-timeout", message, help);
     }
     let flush = scenario.flow.flush;
     if flush * 10 > acking.message_timeout {
         let message = format!(
-            "tuples and acks that wait {flush} at each step are not back within \
-            `acking.message-timeout` ({})",
+            "with a flush delay of {flush} per hop, acks do not arrive within \
+             `acking.message-timeout` ({})",
             acking.message_timeout
         );
         return invalid("flow.flush", message, "write at most a tenth of the timeout");
@@ -209,7 +215,7 @@ fn check_barriers(scenario: &Scenario) -> Result<(), InvalidValue> {
     match (mode, alignment) {
         (Guarantee::AtMostOnce, _) => invalid(
             "checkpoint.mode",
-            "a checkpoint does not lose records on purpose",
+            "checkpoints have no at-most-once mode",
             "set checkpoint.mode = \"at-least-once\"",
         ),
         (Guarantee::AtLeastOnce, _) if scenario.guarantee == Guarantee::ExactlyOnce => invalid(

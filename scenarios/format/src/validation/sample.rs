@@ -1,4 +1,5 @@
-//! The keys that samples imply, wherever they are named: partitions, and for a jar the rate.
+//! Derives scenario keys from sample files: the number of partitions and, for a jar, the input
+//! rate.
 
 use std::path::{Component, Path};
 
@@ -8,11 +9,13 @@ use stormglass_sql_plan::{TableConnector, TableDescription};
 use crate::problem::Diagnostic;
 use crate::scenario::{InputSettings, InputSource, Scenario, first_topic};
 
+/// The size of a sample file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct SampleSize {
-    /// The table of a script needs no count, so a file without partitions counts as one record.
+    /// Number of records. A script's table does not need the count, so its file counts as one
+    /// record unless it names partitions.
     pub records: u64,
-    /// Number of partitions up to the last one that a record names.
+    /// The highest partition that a record names, plus one. `None` if no record names a partition.
     pub partitions: Option<u16>,
 }
 
@@ -40,7 +43,9 @@ fn implied_keys(scenario: &Scenario, measure: &SampleMeter<'_>) -> TreeNode {
                 continue;
             };
             let is_named = topic.source.file().is_some();
-            if let Some(size) = measure(file, Some(table)).filter(|it| is_named || it.records > 0) {
+            if let Some(size) =
+                measure(file, Some(table)).filter(|size| is_named || size.records > 0)
+            {
                 set_partitions(&mut keys, &table.name, size);
                 if !is_named {
                     keys.child(&table.name).set("jsonl.file", file);
@@ -71,8 +76,8 @@ fn set_partitions(keys: &mut TreeNode, topic: &str, size: SampleSize) {
     }
 }
 
-/// Returns the `path` of a `filesystem` table without given input, if it lies below the scenario's
-/// folder. Any other path is one of the cluster.
+/// Returns the `path` of a `filesystem` table that has no explicit input, if the path is below the
+/// scenario's folder. Any other path refers to the real cluster.
 fn own_path<'a>(
     scenario: &Scenario,
     table: &'a TableDescription,

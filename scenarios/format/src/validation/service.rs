@@ -26,10 +26,11 @@ const MAX_PROCESSES: u32 = 1_000;
 /// The roles that are services, each with the kinds that it can have.
 const ROLE_KINDS: [(Role, &[&str]); 3] = [
     (Role::Broker, &["kafka", "rabbitmq", "hdfs", "debezium"]),
-    (Role::Receiver, &["kafka", "rabbitmq", "postgres"]),
+    (Role::SinkSystem, &["kafka", "rabbitmq", "postgres"]),
     (Role::Table, &["cassandra"]),
 ];
 
+/// Returns the role whose service a component uses if it names none.
 fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
     let looks_up = component.table == TableAccess::LookUps;
     let upserts = matches!(component.kind, ComponentKind::Sink(Delivery::Idempotent))
@@ -38,16 +39,16 @@ fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
     match component.kind {
         _ if has_table && (upserts || component.table != TableAccess::None) => Some(Role::Table),
         ComponentKind::Bolt(_)
-            if scenario.cluster.kind_of("receiver") == "postgres" && looks_up =>
+            if scenario.cluster.kind_of("sink-system") == "postgres" && looks_up =>
         {
-            Some(Role::Receiver)
+            Some(Role::SinkSystem)
         }
         ComponentKind::Spout(_) => {
             let medium = source::place_of(scenario, component).medium?;
             let uses_broker = medium == Medium::Topic || scenario.recovery.uses_acking();
             uses_broker.then_some(Role::Broker)
         }
-        ComponentKind::Sink(_) => Some(Role::Receiver),
+        ComponentKind::Sink(_) => Some(Role::SinkSystem),
         _ => None,
     }
 }
@@ -56,7 +57,8 @@ fn default_service(scenario: &Scenario, component: &Component) -> Option<Role> {
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let cluster = &scenario.cluster;
     if (cluster.writers > 0) != (cluster.kind_of("broker") == GrowingFileSettings::KIND) {
-        let message = "writers and a `services.broker` of the kind `hdfs` need each other";
+        let message =
+            "`cluster.writers` and a `services.broker` of the kind `hdfs` require each other";
         return invalid("cluster.writers", message, "set both, or neither");
     }
     for (name, service) in &cluster.services {
@@ -67,7 +69,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
                 return invalid(format!("services.{name}.kind"), message, help);
             }
             if *role != Role::Table && service.nodes > 1 {
-                let message = "there is one receiver, and `cluster.brokers` counts the brokers";
+                let message = "there is one sink system, and `cluster.brokers` counts the brokers";
                 return invalid(format!("services.{name}.nodes"), message, "remove it");
             }
         } else if service.kind == GrowingFileSettings::KIND {
@@ -129,7 +131,7 @@ pub(super) fn bind(
             let message = format!("service `{name}`: {message}");
             let error = origin.error_at_key(&format!("services.{name}"), message);
             if name == Role::Broker.name() && nodes > 1 {
-                return error.help("`cluster.brokers` is its number of `nodes`");
+                return error.help("set its number of `nodes` with `cluster.brokers`");
             }
             error
         })?;
@@ -194,7 +196,7 @@ fn check_components(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
                 }
             }
             ComponentKind::Bolt(_) if component.table == TableAccess::None => {
-                let message = format!("`{name}` is no sink and looks up no rows");
+                let message = format!("`{name}` is not a sink and looks up no rows");
                 return invalid(path, message, "remove it");
             }
             ComponentKind::Bolt(_) => {
@@ -221,6 +223,7 @@ fn check_components(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
     }
 }
 
+/// Checks that a service can take the writes of a sink with its delivery guarantee.
 fn check_sink(
     scenario: &Scenario,
     service: &ServiceBinding,
@@ -232,7 +235,8 @@ fn check_sink(
         return match service.kind == KafkaSettings::KIND && is_shared {
             true => Ok(()),
             false => Err(format!(
-                "with \"{}\", all sinks publish to the one Kafka that has the changelogs",
+                "with \"{}\", all sinks must publish to the Kafka service that holds the \
+                 changelogs",
                 scenario.recovery.name()
             )),
         };

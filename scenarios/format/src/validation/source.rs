@@ -1,4 +1,4 @@
-//! Checks where the topics lie, and gives each spout its reader.
+//! Validates where each topic is stored, and binds each spout to its reader.
 
 use stormglass_api::ids::Partition;
 use stormglass_api::topology::{Component, SourceBinding, SourceKind, Topology};
@@ -13,15 +13,15 @@ use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{InputSource, Role};
 use crate::scenario::{Medium, RecoveryMechanism, Scenario, TopicPlace};
 
-/// Checks that each topic lies in one place, which can hold its records.
+/// Checks that each topic is stored in exactly one place, which can hold its records.
 pub(super) fn check_places(scenario: &Scenario) -> Result<(), InvalidValue> {
     let cluster = &scenario.cluster;
     if !cluster.is_kafka(Role::Broker) && scenario.topic_in(Medium::Topic).is_none() {
-        return invalid("services.broker", "no topic lies in `broker`", "remove it");
+        return invalid("services.broker", "no topic is stored in `broker`", "remove it");
     }
     for place in scenario.topic_places() {
         if place.settings.medium.is_some() && place.settings.service.is_some() {
-            let message = "the records lie in a `service` or in a `medium`, not in both";
+            let message = "use either `service` or `medium`, not both";
             return invalid(place.path("medium"), message, "remove one of them");
         }
         if let Some(name) = place.service
@@ -71,7 +71,7 @@ pub(super) fn bind(scenario: &Scenario, topology: &mut Topology) -> Result<(), I
         if let Some(named) = named.filter(|name| *name != Role::Broker.name())
             && place.service != Some(named)
         {
-            let message = format!("`{name}` reads a topic that does not lie in `{named}`");
+            let message = format!("`{name}` reads a topic that is not stored in `{named}`");
             let help = format!("remove it, and set {} = \"{named}\"", place.path("service"));
             return invalid(format!("topology.services.{name}"), message, help);
         }
@@ -94,6 +94,8 @@ pub(super) fn bind(scenario: &Scenario, topology: &mut Topology) -> Result<(), I
                 return invalid(key, message, help);
             }
         };
+        // Without a broker, the spout reads the records itself. A service's reader is wrapped, if
+        // any.
         let storage = match place.medium {
             Some(Medium::Spout) => RecordStorage::Generated,
             Some(Medium::LocalFiles) => RecordStorage::LocalFiles,
@@ -124,9 +126,9 @@ fn check(
             "a queue removes acknowledged records, and this recovery mechanism needs a log"
         }
         (SourceKind::OrderedQueue, _) if scenario.checkpoint.are_off() => {
-            "only checkpoints settle the records of a queue, and `checkpoint.interval` is 0"
+            "only checkpoints acknowledge the records of a queue, and `checkpoint.interval` is 0"
         }
-        (SourceKind::SharedQueue, false) => "only acking can settle the records of a shared queue",
+        (SourceKind::SharedQueue, false) => "a shared queue needs acking",
         (SourceKind::SharedQueue, true) if component.timing.source.is_some() => {
             "watermarks need the order of a partition, which a shared queue does not keep"
         }

@@ -15,8 +15,8 @@ pub(super) fn check_timestamps(
     for service in topology.services() {
         let Some(table) = service.settings::<TableSettings>() else { continue };
         if table.timestamps == TimestampSource::Clock && !scenario.recovery.uses_acking() {
-            let message = "clocks differ: a write that is repeated after a restart can lose \
-                against an older one, so that the table is not what the topology computes";
+            let message = "clocks differ: a write that is repeated after a restart can lose to an \
+                           older one, leaving a wrong row in the table";
             let help = "write \"number\", or set recovery = \"acking\"";
             return invalid(format!("services.{}.timestamps", service.name), message, help);
         }

@@ -9,14 +9,14 @@ use crate::scenario::{Phases, Role, Scenario, Target, Time, TriggerSpec, unknown
 /// Checks that `time` is a valid range and, if relative, within the phase in which faults are
 /// injected.
 pub(super) fn check_time(phases: &Phases, time: &Time) -> Result<(), InvalidValue> {
-    let Between { min, max } = phases.storm;
+    let Between { min, max } = phases.faults;
     match time {
         Time::At(span) => span.check_ranges(),
         Time::Share(share) if !(min <= share.min && share.min <= share.max && share.max <= max) => {
             let (from, to) = (min.print(), max.print());
             let message =
                 format!("faults are injected only from {from} to {to} of the input's duration");
-            invalid("", message, "move it, or set `phases.storm`")
+            invalid("", message, "move it, or set `phases.faults`")
         }
         _ => Ok(()),
     }
@@ -69,7 +69,7 @@ pub(super) fn check_target(
         Target::Follower(Some(number)) if *number >= cluster.coordinators.max.into() => {
             let followers = cluster.coordinators.max - 1;
             let message =
-                format!("`{target}` does not exist: there are at most {followers} followers");
+                format!("`{target}` does not exist: the last follower is number {followers}");
             invalid("", message, format!("write `follower-1` to `follower-{followers}`"))
         }
         Target::Member(role, number) => check_member(scenario, *role, *number),

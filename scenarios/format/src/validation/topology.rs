@@ -1,4 +1,7 @@
 //! Builds the topology of a scenario, and checks the scenario's settings against its components.
+//!
+//! A `loaded` script is the scenario's script with the initial rows of its tables filled in.
+//! Without one, the script is used as it was parsed.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -19,9 +22,9 @@ use crate::problem::{Diagnostic, InvalidValue, invalid};
 use crate::scenario::{
     Guarantee, Operation, RecoveryMechanism, Scenario, ScenarioScript, TriggerSpec,
 };
-use crate::storm_topology::components::AddProgram;
+use crate::storm_topology::components::AddSubprocess;
 
-/// The planned SQL of scenarios, for [`Scenario::topology_to_inspect`].
+/// Cache of planned SQL, for [`Scenario::topology_to_inspect`].
 #[derive(Default)]
 pub struct PlanCache(RefCell<Vec<(Scenario, TopologyBuilder)>>);
 
@@ -77,7 +80,8 @@ impl Scenario {
         })
     }
 
-    /// Compares all that [`Scenario::script_topology`] and [`Scenario::sql_topology`] read.
+    /// Whether both scenarios have the same SQL plan. Compares everything that
+    /// [`Scenario::script_topology`] and [`Scenario::sql_topology`] read.
     fn has_plan_of(&self, other: &Scenario) -> bool {
         let (ours, theirs) = (&self.topology, &other.topology);
         let mut topics = self.topics.keys().map(String::as_str).chain(["input"]);
@@ -112,7 +116,7 @@ impl Scenario {
                 let message = format!("after the upgrade: {}", problem.message);
                 Diagnostic {
                     help: problem.help,
-                    is_unjudged: problem.is_unjudged,
+                    is_inconclusive: problem.is_inconclusive,
                     ..self.origin.error_at_value(&format!("operation.{number}.upgrade"), message)
                 }
             };
@@ -174,7 +178,8 @@ impl Scenario {
         }
     }
 
-    /// Builds the components of a job on the built-in engine. A host adds those that are programs.
+    /// Builds the components of a job on the built-in engine. A host adds those that are
+    /// subprocesses.
     ///
     /// # Errors
     /// As [`Scenario::topology`].
@@ -182,7 +187,7 @@ impl Scenario {
         &self,
         registry: &Registry,
         loaded: Option<&Script>,
-        add_program: &AddProgram<'_>,
+        add_subprocess: &AddSubprocess<'_>,
     ) -> Result<TopologyBuilder, Diagnostic> {
         match (self.origin.script(), &self.topology.sql) {
             (Some(script), _) => {
@@ -200,7 +205,7 @@ impl Scenario {
                     true => self.registered_topology(registry)?,
                     false => TopologyBuilder::new(&self.topology.name),
                 };
-                self.add_components(&mut builder, add_program)
+                self.add_components(&mut builder, add_subprocess)
                     .map_err(|wrong| self.origin.locate_invalid(wrong))?;
                 Ok(builder)
             }
@@ -307,7 +312,7 @@ impl Scenario {
             require_component(is_sink || known.contains(sink), "sinks", sink)?;
             if !is_sink {
                 let path = format!("topology.sinks.{sink}");
-                return Err(origin.error_at_key(&path, format!("`{sink}` is no sink")));
+                return Err(origin.error_at_key(&path, format!("`{sink}` is not a sink")));
             }
         }
         let require_named = |path: String, component: &str| {
@@ -345,16 +350,19 @@ impl Scenario {
                 .error_at_value("topology.name", format!("unknown topology `{}`", choice.name));
             return Err(problem.help(suggest(&choice.name, registry.names(), "topologies")));
         };
-        builder.map_err(|mistake| match choice.settings.is_absent() {
-            false => origin.locate_error(mistake),
+        builder.map_err(|error| match choice.settings.is_absent() {
+            false => origin.locate_error(error),
             true => {
-                let message = format!("{} in `topology.settings`", mistake.message);
+                let message = format!("{} in `topology.settings`", error.message);
                 origin.error_at_value("topology", message)
             }
         })
     }
 
     /// Builds the topology of `topology.script`, whose spouts read the topics of their tables.
+    ///
+    /// # Errors
+    /// If planning or `build` fails.
     pub fn script_topology(
         &self,
         parsed: &ScenarioScript,
@@ -395,9 +403,9 @@ impl Scenario {
                     plan.plan(&choice.name)
                 }
             });
-        plan.map(with_reference).map_err(|mistake| {
+        plan.map(with_reference).map_err(|error| {
             let query_offset = script.len() + 1;
-            let Range { start, end } = mistake.span;
+            let Range { start, end } = error.span;
             let (path, text, span) = match start >= query_offset && !query.is_empty() {
                 true => ("topology.query", query, start - query_offset..end - query_offset),
                 false => {
@@ -405,7 +413,7 @@ impl Scenario {
                     ("topology.sql", script, start.min(end)..end)
                 }
             };
-            origin.locate_in_string(path, text, SettingsError { span, ..mistake })
+            origin.locate_in_string(path, text, SettingsError { span, ..error })
         })
     }
 }
@@ -449,7 +457,9 @@ fn check_executors(scenario: &Scenario, topology: &Topology) -> Result<(), Diagn
             };
             let tasks = found.parallelism;
             if !(1..=tasks).contains(&executors) {
-                let message = format!("`{component}` has {tasks} tasks for {executors} executors");
+                let message = format!(
+                    "`{component}` cannot have {executors} executors with parallelism {tasks}"
+                );
                 let help = format!(
                     "a running job keeps its tasks, as in Storm and Kafka Streams: write 1 to \
                     {tasks}, or raise topology.parallelism.{component} and set \
@@ -468,21 +478,25 @@ fn check_spouts(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidV
     let spouts = || topology.components().iter().filter(|component| component.inputs.is_empty());
     let mut first_partition = scenario.input.partitions;
     // The topics of a jar include those that only the other job of an upgrade reads.
-    for (name, topic) in scenario.topics.iter().filter(|_| !scenario.hosting().is_complete()) {
-        if !spouts().any(|spout| spout.partitions.start == first_partition) {
-            let (message, help) = match scenario.topology.sql.is_some() {
-                true => (
-                    "no table of the query reads this topic".to_string(),
-                    format!("add WITH ('topic' = '{name}') to a table in the query, or remove it"),
-                ),
-                false => (
-                    format!("no spout of `{}` reads this topic", topology.name()),
-                    "remove it, or name it in the topology with `.reads(..)`".to_string(),
-                ),
-            };
-            return invalid(format!("topics.{name}"), message, help);
+    if !scenario.hosting().is_complete() {
+        for (name, topic) in scenario.topics.iter() {
+            if !spouts().any(|spout| spout.partitions.start == first_partition) {
+                let (message, help) = match scenario.topology.sql.is_some() {
+                    true => (
+                        "no table of the query reads this topic".to_string(),
+                        format!(
+                            "add WITH ('topic' = '{name}') to a table in the query, or remove it"
+                        ),
+                    ),
+                    false => (
+                        format!("no spout of `{}` reads this topic", topology.name()),
+                        "remove it, or name it in the topology with `.reads(..)`".to_string(),
+                    ),
+                };
+                return invalid(format!("topics.{name}"), message, help);
+            }
+            first_partition += topic.partitions;
         }
-        first_partition += topic.partitions;
     }
     let stateful = spouts().find(|spout| spout.has_partition_state);
     let Some(spout) = stateful.filter(|_| scenario.recovery.uses_acking()) else { return Ok(()) };
@@ -493,7 +507,9 @@ fn check_spouts(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidV
 /// Rejects an exactly-once guarantee if a sink may write duplicates.
 fn check_sink_guarantee(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let duplicating = topology.components().iter().find_map(|component| match component.kind {
-        ComponentKind::Sink(how) if how.may_duplicate() => Some((component, how)),
+        ComponentKind::Sink(sink_delivery) if sink_delivery.may_duplicate() => {
+            Some((component, sink_delivery))
+        }
         _ => None,
     });
     let Some((sink, delivery)) =
@@ -514,7 +530,7 @@ fn check_queries(scenario: &Scenario, topology: &Topology) -> Result<(), Invalid
     let Some(queries) = &scenario.queries else { return Ok(()) };
     let keyed = topology.components().iter().filter(|component| {
         let has_single_key =
-            |input: &Input| matches!(&input.grouping, Grouping::Fields(at) if at.len() == 1);
+            |input: &Input| matches!(&input.grouping, Grouping::Fields(key) if key.len() == 1);
         component.is_keyed() && component.inputs.iter().all(has_single_key)
     });
     let keyed: Vec<&str> = keyed.map(|component| component.name.as_ref()).collect();
@@ -534,7 +550,7 @@ fn check_replica_clocks(scenario: &Scenario, topology: &Topology) -> Result<(), 
         return Ok(());
     }
     let refuse = |name: &str, cause: &str| {
-        let message = format!("`{name}` {cause}, but its copies have different clocks");
+        let message = format!("`{name}` {cause}, but its replicas have different clocks");
         invalid("recovery", message, "set recovery = \"changelog\"")
     };
     for Component { name, timing, cells, .. } in topology.components() {
@@ -559,8 +575,8 @@ fn check_manual_acks(scenario: &Scenario, topology: &Topology) -> Result<(), Inv
     });
     let Some(bolt) = manual.filter(|_| !scenario.recovery.uses_acking()) else { return Ok(()) };
     let message = match bolt.manual_ack {
-        true => format!("`{}` acks its tuples by itself: only acking waits for that", bolt.name),
-        false => format!("`{}` is a program or has ticks: these need acking", bolt.name),
+        true => format!("`{}` acks its tuples manually, which needs acking", bolt.name),
+        false => format!("`{}` is a subprocess or uses tick tuples, which needs acking", bolt.name),
     };
     invalid("recovery", message, "set recovery = \"acking\" and guarantee = \"at-least-once\"")
 }
@@ -572,11 +588,12 @@ fn check_subscriptions(scenario: &Scenario, topology: &Topology) -> Result<(), I
         return Ok(());
     }
     for component in topology.components() {
-        let mut inputs: Vec<_> = component.inputs.iter().map(|i| (i.from, i.stream)).collect();
+        let mut inputs: Vec<_> =
+            component.inputs.iter().map(|input| (input.from, input.stream)).collect();
         inputs.sort_unstable();
-        if inputs.windows(2).any(|two| two[0] == two[1]) {
+        if inputs.windows(2).any(|pair| pair[0] == pair[1]) {
             let message = format!("`{}` subscribes to a stream twice", component.name);
-            let help = "trees of tuples are followed to each component once";
+            let help = "acking allows one subscription per component and stream";
             return invalid("recovery", message, help);
         }
     }

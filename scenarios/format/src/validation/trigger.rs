@@ -1,4 +1,4 @@
-//! Checks triggers.
+//! Validates the event triggers of faults and operations.
 
 use stormglass_sim::units::Between;
 
@@ -6,6 +6,7 @@ use super::target::{check_target, check_time};
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{EventTriggerSpec, Scenario, TriggerSpec};
 
+/// Checks a trigger, and the chain of triggers that it waits for with `after`.
 pub(super) fn check(scenario: &Scenario, on: &EventTriggerSpec) -> Result<(), InvalidValue> {
     let when = TriggerSpec::On(on.clone());
     for (depth, on) in on.chain().enumerate() {

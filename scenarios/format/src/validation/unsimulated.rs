@@ -1,4 +1,5 @@
-//! The account of a scenario's inputs: those that bear on its result and are not simulated.
+//! Finds the settings, options and functions of a job that can affect its result but are not
+//! simulated, and describes them for the verdict. The code calls them unsimulated *inputs*.
 
 use std::collections::BTreeSet;
 
@@ -12,18 +13,20 @@ use crate::host::Hosting;
 use crate::scenario::{MAX_SCRIPT_INTERVAL, Medium, Operation, Role, Scenario, ScenarioScript};
 
 impl Scenario {
-    /// The name in `allow-hazards` that accepts a script which Flink does not start.
+    /// The name in `allow-hazards` that accepts a script that Flink would reject.
     pub const FLINK_REFUSAL: &str = "flink-refusal";
 
-    /// Returns the sentence on a script that Flink does not start, unless that is allowed.
+    /// Returns the reason why the job is inconclusive if Flink would reject the script, unless that
+    /// is allowed.
     pub fn refusal_reason(&self) -> Option<String> {
         let name = Self::FLINK_REFUSAL;
         if self.allows(name) {
             return None;
         }
-        Some(format!("{}; `--allow {name}` judges the job anyway", self.refusal()?))
+        Some(format!("{}; `--allow {name}` checks the job anyway", self.refusal()?))
     }
 
+    /// Returns the location and the reason if Flink would reject the script.
     pub fn refusal(&self) -> Option<String> {
         self.origin.script()?.refusal(&self.allow_hazards)
     }
@@ -51,7 +54,8 @@ impl Scenario {
         if let Some(parsed) = self.origin.script() {
             inputs.extend(unsimulated::of_script(parsed.script(), cluster, rows));
             inputs.extend(self.cut_interval(parsed));
-            // The hazard already fails the job, and a doubt would void it.
+            // An endless job without checkpoints is already reported as a hazard, which an
+            // inconclusive verdict would hide.
             let is_hazard = parsed.is_endless() && !self.allows(HazardKind::NoCheckpoints.name());
             if self.checkpoint.are_off() && !self.has_default_restarts_of_flink() && !is_hazard {
                 let mut tables = parsed.script().sources();
@@ -60,10 +64,14 @@ impl Scenario {
             }
             if self.hosting() == Hosting::Script {
                 let functions = unsimulated::functions_without_code(parsed.script());
-                inputs.retain(|it| !it.is_for_operators() && !functions.contains(&it.name));
-                inputs.extend(parsed.options.is_at_least_once().then(|| {
-                    UnsimulatedInput::new(CHECKPOINT_MODE, "with --flink, barriers are aligned")
-                }));
+                inputs
+                    .retain(|input| !input.is_for_operators() && !functions.contains(&input.name));
+                if parsed.options.is_at_least_once() {
+                    inputs.push(UnsimulatedInput::new(
+                        CHECKPOINT_MODE,
+                        "with --flink, barriers are aligned",
+                    ));
+                }
             }
         } else {
             inputs.extend(cluster.iter().filter_map(|(key, to)| unsimulated::of_cluster(key, to)));
@@ -73,7 +81,8 @@ impl Scenario {
         inputs
     }
 
-    /// Returns the interval at which a spout commits the offsets where it restarts, if it does.
+    /// Returns the auto-commit interval of a spout, if it restarts from auto-committed Kafka
+    /// offsets because checkpoints are off.
     pub fn auto_commit(&self, spout: &str) -> Option<Span> {
         let script = self.origin.script().filter(|_| self.checkpoint.are_off())?.script();
         let table = script.sources().into_iter().find(|table| table.name == spout)?;
@@ -95,8 +104,9 @@ impl Scenario {
             .filter(|_| is_known && self.hosting() != Hosting::Script && !is_stopped)
     }
 
-    /// Returns the reason why the meaning of a script that runs on Flink is unknown, as a clause.
-    pub fn lack_of_meaning(&self) -> Option<String> {
+    /// Returns the reason why the batch result of a script that runs on Flink is unknown, as a
+    /// clause.
+    pub fn why_no_batch_result(&self) -> Option<String> {
         let parsed = self.origin.script().filter(|_| self.hosting() == Hosting::Script)?;
         if let Some(problem) = &parsed.unplanned {
             let line = problem.location.as_ref().map(|at| match problem.source == parsed.file {
@@ -112,24 +122,26 @@ impl Scenario {
         let mut inputs = unsimulated::of_script(script, cluster, RowOrigin::Generated).into_iter();
         Some(format!(
             "only Flink knows `{}`",
-            inputs.find(UnsimulatedInput::can_change_meaning)?.name
+            inputs.find(UnsimulatedInput::can_change_result)?.name
         ))
     }
 
-    /// Finds a checkpoint interval that fits into a transaction timeout only because it is cut.
+    /// Finds a checkpoint interval that is below a transaction timeout only because the simulation
+    /// caps it.
     fn cut_interval(&self, parsed: &ScenarioScript) -> Option<UnsimulatedInput> {
         let outputs = parsed.script().outputs();
         let timeout = outputs.iter().filter_map(|sink| sink.target?.transaction_timeout()).min()?;
         let (asked, used) = (parsed.options.checkpoint_interval()?, self.checkpoint.interval);
         (used == MAX_SCRIPT_INTERVAL && used < timeout && timeout <= asked).then(|| {
-            let difference =
-                format!("it is cut to {used}; in {asked}, transactions of {timeout} expire");
+            let difference = format!(
+                "it is capped at {used}; with {asked}, transactions expire after {timeout}"
+            );
             UnsimulatedInput::new(CHECKPOINT_INTERVAL, difference)
         })
     }
 
-    /// Returns the sentence that says why the job is not judged, if Flink would run another
-    /// job or none, and that is not allowed.
+    /// Returns the reason why the job is inconclusive if Flink would reject it or run it
+    /// differently, unless that is allowed.
     pub fn unsimulated_reason(&self) -> Option<String> {
         if let Some(reason) = self.origin.script().and_then(ScenarioScript::unread_reason) {
             return Some(reason);
@@ -142,10 +154,11 @@ impl Scenario {
         let first = self.describe_input(inputs.first()?);
         let names = Vec::from_iter(inputs.iter().map(|input| input.name.as_str()));
         let accepted = if names.len() == 1 { "it" } else { "these" };
-        Some(format!("{first}; `--allow {}` judges the job without {accepted}", names.join(",")))
+        Some(format!("{first}; `--allow {}` checks the job without {accepted}", names.join(",")))
     }
 
-    /// Returns the names of the functions whose values are made up.
+    /// Returns the names of the functions that are replaced by stubs, because their code is not
+    /// available.
     pub fn functions_without_code(&self) -> BTreeSet<String> {
         let script = self
             .origin
@@ -155,8 +168,8 @@ impl Scenario {
         script.map(unsimulated::functions_without_code).unwrap_or_default()
     }
 
-    /// Returns the words that limit a verdict: the inputs that are allowed, or that only generated
-    /// rows do without.
+    /// Returns the caveats of a verdict: unsimulated inputs that the user has allowed, or that
+    /// would matter only with real rows.
     pub fn input_caveat(&self) -> Option<String> {
         let script = self
             .origin
@@ -190,6 +203,8 @@ impl Scenario {
         }
     }
 
+    /// Describes an unsimulated input: its name, its line in the script, and how the simulation
+    /// differs.
     pub fn describe_input(&self, input: &UnsimulatedInput) -> String {
         let place = self.origin.script().zip(input.location.as_ref());
         let line = place.map(|(parsed, location)| format!(" in {}", parsed.place(location)));

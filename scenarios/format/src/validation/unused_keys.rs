@@ -1,23 +1,24 @@
-//! Keys that the user has set, and that do nothing under the other settings.
+//! Finds keys that the user has set but that have no effect under the other settings.
 //!
-//! They are no errors, because one scenario serves all mechanisms. A run warns of them, and a sweep
-//! refuses to vary them. The test `recovery::keys` compares the rules with runs.
+//! They are not errors, because one scenario can serve all recovery mechanisms. A run warns about
+//! them, and a sweep refuses to vary them. The test `recovery::keys` compares the rules with real
+//! runs.
 
 use crate::scenario::{DetectorKind, Guarantee, Medium, RecoveryMechanism, Scenario, StateBackend};
 
 /// Keys or tables that act only under a condition that the scenario does not meet.
 #[derive(Clone, Debug)]
 pub struct UnusedKeys {
-    /// Never empty.
+    /// Dotted paths of the keys or tables. Never empty.
     pub keys: Vec<String>,
-    /// Completes "has no effect without".
+    /// The missing condition, as the end of the sentence "has no effect without ...".
     pub condition: &'static str,
 }
 
 impl UnusedKeys {
-    /// Whether a key is one of these, or lies in one of them.
+    /// Whether a key is one of these keys, or is nested in one of them.
     pub fn contains(&self, key: &str) -> bool {
-        let mut rests = self.keys.iter().filter_map(|own| key.strip_prefix(own.as_str()));
+        let mut rests = self.keys.iter().filter_map(|listed| key.strip_prefix(listed.as_str()));
         rests.any(|rest| rest.is_empty() || rest.starts_with('.'))
     }
 }
@@ -58,7 +59,9 @@ impl Scenario {
         unused
     }
 
-    /// Passes each rule: whether its condition is met, that condition, and the keys that need it.
+    /// Calls `rule` for each rule with whether its condition is met, a description of the
+    /// condition, and the keys that need it, separated by spaces. In a key, `VERTEX` stands for
+    /// each vertex and `*` for each service.
     fn visit_key_rules(&self, rule: &mut dyn FnMut(bool, &'static str, &str)) {
         let Scenario { recovery, cluster, state, .. } = self;
         let (has_barriers, has_topics) = (recovery.takes_checkpoints(), recovery.uses_changelogs());

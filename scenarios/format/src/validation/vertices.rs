@@ -8,7 +8,7 @@ use crate::scenario::{Exchange, RecoveryMechanism, Scenario, Vertex};
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (choice, flows) = (&scenario.topology, scenario.vertex_flows());
     if scenario.state.bytes_per_key.is_some() && !choice.vertices.is_empty() {
-        let message = "`state.bytes-per-key` does not go with `topology.vertices`";
+        let message = "`state.bytes-per-key` cannot be combined with `topology.vertices`";
         return invalid("state.bytes-per-key", message, "remove it");
     }
     for (name, vertex) in &choice.vertices {
@@ -21,7 +21,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
             .map_err(|wrong| wrong.under(&format!("topology.vertices.{name}")))?;
         if vertex.inputs.is_empty() && vertex.state.0 > 0 {
             let message = "a source keeps only its offsets";
-            return invalid(path("state"), message, "move `state` to a vertex behind it");
+            return invalid(path("state"), message, "move `state` to a downstream vertex");
         }
         if vertex.skew > 1.0 && !vertex.inputs.values().any(|input| *input == Exchange::Hash) {
             let message = "`skew` needs an input by \"hash\"";
@@ -31,7 +31,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     match choice.vertices.keys().find(|name| !flows.contains_key(name.as_str())) {
         Some(name) => invalid(
             format!("topology.vertices.{name}.inputs"),
-            format!("the inputs of `{name}` lead in a circle"),
+            format!("the inputs of `{name}` form a cycle"),
             "remove one of them",
         ),
         None => Ok(()),
@@ -47,7 +47,7 @@ fn check_calls(vertex: &Vertex, recovery: RecoveryMechanism) -> Result<(), Inval
         (None, _, Some(_)) => needs_wait("calls"),
         (Some(wait), Some(mean), _) if !(wait.min..=wait.max).contains(&mean) => invalid(
             "mean-wait",
-            format!("a mean of {mean} lies outside of `wait`"),
+            format!("a mean of {mean} is outside the range of `wait`"),
             format!("write {} to {}", wait.min, wait.max),
         ),
         (.., Some(_)) if recovery == RecoveryMechanism::Changelog => invalid(

@@ -52,7 +52,8 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// Searches for integers that hash to each part. The first task gets `skew` times the mean.
+    /// Searches for integer keys that hash to each part of the state. The first task gets `skew`
+    /// times the mean load.
     pub(super) fn new(
         groups: KeyGroups,
         tasks: u16,
@@ -124,7 +125,7 @@ impl Outlet {
         }
         let max_children = libm::ceil(self.ratio) as i64;
         for number in 0..children {
-            // The mask keeps an id that overflows apart from `FILL`.
+            // The mask keeps an overflowing id distinct from `FILL`.
             let child = id.wrapping_mul(max_children).wrapping_add(number) & i64::MAX;
             let key = self.keys.as_ref().map(|keys| keys.hot(fraction(child, key_step)));
             out.emit_to(&self.stream, &[child.into(), key.map_or(Value::Null, Value::Int)]);
@@ -167,15 +168,16 @@ impl StateShape {
     }
 }
 
+/// The spout or bolt of a vertex.
 #[derive(Clone, Debug)]
-pub(super) struct StandIn {
+pub(super) struct Stub {
     pub(super) outlets: Arc<[Outlet]>,
     pub(super) state: StateShape,
     /// Number of partitions of the topic that a source reads, and the first that is not empty.
     pub(super) partitions: (i64, i64),
 }
 
-impl Spout for StandIn {
+impl Spout for Stub {
     fn declare(&self, declarer: &mut Declarer) {
         for outlet in self.outlets.iter() {
             declarer.named_stream(&outlet.stream, &[ID_FIELD, KEY_FIELD]);
@@ -183,15 +185,16 @@ impl Spout for StandIn {
     }
 
     fn next(&mut self, _: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let at = out.position();
+        let position = out.position();
         let (partitions, first_used) = self.partitions;
-        let id = at.offset() as i64 * partitions + i64::from(at.partition().0) - first_used;
+        let id =
+            position.offset() as i64 * partitions + i64::from(position.partition().0) - first_used;
         self.outlets.iter().for_each(|outlet| outlet.emit(id, out));
         Ok(())
     }
 }
 
-impl Bolt for StandIn {
+impl Bolt for Stub {
     fn declare(&self, declarer: &mut Declarer) {
         Spout::declare(self, declarer);
         let state = &self.state;

@@ -3,12 +3,12 @@
 //!
 //! Every random value depends only on the seed, the generator, the kind of fault and its number.
 //! Adding or removing a kind therefore changes no other kind. Timed faults start and heal within
-//! the fault window, unless they last. A fault that would exceed the budget is omitted.
+//! the fault phase, unless they are permanent. A fault that would exceed the budget is omitted.
 //!
 //! Suggested reading order: `template` (an action with ranges and its target), `fault_window` (the
 //! period in which faults are injected), `repertoire` (all templates), `trigger_points` (events and
 //! phases to wait for), then the generators: `steady`, `correlated` (attrition, bursts, cascades,
-//! swizzled cuts, rolling restarts), `handover`, `swarm`, `aimed`, `systems` and `lasting`.
+//! swizzled cuts, rolling restarts), `handover`, `swarm`, `aimed`, `systems` and `permanent`.
 
 use stormglass_api::topology::Topology;
 use stormglass_format::budget;
@@ -23,7 +23,7 @@ mod aimed;
 mod correlated;
 mod fault_window;
 mod handover;
-mod lasting;
+mod permanent;
 mod repertoire;
 mod steady;
 mod swarm;
@@ -49,41 +49,44 @@ pub(super) fn add(
     if !rng.random_bool("chance", spec.chance.0) {
         return;
     }
-    // Generators draw as if the input had no pauses. Their faults are then moved to its records.
+    // Generators draw as if the input had no pauses. Their faults are then moved into the periods
+    // in which records arrive.
     let (busy, length) = (&scenario.pace.busy, scenario.pace.busy.length(duration));
     let without_pauses = Scenario { pace: RecordedPace::default(), ..scenario.clone() };
-    let storm = &FaultWindow::new(&without_pauses, length);
+    let fault_window = &FaultWindow::new(&without_pauses, length);
     let mut faults = match &spec.generator {
-        Generator::Steady(mean) => steady::faults(storm, rng, mean),
+        Generator::Steady(mean) => steady::faults(fault_window, rng, mean),
         Generator::Attrition { who, kill, leave, down, live, backoff } => {
             let limits = correlated::AttritionLimits { role: *who, min_up: *leave, down: *down };
-            correlated::attrition(storm, rng, &limits, kill, *live, *backoff)
+            correlated::attrition(fault_window, rng, &limits, kill, *live, *backoff)
         }
         Generator::Burst { mean, faults, within } => {
-            correlated::bursts(storm, rng, *mean, faults, *within)
+            correlated::bursts(fault_window, rng, *mean, faults, *within)
         }
         Generator::Cascade { mean, spread, within } => {
-            correlated::cascades(storm, rng, *mean, *spread, *within)
+            correlated::cascades(fault_window, rng, *mean, *spread, *within)
         }
-        Generator::Swizzle { share, window } => correlated::swizzle(storm, rng, *share, window),
+        Generator::Swizzle { share, window } => {
+            correlated::swizzle(fault_window, rng, *share, window)
+        }
         Generator::Rolling { who, down, every } => {
-            correlated::rolling(storm, rng, *who, down, every)
+            correlated::rolling(fault_window, rng, *who, down, every)
         }
         Generator::Handover { times } => {
             let mut operations = plan.operations.clone();
             for operation in &mut operations {
                 operation.at = Instant::ZERO + busy.part_at(operation.at, length);
             }
-            handover::faults(storm, rng, times, &operations)
+            handover::faults(fault_window, rng, times, &operations)
         }
         Generator::Swarm { kinds, each, triggered } => {
-            swarm::faults(storm, rng, kinds, each, *triggered)
+            swarm::faults(fault_window, rng, kinds, each, *triggered)
         }
-        Generator::Lasting { faults, fail_stop } => {
+        Generator::Permanent { faults, fail_stop } => {
             let count = rng.sample("faults", faults);
-            lasting::faults(&without_pauses, plan, rng, count, *fail_stop, length)
+            permanent::faults(&without_pauses, plan, rng, count, *fail_stop, length)
         }
-        Generator::Aimed {} => aimed::faults(storm, rng, plan.seed),
+        Generator::Aimed {} => aimed::faults(fault_window, rng, plan.seed),
         Generator::Systems { spare_workers } => {
             let mut generator = SystemFaults {
                 scenario,
@@ -102,6 +105,7 @@ pub(super) fn add(
     // Sort by time for readability. Event-triggered faults come last.
     faults.sort_by_key(|fault| fault.at().unwrap_or(Instant::FAR));
     for mut fault in faults {
+        // Move the fault's times into the periods in which records arrive.
         let place = |part| busy.place(part, length);
         match &mut fault.trigger {
             Trigger::At(at) => *at = Instant::ZERO + place(at.since(Instant::ZERO)),

@@ -9,6 +9,8 @@ use stormglass_sim::units::Between;
 
 use super::keyed_rng::KeyedRng;
 
+/// Turns a fault as a scenario states it, with ranges and targets such as "any worker", into a
+/// planned fault with randomly chosen values. `duration` is that of the input.
 pub(super) fn draw_fault(
     scenario: &Scenario,
     spec: &FaultSpec,
@@ -35,6 +37,8 @@ pub(super) fn draw_fault(
     PlannedFault { trigger, action, target, resolved: None }
 }
 
+/// Chooses an instant within `time`. A time that is relative to the input is mapped into the
+/// periods in which records arrive.
 pub(super) fn draw_instant(
     time: &Time,
     purpose: &str,
@@ -42,7 +46,7 @@ pub(super) fn draw_instant(
     rng: &KeyedRng,
     duration: Span,
 ) -> Instant {
-    let instants = time.resolve(scenario.phases.storm, duration);
+    let instants = time.resolve(scenario.phases.faults, duration);
     let drawn = rng.sample(purpose, &instants);
     Instant::ZERO
         + if time.is_absolute() { drawn } else { scenario.pace.busy.place(drawn, duration) }

@@ -1,5 +1,6 @@
 //! Keyed random numbers: an independent stream for each fault, operation and generator.
 
+use stormglass_format::renamed::stable_fingerprint;
 use stormglass_format::units::{Drawn, Pick, Quantum, Stated};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
@@ -27,12 +28,12 @@ impl KeyedRng {
         child
     }
     pub(super) fn named(&self, name: &str) -> KeyedRng {
-        self.child(fingerprint(name.as_bytes()))
+        self.child(stable_fingerprint(name))
     }
     /// Chooses an item uniformly, or returns `None` if `items` is empty.
     pub(super) fn choose<'t, T>(&self, purpose: &str, items: &'t [T]) -> Option<&'t T> {
-        let number = items.len() as u64;
-        (number > 0).then(|| &items[self.stream(purpose).below(number) as usize])
+        let count = items.len() as u64;
+        (count > 0).then(|| &items[self.stream(purpose).below(count) as usize])
     }
     /// Returns true with a probability of `ppm` parts per million.
     pub(super) fn random_bool(&self, purpose: &str, ppm: u32) -> bool {
@@ -41,15 +42,17 @@ impl KeyedRng {
     /// Selects each item with a probability of `ppm` parts per million, based only on its name. At
     /// least one item is selected. Each comes with its child generator.
     pub(super) fn choose_subset<T>(&self, items: Vec<(String, T)>, ppm: u32) -> Vec<(KeyedRng, T)> {
-        let roll = |(name, thing): (String, T)| {
+        let roll = |(name, item): (String, T)| {
             let rng = self.named(&name);
-            (rng.stream("lot").below(1_000_000), rng, thing)
+            (rng.stream("lot").below(1_000_000), rng, item)
         };
         let rolls: Vec<(u64, KeyedRng, T)> = items.into_iter().map(roll).collect();
         let lowest = rolls.iter().map(|(lot, ..)| *lot).min().unwrap_or_default();
+        // An item is selected if its random number is below the bound, which always admits the
+        // lowest one.
         let bound = u64::from(ppm).max(lowest + 1);
         let selected = rolls.into_iter().filter(|(lot, ..)| *lot < bound);
-        selected.map(|(_, keyed, thing)| (keyed, thing)).collect()
+        selected.map(|(_, keyed, item)| (keyed, item)).collect()
     }
 }
 

@@ -1,3 +1,5 @@
+//! Tests of the fault plans that seeds draw from a scenario.
+
 use crate::DrawScenario;
 use stormglass_format::json;
 use stormglass_format::plan::Resolved;
@@ -153,7 +155,7 @@ fn everything_drawn_lies_in_its_range() {
                 }
                 other => panic!("{other:?}"),
             }
-            match (spec.action.lasting(), fault.action.lasting()) {
+            match (spec.action.duration(), fault.action.duration()) {
                 (Some(range), Some(drawn)) => {
                     assert!((range.min..=range.max).contains(drawn));
                 }
@@ -164,7 +166,7 @@ fn everything_drawn_lies_in_its_range() {
             }
         }
     }
-    assert_eq!(workers.len(), 4, "every worker has its turn");
+    assert_eq!(workers.len(), 4, "every worker is hit");
 }
 
 #[test]
@@ -175,13 +177,13 @@ fn a_link_has_two_machines() {
         input = { rate = "1k/s", words = { count = 60_000 } }
         cluster = { workers = 2, slots = 2 }
         [[fault]]
-        at = "storm"
+        at = "fault-phase"
         cut = { from = "worker", to = "worker", for = "1s..2s" }
         [[fault]]
-        at = "storm"
+        at = "fault-phase"
         slow-link = { from = "worker", to = "worker-2", extra = "100ms", for = "2s" }
         [[fault]]
-        at = "storm"
+        at = "fault-phase"
         cut = { from = "supervisor-1", to = "worker", for = "2s", symmetric = false }
     "#;
     let scenario = Scenario::parse(text, "links.toml").unwrap();
@@ -196,13 +198,13 @@ fn a_link_has_two_machines() {
     }
 }
 
-/// Returns a scenario with the given faults and operations, and a fault window from 12 s to 48 s.
+/// Returns a scenario with the given faults and operations, and a fault phase from 12 s to 48 s.
 fn with_faults(blocks: &str) -> Scenario {
     let text = format!(
-        "name = 'stormy'\ntopology.name = 'word-count'\ncluster.coordinators = '1..7'\n\
+        "name = 'faulty'\ntopology.name = 'word-count'\ncluster.coordinators = '1..7'\n\
          input = {{ rate = '1k/s', words = {{ count = 60_000 }} }}\n{blocks}"
     );
-    Scenario::parse(&text, "stormy.toml").unwrap_or_else(|problem| panic!("{problem}"))
+    Scenario::parse(&text, "faulty.toml").unwrap_or_else(|problem| panic!("{problem}"))
 }
 
 fn times(plan: &Plan) -> Vec<Instant> {
@@ -215,7 +217,7 @@ fn times(plan: &Plan) -> Vec<Instant> {
 
 #[test]
 fn repetitions_are_drawn_independently() {
-    let crash = "[[fault]]\nat = 'storm'\ncrash = { who = 'leader', down = '1s..2s' }\n";
+    let crash = "[[fault]]\nat = 'fault-phase'\ncrash = { who = 'leader', down = '1s..2s' }\n";
     let once = with_faults(crash);
     let often = with_faults(&crash.replace("\ncrash", "\ntimes = '3..5'\ncrash"));
     let mut numbers = std::collections::BTreeSet::new();
@@ -255,7 +257,9 @@ fn a_periodic_fault_repeats_until_the_window_ends() {
 #[test]
 fn poisson_faults_have_exponential_gaps() {
     let poisson = |also: &str| {
-        with_faults(&format!("[[fault]]\nat = 'storm'\npoisson = '2s'\n{also}pause = {PAUSED}"))
+        with_faults(&format!(
+            "[[fault]]\nat = 'fault-phase'\npoisson = '2s'\n{also}pause = {PAUSED}"
+        ))
     };
     let (endless, few) = (poisson(""), poisson("times = 4\n"));
     let (mut gaps, mut injected) = (Vec::new(), 0);
@@ -288,7 +292,8 @@ const PAUSED: &str = "{ who = 'worker', for = '1s' }";
 
 #[test]
 fn a_fault_is_there_in_its_share_of_seeds() {
-    let crash = |chance| format!("[[fault]]\nat = 'storm'\n{chance}\ncrash = {{ who = 'worker' }}");
+    let crash =
+        |chance| format!("[[fault]]\nat = 'fault-phase'\n{chance}\ncrash = {{ who = 'worker' }}");
     let (always, some) = (with_faults(&crash("")), with_faults(&crash("chance = '30%'")));
     let mut occurrences = 0;
     for seed in 0..1_000 {
@@ -302,11 +307,11 @@ fn a_fault_is_there_in_its_share_of_seeds() {
 #[test]
 fn run_time_targets_stay_unresolved() {
     let scenario = with_faults(
-        "[[fault]]\nat = 'storm'\ncut = { from = 'leader', to = 'follower', for = '2s' }\n\
+        "[[fault]]\nat = 'fault-phase'\ncut = { from = 'leader', to = 'follower', for = '2s' }\n\
          [[fault]]\non = { event = 'raft-appended', nth = '5..9' }\ntimes = 2\n\
          crash-machine = { who = 'it', down = '1s' }\n\
-         [[fault]]\nat = 'storm'\nisolate = { who = 'leader', for = '2s', ways = 'in' }\n\
-         [[fault]]\nat = 'storm'\n\
+         [[fault]]\nat = 'fault-phase'\nisolate = { who = 'leader', for = '2s', ways = 'in' }\n\
+         [[fault]]\nat = 'fault-phase'\n\
          drift-clock = { who = 'coordinator', by = '-5%..5%', for = '2s' }",
     );
     let mut followers = std::collections::BTreeSet::new();
@@ -342,7 +347,7 @@ fn operations_are_planned_in_the_order_of_time() {
     let leaves = r#"{"at":"14.525646491s","operation":{"leave":{"who":"supervisor-3"}}}"#;
     assert_eq!(first, leaves);
     insta::assert_snapshot!(try_plan(&scenario, 7, Span::secs(30)).unwrap_err(), @r#"
-    stormy.toml:12:6: the operation may come after the end of an input of 30s
+    faulty.toml:12:6: the operation may come after the end of an input of 30s
        |
     12 | at = '45s'
        |      ^^^^^
@@ -350,18 +355,18 @@ fn operations_are_planned_in_the_order_of_time() {
 }
 
 #[test]
-fn an_absolute_time_lies_in_the_storm() {
+fn an_absolute_time_lies_in_the_fault_phase() {
     let text = "name = 'early'\ntopology.name = 'word-count'\n\
         input = { rate = '1k/s', words = { count = 60_000 } }\n\
         [[fault]]\nat = '5s..20s'\ncrash = { who = 'worker' }\n";
     let scenario = Scenario::parse(text, "early.toml").unwrap();
     assert!(try_plan(&scenario, 1, Span::secs(25)).is_ok());
     insta::assert_snapshot!(try_plan(&scenario, 1, Span::secs(60)).unwrap_err(), @r#"
-    early.toml:5:6: the fault is outside the storm, which lasts from 12s to 48s of an input of 60s
+    early.toml:5:6: faults must fall between 12s and 48s; the input lasts 60s
       |
     5 | at = '5s..20s'
       |      ^^^^^^^^^
-    help: move it, or set `phases.storm`
+    help: move it, or set `phases.faults`
     "#);
 }
 
@@ -381,7 +386,7 @@ fn a_plan_survives_json() {
 fn a_wrong_plan_is_refused() {
     let read = |json: &str| Plan::from_json(json, "plan.json").unwrap_err();
     insta::assert_snapshot!(read(r#"{ "version": 2, "faults": "changed since" }"#), @r#"
-    plan.json: the plan has version 2, this program reads 1
+    plan.json: the plan has version 2, this build reads 1
     help: run its scenario and seed again to write a plan of this version
     "#);
     assert_eq!(read(r#"{ "name": "not a plan" }"#).message, "unknown key `name`");
@@ -449,11 +454,11 @@ fn a_trigger_is_drawn_and_written_with_all_its_conditions() {
 
 proptest::proptest! {
     #[test]
-    fn no_damaged_scenario_panics(cut in 0..2_000usize, with in "[a-z.0-9=\" {}\\[\\]%\n]{0,4}") {
+    fn no_corrupt_scenario_panics(cut in 0..2_000usize, with in "[a-z.0-9=\" {}\\[\\]%\n]{0,4}") {
         let text = catalog::find("reference").unwrap();
         let cut = text.floor_char_boundary(cut);
-        let damaged = format!("{}{with}{}", &text[..cut], text.get(cut + 2..).unwrap_or(""));
-        if let Ok(scenario) = Scenario::parse(&damaged, "odd.toml") {
+        let corrupted = format!("{}{with}{}", &text[..cut], text.get(cut + 2..).unwrap_or(""));
+        if let Ok(scenario) = Scenario::parse(&corrupted, "odd.toml") {
             let _ = scenario.topology(&Registry::default()).map_err(|problem| problem.to_string());
             let _ = try_plan(&scenario, 1, Span::secs(60));
         }

@@ -1,7 +1,12 @@
-//! Cluster dimensions that every generated job is combined with.
+//! The cluster dimensions that every generated job is combined with: recovery mechanism, state
+//! backend, flow control and so on.
 //!
-//! Those of faults are in `faults`, `consensus` and `hard_cases`, and upgrades in `life`.
-//! `scales` has sizes and times, and `operations` the enumeration for tiny jobs.
+//! The fault dimensions are in `faults`, `consensus` and `edge_cases`, and upgrades in `lifecycle`.
+//! `scales` draws sizes and time scales, and `operations` enumerates operations for tiny jobs.
+//!
+//! A dimension is one aspect of a job, and a table of `ClusterOption`s lists its weighted
+//! alternatives. `DIMENSIONS` names all tables, and `draw` applies one alternative of each to a
+//! `Draft`, the job under construction.
 
 use stormglass_api::topology::Component;
 use stormglass_format::problem::Diagnostic;
@@ -14,18 +19,18 @@ use super::series::Series;
 use super::{connectors, keys};
 
 mod consensus;
+mod edge_cases;
 mod faults;
-mod hard_cases;
-pub(super) mod life;
+pub(super) mod lifecycle;
 mod load;
 pub(super) mod operations;
 mod scales;
 
-/// A name, the alternatives, and the jobs to which they apply.
+/// A dimension's name, its alternatives, and a predicate for the jobs that get the dimension.
 type ClusterDimension = (&'static str, &'static [ClusterOption], fn(&Draft<'_>) -> bool);
 
-const SERVICE_CASE: &str = "hard case of a service";
-const ENGINE_CASE: &str = "hard case of the engine";
+const SERVICE_CASE: &str = "edge case of a service";
+const ENGINE_CASE: &str = "edge case of the engine";
 
 /// Dimensions in the order in which they are drawn. On a conflict, the earlier choice stays. Each
 /// group is first tried as a whole, because checking a job takes longer than drawing it.
@@ -33,7 +38,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
     &[("recovery", RECOVERY, |_| true)],
     &[("group", connectors::GROUP, |draft| draft.sets("acking") && is_untimed(draft))],
     &[("group of threads", connectors::THREAD_GROUP, |draft| {
-        may_restart(draft) && draft.scenario.is_some() && hard_cases::has_changelog(draft)
+        may_restart(draft) && draft.scenario.is_some() && edge_cases::has_changelog(draft)
     })],
     &[
         ("medium", connectors::MEDIUM, |draft| {
@@ -60,29 +65,30 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
         ("flow", FLOW, |draft| !draft.sets("checkpoint.alignment")),
         ("flow of unaligned barriers", CONGESTION, |draft| draft.sets("checkpoint.alignment")),
         ("wire", WIRE, |_| true),
-        ("scheduling", SCHEDULING, |draft| !is_calm(draft)),
+        ("scheduling", SCHEDULING, |draft| !is_fault_free(draft)),
         ("zones", ZONES, |draft| !draft.sets("cluster.zones")),
         ("queries", QUERIES, |_| true),
     ],
     &[("sizes", scales::SIZES, |draft| draft.is_tiny())],
-    &[("thresholds", THRESHOLDS, |draft| is_calm(draft) && !changes_job(draft.overrides))],
+    &[("thresholds", THRESHOLDS, |draft| is_fault_free(draft) && !changes_job(draft.overrides))],
     &[("waits", scales::WAITS, |draft| {
-        (is_calm(draft) || draft.turn.series == Series::DisturbedWaits) && scales::can_wait(draft)
+        (is_fault_free(draft) || draft.position.series == Series::DisturbedWaits)
+            && scales::can_wait(draft)
     })],
     &[("aimed operations", operations::AIMED, |draft| {
-        matches!(draft.turn.series, Series::Operations | Series::DisturbedWaits)
+        matches!(draft.position.series, Series::Operations | Series::DisturbedWaits)
     })],
-    &[("load", load::LOAD, |draft| draft.turn.series == Series::Recoveries)],
-    &[("deployments", life::HELD_UP, |draft| draft.turn.series == Series::Lives)],
-    &[("pauses", scales::PAUSES, |draft| draft.turn.series == Series::Pauses)],
+    &[("load", load::LOAD, |draft| draft.position.series == Series::Recoveries)],
+    &[("deployments", lifecycle::HELD_UP, |draft| draft.position.series == Series::Deployments)],
+    &[("pauses", scales::PAUSES, |draft| draft.position.series == Series::Pauses)],
     &[
-        (SERVICE_CASE, hard_cases::SERVICE_CASES, can_have_hard_case),
-        (ENGINE_CASE, hard_cases::ENGINE_CASES, |draft| {
-            can_have_hard_case(draft) && may_restart(draft)
+        (SERVICE_CASE, edge_cases::SERVICE_CASES, can_have_edge_case),
+        (ENGINE_CASE, edge_cases::ENGINE_CASES, |draft| {
+            can_have_edge_case(draft) && may_restart(draft)
         }),
     ],
     &[("operation", OPERATION, may_restart), ("other jobs", OTHER_JOBS, takes_faults)],
-    &[("life", life::LIFE, life::is_possible)],
+    &[("life", lifecycle::LIFECYCLE, lifecycle::is_possible)],
     &[
         ("restart", RESTART, takes_faults),
         ("limits", LIMITS, may_restart),
@@ -100,7 +106,7 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
             may_restart(draft) && draft.sets("services.events.group")
         }),
         ("chaos", faults::CHAOS, may_restart),
-        ("rare events", faults::RARE_EVENTS, may_restart),
+        ("buggify points", faults::BUGGIFY_POINTS, may_restart),
         ("local state", LOCAL_STATE, |draft| {
             may_restart(draft) && (has_log(draft) || has_backend(draft, StateBackend::Embedded))
         }),
@@ -111,19 +117,19 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
     ],
 ];
 
-fn is_calm(draft: &Draft<'_>) -> bool {
-    draft.has(("run", "long and calm"))
+fn is_fault_free(draft: &Draft<'_>) -> bool {
+    draft.has(("run", "long and fault-free"))
 }
 
-/// Whether further faults may be added: the job is not calm, and has no hard case.
+/// Whether further faults may be added: the job is not fault-free, and has no edge case.
 fn takes_faults(draft: &Draft<'_>) -> bool {
-    let is_hard_case = |&(dimension, name): &Feature| {
+    let is_edge_case = |&(dimension, name): &Feature| {
         matches!(dimension, SERVICE_CASE | ENGINE_CASE) && name != "none"
     };
-    !is_calm(draft) && !draft.job.features.iter().any(is_hard_case)
+    !is_fault_free(draft) && !draft.job.features.iter().any(is_edge_case)
 }
 
-fn can_have_hard_case(draft: &Draft<'_>) -> bool {
+fn can_have_edge_case(draft: &Draft<'_>) -> bool {
     draft.scenario.is_some() && takes_faults(draft) && has_no_operation(draft)
 }
 
@@ -140,19 +146,21 @@ fn is_untimed(draft: &Draft<'_>) -> bool {
     components(draft, |component| component.timing.source.is_some()).is_empty()
 }
 
+/// Draws all cluster dimensions, the remaining keys, and the faults at protocol steps. Fails if
+/// validation rejects the job.
 pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     draft.set_all(&[
         "cluster.workers = <<2|3|4>>",
         "checkpoint.interval = '<<300ms|1s>>'",
         "disk.sync = '<<200us|1ms|5ms>>'",
     ]);
-    // Their heartbeats are most of the cost of a wait.
-    let alone = if draft.is_tiny() { 10 } else { 3 };
-    let coordinators =
-        draft.weighted("coordinators", &[("one", alone, 1), ("three", 4, 3), ("four", 1, 4)]);
+    // Tiny jobs prefer one coordinator, because Raft heartbeats dominate the cost of long waits.
+    let weight_of_one = if draft.is_tiny() { 10 } else { 3 };
+    let coordinators = draft
+        .weighted("coordinators", &[("one", weight_of_one, 1), ("three", 4, 3), ("four", 1, 4)]);
     draft.set("cluster.coordinators", coordinators);
     for group in DIMENSIONS {
-        life::check_if_required(draft)?;
+        lifecycle::check_if_required(draft)?;
         if group.len() > 1
             && let Some(whole) = with_whole_group(draft, group)
         {
@@ -174,7 +182,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
         faults::add(draft, |generator| generator.crash_a_service());
     }
     draw_keys(draft)?;
-    if draft.turn.series == Series::Recoveries && !draft.has(("load", "elections")) {
+    if draft.position.series == Series::Recoveries && !draft.has(("load", "elections")) {
         faults::add(draft, |generator| generator.interrupt_in_rounds());
         return draft.validate(draft.overrides);
     }
@@ -182,18 +190,20 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
         faults::add(draft, |generator| generator.interrupt_systems());
     }
     if may_restart(draft) && !scales::waits(draft) {
-        faults::add_lasting(draft);
+        faults::add_permanent(draft);
     }
     draft.validate(draft.overrides)
 }
 
+/// Usually draws values for keys that are still unset, and then removes those that would defeat the
+/// purpose of the job.
 fn draw_keys(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     if draft.weighted("declared keys", &[("none", 1, false), ("some", 7, true)]) {
         keys::draw(draft)?;
     }
     scales::allow_skips(draft);
-    if draft.turn.series == Series::Operations {
-        // The operator would miss its steps.
+    if draft.position.series == Series::Operations {
+        // With drifting clocks, operations would miss the steps that they aim at.
         draft.job.settings.remove("clock.drift");
     }
     draft.validate(draft.overrides)
@@ -214,7 +224,9 @@ fn with_whole_group<'a>(draft: &Draft<'a>, group: &[ClusterDimension]) -> Option
 const TIMEOUT: &str = "acking.message-timeout = '3s'";
 const UNALIGNED: &str = "checkpoint.alignment = 'unaligned'";
 
-// Each entry is `name, weight, probe: [settings] => function`. `<<a|b>>` is a random choice.
+// Each entry is `name, weight, probe: [settings] => function`. `<<a|b>>` is a random choice. The
+// optional probe names what a run with this alternative should reach (see `ClusterOption`), and
+// `if predicate` limits the jobs that are offered the alternative.
 const RECOVERY: &[ClusterOption] = options! {
     "aligned", 7, "alignment-blocked": [],
     "concurrent", 3, "alignment-blocked":
@@ -297,7 +309,7 @@ fn has_log(draft: &Draft<'_>) -> bool {
     has_backend(draft, StateBackend::Log)
 }
 
-/// Only a restart reads the local store.
+/// A crash that makes tasks restore from their local disk, which only a restart reads.
 const LATE_CRASH: &str = "fault += { at = '60%..80%', crash.who = 'worker' }";
 
 const LOCAL_STATE: &[ClusterOption] = options! {
@@ -351,7 +363,7 @@ const FLOW: &[ClusterOption] = options! {
     "log that needs compaction", 5 if has_log: ["state.bytes-per-key = '2kB'"],
 };
 
-/// Barriers overtake only tuples that wait.
+/// Backpressure for unaligned checkpoints, whose barriers can overtake only queued tuples.
 const CONGESTION: &[ClusterOption] = options! {
     "none", 1: [],
     "slow bolts", 1, "barrier-overtook-data":
@@ -361,8 +373,8 @@ const CONGESTION: &[ClusterOption] = options! {
 };
 
 fn slow_down_snapshots(draft: &mut Draft<'_>) {
-    let all = components(draft, |_| true);
-    let slow = draft.pick(&all);
+    let names = components(draft, |_| true);
+    let slow = draft.pick(&names);
     draft.set(&format!("topology.snapshot-cpu.{slow}"), "'10ms'");
 }
 
@@ -397,14 +409,14 @@ fn query_state(draft: &mut Draft<'_>) {
         draft.set("queries.clients", 2);
         draft.set("queries.component", format!("'{component}'"));
         if !draft.sets("input.words") && draft.has(("job", "shipped")) {
-            // The default is the texts of whole records, which are keys only if they are words.
+            // By default whole records are queried as keys, which works only if they are words.
             draft.set("queries.keys", "['ORD', 'LAX', 'the']");
         }
     }
 }
 
-/// Without faults nothing may time out or restart, which could heal a stall or a leak. An override
-/// can bring faults, so such jobs have no thresholds.
+/// Thresholds for fault-free jobs: nothing may time out or restart, since that could hide a stall
+/// or a leak. Jobs with overrides get no thresholds, because an override can add faults.
 const THRESHOLDS: &[ClusterOption] = options! {
     "no failure", 9: [] => forbid_failures,
     "no failure of a savepoint", 6:
@@ -422,7 +434,8 @@ fn may_move_by_load(draft: &Draft<'_>) -> bool {
         && components_of_one_worker(draft).len() > 1
 }
 
-/// Returns spouts and their subscribers that have one task, and start on the same of two workers.
+/// Returns up to four single-task spouts and direct subscribers that start on the same of two
+/// workers.
 fn components_of_one_worker(draft: &Draft<'_>) -> Vec<String> {
     let topology = draft.topology.as_ref().expect("the job is validated");
     let gets_each_record = |component: &&Component| match &component.inputs[..] {
@@ -430,14 +443,16 @@ fn components_of_one_worker(draft: &Draft<'_>) -> Vec<String> {
         [only] => topology.component(only.from).inputs.is_empty(),
         _ => false,
     };
-    let all = topology.components().iter().filter(gets_each_record);
-    let (even, odd): (Vec<_>, Vec<_>) =
-        all.filter(|it| it.parallelism == 1).partition(|it| it.first_task.0 % 2 == 0);
+    let candidates = topology.components().iter().filter(gets_each_record);
+    // Tasks are assigned in turn, so those whose numbers have the same parity share a worker.
+    let (even, odd): (Vec<_>, Vec<_>) = candidates
+        .filter(|component| component.parallelism == 1)
+        .partition(|component| component.first_task.0 % 2 == 0);
     let larger = if even.len() < odd.len() { odd } else { even };
     larger.iter().take(4).map(|component| component.name.to_string()).collect()
 }
 
-/// Lets each of those components use about a tenth of a core.
+/// Makes each of the [`components_of_one_worker`] use about a tenth of a core.
 fn load_one_worker(draft: &mut Draft<'_>) {
     let micros = 100_000.0 / draft.accepted().input.rate.as_per_second();
     for component in components_of_one_worker(draft) {
@@ -470,12 +485,12 @@ const CHECKPOINTS: &[ClusterOption] = options! {
         "checkpoint.interval = '0s'",
         "restart-strategy.exponential-delay = { initial-backoff = '200ms', max-backoff = '2s' }",
         "allow-hazards += 'no-checkpoints'",
-    ] => life::allow_start_without_checkpoint,
+    ] => lifecycle::allow_start_without_checkpoint,
 };
 
 const LIMITS: &[ClusterOption] = options! {
     "none", 2: [],
-    "unusual settings", 1: ["unusual-settings = '20%'"],
+    "random knobs", 1: ["random-knobs = '20%'"],
     "defaults of another engine", 1: ["cluster.profile = '<<storm|flink>>'"],
     "short checkpoints", 2, "failures-not-tolerated": [
         "checkpoint.timeout = '3s'",
@@ -484,7 +499,7 @@ const LIMITS: &[ClusterOption] = options! {
     ],
     "adaptive interval", 1: [
         "checkpoint.adaptive = { min = '200ms', max = '2s' }",
-        "fault += { at = 'storm', times = 4, crash.who = 'worker' }",
+        "fault += { at = 'fault-phase', times = 4, crash.who = 'worker' }",
     ] => slow_down_snapshots,
     "quick detection", 2, "zombie-refused": [
         "cluster.heartbeat-interval = '250ms'",
@@ -493,13 +508,13 @@ const LIMITS: &[ClusterOption] = options! {
     "short transactions", 1, "isolate": [
         "sink.transaction-timeout = '8s'",
         "assume = ['outage-below-transaction-timeout']",
-        "fault += { at = 'storm', isolate = { who = 'receiver', for = '2s..10s' } }",
+        "fault += { at = 'fault-phase', isolate = { who = 'sink-system', for = '2s..10s' } }",
     ],
     "slow restore", 1, "restore-times-out":
         ["cluster.restore-bandwidth = '5kB/s'", "cluster.deploy-timeout = '4s'"],
 };
 
-/// Lets a short run show that a rebalance is overdue.
+/// Shortens a timeout, so that even a short run can detect an overdue rebalance.
 const SHORT_WAIT: &str = "cluster.worker-start-timeout = '500ms'";
 
 const OPERATION: &[ClusterOption] = options! {
@@ -519,7 +534,7 @@ const OPERATION: &[ClusterOption] = options! {
         "operation += { at = '40%..70%', savepoint = {} }",
     ],
     "stop", 2: [
-        "operation += { at = '85%..95%', <<|patience = '300ms', >>stop-with-savepoint = \
+        "operation += { at = '85%..95%', <<|timeout = '300ms', >>stop-with-savepoint = \
          {<<| drain = true >>} }",
     ],
     "deactivate", 1, "deactivation-forgotten": [
@@ -549,14 +564,16 @@ fn rescale_executors(draft: &mut Draft<'_>) {
 }
 
 fn use_one_executor(draft: &mut Draft<'_>) {
-    let all = components(draft, |_| true);
-    let component = draft.pick(&all);
+    let names = components(draft, |_| true);
+    let component = draft.pick(&names);
     draft.add("operation", &format!("{{ at = '20%..70%', rebalance.executors.{component} = 1 }}"));
 }
 
+/// Draws a starting parallelism (`rescaled-from`) for each scalable spout and stateful component.
+/// The job is rescaled to its declared parallelism halfway through the input.
 fn rescale(draft: &mut Draft<'_>) {
     let is_scalable = |component: &Component| {
-        (component.has_state() || component.inputs.is_empty()) && life::is_scalable(component)
+        (component.has_state() || component.inputs.is_empty()) && lifecycle::is_scalable(component)
     };
     for component in components(draft, is_scalable) {
         let tasks = draft.between(1, 4);
@@ -567,8 +584,8 @@ fn rescale(draft: &mut Draft<'_>) {
 /// Upgrades the job with another parallelism. A generated topology also gets one component renamed,
 /// which loses its state or offsets.
 fn upgrade(draft: &mut Draft<'_>) {
-    let all = components(draft, |component| component.is_keyed() || component.inputs.is_empty());
-    let (mut name, mut keys) = (draft.pick(&all).clone(), String::new());
+    let names = components(draft, |component| component.is_keyed() || component.inputs.is_empty());
+    let (mut name, mut keys) = (draft.pick(&names).clone(), String::new());
     let graph = draft.job.settings.get("topology.settings.components");
     if let Some(graph) = graph {
         // The graph has the name as `'name'` and as `'name:stream'`.

@@ -1,4 +1,7 @@
 //! The systems that a generated job reads from and writes to.
+//!
+//! Each table lists the alternatives of one dimension of `cluster`, as `name, weight, probe if
+//! predicate: [settings] => function` (see `ClusterOption`). `<<a|b>>` is a random choice.
 
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery};
@@ -13,6 +16,7 @@ const SESSION: &str = "services.events.group.session-timeout = '2s'";
 const EAGER: &str = "services.events.group.assignor = '<<range|round-robin|sticky>>'";
 const QUEUES: &str = "services.queues.kind = 'rabbitmq'";
 
+/// Kafka consumer groups for the spouts of a job with acking.
 pub(super) const GROUP: &[ClusterOption] = options! {
     "none", 1: [],
     "eager", 1, "partitions-revoked": [EVENTS, KAFKA, NODES, SESSION, EAGER],
@@ -22,6 +26,7 @@ pub(super) const GROUP: &[ClusterOption] = options! {
         [EVENTS, KAFKA, NODES, SESSION, "services.events.group.protocol = 'consumer'"],
 };
 
+/// Kafka consumer groups for a job that recovers from changelogs.
 pub(super) const THREAD_GROUP: &[ClusterOption] = options! {
     "none", 3: [],
     "short sessions", 1, "zombie-refused": [EVENTS, KAFKA, NODES, SESSION],
@@ -33,17 +38,19 @@ fn has_short_polls(draft: &Draft<'_>) -> bool {
     draft.has(("group of threads", "short polls"))
 }
 
-/// The pause is longer than a session, and usually too short to replace the worker.
+/// Faults that make a consumer group member stale. The pause is longer than the session timeout,
+/// and usually too short for the worker to be replaced.
 pub(super) const STALE_MEMBERS: &[ClusterOption] = options! {
     "none", 1: [],
     "paused", 4, "partitions-lost":
         ["fault += { at = '20%..60%', times = 2, pause = { who = 'worker', for = '2100ms..3s' } }"],
     "paused within a poll", 15, "partitions-lost" if has_short_polls: [
-        "fault += { on = { event = 'executed', since = 'storm', nth = '1..30' }, times = 3, \
+        "fault += { on = { event = 'executed', since = 'fault-phase', nth = '1..30' }, times = 3, \
          pause = { who = 'it', for = '1100ms..1700ms' } }",
     ],
 };
 
+/// Where the input is stored.
 pub(super) const MEDIUM: &[ClusterOption] = options! {
     "as it is", 3: [],
     "three brokers", 2, "partition-taken-over": ["cluster.brokers = 3"],
@@ -67,7 +74,8 @@ pub(super) const MEDIUM: &[ClusterOption] = options! {
     "named kafka", 1, "partition-taken-over": [EVENTS, KAFKA, "services.events.nodes = 3"],
 };
 
-/// Whether a partition may stop without an end. Aligned watermarks then need idleness.
+/// Whether the job tolerates a partition that goes silent without ending. Aligned watermarks then
+/// need an idleness timeout.
 pub(super) fn tolerates_silence(draft: &Draft<'_>) -> bool {
     let spouts = draft.topology.iter().flat_map(|topology| topology.spouts());
     let mut sources = spouts.filter_map(|spout| spout.timing.source);
@@ -79,7 +87,7 @@ fn has_kafka_broker(draft: &Draft<'_>) -> bool {
 }
 
 fn never_rewinds(draft: &Draft<'_>) -> bool {
-    draft.has(("run", "long and calm"))
+    draft.has(("run", "long and fault-free"))
 }
 
 pub(super) const SECOND_MEDIUM: &[ClusterOption] = options! {
@@ -139,6 +147,7 @@ pub(super) const TABLE: &[ClusterOption] = options! {
     ],
 };
 
+/// Whether the job's copy of a captured database is compared with the original at the end of a run.
 pub(super) const COPY: &[ClusterOption] = options! {
     "compared", 5, "read-before-commit": ["services.broker.view = 'orders'"],
     "in a named service", 3, "read-before-commit":
@@ -171,20 +180,20 @@ const RABBITMQ: &str = "{ kind = 'rabbitmq', remove-duplicates = <<true|false>> 
 
 const CASSANDRA_AS_TABLE: &[&str] =
     &["services.table.kind = 'cassandra'", "services.table.nodes = <<3|5>>"];
-const RABBITMQ_AS_RECEIVER: &[&str] = &[
-    "services.receiver.kind = 'rabbitmq'",
-    "services.receiver.remove-duplicates = <<true|false>>",
+const RABBITMQ_AS_SINK_SYSTEM: &[&str] = &[
+    "services.sink-system.kind = 'rabbitmq'",
+    "services.sink-system.remove-duplicates = <<true|false>>",
 ];
 
 pub(super) const SINK_SERVICE: &[ClusterOption] = options! {
-    "receiver", 3: [],
+    "sink system", 3: [],
     "kafka", 3, "commit-recovered" if can_move: [] => |draft| write_to(draft, &[TOPICS]),
     "several brokers", 2, "retry-appended-again" if can_move:
         [] => |draft| write_to(draft, &[BROKERS]),
     "no idempotence", 2, "partition-taken-over" if permits_repeats:
         [] => |draft| write_to(draft, &[REPEATING_BROKERS]),
     "postgres", 2, "prepared-forgotten" if can_move:
-        [] => |draft| write_to_either(draft, POSTGRES, &["services.receiver.kind = 'postgres'"]),
+        [] => |draft| write_to_either(draft, POSTGRES, &["services.sink-system.kind = 'postgres'"]),
     "files", 3, "part-not-truncated" if fits_files: [] => |draft| write_to(draft, &[FILES]),
     "table format", 4 if fits_table_format: [] => |draft| write_to(draft, &[TABLE_FORMAT]),
     "merged table", 4, "deletes-not-merged" if fits_cassandra:
@@ -193,12 +202,12 @@ pub(super) const SINK_SERVICE: &[ClusterOption] = options! {
     "cassandra", 5, "hint-stamped-anew" if fits_cassandra:
         [] => |draft| write_to_either(draft, CASSANDRA, CASSANDRA_AS_TABLE),
     "rabbitmq", 5, "published-again" if fits_rabbitmq: [] => |draft| {
-        write_to_either(draft, RABBITMQ, RABBITMQ_AS_RECEIVER);
+        write_to_either(draft, RABBITMQ, RABBITMQ_AS_SINK_SYSTEM);
     },
     "mixed", 1: [] => write_to_any,
 };
 
-/// Whether the sinks can get another service, without leaving the look-ups of a bolt empty.
+/// Whether the sinks can move to another service without emptying a table that a bolt looks up.
 fn can_move(draft: &Draft<'_>) -> bool {
     !draft.has(("sink", "aggregating"))
         && components(draft, |component| component.table != TableAccess::None).is_empty()
@@ -238,7 +247,8 @@ fn write_to(draft: &mut Draft<'_>, services: &[&str]) {
     }
 }
 
-/// Uses named services, or the setting that makes the default service one of their kind.
+/// Makes the sinks write to `service`, or applies `as_default`, which gives the default sink system
+/// the same kind.
 fn write_to_either(draft: &mut Draft<'_>, service: &str, as_default: &[&str]) {
     match draft.between(0, 1) {
         0 => write_to(draft, &[service]),
@@ -246,7 +256,7 @@ fn write_to_either(draft: &mut Draft<'_>, service: &str, as_default: &[&str]) {
     }
 }
 
-/// Makes the sinks upsert that have a key. The plan of a query finds one.
+/// Turns the sinks that have a key into upsert sinks. For a query, the planner derives the key.
 fn upsert(draft: &mut Draft<'_>) {
     write_to(draft, &[TABLE_FORMAT, TABLE_FORMAT, POSTGRES]);
     let mut keyed = components(draft, |component| {
@@ -260,10 +270,18 @@ fn upsert(draft: &mut Draft<'_>) {
 
 fn write_to_any(draft: &mut Draft<'_>) {
     let mut services = vec![TOPICS, POSTGRES];
-    services.extend(fits_files(draft).then_some(FILES));
-    services.extend(fits_table_format(draft).then_some(TABLE_FORMAT));
-    services.extend(fits_cassandra(draft).then_some(CASSANDRA));
-    services.extend(fits_rabbitmq(draft).then_some(RABBITMQ));
+    if fits_files(draft) {
+        services.push(FILES);
+    }
+    if fits_table_format(draft) {
+        services.push(TABLE_FORMAT);
+    }
+    if fits_cassandra(draft) {
+        services.push(CASSANDRA);
+    }
+    if fits_rabbitmq(draft) {
+        services.push(RABBITMQ);
+    }
     write_to(draft, &services);
 }
 
@@ -288,7 +306,7 @@ fn set_delivery(draft: &mut Draft<'_>, delivery: Delivery) {
     }
 }
 
-/// Makes all sinks add up their results, except that for dead letters, which are texts.
+/// Makes all sinks aggregating, except the dead-letter sink, whose tuples are strings.
 fn aggregate_results(draft: &mut Draft<'_>) {
     set_delivery(draft, Delivery::Aggregating);
     draft.job.settings.remove("topology.sinks.dead-letters");
@@ -340,7 +358,8 @@ fn locking_service(draft: &Draft<'_>) -> Option<(String, &'static str)> {
     Some((service.name.to_string(), service.kind))
 }
 
-/// A job with prepared upserts would rightly block the others for ever if it were killed.
+/// Whether other jobs can write to a table of this job. Not if it prepares upserts: if it were
+/// killed, its locks would rightly block the others forever.
 pub(super) fn can_share_table(draft: &Draft<'_>) -> bool {
     locking_service(draft).is_some() && !draft.sets("topology.upserts")
 }
@@ -349,6 +368,7 @@ pub(super) fn can_share_table(draft: &Draft<'_>) -> bool {
 pub(super) fn share_table(draft: &mut Draft<'_>) {
     let Some((name, kind)) = locking_service(draft) else { return };
     // Only a database answers the look-ups of `known-words`.
+    // The two submitted jobs differ in one setting, which is appended to the key `topology`.
     let second = match kind {
         "postgres" => format!("={{ name = \"known-words\", services.known = \"{name}\" }}"),
         _ => ".sinks.publish=idempotent".to_string(),
@@ -358,8 +378,9 @@ pub(super) fn share_table(draft: &mut Draft<'_>) {
     }
 }
 
-/// Returns the name and the size of a named Kafka service in which the job has no topic `publish`.
-/// The job can be killed, and would then rightly hide the records of others until its timeout.
+/// Returns the name and the node count of a named Kafka service in which the job has no topic
+/// `publish`. If the job wrote that topic and were killed, its open transaction would hide the
+/// records of other jobs until it timed out.
 fn kafka_service(draft: &Draft<'_>) -> Option<(String, u16)> {
     let mut services = draft.scenario.as_ref()?.cluster.named_services();
     let (name, service) = services.find(|(_, service)| service.kind == "kafka")?;
@@ -379,6 +400,7 @@ pub(super) fn share_topic(draft: &mut Draft<'_>) {
     }
 }
 
+/// Submits a small word count that writes to the service `name`, with one further `setting`.
 fn submit_writer(draft: &mut Draft<'_>, name: &str, kind: &str, setting: &str) {
     draft.set_all(&[&format!(
         "submit += {{ scenario = 'word-count', at = '10%..20%', settings = ['{setting}', \

@@ -1,4 +1,8 @@
-//! A generated job, and the draws that add to it.
+//! A generated job, and the [`Draft`] that builds it up choice by choice.
+//!
+//! A *dimension* is one aspect of a job, such as its state backend, and has named *alternatives*. A
+//! *feature* is a dimension with one of its alternatives. An *offer* presents the candidates of one
+//! choice to the chooser, which picks one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,14 +10,14 @@ use std::sync::Arc;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_format::PlanCache;
 use stormglass_format::problem::Diagnostic;
+use stormglass_format::renamed::stable_fingerprint;
 use stormglass_format::scenario::{Override, Scenario, SourceText};
 use stormglass_sim::draw::{Draw, RandomStream};
-use stormglass_sim::hash::fingerprint;
 use stormglass_topologies::Registry;
 
 pub use super::choice::Feature;
 use super::choice::{Offer, OfferKind, hash};
-use super::series::{Series, Turn};
+use super::series::{Series, SeriesPosition};
 
 pub(super) const NO_ERRORS: &str = "'errors < 1'";
 
@@ -23,13 +27,16 @@ pub(super) type Weighted<T> = (&'static str, u64, T);
 /// Randomly generated scenario that Stormglass accepts.
 #[derive(Clone, Debug, Default)]
 pub struct GeneratedJob {
+    /// The seed from which the job was generated.
     pub seed: u64,
+    /// The chosen alternative of each dimension.
     pub features: BTreeSet<Feature>,
-    /// All alternatives of the dimensions that were drawn for it.
+    /// All alternatives that were offered in the job's dimensions.
     pub offered: BTreeSet<Feature>,
-    /// The probes of the chosen alternatives that have one.
+    /// The chosen alternatives that have a probe, each with that probe: the name of the edge case
+    /// that a run should reach.
     pub probes: BTreeSet<(Feature, &'static str)>,
-    /// Number of draws that were refused while generating the job.
+    /// Number of draws that validation rejected while the job was generated.
     pub refused: u32,
     pub(super) settings: Settings,
     /// The last text that was accepted, with its parsed script.
@@ -65,8 +72,8 @@ impl GeneratedJob {
 #[derive(Clone)]
 pub(super) struct Draft<'a> {
     pub(super) job: GeneratedJob,
-    pub(super) turn: Turn,
-    /// For draws without a name. Each named choice starts a new stream.
+    pub(super) position: SeriesPosition,
+    /// Random stream for unnamed draws. Each named choice starts a new stream.
     pub(super) random: RandomStream,
     /// Hash of the seed and the number of the attempt.
     pub(super) attempt_hash: u64,
@@ -85,18 +92,19 @@ pub(super) struct Draft<'a> {
     pub(super) repeats_keys: bool,
 }
 
+/// One alternative of a cluster dimension.
 #[derive(Clone, Copy)]
 pub(super) struct ClusterOption {
     pub(super) name: &'static str,
     pub(super) weight: u64,
-    /// The hard case that it stands for, unless it is empty: the name of a rare situation, of a
-    /// planted bug whose code is reached, or of a fault or its trigger that takes effect; or
-    /// `time-skipped`.
+    /// The edge case that the alternative should reach, or empty. It names a probe, a planted bug
+    /// whose code is reached, a fault or trigger that takes effect, or `time-skipped`.
     pub(super) probe: &'static str,
-    /// Whether it is correct for the job, as far as validation cannot tell.
+    /// Whether the alternative suits the job. This covers what validation cannot check.
     pub(super) fits: fn(&Draft<'_>) -> bool,
     /// See [`Draft::set_all`].
     pub(super) settings: &'static [&'static str],
+    /// Makes further changes after the settings are applied.
     pub(super) apply: fn(&mut Draft<'_>),
 }
 
@@ -108,10 +116,11 @@ impl ClusterOption {
 
 impl Draft<'_> {
     pub(super) fn is_tiny(&self) -> bool {
-        self.turn.series != Series::Large
+        self.position.series != Series::Large
     }
 
-    /// Changes the settings, unless the job is then refused. Returns whether it is accepted.
+    /// Applies a change to the settings, and undoes it if the job becomes invalid. Returns whether
+    /// the change was kept.
     pub(super) fn try_change(&mut self, change: impl FnOnce(&mut Self)) -> bool {
         let before = self.job.settings.clone();
         change(self);
@@ -180,6 +189,7 @@ impl Draft<'_> {
         })
     }
 
+    /// Appends an item to the TOML array under `key`, which is created if necessary.
     pub(super) fn add(&mut self, key: &str, item: &str) {
         let list = self.job.settings.entry(key.to_string()).or_insert("[]".into());
         let items = list[1..list.len() - 1].trim().trim_end_matches(',');
@@ -195,7 +205,8 @@ impl Draft<'_> {
         self.random.between(min, max)
     }
 
-    /// Draws one of `values`, which is no feature. The covering array does not steer it.
+    /// Draws one of `values` without recording a feature. The covering array does not steer this
+    /// choice.
     pub(super) fn pick<'v, T>(&mut self, values: &'v [T]) -> &'v T {
         &values[self.random.below(values.len() as u64) as usize]
     }
@@ -206,21 +217,25 @@ impl Draft<'_> {
         dimension: &'static str,
         names: &[&'static str],
     ) -> &'static str {
-        let all: Vec<_> = names.iter().map(|name| (*name, 1, *name)).collect();
-        self.weighted(dimension, &all)
+        let alternatives: Vec<_> = names.iter().map(|name| (*name, 1, *name)).collect();
+        self.weighted(dimension, &alternatives)
     }
 
     /// Draws an alternative by weight, and records it as a feature. Names must differ.
-    pub(super) fn weighted<T: Copy>(&mut self, dimension: &'static str, all: &[Weighted<T>]) -> T {
-        let mut remaining = self.offer(dimension, all);
+    pub(super) fn weighted<T: Copy>(
+        &mut self,
+        dimension: &'static str,
+        alternatives: &[Weighted<T>],
+    ) -> T {
+        let mut remaining = self.offer(dimension, alternatives);
         let (name, _, value) = self.take(dimension, OfferKind::Named, &mut remaining);
         self.job.features.insert((dimension, name));
         value
     }
 
     /// Draws and applies an alternative of a dimension, without validating the job.
-    pub(super) fn apply_any(&mut self, dimension: &'static str, all: &[ClusterOption]) {
-        let mut remaining = self.offer_fitting(dimension, all);
+    pub(super) fn apply_any(&mut self, dimension: &'static str, alternatives: &[ClusterOption]) {
+        let mut remaining = self.offer_fitting(dimension, alternatives);
         if !remaining.is_empty() {
             let (.., option) = self.take(dimension, OfferKind::Named, &mut remaining);
             self.apply(dimension, option);
@@ -231,9 +246,9 @@ impl Draft<'_> {
     pub(super) fn apply_accepted(
         &mut self,
         dimension: &'static str,
-        all: &[ClusterOption],
+        alternatives: &[ClusterOption],
     ) -> Result<(), Diagnostic> {
-        let mut remaining = self.offer_fitting(dimension, all);
+        let mut remaining = self.offer_fitting(dimension, alternatives);
         let mut result = Ok(());
         while !remaining.is_empty() {
             let before = self.job.clone();
@@ -258,44 +273,52 @@ impl Draft<'_> {
         (option.apply)(self);
     }
 
+    /// Like `offer`, but only for the alternatives that suit the job and its overrides.
     fn offer_fitting(
         &mut self,
         dimension: &'static str,
-        all: &[ClusterOption],
+        alternatives: &[ClusterOption],
     ) -> Vec<Weighted<ClusterOption>> {
-        let fitting =
-            all.iter().filter(|option| (option.fits)(self) && self.fits_overrides(option, all));
+        let fitting = alternatives
+            .iter()
+            .filter(|option| (option.fits)(self) && self.fits_overrides(option, alternatives));
         let fitting = Vec::from_iter(fitting.map(|option| (option.name, option.weight, *option)));
         self.offer(dimension, &fitting)
     }
 
-    /// Whether an alternative agrees with the overrides. If one of `all` sets a key to the value of
-    /// its override, the alternatives that lack the key do not agree. But no override forces an
-    /// alternative with faults.
-    fn fits_overrides(&self, option: &ClusterOption, all: &[ClusterOption]) -> bool {
+    /// Whether an alternative is compatible with the overrides. If one of `alternatives` sets
+    /// an overridden key to the same value, those that do not set the key are excluded. An override
+    /// never forces an alternative with faults, though.
+    fn fits_overrides(&self, option: &ClusterOption, alternatives: &[ClusterOption]) -> bool {
         self.overrides.iter().all(|given| {
             let (key, value) = (given.key(), given.written_value());
+            // `None` if the alternative does not set the key.
             let agrees = |option: &ClusterOption| {
                 let mut settings = option.settings.iter();
-                let own =
+                let option_value =
                     settings.find_map(|setting| setting.strip_prefix(key)?.strip_prefix(" = "));
-                own.map(|own| own.trim_matches('\'') == value.trim_matches('"'))
+                option_value
+                    .map(|option_value| option_value.trim_matches('\'') == value.trim_matches('"'))
             };
             let is_forced =
                 |option: &ClusterOption| agrees(option) == Some(true) && !option.has_faults();
-            agrees(option).unwrap_or_else(|| !all.iter().any(is_forced))
+            agrees(option).unwrap_or_else(|| !alternatives.iter().any(is_forced))
         })
     }
 
     /// Returns the allowed alternatives, and records them as offered.
-    fn offer<T: Copy>(&mut self, dimension: &'static str, all: &[Weighted<T>]) -> Vec<Weighted<T>> {
-        let mut all = all.to_vec();
-        for (name, weight, _) in &mut all {
-            *weight = self.turn.weight((dimension, *name), *weight);
+    fn offer<T: Copy>(
+        &mut self,
+        dimension: &'static str,
+        alternatives: &[Weighted<T>],
+    ) -> Vec<Weighted<T>> {
+        let mut alternatives = alternatives.to_vec();
+        for (name, weight, _) in &mut alternatives {
+            *weight = self.position.weight((dimension, *name), *weight);
         }
-        all.retain(|(name, weight, _)| *weight > 0 && (self.allowed)((dimension, name)));
-        self.job.offered.extend(all.iter().map(|(name, ..)| (dimension, *name)));
-        all
+        alternatives.retain(|(name, weight, _)| *weight > 0 && (self.allowed)((dimension, name)));
+        self.job.offered.extend(alternatives.iter().map(|(name, ..)| (dimension, *name)));
+        alternatives
     }
 
     /// Chooses an alternative, and removes it from `remaining`.
@@ -307,7 +330,7 @@ impl Draft<'_> {
     ) -> Weighted<T> {
         let mut offer = self.next_offer(dimension, kind);
         for &(name, weight, _) in remaining.iter() {
-            offer.add(name, fingerprint(name.as_bytes()), weight);
+            offer.add(name, stable_fingerprint(name), weight);
         }
         self.random = RandomStream::new(offer.place, &[]);
         remaining.remove((self.chooser)(&offer))
@@ -315,7 +338,7 @@ impl Draft<'_> {
 
     /// Counts a choice, and returns its offer without candidates.
     fn next_offer<'o>(&mut self, dimension: &'o str, kind: OfferKind) -> Offer<'o> {
-        let (id, position) = (fingerprint(dimension.as_bytes()), self.job.choices);
+        let (id, position) = (stable_fingerprint(dimension), self.job.choices);
         let occurrence = self.job.occurrences.entry(id).or_default();
         let place = hash(self.attempt_hash, hash(id, *occurrence));
         *occurrence += 1;
@@ -324,8 +347,8 @@ impl Draft<'_> {
     }
 }
 
-/// Names a `<<a|b>>` by the word before it and its parts. It leaves out digits, which also number
-/// the views and components of a job.
+/// Derives a dimension name for a `<<a|b>>` from the preceding word and its parts. Digits are
+/// dropped, because they also number the views and components of a job.
 fn dimension_of_parts(before: &str, parts: &str) -> String {
     let mut words = before.rsplit(|letter: char| !letter.is_ascii_alphabetic());
     let word = words.find(|word| word.len() > 1).unwrap_or_default();
@@ -353,11 +376,16 @@ pub(super) use options;
 
 pub(super) const AT_LEAST_ONCE: &str = "guarantee = 'at-least-once'";
 
-pub(super) fn components(draft: &Draft<'_>, test: fn(&Component) -> bool) -> Vec<String> {
-    let all = draft.topology.iter().flat_map(|topology| topology.components());
-    all.filter(|component| test(component)).map(|component| component.name.to_string()).collect()
+/// Returns the names of the matching components of the last accepted topology.
+pub(super) fn components(draft: &Draft<'_>, is_wanted: fn(&Component) -> bool) -> Vec<String> {
+    let components = draft.topology.iter().flat_map(|topology| topology.components());
+    components
+        .filter(|component| is_wanted(component))
+        .map(|component| component.name.to_string())
+        .collect()
 }
 
+/// Makes up to three random bolts or sinks slow, to cause backpressure.
 pub(super) fn slow_down(draft: &mut Draft<'_>) {
     let bolts = components(draft, |component| !component.inputs.is_empty());
     for _ in 0..3 {
@@ -366,7 +394,7 @@ pub(super) fn slow_down(draft: &mut Draft<'_>) {
     }
 }
 
-/// Whether overrides do more than name a job, or switch its twins.
+/// Whether overrides do more than name a job, or turn its reference runs on or off.
 pub(super) fn changes_job(overrides: &[Override]) -> bool {
-    overrides.iter().any(|setting| !matches!(setting.key(), "name" | "summary" | "twins"))
+    overrides.iter().any(|setting| !matches!(setting.key(), "name" | "summary" | "reference-runs"))
 }

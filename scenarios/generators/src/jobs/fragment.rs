@@ -1,4 +1,4 @@
-//! The pieces of SQL that scripts are drawn from.
+//! Fragments: the named, weighted pieces of SQL from which random scripts are assembled.
 
 use super::draft::Draft;
 
@@ -7,9 +7,9 @@ pub(super) struct Fragment {
     pub(super) name: &'static str,
     pub(super) sql: &'static str,
     pub(super) weight: u64,
-    /// A `SET` statement that it needs before its insert, or empty.
+    /// A `SET` statement that must precede the fragment's insert, or empty.
     pub(super) setting: &'static str,
-    /// The hazard that it has by Flink's design, or empty.
+    /// The hazard that the fragment has by Flink's design, or empty.
     pub(super) hazard: &'static str,
     /// The generator of a table's records. If empty, they are drawn from the declaration.
     pub(super) generator: &'static str,
@@ -20,16 +20,21 @@ pub(super) struct Fragment {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Property {
     None,
-    /// It has `ON CONFLICT` already, or reads a table without watermarks.
+    /// The fragment already has `ON CONFLICT`, or reads a table without watermarks.
     NoConflictClause,
-    /// It refuses the constant rows that a view can have in batch mode.
+    /// The fragment needs watermarks, which the constant rows of a view in batch mode lack.
     NeedsWatermarks,
     /// A column differs between a row and its retraction, so queries must not see it.
     UnstableMetadata,
+    /// The fragment puts the script into batch mode.
     Batch,
+    /// The fragment cannot be used in batch mode.
     StreamingOnly,
+    /// The fragment declares a function instead of a table.
     Function,
+    /// The fragment sets a time zone, so sources use a `TIMESTAMP_LTZ` event time.
     LocalTime,
+    /// The source does not start at the first offset of its topic.
     SkipsOffsets,
 }
 
@@ -44,12 +49,15 @@ impl Fragment {
         property: Property::None,
     };
 
-    pub(super) fn draw(draft: &mut Draft<'_>, dimension: &'static str, all: &[Self]) -> Self {
-        if let [only] = all {
+    /// Chooses one of the fragments by weight. `dimension` names the choice, and `draft` is the job
+    /// being generated.
+    pub(super) fn draw(draft: &mut Draft<'_>, dimension: &'static str, fragments: &[Self]) -> Self {
+        if let [only] = fragments {
             return *only;
         }
-        let all = all.iter().map(|fragment| (fragment.name, fragment.weight, *fragment));
-        draft.weighted(dimension, &Vec::from_iter(all))
+        let fragments =
+            fragments.iter().map(|fragment| (fragment.name, fragment.weight, *fragment));
+        draft.weighted(dimension, &Vec::from_iter(fragments))
     }
 }
 

@@ -1,4 +1,5 @@
-//! Draws the keys that a job has not set, from their declarations.
+//! Draws values for the scenario keys that a job has not set, using the `draw` options of their
+//! declarations.
 
 use stormglass_format::declaration::{KeyCondition, KeyDeclaration};
 use stormglass_format::problem::Diagnostic;
@@ -11,8 +12,8 @@ use super::draft::Draft;
 static DECLARATIONS: std::sync::LazyLock<Vec<KeyDeclaration>> =
     std::sync::LazyLock::new(|| KeyDeclaration::of_scenario(&Registry::default()));
 
-// One in this many of the jobs that can have a key get it. The fewer they are, the higher their
-// share.
+// One in this many of the eligible jobs gets a key. The fewer jobs are eligible, the higher the
+// probability.
 const ODDS_IN_ANY_JOB: u64 = 8;
 const ODDS_WITH_CONDITION: u64 = 4;
 const ODDS_IN_RARE_TABLE: u64 = 2;
@@ -21,9 +22,11 @@ const ODDS_IN_RARE_TABLE: u64 = 2;
 struct OpenKey {
     path: String,
     values: &'static [String],
+    /// One in this many jobs gets the key.
     odds: u64,
 }
 
+/// A job's settings, as they are written and with all defaults filled in.
 struct JobKeys<'a> {
     /// The keys that the job, its script or an override sets.
     stated: &'a TreeNode,
@@ -38,6 +41,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     let job = JobKeys { stated, with_defaults: scenario.write() };
     let mut keys = job.open_keys(&DECLARATIONS, &job.with_defaults, "");
     keys.retain(|key| draft.between(1, key.odds) == 1);
+    // Validation is slow, so try all keys at once before trying them one by one.
     if !try_keys(draft, &keys, stated) {
         for key in keys.chunks(1) {
             try_keys(draft, key, stated);
@@ -46,7 +50,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
     Ok(())
 }
 
-/// Draws a value for each key. Leaves the job as it was if it is refused with them.
+/// Draws a value for each key. Leaves the job unchanged if they make it invalid.
 fn try_keys(draft: &mut Draft<'_>, keys: &[OpenKey], stated: &TreeNode) -> bool {
     draft.try_change(|draft| {
         for key in keys {
@@ -108,12 +112,16 @@ impl JobKeys<'_> {
         }))
     }
 
+    /// Whether a key applies to `table`, is not wholly exempt from drawing, and has its conditions
+    /// met.
     fn may_draw(&self, declared: &KeyDeclaration, table: &TreeNode, prefix: &str) -> bool {
         declared.belongs_to(table)
             && declared.exemption.as_ref().is_none_or(|exemption| !exemption.names.is_empty())
             && declared.conditions.iter().all(|condition| self.meets(condition, prefix))
     }
 
+    /// Whether a condition holds. One without values requires that its key is written explicitly.
+    /// Its path is looked up under `prefix` first, and then at the top level.
     fn meets(&self, condition: &KeyCondition, prefix: &str) -> bool {
         let keys = if condition.values.is_empty() { self.stated } else { &self.with_defaults };
         let beside = keys.find(&format!("{prefix}{}", condition.path));

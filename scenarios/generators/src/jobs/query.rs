@@ -1,4 +1,8 @@
-//! Random queries in SQL: operators in event time, then operators that update their results.
+//! Generates random SQL queries: a chain of event-time operators, followed by operators that update
+//! their results.
+//!
+//! The operators are SQL templates from `grammar/general.txt`, in which `{x}` and `{y}` stand for
+//! the inputs. Each becomes a view that the next one reads.
 
 use super::draft::Draft;
 use super::records;
@@ -8,12 +12,12 @@ use crate::grammar::{GENERAL, Grammar, GrammarChoices, Production};
 static GRAMMAR: std::sync::LazyLock<Grammar<'static>> =
     std::sync::LazyLock::new(|| Grammar::with_dialect(GENERAL));
 
-// The rules of operators.
+// Names of the grammar rules for operators.
 const TIMED: &str = "timed";
 const DROPPING_TIME: &str = "dropping time";
 const UPDATING: &str = "updating";
 
-// The properties of operators.
+// Properties that the grammar gives to operators.
 const TAKES_UPDATES: &str = "takes updates";
 const DELAYS_WATERMARK: &str = "delays watermark";
 const PATTERN: &str = "pattern";
@@ -22,7 +26,7 @@ const MULTIPLIES: &str = "multiplies";
 /// Marks an operator that makes many rows of each row with a rare value, so it is the only one.
 const INFLATES: &str = "inflates";
 
-/// The rules of the operators that follow each other in a query.
+/// The grammar rules of a query's operators, in order.
 type Shape = &'static [&'static str];
 
 /// A shape that is listed twice is twice as likely.
@@ -46,19 +50,26 @@ impl GrammarChoices<'static> for Draft<'_> {
     fn alternative(
         &mut self,
         rule: &'static str,
-        all: &[Production<'static>],
+        productions: &[Production<'static>],
     ) -> Production<'static> {
-        self.weighted(rule, &Vec::from_iter(all.iter().map(|one| (one.name, one.weight, *one))))
+        self.weighted(
+            rule,
+            &Vec::from_iter(
+                productions
+                    .iter()
+                    .map(|production| (production.name, production.weight, *production)),
+            ),
+        )
     }
 
     fn parts(&mut self, text: &str) -> String {
-        // The shape of the query decides the inputs of shared operators, too.
+        // The query's shape also determines the inputs of operators that dialects share.
         let text = text.replace("{@timed}", "{x}").replace("{@timed2}", "{y}");
         self.expand(&text.replace("{@any}", "{x}").replace("{@any2}", "{y}"))
     }
 }
 
-/// Makes the choices of a text, and expands its references to the grammar.
+/// Resolves each `<<a|b>>` in a text, and expands its references to grammar rules.
 pub(super) fn fill(draft: &mut Draft<'_>, text: &str) -> String {
     GRAMMAR.fill(text, draft).expect("no rule of the dialect is recursive")
 }
@@ -98,6 +109,7 @@ impl Script {
         source
     }
 
+    /// Declares a view for a query, and returns its name.
     pub(super) fn view(&mut self, query: &str) -> String {
         let name = format!("v{}", self.statements.len());
         self.statements.push(format!("CREATE VIEW {name} AS {query};"));
@@ -118,6 +130,8 @@ impl Script {
         for (position, kind) in shape.iter().enumerate() {
             let (is_timed, mut operators) =
                 (*kind != UPDATING, GRAMMAR.alternatives(kind).to_vec());
+            // Drop the operators that cannot stand here. In particular, most event-time operators
+            // accept no updates.
             operators.retain(|operator| match operator.property {
                 TAKES_UPDATES => true,
                 INFLATES if position > 0 => false,
@@ -143,8 +157,8 @@ impl Script {
 const UPSERTS: &str = "upserts";
 
 impl Script {
-    /// Puts the producers with the number of the job before each consumer. Returns the view of each
-    /// result, and whether its sink needs a key.
+    /// Combines the producers that the job's number selects with each consumer (see
+    /// `grammar/general.txt`). Returns the view of each result, and whether its sink needs a key.
     pub(super) fn enumerate_views(&mut self, draft: &mut Draft<'_>) -> Vec<(String, bool)> {
         // The rows of these tables change often, and several keys share a value.
         let changing = ["a", "b"].map(|table| {
@@ -158,6 +172,8 @@ impl Script {
         views
     }
 
+    /// Takes the operator of `rules` that the job's number selects (the producer), and feeds its
+    /// rows to each alternative of the rule `consumers`. Returns the same as `enumerate_views`.
     fn pair(
         &mut self,
         draft: &mut Draft<'_>,
@@ -166,8 +182,8 @@ impl Script {
         consumers: &str,
     ) -> Vec<(String, bool)> {
         let producers = producers(rules);
-        let at = (draft.turn.number % producers.len() as u64) as usize;
-        let producer = draft.alternative("producer", &producers[at..=at]);
+        let index = (draft.position.number % producers.len() as u64) as usize;
+        let producer = draft.alternative("producer", &producers[index..=index]);
         let views = GRAMMAR.alternatives(consumers).iter().map(|consumer| {
             let rows = fill(draft, producer.text).replace("{x}", &first).replace("{y}", &second);
             let query = fill(draft, consumer.text).replace("{r}", &self.view(&rows));
@@ -189,7 +205,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
     for (name, topic) in ["a", "b", "c"].into_iter().zip(records::draw(draft)) {
         let formats = [("none", 2), ("csv", 1), ("json", 2), ("debezium-json", 1), ("database", 5)]
             .map(|(name, weight)| (name, weight, name));
-        // The other topics would lie in the database of `input`.
+        // If `input` were a database, the other topics would be stored in it too.
         let may_be_database = topic != "input" || draft.has(("topics", "one"));
         let mut offered = formats.to_vec();
         offered.retain(|(name, ..)| *name != "database" || may_be_database);

@@ -1,8 +1,10 @@
-//! Generated Flink SQL scripts: the views of `query` between connectors, with settings and hints.
+//! Generates Flink SQL scripts: the views of `query` between source and sink tables, with settings
+//! and hints.
 //!
-//! A script allows only the hazards that its drawn features have by Flink's design. Its fragments
-//! are in `settings`, `tables` and `inserts`. The results of `recordings` are known beforehand.
-//! `plan_rules` checks the planner before the run.
+//! A script allows only the hazards that its features have by Flink's design. It is assembled from
+//! fragments, which are weighted alternative pieces of SQL. They are in `settings`, `tables` and
+//! `inserts`. `recordings` adds statements whose results are known in advance, and `plan_rules`
+//! checks the plan before the run.
 
 use std::collections::BTreeSet;
 
@@ -23,6 +25,7 @@ mod recordings;
 mod settings;
 mod tables;
 
+/// The name under which a generated job stores its script in `scripts`.
 pub const GENERATED_SCRIPT: &str = "generated-job";
 
 /// The alternatives for one `INSERT`.
@@ -48,23 +51,24 @@ const INSERTS: &[InsertKind] = &[
     OF_ARRIVALS,
 ];
 
-/// Draws a script with two sources, seven queries, and recorded jobs. A tiny one has two queries,
-/// or the pairs of its number.
+/// Draws a script with two sources, seven queries, and recorded jobs. A tiny script has two
+/// queries, or the operator pairs that its number selects.
 pub(super) fn draw(draft: &mut Draft<'_>) {
     records::draw_times(draft);
     let mut writer = ScriptWriter { draft, script: Script::default(), drawn: Vec::new() };
     let definitions = writer.text("definitions", DEFINITIONS);
     writer.script.statements.push(definitions);
-    let settings = Vec::from_iter(SETTINGS.iter().map(|(name, all)| writer.text(name, all)));
+    let settings =
+        Vec::from_iter(SETTINGS.iter().map(|(name, fragments)| writer.text(name, fragments)));
     let kinds = [("events", 1, &[][..]), ("others", 2, SOURCES), ("changes", 4, CHANGES)];
     writer.add_source("a", &kinds[..1]);
     writer.add_source("b", &kinds);
-    // Recorded jobs run without the settings.
+    // Recorded jobs come first, so that the drawn settings do not apply to them.
     if !writer.draft.is_tiny() {
         writer.script.statements.extend(recordings::draw(writer.draft));
     }
     writer.script.statements.extend(settings);
-    let mut inserts = match writer.draft.turn.series {
+    let mut inserts = match writer.draft.position.series {
         Series::Large => writer.inserts(INSERTS),
         Series::Plans => {
             let views = writer.script.enumerate_views(writer.draft);
@@ -84,21 +88,25 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
 struct ScriptWriter<'d, 'a> {
     draft: &'d mut Draft<'a>,
     script: Script,
+    /// The fragments so far. Their properties constrain later draws, and their hazards are allowed.
     drawn: Vec<Fragment>,
 }
 
 impl ScriptWriter<'_, '_> {
-    fn fragment(&mut self, dimension: &'static str, all: &[Fragment]) -> Fragment {
-        let mut all = all.to_vec();
-        all.retain(|it| it.property != Property::StreamingOnly || !self.has(Property::Batch));
-        let fragment = Fragment::draw(self.draft, dimension, &all);
+    /// Draws and records a fragment. A batch script gets none that works only in streaming mode.
+    fn fragment(&mut self, dimension: &'static str, fragments: &[Fragment]) -> Fragment {
+        let mut fragments = fragments.to_vec();
+        fragments.retain(|entry| {
+            entry.property != Property::StreamingOnly || !self.has(Property::Batch)
+        });
+        let fragment = Fragment::draw(self.draft, dimension, &fragments);
         self.drawn.push(fragment);
         fragment
     }
 
-    /// Draws a fragment, and makes all its choices.
-    fn text(&mut self, dimension: &'static str, all: &[Fragment]) -> String {
-        let fragment = self.fragment(dimension, all);
+    /// Draws a fragment, and returns its SQL with all random choices resolved.
+    fn text(&mut self, dimension: &'static str, fragments: &[Fragment]) -> String {
+        let fragment = self.fragment(dimension, fragments);
         fill(self.draft, fragment.sql)
     }
 
@@ -106,8 +114,8 @@ impl ScriptWriter<'_, '_> {
         self.drawn.iter().any(|fragment| fragment.property == property)
     }
 
-    /// Declares a table `(k, v, ts)`, and draws its records. In a local time zone, queries get its
-    /// event time as an instant.
+    /// Declares a table `(k, v, ts)`, and draws its records. With a local time zone, its event time
+    /// is a `TIMESTAMP_LTZ`.
     fn add_source(&mut self, name: &str, kinds: &[Weighted<&'static [Fragment]>]) {
         let (fragments, key) = (self.draft.weighted("source", kinds), format!("topics.{name}"));
         let time = match self.has(Property::LocalTime) {
@@ -144,7 +152,8 @@ impl ScriptWriter<'_, '_> {
     }
 
     fn inserts(&mut self, kinds: &[InsertKind]) -> String {
-        let inserts = (1..).zip(kinds).map(|(at, kind)| self.insert(&format!("s{at}"), kind));
+        let inserts =
+            (1..).zip(kinds).map(|(number, kind)| self.insert(&format!("s{number}"), kind));
         Vec::from_iter(inserts).join("\n")
     }
 
@@ -167,10 +176,12 @@ impl ScriptWriter<'_, '_> {
             true => self.fragment("conflict", CONFLICTS),
             false => Fragment::NONE,
         };
+        // Several rows may then have the same sink key, which is a hazard without `ON CONFLICT`.
         if has_key && kind.queries != UNIQUE && conflict.sql.is_empty() {
             self.drawn.push(Fragment { hazard: "sink-key", ..Fragment::NONE });
         }
         let mut query = fill(self.draft, result.sql);
+        // `{r}` stands for the input of the query: a source, or a chain of random views.
         if query.contains("{r}") {
             let is_direct = conflict.property == Property::NeedsWatermarks
                 || kind.queries != PLAIN && self.draft.between(0, 1) == 0;
@@ -186,6 +197,8 @@ impl ScriptWriter<'_, '_> {
         format!("{};", parts.join(" ").trim())
     }
 
+    /// Declares the auxiliary tables and functions that `inserts` mention, and gives the tables
+    /// records.
     fn add_tables_of(&mut self, inserts: &str) {
         for table in TABLES.iter().filter(|table| inserts.contains(table.name)) {
             self.drawn.push(*table);
@@ -204,10 +217,11 @@ impl ScriptWriter<'_, '_> {
         }
     }
 
+    /// Stores the script and its allowed hazards in the scenario.
     fn finish(mut self) {
         let mut hazards = BTreeSet::from_iter(self.drawn.iter().map(|fragment| fragment.hazard));
         hazards.remove("");
-        // The job tests our engine, which runs more than Flink does.
+        // The job tests the built-in engine, which accepts more scripts than Flink does.
         hazards.insert("flink-refusal");
         self.draft.set("allow-hazards", format!("{:?}", Vec::from_iter(hazards)));
         self.draft.set("topology.script", format!("'{GENERATED_SCRIPT}'"));

@@ -1,4 +1,9 @@
-//! The shipped topologies, and jobs that a scenario describes by itself, with small inputs.
+//! Generates jobs from the shipped topologies, and from `topology.vertices` and
+//! `topology.components`, with small inputs.
+//!
+//! A shipped topology is one that is built into Stormglass. The constants are lists of scenario
+//! settings, in which `<<a|b>>` is a random choice between texts. A `Draft` is the job being
+//! generated.
 
 use stormglass_api::topology::Delivery;
 use stormglass_format::scenario::StormGrouping;
@@ -37,7 +42,8 @@ const SHORT_WINDOW: &[&str] =
 const LOOKUPS: &[&str] =
     &["topology.settings.failing = 10", "topology.settings.ticks = <<false|true>>"];
 const FEW_CUSTOMERS: &[&str] = &["topology.settings.customers = 4"];
-/// Too few jobs have these keys to leave them to chance, and their defaults suit only long inputs.
+/// Settings of the page-view topologies. Too few jobs use them to rely on random keys, and their
+/// defaults suit only long inputs.
 const VISITS: &[&str] = &[
     "topology.settings.stragglers = <<5|20>>",
     "topology.settings.disorder = '<<100ms|500ms>>'",
@@ -57,7 +63,9 @@ const SCALED: &[&str] = &[
 #[derive(Clone, Copy)]
 struct ShippedJob {
     settings: &'static [&'static [&'static str]],
+    /// Whether a replay writes the same keys to each sink, whatever the order of its records.
     repeats_keys: bool,
+    /// Makes further random choices after the settings are applied.
     draw_more: fn(&mut Draft<'_>),
 }
 
@@ -66,11 +74,12 @@ const fn same_keys(settings: &'static [&'static [&'static str]]) -> ShippedJob {
     ShippedJob { settings, repeats_keys: true, draw_more: |_| () }
 }
 
+/// A job whose replay may write different keys to its sinks.
 const fn other_keys(settings: &'static [&'static [&'static str]]) -> ShippedJob {
     ShippedJob { repeats_keys: false, ..same_keys(settings) }
 }
 
-/// Topologies that alone reach some code of the engine have more weight.
+/// Topologies get more weight if no other job reaches some of the engine code that they use.
 const TOPOLOGIES: &[Weighted<ShippedJob>] = &[
     ("accounts", 1, other_keys(&[WORDS])),
     ("ad-clicks", 2, other_keys(&[WORDS, SHORT_WINDOW, FEW_CUSTOMERS])),
@@ -206,12 +215,12 @@ const TABLES: &[(&str, u64, &[&str])] = &[
     ("distributed", 1, &[TABLE, THREE_NODES]),
     ("with updates", 5, &[TABLE, THREE_NODES, UPDATES]),
     ("only writes", 1, &[TABLE, THREE_NODES, "topology.settings.look-ups = false"]),
-    ("database", 1, &["services.receiver.kind = 'postgres'"]),
+    ("database", 1, &["services.sink-system.kind = 'postgres'"]),
     ("cassandra", 1, &[CASSANDRA, WRITER, READER, UPDATER, UPDATES]),
     ("postgres", 1, &["services.words = { kind = 'postgres' }", WRITER, READER]),
 ];
 
-/// Further settings of the job whose topic `page-totals` reads.
+/// Further settings of the upstream job, whose topic `page-totals` reads.
 const WRITERS: &[(&str, u64, &str)] = &[
     ("without faults", 1, "'fault=[]'"),
     ("with crashes", 2, "'checkpoint.interval=1s'"),
@@ -221,15 +230,16 @@ const WRITERS: &[(&str, u64, &str)] = &[
         "with three brokers",
         1,
         "'services.bus.kind=kafka', 'services.bus.nodes=3', 'topology.services.publish=bus', \
-         \"fault=[{ at='storm', times=2, crash={ who='bus', down='1s..4s' } }]\"",
+         \"fault=[{ at='fault-phase', times=2, crash={ who='bus', down='1s..4s' } }]\"",
     ),
 ];
 
+/// Chooses one of the jobs, and applies its settings to `draft`.
 pub(super) fn draw(draft: &mut Draft<'_>) {
-    let all = TOPOLOGIES.iter().chain(DESCRIBED);
-    let all = Vec::from_iter(all.map(|&(name, weight, job)| (name, weight, (name, job))));
+    let jobs = TOPOLOGIES.iter().chain(DESCRIBED);
+    let jobs = Vec::from_iter(jobs.map(|&(name, weight, job)| (name, weight, (name, job))));
     let (name, ShippedJob { settings, repeats_keys, draw_more }) =
-        draft.weighted("shipped topology", &all);
+        draft.weighted("shipped topology", &jobs);
     settings.iter().for_each(|settings| draft.set_all(settings));
     draft.set("topology.name", format!("'{name}'"));
     draft.repeats_keys = repeats_keys;
@@ -239,7 +249,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         draft.set("input.topic.settings", format!("[{small}, {writer}]"));
     }
     if settings.contains(&WORDS) {
-        let seconds = if draft.has(("run", "long and calm")) { 40 } else { 6 };
+        let seconds = if draft.has(("run", "long and fault-free")) { 40 } else { 6 };
         let rate = *draft.pick(&[30, 100]);
         draft.set("input.rate", format!("'{rate}/s'"));
         draft.set("input.words.count", rate * seconds);
@@ -255,14 +265,16 @@ fn draw_table(draft: &mut Draft<'_>) {
     draft.set_all(table);
 }
 
-/// Draws from where a topology reads the changes of a database.
+/// Draws the source from which a topology reads a database's changes.
 fn draw_changes(draft: &mut Draft<'_>) {
     if draft.weighted("changes", &[("topic", 1, false), ("database", 2, true)]) {
         draft.set("services.broker.kind", "'debezium'");
     }
     if draft.between(0, 3) == 0 {
-        draft
-            .set_all(&["topology.settings.look-ups = true", "services.receiver.kind = 'postgres'"]);
+        draft.set_all(&[
+            "topology.settings.look-ups = true",
+            "services.sink-system.kind = 'postgres'",
+        ]);
     }
 }
 

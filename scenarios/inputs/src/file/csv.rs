@@ -1,4 +1,5 @@
-//! CSV files as spreadsheets, data frames and databases write them, read by their header.
+//! Reads CSV files as spreadsheets, data frames and databases write them. Columns are matched by
+//! the names in the header.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -48,7 +49,7 @@ pub struct CsvFile<'a> {
     header: CsvRow<'a>,
     rest: &'a str,
     next_line: usize,
-    /// Built for the first quote.
+    /// Parser for quoted fields, created when the first quote is seen.
     reader: Option<Reader>,
 }
 
@@ -77,11 +78,12 @@ impl<'a> Iterator for CsvFile<'a> {
     }
 }
 
-/// Returns the length of the first line and its number of commas. Returns `None` unless the line
-/// has no quote, and ends in a whole block of the text.
+/// Returns the length of the first line and its number of commas. Returns `None` if the line has a
+/// quote, or ends after the last complete block of `text`.
 #[inline(always)]
 fn measure_line(text: &[u8]) -> Option<(usize, usize)> {
     const BLOCK: usize = 16;
+    // A window into this array masks out the bytes of a block that lie beyond `length`.
     const WEIGHTS: &[u8] = [[1; BLOCK], [0; BLOCK]].as_flattened();
     // Compiles to vector instructions. `memchr` counts most of a short text byte by byte.
     let count = |block: &[u8; BLOCK], length: usize| {
@@ -95,7 +97,8 @@ fn measure_line(text: &[u8]) -> Option<(usize, usize)> {
     Some((length, commas + count(last, length % BLOCK)))
 }
 
-/// Whether lines are one row. A stray quote would swallow all rows up to the next quoted field.
+/// Whether these lines plausibly form one row. Otherwise a stray quote would swallow all rows up to
+/// the next quoted field.
 fn is_one_row(row: &str) -> bool {
     let mut fields = CsvFields::new(row.trim_end());
     let is_closed = |field: &str| !field.starts_with('"') || field.ends_with('"');
@@ -206,20 +209,23 @@ impl<'a> CsvFile<'a> {
     /// If it has another number, or a quote is not closed.
     pub fn check_width(&self, row: CsvRow<'a>, width: usize) -> Result<(), Diagnostic> {
         self.check_quotes(row)?;
-        let found = match row.has_quote {
+        let actual = match row.has_quote {
             true => row.raw_fields().count(),
             false => 1 + memchr::memchr_iter(b',', row.text.as_bytes()).count(),
         };
-        if found == width {
+        if actual == width {
             return Ok(());
         }
-        let message =
-            format!("line {} has {found} values, but there are {width} columns", row.line);
-        let help = match found < width {
+        let message = format!(
+            "line {} has the wrong number of values: {actual} instead of \
+                     {width}",
+            row.line
+        );
+        let help = match actual < width {
             true => "separate all values by commas, also the empty ones",
             false => "put a value that contains a comma between double quotes",
         };
-        Err(self.error_at(row, found.min(width), message).help(help))
+        Err(self.error_at(row, actual.min(width), message).help(help))
     }
 
     fn check_quotes(&self, row: CsvRow<'a>) -> Result<(), Diagnostic> {
@@ -231,8 +237,8 @@ impl<'a> CsvFile<'a> {
         Err(problem.help("end the value with a quote, and write a quote within it as \"\""))
     }
 
-    /// Returns the position of each of `columns` in the rows, or `None` if the header has other
-    /// names for them and they are taken in the order of the file.
+    /// Returns the position of each of `columns` in the rows, or `None` if the header names them
+    /// differently, so that they are matched by position.
     fn find_columns(&self, columns: &[String]) -> Result<Option<Vec<usize>>, Diagnostic> {
         let names = self.header.values();
         let position = |column: &String| {
@@ -245,25 +251,38 @@ impl<'a> CsvFile<'a> {
         let positions: Vec<Option<usize>> = columns.iter().map(position).collect();
         let help = format!("begin the file with a header that has the names {}", columns.join(","));
         let error = |field, message| Err(self.error_at(self.header, field, message).help(&help));
-        for at in positions.iter().flatten() {
-            if let Some(again) = (at + 1..names.len()).find(|other| names[*other] == names[*at]) {
-                return error(again, format!("the header has the column `{}` twice", names[*at]));
+        for index in positions.iter().flatten() {
+            if let Some(again) =
+                (index + 1..names.len()).find(|other| names[*other] == names[*index])
+            {
+                return error(
+                    again,
+                    format!("the header has the column `{}` twice", names[*index]),
+                );
             }
         }
         let Some(missing) = positions.iter().position(Option::is_none) else {
             return Ok(Some(positions.into_iter().flatten().collect()));
         };
+        // A column is missing. Report a missing header or a wrong separator if that is the likely
+        // cause, and otherwise decide whether the columns can be matched by position.
         let matches_none = positions.iter().all(Option::is_none);
         let is_value = |name: &String| {
             name.starts_with(|first: char| first.is_ascii_digit() || first == '-')
                 && !name.contains(char::is_alphabetic)
         };
-        if let Some(at) = names.iter().position(is_value).filter(|_| matches_none) {
-            return error(at, format!("the header has the value `{}` for a name", names[at]));
+        if let Some(index) = names.iter().position(is_value)
+            && matches_none
+        {
+            return error(
+                index,
+                format!("the header has the value `{}` instead of a column name", names[index]),
+            );
         }
         if names.iter().any(|name| name.contains([';', '\t', '\r'])) {
-            let problem = self.error_at(self.header, 0, "this header has other separators".into());
-            return Err(problem.help("export the file with commas, and line ends of LF or CRLF"));
+            let problem =
+                self.error_at(self.header, 0, "this header is not comma-separated".into());
+            return Err(problem.help("export the file with commas, and LF or CRLF line endings"));
         }
         // A header of one word, such as `record`, names no columns.
         let is_word =
@@ -284,6 +303,8 @@ impl<'a> CsvFile<'a> {
         error(names.len(), format!("there is no column `{}`", columns[missing]))
     }
 
+    /// Returns the positions of the columns that hold the key, the timestamp and the headers of a
+    /// record.
     fn find_named<'n>(
         &self,
         named: RecordFields<'n>,
@@ -292,12 +313,12 @@ impl<'a> CsvFile<'a> {
         for (setting, column) in named.names() {
             let exact = names.iter().position(|name| name.as_str() == column);
             let any_case = || names.iter().position(|name| name.eq_ignore_ascii_case(column));
-            let Some(at) = exact.or_else(any_case) else {
+            let Some(index) = exact.or_else(any_case) else {
                 let message = format!("there is no column `{column}`, which `csv.{setting}` names");
                 let help = suggest(column, names.iter().map(String::as_str), "columns");
                 return Err(self.error_at(self.header, names.len(), message).help(help));
             };
-            positions.insert(column, at);
+            positions.insert(column, index);
         }
         Ok(positions)
     }
@@ -320,30 +341,35 @@ impl<'a> CsvFile<'a> {
                 if self.header.raw_fields().count() > 1
                     && self.check_table(self.header, tables).is_ok() =>
             {
-                let problem =
-                    self.error_at(self.header, 0, "the header is a row of a table".into());
+                let problem = self.error_at(
+                    self.header,
+                    0,
+                    "the first line is a data row, not a header".into(),
+                );
                 return Err(problem.help("begin the file with a header, such as the line `record`"));
             }
             Some(RecordLayout::Tables(_)) | None => (None, 0),
         };
+        // Rows that already have the wanted order are not rewritten.
         let order = order.filter(|order| !order.iter().copied().eq(0..width));
         Ok(CsvColumns { positions, order, width })
     }
 
+    /// Checks that the first field of a row names one of the tables that share the file.
     fn check_table(&self, row: CsvRow<'a>, tables: &[String]) -> Result<(), Diagnostic> {
         self.check_quotes(row)?;
         let name = CsvFields::new(row.text).next().flatten().unwrap_or_default();
         if tables.iter().any(|table| *table == name) {
             return Ok(());
         }
-        let message = format!("several tables read this file, and `{name}` is none of them");
+        let message = format!("several tables read this file, but none is named `{name}`");
         let known = suggest(&name, tables.iter().map(String::as_str), "tables");
         let help = format!("begin each row with the name of its table; {known}");
         Err(self.error_at(row, 0, message).help(help))
     }
 }
 
-/// The columns of a file, as its header shows them.
+/// The positions of a file's columns, derived from its header.
 pub(crate) struct CsvColumns<'a> {
     /// Position of each of the [`RecordFields`].
     positions: BTreeMap<&'a str, usize>,
@@ -383,13 +409,14 @@ impl RecordParser for CsvParser<'_> {
             && positions.is_empty()
             && !matches!(layout, Some(RecordLayout::Tables(_)));
         loop {
+            // Fast path. It stops at the first row that needs the general code below.
             if is_unchanged {
                 file.take_plain_rows(&block, layout.map(|_| width), limit, records);
             }
             let start = block.len() - file.rest.len();
             let Some(row) = (records.len() < limit).then(|| file.next()).flatten() else { break };
-            // An empty line is a null if there is one column, and a malformed row for a spout that
-            // handles these, unless it ends the file.
+            // An empty line is a null if there is one column. Otherwise it is skipped, unless the
+            // spout handles malformed rows itself and more rows follow.
             let is_checked =
                 matches!(layout, Some(RecordLayout::Columns(_) | RecordLayout::Tables(_)));
             if row.text.is_empty()

@@ -11,7 +11,7 @@ pub(crate) const TIMESTAMP_HELP: &str =
 /// Returns the milliseconds since 1970 in the text of the field `name`.
 pub(super) fn parse_timestamp(name: &str, time: &str) -> Result<i64, String> {
     let millis = time.trim().parse::<i64>().ok().or_else(|| timestamp_millis(time.trim()));
-    millis.ok_or_else(|| format!("`{name}` is a timestamp, not `{time}`"))
+    millis.ok_or_else(|| format!("`{name}` must be a timestamp, not `{time}`"))
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -22,7 +22,7 @@ pub(crate) struct RecordFields<'a> {
 }
 
 impl<'a> RecordFields<'a> {
-    /// Returns each name, after the setting that has it.
+    /// Returns each field name, paired with the setting that names it.
     pub(crate) fn names(self) -> Vec<(&'static str, &'a str)> {
         let key = self.key.map(|name| ("key", name));
         let timestamp = self.timestamp.map(|name| ("timestamp", name));
@@ -44,7 +44,7 @@ impl<'a> RecordFields<'a> {
         self.add_to(Record::new(Instant::ZERO, text), value_of)
     }
 
-    /// As [`RecordFields::record`], for a record that exists.
+    /// As [`RecordFields::record`], but modifies an existing record.
     #[inline]
     pub(crate) fn add_to(
         self,

@@ -22,10 +22,12 @@ type RecordConverter<'a> = dyn Fn(Record) -> Result<Record, String> + 'a;
 /// Turns the lines of the file `name` into records.
 pub(crate) struct JsonlParser<'a> {
     pub(crate) name: &'a str,
+    /// The spouts that read the records, and may refuse one.
     pub(crate) readers: &'a [&'a dyn Spout],
+    /// The fields that hold a record's key, timestamp and headers.
     pub(crate) named: RecordFields<'a>,
     pub(crate) convert: &'a RecordConverter<'a>,
-    /// The names of all fields so far, if any is `named`.
+    /// The names of all fields seen so far. They are collected only if `named` names a field.
     pub(crate) seen: BTreeSet<String>,
 }
 
@@ -52,7 +54,8 @@ impl RecordParser for JsonlParser<'_> {
                 let place = chunk.locate(start..start + line.len());
                 Diagnostic::new(name, message).at(place).help(help)
             };
-            // A line that is no object has no fields. Its readers decide whether that is an error.
+            // A line that is not an object has no fields. Its readers decide whether that is an
+            // error.
             let fields: BTreeMap<String, &RawValue> = match wanted.is_empty() {
                 true => BTreeMap::new(),
                 false => serde_json::from_str(line).unwrap_or_default(),

@@ -1,4 +1,5 @@
-//! Lines that each have a whole record of Kafka: key, value, partition, timestamp and headers.
+//! Parses JSON lines that each hold a whole Kafka record: key, value, partition, timestamp and
+//! headers.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,8 @@ pub(crate) struct WholeRecord {
 }
 
 impl WholeRecord {
-    /// Returns the simulated partition. Those of a table's several topics alternate.
+    /// Returns the simulated partition. If a table reads several topics, their partitions are
+    /// interleaved.
     pub(crate) fn partition_in(
         &self,
         table: Option<&TableDescription>,
@@ -45,9 +47,10 @@ impl WholeRecord {
             return Ok(self.partition);
         };
         let topics = Vec::from_iter(TableDescription::topics(&table.place));
-        let at = topics.iter().position(|name| name == topic);
-        let at = at.ok_or_else(|| format!("table `{}` reads no topic `{topic}`", table.name))?;
-        partition(&(usize::from(number) * topics.len() + at).to_string()).map(Some)
+        let topic_index = topics.iter().position(|name| name == topic);
+        let topic_index = topic_index
+            .ok_or_else(|| format!("table `{}` reads no topic `{topic}`", table.name))?;
+        partition(&(usize::from(number) * topics.len() + topic_index).to_string()).map(Some)
     }
 
     pub(crate) fn into_record(self) -> Record {
@@ -60,16 +63,17 @@ impl WholeRecord {
 
 pub(crate) fn partition(text: &str) -> Result<u16, String> {
     let number = text.parse().ok().filter(|number| *number < MAX_PARTITIONS);
-    number.ok_or_else(|| format!("a partition is a number below {MAX_PARTITIONS}, not `{text}`"))
+    number
+        .ok_or_else(|| format!("a partition must be a number below {MAX_PARTITIONS}, not `{text}`"))
 }
 
 pub(crate) fn parse(line: &str) -> Result<WholeRecord, String> {
-    let fields: Object<'_> = serde_json::from_str(line).map_err(|_| "this is no JSON object")?;
+    let fields: Object<'_> = serde_json::from_str(line).map_err(|_| "this is not a JSON object")?;
     if let Some(name) = fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
-        return Err(format!("a record has no field `{name}`"));
+        return Err(format!("unknown record field `{name}`"));
     }
     if !fields.contains_key("value") {
-        return Err("the record has no `value`; that of a tombstone is null".into());
+        return Err("the record has no `value`; write null for a tombstone".into());
     }
     let text = |name: &str| text_of(fields.get(name)?.get());
     let mut record = WholeRecord {
@@ -81,7 +85,7 @@ pub(crate) fn parse(line: &str) -> Result<WholeRecord, String> {
     };
     if let Some(headers) = text("headers") {
         let headers: Object<'_> = serde_json::from_str(&headers)
-            .map_err(|_| format!("`headers` is an object, not `{headers}`"))?;
+            .map_err(|_| format!("`headers` must be an object, not `{headers}`"))?;
         for (name, value) in headers {
             let value = text_of(value.get()).ok_or_else(|| format!("header `{name}` is null"))?;
             record.headers.push((name, decode(value)?));
@@ -90,9 +94,12 @@ pub(crate) fn parse(line: &str) -> Result<WholeRecord, String> {
     Ok(record)
 }
 
+/// Returns the bytes of a text, which is decoded if it has the prefix `base64:`.
 fn decode(text: String) -> Result<Vec<u8>, String> {
     match text.strip_prefix("base64:") {
-        Some(code) => BASE64_STANDARD.decode(code).map_err(|_| format!("`{code}` is no Base64")),
+        Some(code) => {
+            BASE64_STANDARD.decode(code).map_err(|_| format!("`{code}` is not valid Base64"))
+        }
         None => Ok(text.into_bytes()),
     }
 }

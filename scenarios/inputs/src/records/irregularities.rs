@@ -60,6 +60,7 @@ impl WeightedRoundRobin {
         self.next_slow()
     }
 
+    /// Chooses the next partition if the shares differ or some partition has ended.
     fn next_slow(&mut self) -> Option<usize> {
         if self.open == 0 {
             return None;
@@ -69,6 +70,8 @@ impl WeightedRoundRobin {
             self.last = after.find(|partition| self.weights[*partition].0 > 0)?;
             return Some(self.last);
         }
+        // Each partition earns its share. The one that is furthest behind is chosen, and pays the
+        // sum.
         let sum: i64 = self.weights.iter().map(|(share, _)| share).sum();
         self.weights.iter_mut().for_each(|(share, behind)| *behind += *share);
         let open = self.weights.iter().enumerate().filter(|(_, (share, _))| *share > 0);
@@ -145,15 +148,16 @@ impl Arrivals {
         self.nanos
     }
 
+    /// Begins a burst on each odd change, and ends it on each even one.
     #[cold]
     fn toggle_burst(&mut self) {
-        let Some(Burst { times, every, lasting }) = self.burst else { return };
+        let Some(Burst { times, every, duration }) = self.burst else { return };
         self.changes += 1;
         let (number, old_factor) = (self.changes / 2, self.factor);
         let duration = match self.changes % 2 {
             1 => {
                 self.factor = sample(times, self.seed, "input.burst.times", number).into();
-                sample(lasting, self.seed, "input.burst.for", number)
+                sample(duration, self.seed, "input.burst.for", number)
             }
             _ => {
                 self.factor = 1;
@@ -189,14 +193,14 @@ impl RankRotation {
             && let Some(every) = self.every
         {
             self.shifts += 1;
-            let all = Between { min: 0, max: self.vocabulary - 1 };
-            self.offset = sample(all, self.seed, "input.words.shift.by", self.shifts);
-            let lasts = sample(every, self.seed, "input.words.shift", self.shifts);
-            self.next_shift = self.next_shift.saturating_add(lasts.as_nanos());
+            let offsets = Between { min: 0, max: self.vocabulary - 1 };
+            self.offset = sample(offsets, self.seed, "input.words.shift.by", self.shifts);
+            let period = sample(every, self.seed, "input.words.shift", self.shifts);
+            self.next_shift = self.next_shift.saturating_add(period.as_nanos());
         }
         match self.offset {
             0 => rank,
-            by => ((u64::from(rank) + u64::from(by)) % u64::from(self.vocabulary)) as u32,
+            offset => ((u64::from(rank) + u64::from(offset)) % u64::from(self.vocabulary)) as u32,
         }
     }
 }
@@ -238,10 +242,13 @@ impl Poison {
         }
         let letters = text.chars().count().max(1) as u32;
         let positions = Between { min: 0, max: letters - 1 };
-        let at = sample(positions, self.seed, "input.poison.at", self.records) as usize;
-        let before = text.chars().take(at);
-        *text =
-            before.chain([UNREADABLE]).chain(text.chars().skip(at + 1)).collect::<String>().into();
+        let index = sample(positions, self.seed, "input.poison.at", self.records) as usize;
+        let before = text.chars().take(index);
+        *text = before
+            .chain([UNREADABLE])
+            .chain(text.chars().skip(index + 1))
+            .collect::<String>()
+            .into();
     }
 }
 

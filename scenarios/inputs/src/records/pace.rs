@@ -1,7 +1,11 @@
-//! Lets the records of samples arrive at their own times, on one clock for all topics.
+//! Makes the records of sample files arrive at their recorded times, on one clock for all topics.
 //!
-//! A partition keeps its order. A record whose time is not the newest so far follows the record
-//! before it, as a late record has done in reality.
+//! Each partition keeps its order. A record whose time is older than an earlier one's arrives right
+//! after its predecessor, as a late record did in reality.
+//!
+//! `keep_pace` is the entry point. It takes the times of each topic from its record timestamps or
+//! from a column, maps them to simulated time, and spreads the records that have no time among the
+//! others.
 
 use stormglass_api::component::Record;
 use stormglass_api::log::{InitialBacklog, InputLog, PartitionLog, PartitionWriter};
@@ -19,17 +23,18 @@ use super::irregularities;
 
 const HOUR_MS: i64 = 3_600_000;
 const YEAR_MS: i64 = 365 * 24 * HOUR_MS;
-/// The times that are no placeholders such as 0 or the year 9999.
+/// Range of plausible times, which excludes placeholders such as 0 or the year 9999.
 const REAL_TIMES: std::ops::Range<i64> = YEAR_MS..131 * YEAR_MS;
-/// Longest input. References take ten years for a time to live that never passes.
+/// Maximum duration of the input. Reference runs use ten years for a time to live that never
+/// expires.
 const MAX_LENGTH_MS: u64 = 9 * YEAR_MS as u64;
-/// Longest time in which a tool copies a file into a topic.
+/// Timestamps that span at most this time may come from a tool that copied a file into a topic.
 const BULK_LOAD_MS: u64 = 20_000;
 /// Gap between records that arrive at once.
 const MIN_GAP: Span = Span::micros(1);
 /// Longest gap before a record that does not advance the time.
 const MAX_GAP: Span = Span::millis(250);
-/// Number of records in which a column of rising times is searched.
+/// Number of records that are inspected to find a column of rising times.
 const SEARCHED_RECORDS: usize = 1_000;
 
 /// Milliseconds since 1970, by partition and offset.
@@ -49,32 +54,38 @@ impl Times {
         Some(self.known().max()?.abs_diff(self.known().min()?))
     }
 
-    /// Keeps only the times that advance the clock of their partition. Returns the number of those
-    /// that are no real times or far out of order, apart from a minority of late ones.
+    /// Keeps only the times that advance the clock of their partition. Returns the number of times
+    /// that are implausible or far out of order. Late records are counted only if such times are
+    /// the majority.
     fn keep_advances(&mut self, has_dates: bool) -> u64 {
-        let all = self.known().count() as u64;
+        let total = self.known().count() as u64;
         for time in self.0.iter_mut().flatten() {
             time.take_if(|time| has_dates && !REAL_TIMES.contains(&*time));
         }
-        let (mut unused, mut late) = (all - self.known().count() as u64, 0);
-        let far = self.span_ms().unwrap_or(0) / 10;
+        let (mut unused, mut late) = (total - self.known().count() as u64, 0);
+        let far_behind_ms = self.span_ms().unwrap_or(0) / 10;
         for times in &mut self.0 {
             let mut newest = i64::MIN;
-            for at in 0..times.len() {
-                let Some(time) = times[at].take() else { continue };
+            for index in 0..times.len() {
+                let Some(time) = times[index].take() else { continue };
+                // The time is an outlier if the next three all lie more than an hour before it, but
+                // not far before the newest earlier time.
                 let usual = newest.saturating_sub(HOUR_MS)..time.saturating_sub(HOUR_MS);
-                let is_usual = |next: &Option<i64>| next.is_some_and(|it| usual.contains(&it));
+                let is_usual = |next: &Option<i64>| next.is_some_and(|time| usual.contains(&time));
                 if time <= newest {
-                    late += u64::from(newest.abs_diff(time) > far);
-                } else if times.get(at + 1..at + 4).is_some_and(|next| next.iter().all(is_usual)) {
-                    // One time far ahead comes from a wrong clock.
+                    late += u64::from(newest.abs_diff(time) > far_behind_ms);
+                } else if times
+                    .get(index + 1..index + 4)
+                    .is_some_and(|next| next.iter().all(is_usual))
+                {
+                    // A single time far ahead of its successors comes from a wrong clock.
                     unused += 1;
                 } else {
-                    (times[at], newest) = (Some(time), time);
+                    (times[index], newest) = (Some(time), time);
                 }
             }
         }
-        if (unused + late) * 2 >= all { unused + late } else { unused }
+        if (unused + late) * 2 >= total { unused + late } else { unused }
     }
 }
 
@@ -124,10 +135,10 @@ impl<'a> Sample<'a> {
         self.place.settings.source.file().and(self.table).map(|(parsed, _)| parsed)
     }
 
-    /// Whether the job reads the table as a stream, and the table passes the test.
-    fn is_streamed(&self, test: fn(&TableDescription) -> bool) -> bool {
+    /// Whether the job reads the table as a stream, and the table satisfies `predicate`.
+    fn is_streamed(&self, predicate: fn(&TableDescription) -> bool) -> bool {
         self.table.is_some_and(|(parsed, table)| {
-            !parsed.script().is_looked_up(&table.name) && test(table)
+            !parsed.script().is_looked_up(&table.name) && predicate(table)
         })
     }
 
@@ -141,16 +152,16 @@ impl<'a> Sample<'a> {
             || self.table.is_some_and(|(parsed, _)| parsed.script().settings().is_batch)
     }
 
-    /// Returns the name and the values of the event-time column. In an endless table without one,
-    /// the first column of timestamps that mostly rise takes its place.
+    /// Returns the name and the values of the event-time column. An unbounded table without one
+    /// uses its first timestamp column whose values mostly rise.
     fn column_times(&self) -> Option<(String, Times)> {
         let (parsed, description) = self.table.filter(|_| !self.is_scanned())?;
         let mut table = parsed.script().codec(&description.name)?.0.clone();
         table.set_used_columns(vec![true; table.columns.len()]);
-        let time = |at: usize, record: &Record| table.added_row(record)?[at].as_int();
-        let rises = |at: &usize| {
+        let time = |column: usize, record: &Record| table.added_row(record)?[column].as_int();
+        let rises = |column: &usize| {
             let records = self.logs.iter().flat_map(PartitionLog::records).take(SEARCHED_RECORDS);
-            let times = Vec::from_iter(records.filter_map(|record| time(*at, &record)));
+            let times = Vec::from_iter(records.filter_map(|record| time(*column, &record)));
             let falls = times.windows(2).filter(|pair| pair[1] < pair[0]).count();
             times.first() < times.last() && falls * 4 <= times.len()
         };
@@ -158,12 +169,13 @@ impl<'a> Sample<'a> {
         let is_captured = table.format.has_changes() && self.has_times();
         let is_endless = self.is_streamed(|table| !is_bounded(table)) && !is_captured;
         let mut candidates = (0..table.columns.len())
-            .filter(|at| is_endless && table.columns[*at].ty.is_timestamp());
-        let at = description.watermark.map(|(at, _)| at).or_else(|| candidates.find(rises))?;
-        let times = Times::read(self.logs, &|record| time(at, record));
-        // The metadata of records without timestamps is a constant.
+            .filter(|column| is_endless && table.columns[*column].ty.is_timestamp());
+        let column =
+            description.watermark.map(|(column, _)| column).or_else(|| candidates.find(rises))?;
+        let times = Times::read(self.logs, &|record| time(column, record));
+        // A metadata column is constant if the records have no timestamps.
         let is_real = times.span_ms()? > 0 || times.known().any(is_plausible_time);
-        is_real.then(|| (table.columns[at].name.clone(), times))
+        is_real.then(|| (table.columns[column].name.clone(), times))
     }
 
     /// Returns the rate that the records have without any recorded time.
@@ -181,6 +193,8 @@ impl<'a> Sample<'a> {
         };
         for times in &self.times.0 {
             let mut arrivals = Vec::with_capacity(times.len());
+            // A series is a record with a time and the following records without one. They arrive
+            // evenly, at most `max_gap` apart, before the next record with a time.
             for series in times.chunk_by(|_, next| next.is_none()) {
                 let next = times.get(arrivals.len() + series.len()).copied().flatten();
                 let start = series[0]
@@ -195,13 +209,15 @@ impl<'a> Sample<'a> {
         }
     }
 
-    /// Sets the arrivals of records without times. `others` are all recorded ones, sorted.
+    /// Sets the arrival times of records that have no recorded time. `others` are the sorted
+    /// arrivals of all records that do.
     fn spread(&mut self, others: &[Instant]) {
         let is_at_start =
             self.is_database_scan() || !others.is_empty() && self.is_streamed(is_bounded);
         self.source = if is_at_start { PaceSource::Start } else { PaceSource::Spread };
         let order = sorted(&mut self.logs.iter().flat_map(PartitionLog::arrivals));
         let rate = self.even_rate();
+        // `number` is the record's rank in the old order of arrival, across all partitions.
         let arrival = |old: Instant| match order.partition_point(|other| *other < old) {
             number if is_at_start => Instant::ZERO + MIN_GAP * (number as u64 + 1),
             number if others.is_empty() => Instant::ZERO + rate.time_for(number as u64 + 1),
@@ -216,13 +232,14 @@ impl<'a> Sample<'a> {
             let mut writer = PartitionWriter::beside(log);
             for (mut record, arrival) in log.records().zip(arrivals) {
                 let written = arrival.since(Instant::ZERO);
-                if self.place.settings.lasting.is_some_and(|lasting| written > lasting) {
+                if self.place.settings.duration.is_some_and(|duration| written > duration) {
                     break;
                 }
                 if self.table.is_some() && record.producer_timestamp().is_none() {
                     record = record.with_timestamp((epoch + written).as_millis());
                 }
-                let arrival = backlog.map_or(*arrival, |it| InitialBacklog(it).arrival(written));
+                let arrival =
+                    backlog.map_or(*arrival, |backlog| InitialBacklog(backlog).arrival(written));
                 writer.push(&record, arrival);
             }
             writer.finish()
@@ -237,15 +254,19 @@ fn sorted(arrivals: &mut dyn Iterator<Item = Instant>) -> Vec<Instant> {
     all
 }
 
-/// Chooses the times of each sample. Returns all different ones, sorted.
+/// Chooses the source of each sample's times. Returns all distinct times, sorted.
 fn choose_times(samples: &mut [Sample<'_>]) -> Vec<i64> {
     let is_brief = |sample: &Sample<'_>| sample.times.span_ms() < Some(BULK_LOAD_MS);
     let columns = samples.iter().map(|sample| is_brief(sample).then(|| sample.column_times())?);
     let columns = Vec::from_iter(columns);
     // The timestamps of a file that was copied into a topic tell only when that happened.
     let is_bulk_load = samples.iter().zip(&columns).any(|(sample, column)| {
-        let rows = column.as_ref().and_then(|(_, times)| times.span_ms());
-        sample.times.span_ms().zip(rows).is_some_and(|(records, rows)| records < rows / 100)
+        let column_span = column.as_ref().and_then(|(_, times)| times.span_ms());
+        sample
+            .times
+            .span_ms()
+            .zip(column_span)
+            .is_some_and(|(timestamp_span, column_span)| timestamp_span < column_span / 100)
     });
     for (sample, column) in samples.iter_mut().zip(columns) {
         if !sample.has_times() || is_bulk_load && is_brief(sample) {
@@ -257,10 +278,10 @@ fn choose_times(samples: &mut [Sample<'_>]) -> Vec<i64> {
     for sample in samples.iter_mut() {
         sample.unused_times = sample.times.keep_advances(has_dates);
     }
-    let mut all = Vec::from_iter(samples.iter().flat_map(|sample| sample.times.known()));
-    all.sort_unstable();
-    all.dedup();
-    all
+    let mut distinct_times = Vec::from_iter(samples.iter().flat_map(|sample| sample.times.known()));
+    distinct_times.sort_unstable();
+    distinct_times.dedup();
+    distinct_times
 }
 
 /// Returns the milliseconds from the first of the sorted times to each. The longest pauses are
@@ -282,7 +303,7 @@ fn offsets(times: &[i64]) -> Vec<u64> {
 /// results of [`for_topic`](super::for_topic) for all topics.
 ///
 /// # Errors
-/// If the job is no script, and no such topic has timestamps.
+/// If the job is not a script, and no such topic has timestamps.
 pub fn keep_pace(
     scenario: &Scenario,
     log: &InputLog,
@@ -299,7 +320,8 @@ pub fn keep_pace(
     let times = choose_times(&mut samples);
     if let [first, .., last] = times[..] {
         let script = samples.iter().find_map(Sample::script_of_file).map(ScenarioScript::script);
-        // Faults and checkpoints need room between the records of a short input.
+        // Stretch a short input, if that cannot change the result, to leave time for faults and
+        // checkpoints.
         let may_slow_down = match script {
             Some(script) => !script.job.depends_on_pace() && script.processing_window().is_none(),
             None => samples.iter().all(|sample| sample.place.settings.source.file().is_none()),
@@ -312,7 +334,10 @@ pub fn keep_pace(
             let offset = offsets[times.partition_point(|other| *other < time)];
             Instant::ZERO + RecordedPace::FIRST_ARRIVAL + length.scale(offset, total)
         };
-        samples.iter_mut().filter(|it| it.has_times()).for_each(|it| it.follow(&arrival_of));
+        samples
+            .iter_mut()
+            .filter(|sample| sample.has_times())
+            .for_each(|sample| sample.follow(&arrival_of));
         pace.epoch = Some(match is_plausible_time(first) {
             true => Span::millis(first.unsigned_abs()) - RecordedPace::FIRST_ARRIVAL,
             false => scenario.clock_epoch(),
@@ -322,7 +347,8 @@ pub fn keep_pace(
         let problem = scenario.origin.error_at_value(&samples[0].place.path("pace"), message);
         return Err(problem.help("name their field in `jsonl.timestamp` or `csv.timestamp`"));
     }
-    let timed = sorted(&mut samples.iter().flat_map(|it| it.arrivals.iter().flatten().copied()));
+    let timed =
+        sorted(&mut samples.iter().flat_map(|sample| sample.arrivals.iter().flatten().copied()));
     let (mut partitions, mut repeats) = (log.partitions.to_vec(), log.repeats.to_vec());
     let mut arrivals = Vec::new();
     for sample in &mut samples {
@@ -336,8 +362,9 @@ pub fn keep_pace(
         let first = usize::from(sample.place.partitions.start);
         if let Some(share) = sample.place.settings.repeats {
             repeats.resize(partitions.len(), Vec::new());
-            let own = irregularities::repeats(&logs, share, seed.wrapping_add(first as u64));
-            repeats.splice(first..first + logs.len(), own);
+            let topic_repeats =
+                irregularities::repeats(&logs, share, seed.wrapping_add(first as u64));
+            repeats.splice(first..first + logs.len(), topic_repeats);
         }
         partitions.splice(first..first + logs.len(), logs);
         let name = sample.table.map_or(sample.place.name(), |(_, table)| &table.name);

@@ -1,7 +1,9 @@
-//! Samples that are not one value per line, recognised by their content.
+//! Sample files other than plain CSV or JSON lines: topic dumps, Avro, Parquet and Protobuf. The
+//! format is detected from the content.
 //!
-//! `dump` parses the lines of Kafka's tools, and `reader` turns them and decoded rows into records.
-//! `json` writes a decoded row for the columns of its table, and `options` reads its formats.
+//! `dump` parses the output of Kafka's command-line tools, and `reader` turns those lines and
+//! decoded rows into records. `json` writes a decoded row as JSON for its table's columns, and
+//! `options` reads the table's format options.
 
 use stormglass_api::component::Record;
 use stormglass_format::SampleSize;
@@ -23,15 +25,15 @@ pub(super) mod reader;
 /// A record, and its partition if the sample names one.
 type PlacedRecord = (Record, Option<u16>);
 
-const DAMAGED_HELP: &str =
-    "export a cut or damaged file again; beyond a limit, export less, or JSON lines";
+const CORRUPT_HELP: &str = "if the file is truncated or corrupt, export it again; if too large, \
+                            export less, or JSON lines";
 const COLUMNS_HELP: &str = "the format and the columns of the table must fit the sample";
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum BinaryFormat {
     Avro,
     Parquet,
-    /// Messages, each after its length.
+    /// Length-delimited Protobuf messages.
     Protobuf,
 }
 
@@ -60,7 +62,7 @@ impl Sample<'_> {
         self.error(message, help).at(SourceLocation { line: number, ..place })
     }
 
-    /// Returns `None` for a folder, for CSV, and for a value per line.
+    /// Detects the format. Returns `None` for a folder, for CSV, and for plain JSON lines.
     pub(super) fn format(self, file: &mut InputFile) -> Result<Option<SampleFormat>, Diagnostic> {
         if file.entries.is_some() {
             return Ok(None);
@@ -73,13 +75,14 @@ impl Sample<'_> {
             [b'O', b'b', b'j', 1, ..] => BinaryFormat::Avro,
             [b'P', b'A', b'R', b'1' | b'E', ..] if is_binary => BinaryFormat::Parquet,
             [0x1f, 0x8b, 8, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [b'P', b'K', 3, 4, ..] => {
-                return refuse("a compressed file", "unpack it");
+                return refuse("a compressed file", "decompress it");
             }
             [b'O', b'R', b'C', ..] if is_binary => return refuse("ORC", "convert it to Parquet"),
             _ if let Some(dump) = DumpFormat::recognise(self.name, &head, self.table) => {
                 return Ok(Some(SampleFormat::Dump(dump)));
             }
-            // A file that is cut within its magic bytes must not pass for an empty table.
+            // A file that is truncated within its magic bytes must not be mistaken for an empty
+            // table.
             _ if ends(".avro") && !head.starts_with(b"{") => BinaryFormat::Avro,
             _ if ends(".parquet") && !head.starts_with(b"{") => BinaryFormat::Parquet,
             _ if ends(".pb") || ends(".binpb") => BinaryFormat::Protobuf,
@@ -91,12 +94,13 @@ impl Sample<'_> {
         Ok(Some(SampleFormat::Binary(format)))
     }
 
+    /// Returns the name of the Protobuf descriptor set, which lies beside the sample.
     fn descriptor_file(self) -> String {
         std::path::Path::new(self.name).with_extension("desc").display().to_string()
     }
 
     fn lacks_decoder(self, format: &str) -> Diagnostic {
-        let help = "use a released program, or build it with `--all-features`";
+        let help = "use a release binary, or build it with `--all-features`";
         self.error(format!("this is {format}, which this build cannot read"), help)
     }
 
@@ -115,7 +119,8 @@ impl Sample<'_> {
             .map_err(|why| Diagnostic::new(&file, why).help(help))
     }
 
-    /// Passes the first rows to `take`, which returns the number of bytes that it keeps.
+    /// Decodes up to `limit` rows and passes each to `take`, which returns the number of bytes that
+    /// it keeps. Fails if these exceed `MAX_SAMPLE_BYTES` in total.
     fn decode(
         self,
         format: BinaryFormat,
@@ -127,6 +132,7 @@ impl Sample<'_> {
         let decoders = file.decoders;
         let bytes = file.into_bytes().map_err(|why| self.error(why, SMALLER))?;
         let (mut count, mut size, mut error) = (0, 0, None);
+        // Returns whether decoding should continue.
         let mut consume = |row| {
             count += 1;
             match take(row) {
@@ -146,11 +152,13 @@ impl Sample<'_> {
                 let (decode, mut rest) = (self.message_decoder(decoders, "value")?, &bytes[..]);
                 let help = "write each message after its length, as `writeDelimitedTo` does";
                 while !rest.is_empty() {
-                    let at = bytes.len() - rest.len();
+                    let offset = bytes.len() - rest.len();
                     let row = take_varint(&mut rest)
                         .and_then(|length| rest.split_off(..usize::try_from(length).ok()?))
-                        .map_or_else(|| Err("the file ends within it".into()), &decode)
-                        .map_err(|why| self.error(format!("message at byte {at}: {why}"), help))?;
+                        .map_or_else(|| Err("the file is truncated".into()), &decode)
+                        .map_err(|why| {
+                            self.error(format!("message at byte {offset}: {why}"), help)
+                        })?;
                     if !consume(row) {
                         break;
                     }
@@ -159,7 +167,7 @@ impl Sample<'_> {
             }
         };
         decoder.ok_or_else(|| self.lacks_decoder(name))?(bytes, &mut consume)
-            .map_err(|why| self.error(format!("{name}, {why}"), DAMAGED_HELP))?;
+            .map_err(|why| self.error(format!("{name}, {why}"), CORRUPT_HELP))?;
         error.map_or(Ok(()), Err)
     }
 

@@ -1,4 +1,4 @@
-//! The key `keep` of a topic.
+//! Restricts a topic to the records that its key `keep` lists, as `shrink` writes it.
 
 use std::sync::Arc;
 
@@ -7,40 +7,44 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::sorted::{ColdSort, ascending};
 
-/// Removes the records that their topic does not keep, and their retries.
+/// Removes the records that `keep` does not list, together with their duplicates.
 ///
 /// # Errors
-/// If a topic lacks a record that it is to keep.
+/// If `keep` lists a record that does not exist.
 pub fn kept_subset(scenario: &Scenario, mut log: InputLog) -> Result<InputLog, Diagnostic> {
     for place in scenario.topic_places().filter(|place| !place.settings.keep.is_empty()) {
         let partitions = place.partitions.clone().map(usize::from);
-        let mut order = Vec::new();
+        // `keep` numbers the records from 1, in order of arrival across all partitions.
+        let mut arrival_order = Vec::new();
         for partition in partitions.clone() {
             let arrivals = log.partitions[partition].arrivals().zip(0_u64..);
-            order.extend(arrivals.map(|(at, offset)| (at, partition, offset)));
+            arrival_order.extend(arrivals.map(|(at, offset)| (at, partition, offset)));
         }
-        order.cold_sort();
-        let mut kept = vec![Vec::new(); log.partitions.len()];
+        arrival_order.cold_sort();
+        let mut kept_offsets = vec![Vec::new(); log.partitions.len()];
         for number in place.settings.keep.iter().flat_map(|range| range.min..=range.max) {
             let Some(&(_, partition, offset)) =
-                number.checked_sub(1).and_then(|index| order.get(index as usize))
+                number.checked_sub(1).and_then(|index| arrival_order.get(index as usize))
             else {
                 let problem = scenario
                     .origin
                     .error_at_value(&place.path("keep"), format!("there is no record {number}"));
-                return Err(problem.help(format!("write numbers from 1 to {}", order.len())));
+                return Err(
+                    problem.help(format!("write numbers from 1 to {}", arrival_order.len()))
+                );
             };
-            kept[partition].push(offset);
+            kept_offsets[partition].push(offset);
         }
         for partition in partitions {
-            let offsets = ascending(std::mem::take(&mut kept[partition]));
+            let offsets = ascending(std::mem::take(&mut kept_offsets[partition]));
             let records = &mut Arc::make_mut(&mut log.partitions)[partition];
-            let all = records.records().zip(0_u64..);
-            *records = all
+            let with_offsets = records.records().zip(0_u64..);
+            *records = with_offsets
                 .filter_map(|(record, offset)| {
                     offsets.binary_search(&offset).is_ok().then_some(record)
                 })
                 .collect();
+            // The remaining records have new offsets, so their producer retries are renumbered.
             if let Some(retries) = Arc::make_mut(&mut log.repeats).get_mut(partition) {
                 let moved = |retry: &ProducerRetry| {
                     let offset = offsets.binary_search(&retry.offset).ok()? as u64;

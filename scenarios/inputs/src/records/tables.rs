@@ -45,10 +45,12 @@ impl<'a> TopicTable<'a> {
         let mut arrivals = Arrivals::new(input.rate, input.burst, seed);
         let arrivals: Vec<u64> = (0..count).map(|_| arrivals.next()).collect();
         let initial = rows.iter().take_while(|row| row.is_initial).count();
-        let records = rows.iter().enumerate().map(|(at, row)| {
-            let slot = at.checked_sub(initial).map(|at| at * count / (rows.len() - initial));
+        let records = rows.iter().enumerate().map(|(index, row)| {
+            // The rows after the initial ones are spread evenly over the `count` arrival times.
+            let arrival_index =
+                index.checked_sub(initial).map(|index| index * count / (rows.len() - initial));
             // Initial rows arrive after 1 ns, because `distribute` takes 0 for no arrival time.
-            let arrival = Instant(slot.map_or(1, |slot| arrivals[slot]));
+            let arrival = Instant(arrival_index.map_or(1, |arrival_index| arrivals[arrival_index]));
             let record = Record::from_value(arrival, row.value.as_deref());
             row.key
                 .iter()
@@ -93,8 +95,8 @@ impl<'a> TopicTable<'a> {
     }
 
     /// Returns a function that turns a line of a file into a record. It splits a whole row in JSON
-    /// into key and value, and moves the values of metadata columns to the record. The key and the
-    /// timestamp that a line has already take precedence.
+    /// into key and value, and moves the values of metadata columns to the record. If the line
+    /// already has a key or a timestamp, that takes precedence.
     pub(super) fn line_reader(
         self,
         file: Option<&str>,
@@ -150,6 +152,7 @@ impl RecordParser for TableCsvParser<'_> {
         limit: usize,
         records: &mut Vec<Record>,
     ) -> Result<usize, Diagnostic> {
+        // A table may be empty, so its file does not even need a header.
         if self.table.is_some() && chunk.line == 1 && chunk.is_last && chunk.text.trim().is_empty()
         {
             return Ok(chunk.text.len());
@@ -172,7 +175,7 @@ impl RecordParser for TableCsvParser<'_> {
     }
 }
 
-/// Gives a record without a timestamp the time of its arrival on the clock of a script.
+/// Gives a record without a timestamp its arrival time, on the script's wall clock.
 pub(super) fn stamped(record: Record, arrival: Instant) -> Record {
     match record.producer_timestamp() {
         Some(_) => record,

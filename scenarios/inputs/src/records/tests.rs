@@ -1,3 +1,5 @@
+//! Tests of generated and loaded input records.
+
 use stormglass_format::scenario::{Burst, Scenario};
 use stormglass_scenarios::catalog;
 use stormglass_sim::draw::{RandomStream, Rng};
@@ -209,7 +211,7 @@ fn log_with(change: impl Fn(&mut InputSettings)) -> InputLog {
 #[test]
 fn bursts_multiply_the_rate() {
     let secs = |n| Between::just(Span::secs(n));
-    let burst = Burst { times: Between::just(3), every: secs(2), lasting: secs(1) };
+    let burst = Burst { times: Between::just(3), every: secs(2), duration: secs(1) };
     let log = log_with(|input| input.burst = Some(burst));
     let arrivals: Vec<Instant> = records(&log).into_iter().map(|(at, _)| at).collect();
     let in_second = |n: u64| {
@@ -320,7 +322,7 @@ fn an_unknown_field_and_a_bad_timestamp_are_refused() {
         assert!(unknown.location.is_some(), "{unknown}");
         assert_eq!(unknown.help.as_deref(), Some("did you mean `trace`?"));
         let bad = read_file(source, "timestamp = 'at'", text).unwrap_err();
-        assert_eq!(bad.message, "`at` is a timestamp, not `x`");
+        assert_eq!(bad.message, "`at` must be a timestamp, not `x`");
         assert_eq!(bad.location.unwrap().line, line);
     }
 }
@@ -356,8 +358,8 @@ fn a_file_of_whole_records_sets_all_their_parts() {
     assert_eq!((records[1].value(), records[2].text.as_str()), (None, r#"{"n":1}"#));
     for (line, error) in [
         (r#"{"value":1,"partition":4}"#, "partition 4 does not exist"),
-        (r#"{"valeu":1}"#, "no field `valeu`"),
-        (r#"{"value":"base64:?"}"#, "no Base64"),
+        (r#"{"valeu":1}"#, "unknown record field `valeu`"),
+        (r#"{"value":"base64:?"}"#, "not valid Base64"),
     ] {
         assert!(read(line).is_err_and(|problem| problem.message.contains(error)), "{line}");
     }

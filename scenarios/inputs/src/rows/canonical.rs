@@ -1,10 +1,10 @@
-//! One text for each value, so that expected rows are compared by value.
+//! Canonical text for each value, so that expected rows are compared by value and not by notation.
 
 use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_sql_plan::{SqlType, fine_times, timestamp_millis};
 
 /// Returns the same text for `2` and `2.00`, or for `08:05:00` and `08:05:00.000`. `value` is a
-/// part of `json`. Outside SQL, `ty` is that of null.
+/// node of `json`. Outside SQL, `ty` is the null type.
 fn canonical_text(value: &TreeNode, json: &str, ty: SqlType) -> String {
     let written = &json[value.span.clone()];
     match &value.tree {
@@ -13,13 +13,13 @@ fn canonical_text(value: &TreeNode, json: &str, ty: SqlType) -> String {
             number_text(written, ty).unwrap_or_else(|| written.to_string())
         }
         SettingsTree::List(items) => {
-            let item = |(at, item): (usize, &TreeNode)| match (ty, &item.tree) {
+            let item = |(index, item): (usize, &TreeNode)| match (ty, &item.tree) {
                 (SqlType::Map((key, value)), SettingsTree::List(entry)) if entry.len() == 2 => {
                     canonical_text(&entry[0], json, *key)
                         + ":"
                         + &canonical_text(&entry[1], json, *value)
                 }
-                _ => canonical_text(item, json, ty.item_type(at)),
+                _ => canonical_text(item, json, ty.item_type(index)),
             };
             let mut items = Vec::from_iter(items.iter().enumerate().map(item));
             if matches!(ty, SqlType::Map(_)) {
@@ -35,7 +35,8 @@ fn canonical_text(value: &TreeNode, json: &str, ty: SqlType) -> String {
     }
 }
 
-/// Returns the items of a `ROW` or `MAP` that is written as an object, in the form of its list.
+/// Returns the items of a `ROW` or `MAP` that is written as an object, in the order of its list
+/// form.
 fn object_items(object: &TreeNode, json: &str, ty: SqlType) -> Option<Vec<String>> {
     match ty {
         SqlType::Row(row) => {
@@ -74,10 +75,12 @@ pub(super) fn normalize(
     fields.filter(|(_, value)| value != "null").collect()
 }
 
-/// Reads a string as a value of another type.
+/// Returns the canonical text of a time, a number or bytes that are written as a string. Returns
+/// `None` for other types, and if the string cannot be parsed.
 fn typed_text(text: &str, ty: SqlType) -> Option<String> {
-    let further = fine_times(text).next().map_or(String::new(), |(_, digits)| format!(".{digits}"));
-    let time = |text: &str| Some(format!("{}{further} ms", timestamp_millis(text)?));
+    let finer_digits =
+        fine_times(text).next().map_or(String::new(), |(_, digits)| format!(".{digits}"));
+    let time = |text: &str| Some(format!("{}{finer_digits} ms", timestamp_millis(text)?));
     match ty {
         SqlType::Timestamp(_) | SqlType::TimestampLtz(_) => time(text),
         SqlType::Time(_) => time(&format!("1970-01-01 {text}")),
@@ -87,7 +90,8 @@ fn typed_text(text: &str, ty: SqlType) -> Option<String> {
     }
 }
 
-/// Rounds a `DOUBLE` to 12 digits, because the last ones of a sum depend on the order of its rows.
+/// Returns the canonical text of a number. A `DOUBLE` is rounded to 12 digits, because the last
+/// ones of a sum depend on the order of its rows.
 fn number_text(written: &str, ty: SqlType) -> Option<String> {
     let number: f64 = written.parse().ok()?;
     Some(match ty {

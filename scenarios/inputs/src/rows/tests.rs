@@ -1,3 +1,5 @@
+//! Tests of published rows and their comparison with expected rows.
+
 use stormglass_topologies::Registry;
 
 use super::*;
@@ -48,11 +50,11 @@ fn the_last_digit_of_a_long_decimal_counts() {
 }
 
 #[test]
-fn a_mistake_in_the_file_has_its_place() {
+fn an_error_in_the_file_has_its_place() {
     for (text, line, expected) in [
         ("{}\n{\"prise\":1}", 2, "did you mean `price`?"),
         ("[1]", 1, "must be a JSON object"),
-        ("{}\n{}\n{\"k\":", 3, "ends too early"),
+        ("{}\n{}\n{\"k\":", 3, "unexpected end of file"),
         ("{\"sink\":\"publsh\",\"row\":{}}", 1, "did you mean `publish`?"),
         ("{\"sink\":\"publish\",\"time_ns\":1,\"row\":{}}", 1, "--final"),
     ] {

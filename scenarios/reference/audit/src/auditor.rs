@@ -1,5 +1,10 @@
 //! Feeds the steps of each built-in operator to its specification, in the order of the run.
 //!
+//! A *step* is what an operator does for one key on one tuple, watermark or timer. A
+//! *specification* is a plain model of the operator for one key, which keeps the inputs so far and
+//! checks the output of each step. A *rule* is a behaviour that it reports when it applies, such as
+//! dropping a late row.
+//!
 //! Steps of failed attempts and repeated inputs are audited like all others. The checkers of the
 //! delivery guarantee verify that a task gets the right tuples and watermarks (`legal-order`,
 //! `no-loss`), and restores the right state (`restore-latest`, `state-equals-oracle`).
@@ -23,7 +28,7 @@ use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_sim::node::NodeId;
 
-use crate::hard_input::{HardInputCounts, HardInputProbe};
+use crate::edge_case::{EdgeCaseCounts, EdgeCaseProbe};
 use crate::specification::{AppliedRule, Cause, Mismatch, Rule, Specification, Step};
 
 mod task;
@@ -48,7 +53,7 @@ pub struct AuditViolation {
     pub mismatch: Mismatch,
 }
 
-/// The cause of a wrong step.
+/// What triggered a step that violates the specification.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Occasion {
     /// A tuple that stems from this record.
@@ -78,7 +83,7 @@ fn mismatch_text(mismatch: &Mismatch) -> String {
     match mismatch {
         Mismatch::Rows { expected, actual } => difference_text(expected, actual),
         Mismatch::LateReports { expected, actual } => {
-            format!("reported {} in place of {}", late_text(actual), late_text(expected))
+            format!("reported {} instead of {}", late_text(actual), late_text(expected))
         }
         Mismatch::LeftoverState => "keeps state that it no longer needs".to_string(),
     }
@@ -103,10 +108,10 @@ fn difference_text(expected: &[Vec<Value>], actual: &[Vec<Value>]) -> String {
         }
     }
     match (&missing[..], &surplus[..]) {
-        ([], []) => format!("emitted {} in place of {}", rows_text(actual), rows_text(expected)),
+        ([], []) => format!("emitted {} instead of {}", rows_text(actual), rows_text(expected)),
         (_, []) => format!("did not emit {}", rows_text(&missing)),
-        ([], _) => format!("emitted the surplus {}", rows_text(&surplus)),
-        _ => format!("emitted {} in place of {}", rows_text(&surplus), rows_text(&missing)),
+        ([], _) => format!("unexpectedly emitted {}", rows_text(&surplus)),
+        _ => format!("emitted {} instead of {}", rows_text(&surplus), rows_text(&missing)),
     }
 }
 
@@ -119,7 +124,7 @@ fn rows_text(rows: &[Vec<Value>]) -> String {
     match rows.len() {
         0 => "nothing".to_string(),
         1..=MAX_SHOWN_ROWS => shown,
-        all => format!("{shown} and {} more", all - MAX_SHOWN_ROWS),
+        total => format!("{shown} and {} more", total - MAX_SHOWN_ROWS),
     }
 }
 
@@ -131,6 +136,7 @@ pub struct LateInput {
     pub tuple: Arc<[Value]>,
 }
 
+/// The rules that have applied to one operator, and the inputs that they have affected.
 #[derive(Clone, Debug, Default)]
 struct RuleLog {
     /// Sorted, each once.
@@ -138,7 +144,7 @@ struct RuleLog {
     late_inputs: Vec<LateInput>,
     dropped_records: BTreeSet<Root>,
     /// `None` unless they are counted.
-    hard_inputs: Option<HardInputCounts>,
+    edge_cases: Option<EdgeCaseCounts>,
 }
 
 impl RuleLog {
@@ -168,13 +174,15 @@ struct Instance {
 
 #[derive(Clone, Debug)]
 struct OperatorAudit {
+    /// The specification of a key without inputs, which is cloned for each new key.
     initial: Box<dyn Specification>,
     instances: Vec<Instance>,
+    /// The specifications that belong to saved states, from which restored keys continue.
     versions: Versions,
     rules: RuleLog,
-    /// The first key whose restored state no known inputs explain.
+    /// The first key whose restored state does not correspond to any known inputs.
     unknown_key: Option<Vec<Value>>,
-    /// By watermark: the earliest time, not after it, for which a tuple has left work waiting.
+    /// For each watermark: the earliest time at or before it for which a tuple has set a timer.
     overdue: BTreeMap<i64, i64>,
     /// The highest watermark of the tasks at each checkpoint.
     saved_watermarks: BTreeMap<CheckpointId, i64>,
@@ -182,6 +190,7 @@ struct OperatorAudit {
     lost_watermark: i64,
 }
 
+/// Audits all operators of a job, and keeps the first violation.
 #[derive(Clone, Debug)]
 pub struct Auditor {
     topology: Arc<Topology>,
@@ -209,18 +218,18 @@ impl Auditor {
         Auditor { topology, sample, operators, violation: None }
     }
 
-    /// Counts the hard inputs that arrive from now on.
-    pub fn count_hard_inputs(&mut self) {
+    /// Counts the edge cases that arrive from now on.
+    pub fn count_edge_cases(&mut self) {
         for operator in self.operators.iter_mut().flatten() {
-            operator.rules.hard_inputs.get_or_insert_default();
+            operator.rules.edge_cases.get_or_insert_default();
         }
     }
 
     /// Returns the counted arrivals at all operators, also in attempts that failed.
-    pub fn hard_inputs(&self) -> HardInputCounts {
-        let mut sums = HardInputCounts::new();
+    pub fn edge_cases(&self) -> EdgeCaseCounts {
+        let mut sums = EdgeCaseCounts::new();
         for operator in self.operators.iter().flatten() {
-            for (input, count) in operator.rules.hard_inputs.iter().flatten() {
+            for (input, count) in operator.rules.edge_cases.iter().flatten() {
                 *sums.entry(*input).or_default() += *count;
             }
         }
@@ -242,8 +251,8 @@ impl Auditor {
         }
     }
 
-    /// Learns the inputs behind the saved states of the bolt `from` of another job, if they mean
-    /// the same to the bolt `to`.
+    /// Takes over the inputs that produced the saved states of the bolt `from` in another job, if
+    /// they mean the same to the bolt `to`.
     pub fn adopt_states(&mut self, other: &Auditor, from: ComponentId, to: ComponentId) {
         if let (Some(old), Some(new)) =
             (other.operator(from), &mut self.operators[usize::from(to.0)])
@@ -252,8 +261,8 @@ impl Auditor {
         }
     }
 
-    /// Declares that the inputs behind the `saved` cells of a key explain the `rewritten` ones.
-    /// These have no cache.
+    /// Declares that the inputs that produced the `saved` cells of a key also explain the
+    /// `rewritten` cells, which have no cache.
     pub fn equate_states(
         &mut self,
         bolt: ComponentId,
@@ -290,8 +299,8 @@ impl Auditor {
         }
     }
 
-    /// Notes a timer that a tuple has set behind the watermark. The bolt's own report counts only
-    /// if some of its keys have no specification to ask.
+    /// Notes a timer that a tuple has set behind the watermark. The bolt's own report is used only
+    /// if some steps were not audited. Otherwise the specifications provide these timers.
     pub fn on_overdue_timer(&mut self, bolt: ComponentId, watermark: i64, due: i64) {
         if !self.has_seen_all_steps(bolt)
             && let Some(operator) = &mut self.operators[usize::from(bolt.0)]
@@ -300,7 +309,7 @@ impl Auditor {
         }
     }
 
-    /// Keeps the inputs behind all states that were saved so far.
+    /// Keeps the inputs that produced all states saved so far.
     pub fn pin_states(&mut self) {
         self.operators.iter_mut().flatten().for_each(|operator| operator.versions.pin_all());
     }
@@ -314,7 +323,7 @@ impl Auditor {
         }
     }
 
-    /// Frees the inputs behind all saved states. No later restore can be audited.
+    /// Frees the inputs that produced all saved states. No later restore can be audited.
     pub fn forget_saved_states(&mut self) {
         for operator in self.operators.iter_mut().flatten() {
             operator.versions = Versions::default();
@@ -331,7 +340,7 @@ impl Auditor {
         self.violation.as_ref()
     }
 
-    /// The rules that have acted on audited keys of a bolt, also in attempts that failed.
+    /// Returns the rules that applied to audited keys of a bolt, including in failed attempts.
     pub fn rules(&self, bolt: ComponentId) -> &[AppliedRule] {
         self.operator(bolt).map_or(&[], |operator| &operator.rules.applied)
     }
@@ -351,8 +360,8 @@ impl Auditor {
         !self.is_sampled() && self.violation.is_none() && self.unknown_key(bolt).is_none()
     }
 
-    /// Returns the earliest time for which a bolt can still hold work, though it has `reached` a
-    /// watermark. As in Flink, a timer that is set behind the watermark fires with the next one.
+    /// Returns the earliest timer that a bolt can still have pending although its watermark is at
+    /// `reached`. As in Flink, a timer that is set behind the watermark fires with the next one.
     pub fn earliest_overdue(&self, bolt: ComponentId, reached: i64) -> Option<i64> {
         self.operator(bolt)?.overdue.range(reached..).map(|(_, due)| *due).min()
     }
@@ -365,8 +374,8 @@ impl Auditor {
         self.operator(bolt).is_some()
     }
 
-    /// Returns a key that could not be audited, because the bolt has restored a state for it that
-    /// no known inputs explain.
+    /// Returns a key that could not be audited, because the bolt restored a state for it that does
+    /// not correspond to any known inputs.
     pub fn unknown_key(&self, bolt: ComponentId) -> Option<&[Value]> {
         self.operator(bolt)?.unknown_key.as_deref()
     }
@@ -451,14 +460,14 @@ fn instance_of<'a>(
     if event.is_first {
         instances.retain(|instance| !is_reporter(instance));
     }
-    let at = instances.iter().position(is_reporter).unwrap_or_else(|| {
+    let index = instances.iter().position(is_reporter).unwrap_or_else(|| {
         instances.iter_mut().for_each(|other| other.is_replaced |= other.task == task);
         instances.push(Instance { task, process, is_replaced: false, audit: Box::default() });
         instances.len() - 1
     });
     // The next event is likely to come from the same task.
-    if at > 0 {
-        instances.swap(0, at);
+    if index > 0 {
+        instances.swap(0, index);
     }
     &mut instances[0].audit
 }
@@ -482,7 +491,8 @@ fn tuple_of<'a>(
     }
 }
 
-/// `watermark` is the event's, or a higher one that a restart has reset.
+/// Checks the step of a tuple. `watermark` is the event's, or a higher one that a restart has
+/// reset. In that case the tuple is also logged as late if it is behind the higher one.
 fn check_tuple(
     task: &mut TaskAudit,
     slot: Slot,
@@ -502,6 +512,7 @@ fn check_tuple(
     check(task, slot, event, key, cause, effects, rules)
 }
 
+/// Checks one step of the key in `slot`, and logs the rules and edge cases that it meets.
 #[inline(always)]
 fn check(
     task: &mut TaskAudit,
@@ -514,11 +525,11 @@ fn check(
 ) -> Result<(), AuditViolation> {
     let AuditEvent { component, watermark, clock, .. } = *event;
     let mut applied = Vec::new();
-    let arrived = HardInputProbe::default();
-    let probe = rules.hard_inputs.is_some().then_some(&arrived);
+    let arrived = EdgeCaseProbe::default();
+    let probe = rules.edge_cases.is_some().then_some(&arrived);
     let step = Step { key, cause, watermark, clock, effects, probe };
     let result = task.check(slot, &step, &mut applied);
-    if let Some(counts) = &mut rules.hard_inputs {
+    if let Some(counts) = &mut rules.edge_cases {
         arrived.add_to(counts);
     }
     applied.iter().for_each(|rule| rules.add(*rule, cause));

@@ -1,16 +1,18 @@
-//! The audit of built-in operators: each step that really happened is compared with a
-//! specification that has its own code for the operator's logic. It reads the operator's settings
-//! and calls the same functions of the user. In SQL it also shares scalar expressions, the last
-//! step of a few aggregates, and a join's order and identity of rows. It finds no bug in these.
+//! The audit of built-in operators: each step of a run is compared with an executable
+//! specification, an independent implementation of the operator's logic. A specification reads the
+//! operator's settings and calls the same user functions. In SQL it also shares scalar expressions,
+//! the last step of a few aggregates, and a join's order and identity of rows. The audit cannot
+//! find bugs in that shared code.
 //!
-//! * A [`specification`] keeps the inputs of one key. [`operators`] has those of the Rust API, and
-//!   the crate `sql` of this folder those of SQL.
-//! * The [`auditor`] feeds them, and follows the state of each key through restores.
-//! * It can count each [`hard_input`] that arrives at an operator.
+//! * A [`specification`] keeps the inputs of one key. [`operators`] specifies the Rust API, and the
+//!   crate `sql` in this folder specifies SQL.
+//! * The [`auditor`] feeds each step to the specifications, and follows the state of each key
+//!   through restores.
+//! * It can count each [`edge_case`] that arrives at an operator.
 
 extern crate alloc;
 
 pub mod auditor;
-pub mod hard_input;
+pub mod edge_case;
 pub mod operators;
 pub mod specification;

@@ -13,7 +13,7 @@ use stormglass_api::operators::window::WindowBolt;
 
 pub use self::model::{BoltModel, ExpectedStep, specify};
 use self::model::{BuiltIn, specify_built_in};
-use crate::hard_input::HardInput;
+use crate::edge_case::EdgeCase;
 use crate::specification::Specification;
 
 mod aggregates;
@@ -25,18 +25,18 @@ mod pattern;
 mod tests;
 mod windows;
 
-/// The definition of a bolt of another crate, which brings its specification along.
+/// The definition of a bolt from another crate, which supplies its own specification.
 pub struct OwnSpecification(pub fn() -> Box<dyn Specification>);
 
 /// A built-in bolt, whatever its type.
 struct BoltType {
     /// Returns `None` for the definition of another type.
     specify: fn(&dyn Any) -> Option<Box<dyn Specification>>,
-    hard_inputs: &'static [HardInput],
+    edge_cases: &'static [EdgeCase],
 }
 
 const fn bolt_type<M: BuiltIn>() -> BoltType {
-    BoltType { specify: specify_built_in::<M>, hard_inputs: M::HARD_INPUTS }
+    BoltType { specify: specify_built_in::<M>, edge_cases: M::EDGE_CASES }
 }
 
 const BUILT_IN: &[BoltType] = &[
@@ -63,6 +63,6 @@ pub fn specification(definition: &dyn Any) -> Option<Box<dyn Specification>> {
     }
 }
 
-pub fn declared_hard_inputs() -> Vec<HardInput> {
-    BUILT_IN.iter().flat_map(|bolt| bolt.hard_inputs).copied().collect()
+pub fn declared_edge_cases() -> Vec<EdgeCase> {
+    BUILT_IN.iter().flat_map(|bolt| bolt.edge_cases).copied().collect()
 }

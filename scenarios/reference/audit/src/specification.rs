@@ -1,4 +1,7 @@
 //! The interface between the auditor and the specification of an operator.
+//!
+//! The auditor checks each step of a running operator against a specification, which is a simple
+//! model of one of its keys.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -10,7 +13,7 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_sim::units::Names;
 
-use crate::hard_input::HardInputProbe;
+use crate::edge_case::EdgeCaseProbe;
 
 /// The reason why an operator is called.
 #[derive(Clone, Copy, Debug)]
@@ -35,8 +38,8 @@ pub struct Step<'a> {
     /// The wall clock of the machine in nanoseconds, whether or not the operator has read it.
     pub clock: i64,
     pub effects: &'a Effects,
-    /// `None` unless hard inputs are counted.
-    pub probe: Option<&'a HardInputProbe>,
+    /// `None` unless edge cases are counted.
+    pub probe: Option<&'a EdgeCaseProbe>,
 }
 
 impl Step<'_> {
@@ -54,9 +57,9 @@ impl Step<'_> {
 
 /// Naive code that keeps the inputs of one key, and computes the operator's output from them.
 ///
-/// The auditor clones the initial value for each key, and clones a key when its state is saved. So
-/// settings and rows belong behind an `Arc`. Two histories that leave the operator in the same
-/// state must lead to the same outputs here.
+/// The auditor clones the initial value for each key, and clones a key when its state is saved.
+/// Settings and rows therefore belong in an `Arc`. Two histories that leave the operator in the
+/// same state must lead to the same outputs here.
 pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
     /// Takes the input of a step, and compares its effects with the expected ones. Appends to
     /// `rules` each rule that may have changed this or later output.
@@ -79,7 +82,7 @@ pub trait Specification: SpecificationClone + Any + Debug + Send + Sync {
 
 stormglass_api::cloneable!(pub Specification: SpecificationClone);
 
-/// The demands of a [`Specification`] between two steps.
+/// What a [`Specification`] requires of the operator between two steps.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyStatus {
     /// The next time at which the key has output or forgets inputs. The auditor calls `check` when
@@ -111,13 +114,14 @@ pub enum Due {
 pub enum Mismatch {
     /// The output, as people read it.
     Rows { expected: Vec<Vec<Value>>, actual: Vec<Vec<Value>> },
-    /// The reports from which a run counts late records, and by which it excuses rows.
+    /// The late-record reports differ. A run counts late records from them, and uses them to
+    /// explain differing rows.
     LateReports { expected: Vec<LateKind>, actual: Vec<LateKind> },
     /// The key has more state than its timers and the inputs that can still matter need.
     LeftoverState,
 }
 
-/// A rule of the real engine by which a result can differ from the meaning of its query.
+/// A rule of the real engine by which a result can differ from the batch result of its query.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
 pub enum Rule {
     /// An input has met state whose time to live had passed.
@@ -128,13 +132,13 @@ pub enum Rule {
     LateVersion,
     /// A retraction has found no row.
     UnknownRetraction,
-    /// Different rows were alive under a key that the plan takes for unique.
+    /// Different rows were live under a key that the plan assumes to be unique.
     KeyConflict,
     /// The `NOT NULL` enforcer has dropped a change.
     DroppedChange,
 }
 
-/// A rule that has acted on one input of an operator.
+/// A rule that applied to one input of an operator.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct AppliedRule {
     pub rule: Rule,

@@ -1,4 +1,8 @@
-//! The values that one cell of a result can have.
+//! A cell of a batch result. It is *exact* if the query determines its value, and otherwise *open*:
+//! a set or range of allowed values.
+//!
+//! An open cell carries its `Origin`: the reason why it is open, and the place in the script. The
+//! variants of `OpenCause` are ordered, and when cells are combined the greatest one is kept.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -33,7 +37,7 @@ impl fmt::Display for OpenCause {
             OpenCause::Failure => "an expression fails on a row that need not exist",
             OpenCause::InputGap => "a row waits for event time, or a queue has removed it",
             OpenCause::Rounding => "floating-point numbers are rounded after each row",
-            OpenCause::Tie => "different rows are equal in an ORDER BY",
+            OpenCause::Tie => "different rows tie in an ORDER BY",
             OpenCause::ArrivalOrder => "the result depends on the order of arrival",
             OpenCause::DroppedUpdate => "the NOT NULL enforcer drops an update",
             OpenCause::ChangingLookup => "a table changes while it is looked up",
@@ -93,12 +97,13 @@ pub(crate) enum Possible {
     Any,
 }
 
-/// The choice of one of the rows of a tie. Cells of the same tie take the same row if they have
-/// the same position, and different rows otherwise.
+/// The choice of one row among tied rows. Cells of the same tie come from the same row if they have
+/// the same position, and from different rows otherwise.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Pick {
     pub(crate) tie: u64,
     pub(crate) position: usize,
+    /// The value of this cell in each of the tied rows.
     pub(crate) by_row: Vec<Value>,
 }
 
@@ -116,6 +121,7 @@ fn is_ordered(value: &Value) -> bool {
     }
 }
 
+/// Returns the sorted elements of an array, or characters of a text, for comparing permutations.
 fn sorted_parts(value: &Value) -> Vec<Value> {
     let characters = value.as_str().unwrap_or_default().chars();
     let mut parts = value.items().to_vec();
@@ -141,6 +147,8 @@ impl Cell {
         Cell::any(&Rc::new(PlacedCause { cause, start, end, error: Some(message) }))
     }
 
+    /// Returns a cell with these values: exact if there is only one, and unrestricted if there are
+    /// none.
     pub(crate) fn one_of(mut values: Vec<Value>, origin: &Origin) -> Cell {
         values.sort();
         values.dedup();
@@ -154,6 +162,8 @@ impl Cell {
         Cell::Open(Rc::new(OpenCell { values, is_nullable, origin, pick: None }))
     }
 
+    /// Returns a cell with an inclusive range of values. A short range of integers becomes a list,
+    /// which is more precise in later computations.
     pub(crate) fn between(low: impl Into<Value>, high: impl Into<Value>, origin: &Origin) -> Cell {
         match [low.into(), high.into()] {
             bounds if !bounds.iter().all(is_ordered) => Cell::any(origin),
@@ -226,15 +236,19 @@ impl Cell {
 
     /// Converts each value of a cell that lists them. `None` for other cells, and on an error.
     pub(crate) fn map(&self, convert: &dyn Fn(&Value) -> Outcome<Value>) -> Option<Cell> {
-        let all = |values: &[Value]| values.iter().map(convert).collect::<Outcome<Vec<_>>>().ok();
+        let convert_all =
+            |values: &[Value]| values.iter().map(convert).collect::<Outcome<Vec<_>>>().ok();
         let Some(open) = self.as_open() else {
             return convert(self.exact()?).ok().map(Cell::Exact);
         };
         if let Some(pick) = &open.pick {
-            return Some(Cell::picked(Pick { by_row: all(&pick.by_row)?, ..*pick }, &open.origin));
+            return Some(Cell::picked(
+                Pick { by_row: convert_all(&pick.by_row)?, ..*pick },
+                &open.origin,
+            ));
         }
         let Possible::OneOf(values) = &open.values else { return None };
-        let mut values = all(values)?;
+        let mut values = convert_all(values)?;
         if open.is_nullable {
             values.push(convert(&Value::Null).ok()?);
         }
@@ -347,11 +361,12 @@ impl Cell {
 /// Returns all rows that the cells can be, if they are few.
 pub(crate) fn combinations(cells: &[Cell]) -> Option<Vec<Vec<Value>>> {
     let mut rows = vec![Vec::from_iter(cells.iter().map(Cell::example))];
-    for (at, cell) in cells.iter().enumerate().filter(|(_, cell)| cell.exact().is_none()) {
-        let choices = cell.choices().filter(|all| all.len() * rows.len() <= 2 * MAX_CHOICES)?;
+    for (column, cell) in cells.iter().enumerate().filter(|(_, cell)| cell.exact().is_none()) {
+        let choices =
+            cell.choices().filter(|values| values.len() * rows.len() <= 2 * MAX_CHOICES)?;
         for mut row in std::mem::take(&mut rows) {
             for value in &choices {
-                row[at] = value.clone();
+                row[column] = value.clone();
                 rows.push(row.clone());
             }
         }

@@ -1,4 +1,4 @@
-//! The known defects of Flink that an input can set off.
+//! Finds the known Flink defects that a given input can trigger, by running parts of the job.
 
 use stormglass_api::component::Record;
 use stormglass_api::time::BEGINNING;
@@ -13,20 +13,22 @@ use stormglass_sql_plan::relation::Relation;
 
 use crate::schedule::{InputStep, ScheduleDriver, StepEnd, StepRecord};
 
-/// Maximum number of changes of an operator that are searched. With more, its shape decides.
+/// Maximum number of an operator's changes that are searched. With more, the plan alone decides.
 const MAX_CHANGES: usize = 2_000;
 
+/// One input of a job, as a sequence of steps that each deliver some records.
 struct SteppedInput<'a> {
     job: &'a Job,
     steps: &'a [InputStep],
 }
 
-/// Returns the defects of Flink that the records of `steps` can set off.
+/// Returns the Flink defects that the records of `steps` can trigger.
 pub fn defects_on(script: &Script, steps: &[InputStep]) -> Vec<FlinkDefect> {
     find_defects(script, &[Some(&SteppedInput { job: &script.job, steps })])
 }
 
-/// As [`defects_on`], for several orders. Unless they are complete, a defect's shape is enough.
+/// Like [`defects_on`], for several input orders. Unless these are all possible orders, a matching
+/// plan is enough to report a defect.
 pub fn defects_on_any(
     script: &Script,
     orders: &[Vec<InputStep>],
@@ -38,6 +40,7 @@ pub fn defects_on_any(
     find_defects(script, &inputs)
 }
 
+/// Returns the watermark that a record implies: its event time minus the delay of its table.
 fn watermark_of(table: &Table, placed: &StepRecord) -> Option<i64> {
     let ((time, delay), mut rows) = (table.watermark?, Vec::new());
     table.decode(&placed.record, placed.position, &FixedEnvironment, &mut rows).ok()?;
@@ -45,18 +48,22 @@ fn watermark_of(table: &Table, placed: &StepRecord) -> Option<i64> {
 }
 
 impl DefectInput for SteppedInput<'_> {
-    /// Runs the part as a job of its own, without the crashes.
+    /// Runs the subquery `part` as a job of its own, without the crashes, and returns its changes.
     fn changes(&self, insert: &Insert, part: &Relation) -> Option<Vec<TimedChange>> {
         let topology = build_part(self.job, insert, part)?;
         let (mut driver, mut changes) = (ScheduleDriver::new(self.job, &topology), Vec::new());
-        let tables = part.scanned_tables().into_iter().map(|at| &self.job.tables[at]);
+        let tables = part.scanned_tables().into_iter().map(|index| &self.job.tables[index]);
         let timed = tables.filter(|table| table.watermark.is_some());
         let mut watermarks = Vec::from_iter(timed.map(|table| (table, BEGINNING)));
         for (step, input) in self.steps.iter().enumerate() {
+            // The changes of a step carry the watermark from before the step's records.
             let watermark = watermarks.iter().map(|(_, time)| *time).min().unwrap_or(BEGINNING);
             for (table, time) in &mut watermarks {
-                let own = input.records.iter().filter(|placed| placed.table == table.name);
-                *time = own.filter_map(|placed| watermark_of(table, placed)).fold(*time, i64::max);
+                let table_records =
+                    input.records.iter().filter(|placed| placed.table == table.name);
+                *time = table_records
+                    .filter_map(|placed| watermark_of(table, placed))
+                    .fold(*time, i64::max);
             }
             let input = InputStep { end: StepEnd::Checkpoint, ..input.clone() };
             for mut row in driver.step(&input).ok()?.remove(&insert.sink)? {
@@ -71,7 +78,7 @@ impl DefectInput for SteppedInput<'_> {
     }
 
     fn records(&self, table: &str) -> Vec<&Record> {
-        let all = self.steps.iter().flat_map(|step| &step.records);
-        all.filter(|placed| placed.table == table).map(|placed| &placed.record).collect()
+        let all_records = self.steps.iter().flat_map(|step| &step.records);
+        all_records.filter(|placed| placed.table == table).map(|placed| &placed.record).collect()
     }
 }

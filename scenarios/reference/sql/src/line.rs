@@ -1,4 +1,7 @@
-//! A line is a row of cells that may or may not exist.
+//! A *line* is an expected row of a batch result. Its cells can allow several values, and the row
+//! is either *certain* to exist or optional.
+//!
+//! An `Origin` is the reason why something is undetermined, with its place in the script.
 
 use std::ops::Range;
 
@@ -11,13 +14,14 @@ use crate::cell::{Cell, Origin};
 pub(crate) struct Line {
     pub(crate) cells: Vec<Cell>,
     /// The reason why the row may be absent; `None` if it is certain.
-    pub(crate) doubt: Option<Origin>,
-    /// `None` behind an operator that can reorder rows.
+    pub(crate) uncertainty: Option<Origin>,
+    /// `None` after an operator that can reorder rows.
     pub(crate) arrival: Option<Arrival>,
     /// For the version of a row: the times at which it is valid.
     pub(crate) validity: Option<Box<Range<i64>>>,
 }
 
+/// The position of a row in the order of arrival. Only positions in the same lane can be compared.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Arrival {
     pub(crate) lane: Lane,
@@ -34,7 +38,7 @@ pub(crate) enum Lane {
     Record(u32),
 }
 
-/// Whether a condition is true.
+/// Whether a condition is true: yes, no, or undetermined.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Truth {
     No,
@@ -50,8 +54,9 @@ impl Truth {
         }
     }
 
-    pub(crate) fn unless(doubt: Option<&Origin>) -> Truth {
-        doubt.cloned().map_or(Truth::Yes, Truth::Maybe)
+    /// Returns `Yes`, or `Maybe` if there is a reason for uncertainty.
+    pub(crate) fn unless(uncertainty: Option<&Origin>) -> Truth {
+        uncertainty.cloned().map_or(Truth::Yes, Truth::Maybe)
     }
 
     pub(crate) fn is_not_null(cell: &Cell) -> Truth {
@@ -81,7 +86,7 @@ impl Truth {
         }
     }
 
-    pub(crate) fn doubt(&self) -> Option<&Origin> {
+    pub(crate) fn uncertainty(&self) -> Option<&Origin> {
         if let Truth::Maybe(origin) = self { Some(origin) } else { None }
     }
 }
@@ -95,29 +100,31 @@ impl Line {
         Line::new(values.iter().cloned().map(Cell::Exact).collect())
     }
 
-    /// Returns a certain line that can be each of `lines`, which are not empty.
+    /// Returns a certain line that covers each of `lines`, which must not be empty.
     pub(crate) fn merged<'a>(lines: impl IntoIterator<Item = &'a Line>, origin: &Origin) -> Line {
         let lines = Vec::from_iter(lines);
         let column = |at| Cell::union(lines.iter().map(|line| &line.cells[at]), origin);
         Line::new((0..lines[0].cells.len()).map(column).collect())
     }
 
-    /// Returns lines that can be each of the lists, position by position.
+    /// Merges alternative lists of lines, position by position. A position is certain only if it is
+    /// certain in every list.
     pub(crate) fn of_any_list(lists: &[Vec<Line>], origin: &Origin) -> Vec<Line> {
-        let line = |at: usize| {
-            let line = Line::merged(lists.iter().filter_map(|lines| lines.get(at)), origin);
-            let is_certain = lists.iter().all(|lines| lines.get(at).is_some_and(Line::is_certain));
-            if is_certain { line } else { line.doubted(origin) }
+        let line = |position: usize| {
+            let line = Line::merged(lists.iter().filter_map(|lines| lines.get(position)), origin);
+            let is_certain =
+                lists.iter().all(|lines| lines.get(position).is_some_and(Line::is_certain));
+            if is_certain { line } else { line.with_uncertainty(origin) }
         };
         (0..lists.iter().map(Vec::len).max().unwrap_or(0)).map(line).collect()
     }
 
     pub(crate) fn is_certain(&self) -> bool {
-        self.doubt.is_none()
+        self.uncertainty.is_none()
     }
 
     pub(crate) fn exists(&self) -> Truth {
-        Truth::unless(self.doubt.as_ref())
+        Truth::unless(self.uncertainty.as_ref())
     }
 
     pub(crate) fn any_exists(lines: &[Line]) -> Truth {
@@ -127,17 +134,18 @@ impl Line {
         }
     }
 
-    /// Returns the line as far as a condition keeps it.
+    /// Applies a filter: returns the line, made optional if the condition is undetermined, or
+    /// `None` if it is false.
     pub(crate) fn provided(self, condition: Truth) -> Option<Line> {
         match condition {
             Truth::No => None,
-            Truth::Maybe(origin) => Some(self.doubted(&origin)),
+            Truth::Maybe(origin) => Some(self.with_uncertainty(&origin)),
             Truth::Yes => Some(self),
         }
     }
 
-    pub(crate) fn doubted(self, origin: &Origin) -> Line {
-        Line { doubt: self.doubt.max(Some(origin.clone())), ..self }
+    pub(crate) fn with_uncertainty(self, origin: &Origin) -> Line {
+        Line { uncertainty: self.uncertainty.max(Some(origin.clone())), ..self }
     }
 
     pub(crate) fn valid(self, times: Range<i64>) -> Line {
@@ -147,7 +155,7 @@ impl Line {
     /// Returns a copy with more cells.
     pub(crate) fn extended(&self, more: &[Cell]) -> Line {
         let cells = [&self.cells, more].concat();
-        Line { cells, doubt: self.doubt.clone(), arrival: self.arrival, validity: None }
+        Line { cells, uncertainty: self.uncertainty.clone(), arrival: self.arrival, validity: None }
     }
 
     pub(crate) fn cells_at(&self, columns: &[usize]) -> Vec<Cell> {

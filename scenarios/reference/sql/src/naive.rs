@@ -1,10 +1,13 @@
-//! Evaluates the syntax tree of a query over its whole input.
+//! The reference evaluator: computes the batch result of a query from its syntax tree,
+//! independently of the planner and the operators.
 //!
 //! It shares the parser, the binding and evaluation of scalar expressions, and the decoding of
 //! records with the job. It uses no relation, rewrite or operator, and knows neither late rows nor
-//! a time to live. Each step returns a `grid` that covers every table which the query allows.
-//! The plan says which calls with `OVER` run in event time, and so skip rows that have none.
-//! It also bounds the number of intermediate rows that `TO_CHANGELOG` shows.
+//! a time to live. Each step returns a `grid`: a table of *lines* (rows that may be optional) whose
+//! cells are *open* (allow several values) where the query does not determine them. A grid covers
+//! every table that the query allows. The plan says which calls with `OVER` run in event time, and
+//! so skip rows that have none. It also bounds the number of intermediate rows that `TO_CHANGELOG`
+//! shows.
 //!
 //! * A `context` reads `tables` and evaluates `queries`: `from` with `joins` (by a `join_index`),
 //!   `unnest`, `windows`, `changelogs` and `patterns` (by a `matcher`), then `subqueries`,
@@ -20,9 +23,9 @@ use stormglass_sql_plan::physical::facts::{OverCallSite, PlannedJob, PlannedSink
 use stormglass_sql_plan::{OnConflict, UpsertMaterialize};
 
 use self::context::{Context, Database, Inputs, Moment};
+use crate::batch_result::{BatchResult, ClockRange, NoBatchResult};
 use crate::cell::OpenCause;
 use crate::line::Line;
-use crate::meaning::{ClockRange, Meaning, NoMeaning};
 use crate::table_input::{InputGaps, ReadOrder, TableInput, TableRecords};
 
 mod changelogs;
@@ -91,64 +94,74 @@ impl SinkQuery {
         SinkQuery { clock: Some(clock), ..self.clone() }
     }
 
-    /// Returns the meaning of the sink. `inputs` has an entry for each table of the job.
+    /// Returns the batch result of the sink. `inputs` has an entry for each table of the job.
     ///
     /// # Errors
-    /// See [`NoMeaning`].
-    pub fn meaning(&self, inputs: &[TableInput]) -> Result<Meaning, NoMeaning> {
+    /// See [`NoBatchResult`].
+    pub fn batch_result(&self, inputs: &[TableInput]) -> Result<BatchResult, NoBatchResult> {
         self.evaluate(Inputs::Decoded(inputs))
     }
 
-    fn evaluate(&self, inputs: Inputs<'_>) -> Result<Meaning, NoMeaning> {
+    fn evaluate(&self, inputs: Inputs<'_>) -> Result<BatchResult, NoBatchResult> {
         let mut database = Database::new(&self.tables, inputs, self.clock);
         database.watermark = self.gaps.watermark;
-        let mut starts = self.tables.iter().filter(|table| table.description.is_internal);
-        database.lacks_literals = starts.any(|table| self.gaps.removed.contains_key(&table.name));
+        // The only record of an internal table triggers literal rows, and a queue can remove it
+        // like any other.
+        let mut internal_tables = self.tables.iter().filter(|table| table.description.is_internal);
+        database.lacks_literals =
+            internal_tables.any(|table| self.gaps.removed.contains_key(&table.name));
         database.event_time_calls = &self.event_time_calls;
         let mut lines = Vec::new();
         for insert in &self.inserts {
             let context = Context::of_insert(&database, insert);
+            // The watermark has stopped short, so the sink may show any earlier state of the
+            // result.
             if self.gaps.watermark.is_some() && holds_back_changes(insert) {
                 let earlier =
                     Context { moment: Moment::AnyTime, ..context }.written_lines(insert)?;
                 let origin = OpenCause::InputGap.at(&insert.location);
-                lines.extend(earlier.into_iter().map(|line| line.doubted(&origin)));
+                lines.extend(earlier.into_iter().map(|line| line.with_uncertainty(&origin)));
                 continue;
             }
-            let last = context.written_lines(insert)?;
-            if let Some(key) = self.upsert_key.as_ref().filter(|_| self.can_drop_updates) {
+            let final_lines = context.written_lines(insert)?;
+            // If the `NOT NULL` enforcer drops an update, an earlier row of its key can remain.
+            if let Some(key) = self.upsert_key.as_ref()
+                && self.can_drop_updates
+            {
                 let earlier =
                     Context { moment: Moment::AnyTime, ..context }.written_lines(insert)?;
                 let origin = OpenCause::DroppedUpdate.at(&insert.location);
-                let stale = sink::not_replaced(earlier, &last, key).into_iter();
-                lines.extend(stale.map(|line| Line { doubt: Some(origin.clone()), ..line }));
+                let stale = sink::not_replaced(earlier, &final_lines, key).into_iter();
+                lines.extend(stale.map(|line| Line { uncertainty: Some(origin.clone()), ..line }));
             }
-            lines.extend(last);
+            lines.extend(final_lines);
         }
         if let Some((key, action)) = self.upsert_key.as_ref().zip(self.on_conflict) {
             sink::remove_losers(&mut lines, key, action);
         }
-        let mut meaning = Meaning::new(lines, self.types.clone(), self.upsert_key.clone())?;
-        meaning.losses = database.losses.take();
-        Ok(meaning)
+        let mut batch_result =
+            BatchResult::new(lines, self.types.clone(), self.upsert_key.clone())?;
+        batch_result.losses = database.losses.take();
+        Ok(batch_result)
     }
 
-    /// Returns the meaning of the sink over the records of a run.
+    /// Returns the batch result of the sink over the records of a run.
     ///
     /// # Errors
-    /// See [`NoMeaning`].
-    pub fn meaning_of_run(
+    /// See [`NoBatchResult`].
+    pub fn batch_result_of_run(
         &self,
         input: &[ReadPartition<'_>],
         order: ReadOrder<'_>,
-    ) -> Result<Meaning, NoMeaning> {
+    ) -> Result<BatchResult, NoBatchResult> {
         let read =
             Vec::from_iter(self.inserts.iter().flat_map(|insert| insert.relation.scanned_tables()));
-        let records = Vec::from_iter(self.tables.iter().enumerate().map(|(at, table)| {
-            let own = input.iter().filter(|it| it.spout == table.name && read.contains(&at));
+        let records = Vec::from_iter(self.tables.iter().enumerate().map(|(index, table)| {
+            let partitions_of_table =
+                input.iter().filter(|record| record.spout == table.name && read.contains(&index));
             TableRecords {
                 table,
-                partitions: own.collect(),
+                partitions: partitions_of_table.collect(),
                 gaps: &self.gaps,
                 in_order: order.is_known_for(table),
                 decoded: Default::default(),
@@ -165,13 +178,13 @@ fn holds_back_changes(insert: &Insert) -> bool {
 }
 
 /// Evaluates a query over static tables. The order of their rows decides ties and rounding.
-pub(crate) fn static_meaning(
+pub(crate) fn static_batch_result(
     query: &WrittenQuery,
     tables: &[Table],
     inputs: &[TableInput],
-) -> Result<Meaning, NoMeaning> {
+) -> Result<BatchResult, NoBatchResult> {
     let database = Database::new(tables, Inputs::Decoded(inputs), None);
     let grid = Context::of_static_query(&database, query).query(&query.query)?;
     let types = grid.columns().map(|column| column.ty).collect();
-    Meaning::new(grid.lines, types, None)
+    BatchResult::new(grid.lines, types, None)
 }

@@ -1,10 +1,13 @@
-//! The reference of a run of a SQL job.
+//! The oracle that checks the sinks after a run of a SQL job.
 //!
-//! A [`comparison`] finds the rows in which a sink differs from the meaning of its query, and
-//! divides them into [`deviations`] by their causes, with the help of a `control_run`.
-//! `source_keys` finds the causes in the input. A cause takes only rows in the `reach` of its
-//! [`disturbances`]. After an upgrade, only the `same_job` has one meaning. [`on_flink`] stands in
-//! for the audit of operators that are hosted.
+//! A [`comparison`] finds the rows in which a sink differs from the batch result of its query. It
+//! attributes them to causes, such as late rows or state expiry, as [`deviations`], with the help
+//! of a `control_run`. `source_keys` finds causes in the input. A cause can only explain rows that
+//! it can affect: [`disturbances`] finds the rows on which it acts, and `reach` follows them to the
+//! sink.
+//!
+//! After a job upgrade, a batch result exists only if both scripts are the `same_job`. [`on_flink`]
+//! replaces the operator audit when Flink's own operators run the job.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -25,7 +28,7 @@ use stormglass_sql_plan::physical::facts::{
 };
 use stormglass_sql_plan::relation::Operator;
 
-use crate::meaning::Row;
+use crate::batch_result::Row;
 use crate::naive::SinkQuery;
 use crate::schedule::{Schedule, ScheduleResult};
 use crate::table_input::InputGaps;
@@ -44,7 +47,7 @@ mod source_keys;
 pub struct JobOracle {
     pub job: Job,
     pub sinks: Vec<SinkOracle>,
-    /// Present if the job runs on Flink.
+    /// Present if the job is *hosted*: run by Flink's own operators inside the simulation.
     pub hosted: Option<HostedPlan>,
     stages: Vec<Stage>,
     stateful_bolts: Vec<StatefulBolt>,
@@ -57,7 +60,8 @@ pub struct HostedPlan {
     pub own: Topology,
 }
 
-/// The engine of a host, with the script that it has planned. Errors are those of that engine.
+/// A host's SQL engine, such as Flink, with the script that it has planned. Errors come from that
+/// engine.
 pub trait HostedEngine: Debug + Send + Sync {
     fn version(&self) -> &str;
 
@@ -76,7 +80,7 @@ pub struct SinkOracle {
     hazards: Vec<PlanHazard>,
 }
 
-/// Returns the topology of a job, with the oracle that judges its sinks.
+/// Returns the topology of a job, with the oracle that checks its sinks.
 pub fn with_reference(planned: PlannedJob) -> TopologyBuilder {
     let stage = |EmittedRelation { component, relation, steps }: &EmittedRelation| {
         Stage::new(component, relation, steps, &planned.job.tables)
@@ -98,8 +102,9 @@ impl JobOracle {
         self.sinks.iter().find(|sink| sink.plan.name == name)
     }
 
-    /// Returns the oracle of a sink for an input with gaps. `None` if they are in a table that
-    /// the job has also loaded before its start.
+    /// Returns the oracle of a sink for an input with gaps: records that were removed, or still
+    /// wait for the watermark. `None` if they are in a table that the job has also loaded before
+    /// its start.
     pub fn with_gaps(&self, sink: &SinkOracle, gaps: InputGaps) -> Option<SinkOracle> {
         let mut thinned =
             self.job.tables.iter().filter(|table| gaps.removed.contains_key(&table.name));
@@ -126,8 +131,8 @@ impl JobOracle {
             return topology.clone();
         }
         let job = Job { suspends_expiry: true, ..self.job.clone() };
-        let lasting = build_job(topology.name(), &job).and_then(|planned| planned.build());
-        topology.with_bolts_of(&lasting.expect("the job has been planned before"))
+        let without_ttl = build_job(topology.name(), &job).and_then(|planned| planned.build());
+        topology.with_bolts_of(&without_ttl.expect("the job has been planned before"))
     }
 }
 
@@ -136,6 +141,7 @@ impl SinkOracle {
         let (tables, inserts) = (&planned.job.tables, planned.inserts_into(sink));
         let is_static =
             |at: &usize| tables[*at].initial.as_ref().is_some_and(|rows| rows.is_static);
+        // The hazards of a look-up apply only if its table can change.
         let changes_lookups = sink.relation.any(&|part| {
             matches!(part.operator, Operator::LookupJoin { .. })
                 && !part.inputs[1].scanned_tables().iter().all(is_static)
@@ -163,6 +169,7 @@ impl SinkOracle {
         })
     }
 
+    /// Whether the query has an integer `SUM` or `AVG`, which can overflow silently.
     pub fn can_wrap_sums(&self) -> bool {
         let can_wrap = |call: &AggregateCall| {
             matches!(call.function, Aggregate::Sum | Aggregate::Average) && call.ty.is_integer()
@@ -174,9 +181,10 @@ impl SinkOracle {
             Operator::Match(pattern, _) => {
                 let conditions = pattern.stages.iter().flat_map(|stage| &stage.condition);
                 let mut read = conditions.chain(&pattern.measures).flat_map(|value| &value.refs);
-                read.any(
-                    |it| matches!(&it.selector, MatchSelector::Aggregate(sum) if can_wrap(sum)),
-                )
+                read.any(|column| match &column.selector {
+                    MatchSelector::Aggregate(sum) => can_wrap(sum),
+                    _ => false,
+                })
             }
             _ => false,
         })
@@ -187,7 +195,7 @@ impl SinkOracle {
     }
 }
 
-/// Answers for the first sink, unless one is named.
+/// Describes the first sink, unless one is named.
 impl WholeInput for JobOracle {
     fn for_sink(&self, sink: &str) -> Option<&dyn WholeInput> {
         Some(self.sink(sink)?)
@@ -213,7 +221,7 @@ impl WholeInput for JobOracle {
     }
 }
 
-/// Describes the table. Its rows can have open cells, so a [`comparison`] judges them.
+/// Describes the table. Its rows can have open cells, so a [`comparison`] checks them.
 impl WholeInput for SinkOracle {
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]) {
         RowKind::count(output)

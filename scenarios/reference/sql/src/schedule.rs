@@ -1,7 +1,8 @@
-//! Runs a planned job by a schedule, without a cluster, and audits its operators.
+//! Runs a planned job step by step on a fixed schedule, without a cluster, and audits its
+//! operators.
 //!
-//! In each step the clock is set, the job reads records, the watermarks follow, and the step ends.
-//! Time between steps costs nothing, so a time to live of days can pass.
+//! Each step sets the clock, reads records, advances the watermarks, and ends with a checkpoint, a
+//! crash or nothing. Time between steps costs nothing, so a time to live of days can pass.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -25,7 +26,7 @@ use stormglass_sql_plan::job::{Insert, Job};
 
 use self::flink_key::{key_fields, key_group};
 use self::mini_batch::MapBundle;
-use crate::meaning::RowCounts;
+use crate::batch_result::RowCounts;
 
 mod flink_key;
 mod mini_batch;
@@ -87,7 +88,7 @@ pub struct StepRecord {
 /// Visible changes by the name of their sink. Each begins with its kind, such as `+I`.
 pub type SinkChanges = BTreeMap<String, Vec<Vec<Value>>>;
 
-/// A rule that has acted at a bolt.
+/// A rule that applied at a bolt.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BoltRule {
     pub bolt: String,
@@ -139,12 +140,15 @@ impl Schedule {
     /// If the job fails.
     pub fn run(&self, job: &Job, topology: &Topology) -> Result<ScheduleResult, ComponentError> {
         let mut driver = ScheduleDriver::new(job, topology);
-        self.race.inspect(|seed| driver.harness.race(*seed));
+        if let Some(seed) = self.race {
+            driver.harness.race(seed);
+        }
         let changes = self.steps.iter().map(|step| driver.step(step)).collect::<Result<_, _>>()?;
         Ok(ScheduleResult { changes, violation: driver.violation(), rules: driver.rules() })
     }
 }
 
+/// Returns the time until which a SQL bolt buffers this tuple, if it does.
 fn buffered_until(component: &Component, tuple: &[Value]) -> Option<i64> {
     component.definition()?.downcast_ref::<BoltDefinition>()?.operator.buffered_until(&tuple[1..])
 }
@@ -241,6 +245,7 @@ impl<'a> ScheduleDriver<'a> {
         }
     }
 
+    /// Reads the replayed and the new records, those of looked-up tables first.
     fn read(&mut self, records: &[StepRecord]) -> Outcome {
         for is_streamed in [false, true] {
             for StepRecord { table, position, record } in self.replayed.iter().chain(records) {
@@ -254,7 +259,7 @@ impl<'a> ScheduleDriver<'a> {
 
     fn advance_watermarks(&mut self, step: &InputStep) -> Outcome {
         let tables = self.job.tables.iter().enumerate();
-        for (at, table) in
+        for (index, table) in
             tables.filter(|(_, table)| self.is_streamed.contains_key(table.name.as_str()))
         {
             let highest = self.harness.max_event_time(&table.name);
@@ -266,9 +271,10 @@ impl<'a> ScheduleDriver<'a> {
                     self.topology.find(&table.name).and_then(|spout| spout.timing.source)
             {
                 let watermark = time.saturating_sub(delay);
-                let sent = self.watermarks[at];
+                let sent = self.watermarks[index];
+                // With mini-batches, a watermark is sent only when it leaves the current batch.
                 if watermark != sent && !source.strategy.is_in_batch(sent, watermark) {
-                    self.watermarks[at] = watermark;
+                    self.watermarks[index] = watermark;
                     self.harness.watermark(&table.name, watermark)?;
                 }
             }
@@ -281,7 +287,7 @@ impl<'a> ScheduleDriver<'a> {
         self.auditor.get().violation().cloned()
     }
 
-    /// Returns the rules that have acted so far. Upstream bolts come first.
+    /// Returns the rules that have applied so far. Upstream bolts come first.
     pub fn rules(&self) -> Vec<BoltRule> {
         let (auditor, mut rules) = (self.auditor.get(), Vec::new());
         for bolt in self.topology.in_order() {

@@ -12,8 +12,8 @@ use stormglass_sql_plan::job::WrittenQuery;
 use stormglass_sql_plan::query::plan_static_query;
 use stormglass_sql_syntax::{fail_at, parse_query};
 
-use crate::meaning::{NoMeaning, Row};
-use crate::naive::static_meaning;
+use crate::batch_result::{NoBatchResult, Row};
+use crate::naive::static_batch_result;
 use crate::table_input::{InputChange, TableInput};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -89,25 +89,25 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
         });
         declared.push(Table::with_columns(&table.name, columns));
     }
-    // The planner finds the mistakes of the query, and names its columns.
+    // The planner finds the errors of the query, and names its columns.
     let planned = plan_static_query(&declared, query)?.columns;
     let columns = planned.iter().map(|column| column.name.clone()).collect();
     let types = planned.iter().map(|column| Some(column.ty.to_string())).collect();
     let (sources, qualified) = Default::default();
     let written = WrittenQuery { query: parse_query(query)?, sources, qualified };
     let location = 0..query.len();
-    match static_meaning(&written, &declared, &inputs) {
-        Ok(meaning) if meaning.is_exact() => {
-            Ok(StaticTable { name: "result".into(), columns, types, rows: meaning.rows() })
+    match static_batch_result(&written, &declared, &inputs) {
+        Ok(batch_result) if batch_result.is_exact() => {
+            Ok(StaticTable { name: "result".into(), columns, types, rows: batch_result.rows() })
         }
         Ok(_) => fail_at(
             &location,
             "this query needs a stream",
             "write it as `topology.sql` of a scenario",
         ),
-        Err(NoMeaning::Fails(error)) => {
+        Err(NoBatchResult::Fails(error)) => {
             fail_at(&location, error.0, "use TRY_CAST, or leave such rows out")
         }
-        Err(NoMeaning::Unsupported(error)) => Err(error),
+        Err(NoBatchResult::Unsupported(error)) => Err(error),
     }
 }

@@ -1,8 +1,9 @@
 //! The files of a `filesystem` sink, as Flink's `StreamingFileWriter` and `PartitionCommitter` make
 //! them visible.
 //!
-//! A restore cuts each file back to its checkpoint. So the files follow from the rows, the clock
-//! and the watermark of the completed checkpoints, whatever has failed between them.
+//! A restore truncates each file to its length at the checkpoint. The files therefore follow from
+//! the rows, the clock and the watermark of the completed checkpoints, whatever has failed between
+//! them.
 
 use std::collections::BTreeMap;
 
@@ -71,8 +72,11 @@ impl SinkFiles {
         {
             let clock = input.clock - steps[0].clock;
             writer.roll_by_time(clock);
-            let mut own = std::iter::from_fn(|| changes.next_if(|(_, (at, _))| *at <= step));
-            let written = own.try_for_each(|(line, (_, change))| writer.write(line, change, clock));
+            let mut step_changes = std::iter::from_fn(|| {
+                changes.next_if(|(_, (change_step, _))| *change_step <= step)
+            });
+            let written =
+                step_changes.try_for_each(|(line, (_, change))| writer.write(line, change, clock));
             let commits =
                 input.end == StepEnd::Checkpoint && (!writer.is_batch || watermark.is_none());
             match written
@@ -153,7 +157,7 @@ impl Bucket {
             (Some(CommitTrigger::ProcessTime), _) => Ok(policy.delay == 0 || age > policy.delay),
             (_, Ok(time)) => Ok(watermark > time.saturating_add(policy.delay)),
             (_, Err(text)) => Err(ComponentError(format!(
-                "'{text}' is no time of a partition: set `partition.time-extractor.timestamp-*`"
+                "'{text}' is not a partition time: set `partition.time-extractor.timestamp-*`"
             ))),
         }
     }
@@ -170,14 +174,17 @@ struct FileWriter<'a> {
 }
 
 impl FileWriter<'_> {
+    /// Closes the files that were too old or too long idle at the last periodic check.
     fn roll_by_time(&mut self, clock: i64) {
         let FilePolicy { check_interval, rollover_interval, inactivity_interval, .. } = self.policy;
         let checked_at = clock - clock % check_interval;
-        for bucket in self.buckets.values_mut().filter(|_| !self.is_batch) {
-            bucket.roll_if(|file| {
-                checked_at - file.opened_at >= rollover_interval
-                    || checked_at - file.written_at >= inactivity_interval
-            });
+        if !self.is_batch {
+            for bucket in self.buckets.values_mut() {
+                bucket.roll_if(|file| {
+                    checked_at - file.opened_at >= rollover_interval
+                        || checked_at - file.written_at >= inactivity_interval
+                });
+            }
         }
     }
 
@@ -205,6 +212,8 @@ impl FileWriter<'_> {
         Ok(())
     }
 
+    /// Completes a checkpoint. Returns the files that become visible, including the success files
+    /// of committed partitions.
     fn commit(
         &mut self,
         step: usize,
@@ -220,6 +229,7 @@ impl FileWriter<'_> {
             let mut show = |name: &str, lines| {
                 files.push(VisibleFile { step, path: format!("{folder}{name}"), lines, is_late })
             };
+            // Compaction merges all closed files of a folder into one.
             for parts in std::mem::take(&mut bucket.closed).chunk_by(|_, _| policy.compacts) {
                 let name = match policy.compacts {
                     _ if self.is_batch => format!("part-UUID-task-0-file-{}", parts[0].number),
@@ -231,7 +241,9 @@ impl FileWriter<'_> {
             let awaits_commit = !bucket.is_committed && (policy.trigger.is_some() || self.is_batch);
             if awaits_commit && bucket.is_due(policy, clock - bucket.created_at, watermark)? {
                 bucket.is_committed = true;
-                policy.success_file.into_iter().for_each(|name| show(name, Vec::new()));
+                if let Some(name) = policy.success_file {
+                    show(name, Vec::new());
+                }
             }
         }
         Ok(files)

@@ -1,4 +1,4 @@
-//! The input of the naive evaluation: the decoded changes of each table.
+//! The input of the reference evaluator: the decoded changes of each table.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -93,7 +93,8 @@ impl TableRecords<'_> {
         self.decoded.get_or_init(|| self.decode(&mut |_| {})).as_ref().map_err(Clone::clone)
     }
 
-    /// Returns the changes that `drain` has left, which is called after each record.
+    /// Decodes all records. `drain` is called after each one, and may remove changes. Returns those
+    /// that remain.
     pub(crate) fn decode(&self, drain: &mut dyn FnMut(&mut TableInput)) -> Outcome<TableInput> {
         let mut input = TableInput { in_order: self.in_order, ..TableInput::default() };
         for partition in &self.partitions {
@@ -154,8 +155,8 @@ impl TableInput {
     }
 }
 
-/// Also decodes the values that the plan does not read, so that a wrongly pruned column gives other
-/// rows. They stay null if they are invalid, which does not fail the job.
+/// Decodes records, including the values that the plan does not read, so that a wrongly pruned
+/// column shows as a difference. They stay null if they are invalid, which does not fail the job.
 #[derive(Clone, Debug)]
 pub struct RecordDecoder {
     /// The stored columns that the plan does not read.
@@ -193,6 +194,7 @@ impl RecordDecoder {
         } else if self.is_copy_enough {
             return Ok(());
         }
+        // Decode as the plan does, and fill in the pruned columns from the full rows.
         let full_rows = std::mem::take(&mut self.rows);
         decode(table, &mut self.rows)?;
         if full_rows.len() == self.rows.len() {

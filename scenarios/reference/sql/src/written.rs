@@ -1,4 +1,5 @@
-//! The records that inserts of a script write, as the input of those that read their tables.
+//! Computes the records that a script's inserts write, as input for the inserts that read those
+//! tables.
 
 use std::collections::BTreeSet;
 
@@ -56,10 +57,10 @@ fn published(
     }
     input.sort_by_key(|step| (step.record.arrival, !script.is_looked_up(&step.table)));
     let last = input.last().map_or(AT_START, |step| step.record.arrival);
-    let clock = |at: Instant| (epoch + at.since(Instant::ZERO)).as_millis();
+    let clock = |arrival: Instant| (epoch + arrival.since(Instant::ZERO)).as_millis();
     let steps = input.into_iter().map(|read| {
-        let at = read.record.arrival;
-        (at, InputStep { clock: clock(at), records: vec![read], ..InputStep::default() })
+        let arrival = read.record.arrival;
+        (arrival, InputStep { clock: clock(arrival), records: vec![read], ..InputStep::default() })
     });
     let end = InputStep {
         clock: clock(last + script.processing_window().unwrap_or_default()),
@@ -67,27 +68,27 @@ fn published(
         ..InputStep::default()
     };
     let (mut driver, mut changes) = (ScheduleDriver::without_audit(&script.job, &topology), vec![]);
-    for (at, step) in steps.chain([(last, end)]) {
+    for (arrival, step) in steps.chain([(last, end)]) {
         let Ok(sinks) = driver.step(&step) else { break };
-        changes.extend(sinks.into_values().flatten().map(|change| (at, change)));
+        changes.extend(sinks.into_values().flatten().map(|change| (arrival, change)));
     }
     changes
 }
 
-/// Returns the records that a table of `all` reads after these changes of a `writer`. A database
-/// and a table that is only looked up have the final rows from the start.
+/// Converts the changes of `writer`, the part of `script` that writes one sink, to the records that
+/// `reader` gets. A database and a table that is only looked up have the final rows from the start.
 fn stored(
-    all: &Script,
+    script: &Script,
     writer: &Script,
     reader: &TableDescription,
     mut changes: Vec<(Instant, Vec<Value>)>,
     epoch: Span,
 ) -> Vec<Record> {
     let target = writer.job.inserts[0].target.map(|at| &writer.job.tables[at]);
-    let Some((target, TableCodec(table))) = target.zip(all.codec(&reader.name)) else {
+    let Some((target, TableCodec(table))) = target.zip(script.codec(&reader.name)) else {
         return Vec::new();
     };
-    if reader.connector == TableConnector::Jdbc || all.is_looked_up(&reader.name) {
+    if reader.connector == TableConnector::Jdbc || script.is_looked_up(&reader.name) {
         let written = target.written_columns();
         let key =
             Vec::from_iter((0..written.len()).filter(|at| target.key.contains(&written[*at])));
@@ -115,7 +116,7 @@ fn stored(
     changes.into_iter().filter_map(record).collect()
 }
 
-/// Returns the record of a storage whose bytes are not simulated. Columns meet by their names.
+/// Returns the record of a storage whose bytes are not simulated. Columns are matched by name.
 fn by_names(writer: &Table, reader: &Table, kind: RowKind, values: &[Value]) -> Outcome<Record> {
     let mut row = vec![Value::Null; reader.columns.len()];
     for (from, value) in writer.written_columns().iter().map(|at| &writer.columns[*at]).zip(values)

@@ -1,5 +1,9 @@
 //! The oracle's collector, which routes the tuples that user code emits into the oracle's own
 //! channels and arenas.
+//!
+//! A *channel* is the queue from one task to another, and an *arena* holds the values of all tuples
+//! that a component has emitted. An *outlet* is one subscription to a stream. A tuple's id is its
+//! *root*, the input record from which it descends, and a *child* number derived from its parent's.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,6 +23,7 @@ use crate::grouping::{ExpectedTargets, GroupingRouter};
 use crate::order_free::QueuedTuple;
 use crate::user_code::{Execution, ExecutionHost};
 
+/// A tuple in one of the oracle's channels.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SentTuple {
     pub(crate) root: Root,
@@ -143,6 +148,7 @@ pub(crate) struct Emitter<'a> {
     pub(crate) index: u16,
     /// Tuples that bolts have reported as late.
     pub(crate) late: &'a mut Vec<LateEntry>,
+    /// The recorded effects of bolts whose code runs in an external host, by fingerprint.
     pub(crate) hosted: &'a BTreeMap<u64, Arc<HostedEffects>>,
 }
 
@@ -214,6 +220,7 @@ impl OracleExecution<'_, '_> {
     }
 }
 
+/// Mixes an emitted tuple and its destination into the digest of an execution.
 pub(crate) fn add_to_digest(
     digest: u64,
     stream: Option<u16>,
@@ -257,7 +264,7 @@ impl ExecutionHost for OracleCollector<'_> {
             && self.digest.is_none()
             && self.step.is_none();
         match routing.plain_outlet {
-            Some(nth) if is_plain => self.send_plain(nth, values),
+            Some(outlet_index) if is_plain => self.send_plain(outlet_index, values),
             _ => self.send_to_each(stream, direct, values),
         }
     }
@@ -324,14 +331,14 @@ impl<'a> OracleCollector<'a> {
 
     /// Sends a tuple over the [`ComponentRouting::plain_outlet`].
     #[inline(always)]
-    fn send_plain(&mut self, nth: usize, values: &[Value]) {
+    fn send_plain(&mut self, outlet_index: usize, values: &[Value]) {
         let Emitter { routing, assigner, .. } = self.emitter;
-        let outlet = &routing.outlets[nth];
+        let outlet = &routing.outlets[outlet_index];
         let (index, hash) = if let Grouping::Fields(fields) = &outlet.grouping {
             let hash = hash_fields(values, fields);
             (owner(assigner.group(hash), outlet.tasks, assigner.groups), hash)
         } else if let (Grouping::Shuffle, GroupingRouter::Shuffle(shuffle)) =
-            (&outlet.grouping, &mut self.emitter.routers[nth])
+            (&outlet.grouping, &mut self.emitter.routers[outlet_index])
         {
             (shuffle.next_target(), 0)
         } else {
@@ -357,6 +364,7 @@ impl<'a> OracleCollector<'a> {
         }
     }
 
+    /// Returns the child number of the next tuple that the current input emits.
     #[inline(always)]
     fn next_child(&mut self) -> Child {
         let child = self.parent.step(self.next_emission);
@@ -372,9 +380,9 @@ impl<'a> OracleCollector<'a> {
         }
         let child = self.next_child();
         let Some(stream) = stream else { return };
-        self.step
-            .iter_mut()
-            .for_each(|step| step.emitted.push((StreamId(stream), values.to_vec())));
+        if let Some(step) = &mut self.step {
+            step.emitted.push((StreamId(stream), values.to_vec()));
+        }
         if stream == self.emitter.routing.late_stream {
             self.record_late(values);
         }
@@ -383,11 +391,11 @@ impl<'a> OracleCollector<'a> {
         let contents = self.store(stream, values);
         let (root, kind, arity) = (self.root, self.kind, values.len() as u16);
         let mut reached = false;
-        for (nth, outlet) in
+        for (outlet_index, outlet) in
             routing.outlets.iter().enumerate().filter(|(_, outlet)| outlet.stream == stream)
         {
             let tuple = SentTuple { root, child, arity, contents, kind, input: outlet.input };
-            reached |= self.send_over(nth, outlet, tuple, direct, values);
+            reached |= self.send_over(outlet_index, outlet, tuple, direct, values);
         }
         self.streams_used |= u64::from(reached) << (stream % 64);
     }
@@ -415,14 +423,14 @@ impl<'a> OracleCollector<'a> {
     /// Sends a tuple over an outlet. Returns whether it reached any task.
     fn send_over(
         &mut self,
-        nth: usize,
+        outlet_index: usize,
         outlet: &Outlet,
         mut tuple: SentTuple,
         direct: Option<TaskId>,
         values: &[Value],
     ) -> bool {
         let emitter = &mut self.emitter;
-        let to = match (&outlet.grouping, direct) {
+        let targets = match (&outlet.grouping, direct) {
             (Grouping::Fields(fields), None) => {
                 let hash = hash_fields(values, fields);
                 tuple.contents = tuple.contents.with_hash(hash);
@@ -431,7 +439,7 @@ impl<'a> OracleCollector<'a> {
                 index..index + 1
             }
             (Grouping::Shuffle, None)
-                if let GroupingRouter::Shuffle(shuffle) = &mut emitter.routers[nth] =>
+                if let GroupingRouter::Shuffle(shuffle) = &mut emitter.routers[outlet_index] =>
             {
                 let index = shuffle.next_target();
                 index..index + 1
@@ -444,15 +452,18 @@ impl<'a> OracleCollector<'a> {
             }
             (Grouping::Direct | Grouping::Shuffle, None) | (_, Some(_)) => 0..0,
             (_, None) => {
-                let error = self.route(nth, outlet, tuple, values);
-                let misrouted =
-                    |how| MisroutedTuple { outlet: nth as u16, child: tuple.child, error: how };
+                let error = self.route(outlet_index, outlet, tuple, values);
+                let misrouted = |how| MisroutedTuple {
+                    outlet: outlet_index as u16,
+                    child: tuple.child,
+                    error: how,
+                };
                 self.misrouted = self.misrouted.or(error.map(misrouted));
                 return true;
             }
         };
-        let reached = !to.is_empty();
-        to.for_each(|index| {
+        let reached = !targets.is_empty();
+        targets.for_each(|index| {
             emitter.channels[channel_index(outlet, emitter.index, index)]
                 .sent
                 .push(tuple.for_target(outlet, index));
@@ -481,19 +492,20 @@ impl<'a> OracleCollector<'a> {
     /// elsewhere.
     fn route(
         &mut self,
-        nth: usize,
+        outlet_index: usize,
         outlet: &Outlet,
         tuple: SentTuple,
         values: &[Value],
     ) -> Option<RoutingError> {
-        let expected = match self.emitter.routers[nth].route(outlet, self.emitter.task, values) {
-            ExpectedTargets::One(index) => vec![index],
-            ExpectedTargets::Each(indices) => indices,
-            ExpectedTargets::Reported => match self.next_nondet() {
-                index if index < u64::from(outlet.tasks) => vec![index as u16],
-                index => return Some(RoutingError::InvalidIndex(index)),
-            },
-        };
+        let expected =
+            match self.emitter.routers[outlet_index].route(outlet, self.emitter.task, values) {
+                ExpectedTargets::One(index) => vec![index],
+                ExpectedTargets::Each(indices) => indices,
+                ExpectedTargets::Reported => match self.next_nondet() {
+                    index if index < u64::from(outlet.tasks) => vec![index as u16],
+                    index => return Some(RoutingError::InvalidIndex(index)),
+                },
+            };
         let channels = &mut *self.emitter.channels;
         let channel_to = |index: u16| channel_index(outlet, self.emitter.index, index);
         let was_consumed = |index: &u16| {
@@ -515,6 +527,8 @@ impl<'a> OracleCollector<'a> {
     }
 }
 
+/// Returns the channel from the emitting task with index `from` to the subscribing task with index
+/// `to`.
 #[inline]
 fn channel_index(outlet: &Outlet, from: u16, to: u16) -> usize {
     outlet.first_channel as usize + usize::from(from) * usize::from(outlet.tasks) + usize::from(to)

@@ -1,5 +1,18 @@
 //! Evaluates one epoch, the interval between two completed checkpoints. Components are evaluated
 //! one after another, and each task executes its inputs in the order in which it consumed them.
+//!
+//! * An *entry* is one execution in a task's recorded history. The task's *cut* is the position in
+//!   that history at which it took its snapshot, which ends its part of the epoch.
+//! * A tuple is identified by its *root*, the input record from which it descends, and its *child*,
+//!   its id among the descendants of that record. Its values are stored in the *arena* of the
+//!   component that emitted it.
+//! * A subscription to a stream is an *outlet* for the emitter and a *feed* for the subscriber.
+//! * A *time signal* is a watermark (`Value::Int`) or says whether its sender is active or idle
+//!   (`Value::Bool`).
+//! * A *hosted* bolt runs in another process, such as a JVM.
+//!
+//! A topology may declare its state or its outputs *commutative*, that is, independent of the order
+//! of the input. This module then also collects what `order_free` needs to verify that.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,12 +45,15 @@ use crate::keyed_state::OracleTable;
 use crate::order_free::{QueuedTuple, TupleWatermark};
 use crate::user_code::{Execution, ExecutionHost as _, TaskInput, UserCode, key_of};
 
+/// The time signal with which an idle task announces that it is active again.
+const ACTIVE: Value = Value::Bool(true);
+
 /// Buffers for in-flight tuples while an epoch is evaluated. They are empty between epochs, so a
 /// clone does not copy them.
 #[derive(Debug, Default)]
 pub(crate) struct Scratch {
     pub(crate) channels: Vec<OracleChannel>,
-    /// By emitting component.
+    /// By emitting component: the values of its tuples.
     pub(crate) arenas: Vec<Vec<Value>>,
     /// Whether a value in any arena needs its destructor. Otherwise they are cleared unread.
     pub(crate) has_heap_values: bool,
@@ -68,10 +84,10 @@ impl Scratch {
         }
     }
 
-    /// Makes room for a tuple of each record that a spout has read, because an arena that grows
+    /// Reserves space for one tuple per record that a spout has read, because an arena that grows
     /// step by step touches twice the memory.
     fn reserve(&mut self, spout: &Component, history: &History, checkpoint: CheckpointId) {
-        /// A filter may leave most of the room unused.
+        /// Limit on the reservation, because a filter may leave most of it unused.
         const MAX_VALUES: usize = 1 << 19;
         let chunks = spout.tasks().filter_map(|task| {
             let task = history.task(task)?;
@@ -83,6 +99,7 @@ impl Scratch {
         self.arenas[usize::from(spout.id.0)].reserve(values);
     }
 
+    /// Returns all channels to the tasks of a component, each with its sender.
     fn channels_to(
         &self,
         dataflow: &Dataflow,
@@ -145,9 +162,11 @@ pub(crate) struct EpochReplay<'a> {
     pub(crate) dataflow: &'a Dataflow,
     pub(crate) history: &'a History,
     pub(crate) checkpoint: CheckpointId,
+    /// The time at which violations are reported.
     pub(crate) at: Instant,
     pub(crate) component: &'a Component,
     pub(crate) task: TaskId,
+    /// Index of the task within its component.
     pub(crate) index: u16,
     pub(crate) task_history: &'a TaskHistory,
     /// Whether the epoch has no in-flight tuples and no executions at all.
@@ -164,6 +183,8 @@ impl Oracle {
         self.scratch = Scratch::default();
     }
 
+    /// Re-executes the epoch that ends with `checkpoint`, and returns the first violation. If
+    /// `expected` is given, the steps that each task should have taken are added to it.
     pub(crate) fn evaluate(
         &mut self,
         checkpoint: CheckpointId,
@@ -180,7 +201,7 @@ impl Oracle {
         let is_bolt = |component: &Component| matches!(component.kind, ComponentKind::Bolt(_));
         for component in dataflow.topology.in_order() {
             if is_idle_epoch && is_bolt(component) {
-                for expected in expected.iter_mut() {
+                if let Some(expected) = &mut expected {
                     component
                         .tasks()
                         .for_each(|task| self.trace_snapshot(task, checkpoint, expected));
@@ -216,17 +237,20 @@ impl Oracle {
                     cut,
                 };
                 let result = self.replay_task(replay, &mut scratch, expected.as_deref_mut());
-                if result.as_ref().err().is_none_or(|failure| {
-                    matches!(failure.finding, Finding::SavedRowDiffers { .. })
-                }) {
-                    expected
-                        .iter_mut()
-                        .for_each(|steps| self.trace_snapshot(task, checkpoint, steps));
+                // After a violation, the expected snapshot is reported only for a wrong saved row.
+                let needs_snapshot = match &result {
+                    Ok(()) => true,
+                    Err(failure) => matches!(failure.finding, Finding::SavedRowDiffers { .. }),
+                };
+                if needs_snapshot && let Some(steps) = &mut expected {
+                    self.trace_snapshot(task, checkpoint, steps);
                 }
                 result?;
             }
         }
         if !is_idle_epoch {
+            // To verify that the state is commutative, a second evaluator executes the same spout
+            // tuples in reverse order.
             if let Some(reversed) = &mut self.reversed {
                 reversed.run_emitted(&scratch.arenas, |component, inbox| {
                     scratch.add_from_spouts(&dataflow, component, inbox);
@@ -307,6 +331,7 @@ impl Oracle {
             Some(UserCode::Bolt(bolt)) => {
                 let task = self.states[id].task(replay.index, bolt.as_mut());
                 let shadow = instance.shadow.as_mut().filter(|_| !replay.component.is_hosted());
+                // Record the watermark that each tuple saw only if a later comparison needs it.
                 let watermarks = self.watermarks.get_mut(id).filter(|_| {
                     let topology = &replay.dataflow.topology;
                     let compares =
@@ -334,10 +359,11 @@ impl Oracle {
         let mut key_buffer = Vec::new();
         for mut rest in replay.entry_chunks() {
             while !rest.is_empty() {
-                let (entries, channel, at) = replay.receive(&mut scratch.channels, &mut rest)?;
-                let run = &scratch.channels[channel].sent[at..][..entries.len()];
-                let feed = &feeds[usize::from(run[0].input)];
-                for sent in run {
+                let (entries, channel, first_tuple) =
+                    replay.receive(&mut scratch.channels, &mut rest)?;
+                let batch = &scratch.channels[channel].sent[first_tuple..][..entries.len()];
+                let feed = &feeds[usize::from(batch[0].input)];
+                for sent in batch {
                     let values = sent.values(&scratch.arenas[feed.from]);
                     let hash = match sent.contents {
                         TupleContents::Fingerprint(hash) => hash,
@@ -439,76 +465,92 @@ impl EpochReplay<'_> {
     ) -> CheckResult<()> {
         let task = usize::from(self.index);
         let strategy = self.component.timing.source.map(|source| source.strategy);
-        let is_end = |at: usize, next: u64| !log.is_unbounded && log.partitions[at].len() <= next;
+        let is_end = |partition_index: usize, next: u64| {
+            !log.is_unbounded && log.partitions[partition_index].len() <= next
+        };
         // Cache the last partition and whether this task reads it, because records arrive in
         // batches.
-        let (mut last, mut is_assigned) = (Partition(0), self.reads_partition(0, positions));
+        let (mut last_partition, mut is_assigned) =
+            (Partition(0), self.reads_partition(0, positions));
         // By partition: the segment that is being read.
         let mut segments = vec![None::<RecordRange>; positions.len()];
         for chunk in self.entry_chunks() {
             for entry in chunk {
                 let (partition, offset) = (entry.root.partition(), entry.root.offset());
-                let at = usize::from(partition.0);
-                if last != partition {
-                    (last, is_assigned) = (partition, self.reads_partition(at, positions));
+                let partition_index = usize::from(partition.0);
+                if last_partition != partition {
+                    (last_partition, is_assigned) =
+                        (partition, self.reads_partition(partition_index, positions));
                 }
-                // A tick has no record. It marks its partition idle, or seals it at its end.
+                // A tick is an execution without a record. It marks its partition idle, or ends it.
                 let is_tick = entry.child.is_tick() && time.is_some();
                 if !is_assigned
                     || entry.from != Sender::BROKER
-                    || entry.child != Child::ROOT && !is_tick
+                    || (entry.child != Child::ROOT && !is_tick)
                 {
                     return Err(self.source_violation(entry, OrderViolation::ForeignPartition));
                 }
-                if offset != positions[at] {
-                    skip_removed(&mut positions[at], entry.root, removed, skipped);
+                if offset != positions[partition_index] {
+                    skip_removed(&mut positions[partition_index], entry.root, removed, skipped);
                 }
-                if let (Some(time), Some(strategy), true) = (&mut time, &strategy, is_tick) {
-                    let next = Root::new(partition, positions[at]);
+                if is_tick && let (Some(time), Some(strategy)) = (&mut time, &strategy) {
+                    let next = Root::new(partition, positions[partition_index]);
+                    // `end_tick(0)` consists of the flag bits, so the mask leaves the tick's
+                    // number.
                     let number = entry.child.0 & !Child::end_tick(0).0;
-                    let is_seal = entry.child == Child::end_tick(number);
-                    if !time.on_tick(task, number)
-                        || entry.root != next
-                        || is_seal
-                            && !(time.on_drain(at) || is_end(at, positions[at]) && time.on_seal(at))
-                    {
+                    let ends_partition = entry.child == Child::end_tick(number);
+                    // The `on_` methods apply the event and return whether it was allowed. A
+                    // partition may end because a stop drains the job, or because its writer has
+                    // sealed (closed) it and all of its records are read.
+                    let is_next_tick = time.on_tick(task, number) && entry.root == next;
+                    let is_legal = is_next_tick
+                        && (!ends_partition
+                            || time.on_drain(partition_index)
+                            || (is_end(partition_index, positions[partition_index])
+                                && time.on_seal(partition_index)));
+                    if !is_legal {
                         return Err(self.source_violation(entry, OrderViolation::NextRecord(next)));
                     }
                     out.begin_input(entry.tuple(), 0);
-                    if !is_seal {
-                        time.mark_idle(at);
-                    } else if time.mark_active(task, at) {
-                        out.emit_time_signal(Value::Bool(true));
+                    if !ends_partition {
+                        time.mark_idle(partition_index);
+                    } else if time.mark_active(task, partition_index) {
+                        out.emit_time_signal(ACTIVE);
                     }
-                    let signals = time.poll(task, strategy, |at| is_end(at, positions[at]));
+                    let signals = time.poll(task, strategy, |partition_index| {
+                        is_end(partition_index, positions[partition_index])
+                    });
                     signals.into_iter().for_each(|signal| out.emit_time_signal(signal));
                     continue;
                 }
-                let segment = &mut segments[at];
+                let segment = &mut segments[partition_index];
                 if segment.as_ref().and_then(|segment| segment.at(offset)).is_none()
-                    && let Some(next) = log.partitions[at].read_from(offset)
+                    && let Some(next) = log.partitions[partition_index].read_from(offset)
                 {
                     spout.read_ahead(self.component.position_of(entry.root).partition(), &next);
                     *segment = Some(next);
                 }
                 let record = segment.as_ref().and_then(|segment| segment.at(offset));
-                if offset != positions[at] || record.is_none() {
-                    let next = Root::new(partition, positions[at]);
+                if offset != positions[partition_index] || record.is_none() {
+                    let next = Root::new(partition, positions[partition_index]);
                     return Err(self.source_violation(entry, OrderViolation::NextRecord(next)));
                 }
-                positions[at] += 1;
+                positions[partition_index] += 1;
                 out.begin_input(entry.tuple(), entry.nondet_count);
-                if time.as_mut().is_some_and(|time| time.mark_active(task, at)) {
-                    out.emit_time_signal(Value::Bool(true));
+                if time.as_mut().is_some_and(|time| time.mark_active(task, partition_index)) {
+                    out.emit_time_signal(ACTIVE);
                 }
                 let mut execution = state.read(entry.root, out);
                 let outcome = record.map_or(Ok(()), |record| {
                     execution.step(|| (StepKind::Read, None), |cx| spout.next(record, cx))
                 });
                 if let (Some(time), Some(strategy)) = (&mut time, &strategy) {
-                    let may_advance = time.on_record(task, at, execution.out.max_event_time.take());
-                    if may_advance || is_end(at, positions[at]) {
-                        let signals = time.poll(task, strategy, |at| is_end(at, positions[at]));
+                    let may_advance =
+                        time.on_record(task, partition_index, execution.out.max_event_time.take());
+                    if may_advance || is_end(partition_index, positions[partition_index]) {
+                        let signals = time.poll(task, strategy, |partition_index| {
+                            is_end(partition_index, positions[partition_index])
+                        });
                         signals
                             .into_iter()
                             .for_each(|signal| execution.out.emit_time_signal(signal));
@@ -517,16 +559,24 @@ impl EpochReplay<'_> {
                 self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
             }
         }
-        for next in self.task_history.positions(self.checkpoint).filter(|_| !removed.is_empty()) {
-            skip_removed(&mut positions[usize::from(next.partition().0)], next, removed, skipped);
+        // The snapshot's offsets may also have passed removed records after the last one read.
+        if !removed.is_empty() {
+            for next in self.task_history.positions(self.checkpoint) {
+                skip_removed(
+                    &mut positions[usize::from(next.partition().0)],
+                    next,
+                    removed,
+                    skipped,
+                );
+            }
         }
-        // A snapshot lists the partitions in order.
+        // Compare the snapshot's offsets with the oracle's. It lists the partitions in order.
         let mut reported = self.task_history.positions(self.checkpoint);
-        for (at, position) in positions.iter().enumerate() {
-            if reader_task(self.component, at) == Some(self.task)
-                && reported.next() != Some(Root::new(Partition(at as u16), *position))
+        for (partition_index, position) in positions.iter().enumerate() {
+            if reader_task(self.component, partition_index) == Some(self.task)
+                && reported.next() != Some(Root::new(Partition(partition_index as u16), *position))
             {
-                self.check_offset(at, *position)?;
+                self.check_offset(partition_index, *position)?;
             }
         }
         Ok(())
@@ -547,11 +597,12 @@ impl EpochReplay<'_> {
         out: &mut OracleCollector<'_>,
     ) -> CheckResult<()> {
         let feeds = TaskInput::all(&self.dataflow.topology, self.component);
-        let mut from = self.task_history.entries.start();
-        // Execute up to each state read in turn, and finally up to the snapshot.
+        let mut start = self.task_history.entries.start();
+        // A state read (a query or a saved row) is checked against the state at that moment. So
+        // execute up to each read in turn, and finally up to the snapshot.
         for read in self.task_history.reads_until(self.cut.entries).map(Some).chain([None]) {
-            let until = read.map_or(self.cut.entries, |read| read.entries.max(from));
-            for mut rest in self.task_history.entries.range(from, until) {
+            let until = read.map_or(self.cut.entries, |read| read.entries.max(start));
+            for mut rest in self.task_history.entries.range(start, until) {
                 while let Some(first) = rest.first() {
                     out.watermark = watermark(self.component, task.operator_state);
                     if first.root.is_timer() && first.from.task() == Some(self.task) {
@@ -559,12 +610,14 @@ impl EpochReplay<'_> {
                         self.on_processing_timer(first, &mut task, out)?;
                         continue;
                     }
-                    let (entries, channel, at) = self.receive(out.emitter.channels, &mut rest)?;
-                    // The channel can be borrowed, because the bolt emits only to other channels.
+                    let (entries, channel, first_tuple) =
+                        self.receive(out.emitter.channels, &mut rest)?;
+                    // The channel's tuples can be moved out while the bolt runs, because it emits
+                    // only to other channels.
                     let queued = std::mem::take(&mut out.emitter.channels[channel].sent);
-                    let feed = &feeds[usize::from(queued[at].input)];
+                    let feed = &feeds[usize::from(queued[first_tuple].input)];
                     let (inputs, arena) =
-                        (entries.iter().zip(&queued[at..]), &arenas[feed.from][..]);
+                        (entries.iter().zip(&queued[first_tuple..]), &arenas[feed.from][..]);
                     if feed.carries_watermarks {
                         for (entry, sent) in inputs {
                             let values = sent.values(arena);
@@ -575,30 +628,24 @@ impl EpochReplay<'_> {
                     } else {
                         let lost_watermark =
                             task.table.as_ref().map_or(BEGINNING, |table| table.lost_watermark);
-                        if let Some(recorded) = watermarks
-                            .as_mut()
-                            .filter(|_| out.watermark.max(lost_watermark) > BEGINNING)
+                        if let Some(recorded) = watermarks.as_mut()
+                            && out.watermark.max(lost_watermark) > BEGINNING
                         {
-                            let time_field =
-                                feed.time_field.filter(|_| !self.reference_reads_watermarks());
-                            let highest = out.watermark.max(lost_watermark);
-                            for (entry, sent) in inputs.clone() {
-                                let values = sent.values(arena);
-                                let time = time_field.and_then(|field| values[field].as_int());
-                                if time.is_none_or(|time| time <= highest) {
-                                    recorded.push(TupleWatermark::new(
-                                        entry.root,
-                                        sent.input,
-                                        values,
-                                        out.watermark,
-                                        lost_watermark,
-                                    ));
-                                }
-                            }
+                            self.record_watermarks(
+                                inputs.clone(),
+                                feed,
+                                arena,
+                                out.watermark,
+                                lost_watermark,
+                                recorded,
+                            );
                         }
                         shadow.take_if(|shadow| shadow.is_done());
-                        if let Some(table) = task.table.as_mut().filter(|_| feed.is_keyed) {
-                            // Many lists also push the tuples out of the CPU cache.
+                        if let Some(table) = task.table.as_mut()
+                            && feed.is_keyed
+                        {
+                            // A table with many lists pushes the tuples out of the CPU cache, so
+                            // their values are prefetched together with their rows.
                             table.prefetch_lists(inputs.clone().map(|(_, sent)| {
                                 prefetch_values(sent.values(arena));
                                 sent.hash()
@@ -628,10 +675,36 @@ impl EpochReplay<'_> {
                     out.emitter.channels[channel].sent = queued;
                 }
             }
-            from = until;
+            start = until;
             read.map_or(Ok(()), |read| self.check_read(task.table.as_deref(), read))?;
         }
         Ok(())
+    }
+
+    /// Records the watermarks that tuples saw, so that a later comparison treats the same tuples as
+    /// late. `lost` is the highest watermark before a restart reset event time.
+    ///
+    /// A tuple whose event time is above both watermarks cannot be late. It is left out, unless the
+    /// reference implementation reads watermarks.
+    #[inline(always)]
+    fn record_watermarks<'t>(
+        &self,
+        inputs: impl Iterator<Item = (&'t ExecutionEntry, &'t SentTuple)>,
+        feed: &TaskInput<'_>,
+        arena: &[Value],
+        current: i64,
+        lost: i64,
+        recorded: &mut Vec<TupleWatermark>,
+    ) {
+        let time_field = feed.time_field.filter(|_| !self.reference_reads_watermarks());
+        let highest = current.max(lost);
+        for (entry, sent) in inputs {
+            let values = sent.values(arena);
+            let time = time_field.and_then(|field| values[field].as_int());
+            if time.is_none_or(|time| time <= highest) {
+                recorded.push(TupleWatermark::new(entry.root, sent.input, values, current, lost));
+            }
+        }
     }
 
     /// Checks that the engine updated the expected key group.
@@ -648,7 +721,7 @@ impl EpochReplay<'_> {
         }
     }
 
-    /// Executes a tuple. The second copy of the bolt, if any, must have the same result.
+    /// Executes a tuple. `shadow` is a second copy of the bolt, which must produce the same result.
     #[inline(always)]
     fn execute_tuple(
         &self,
@@ -664,7 +737,7 @@ impl EpochReplay<'_> {
             let from = entry.from.task().unwrap_or_default();
             tuple_step(from, input.stream, &input.grouping, tuple.values)
         };
-        let Some(other) = shadow.and_then(|shadow| shadow.execute(tuple, execution)) else {
+        let Some(shadow_result) = shadow.and_then(|shadow| shadow.execute(tuple, execution)) else {
             let outcome = execution.step(describe, |cx| bolt.execute(tuple, cx));
             return self.check_execution(entry, outcome, execution.out, execution.undeclared);
         };
@@ -673,7 +746,7 @@ impl EpochReplay<'_> {
         let result = execution.result();
         execution.out.digest = None;
         self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
-        self.check_repeatable(entry, &result, &other)
+        self.check_repeatable(entry, &result, &shadow_result)
     }
 
     /// Handles a watermark or idleness signal: fires the timers that are due, then forwards the
@@ -700,11 +773,14 @@ impl EpochReplay<'_> {
         };
         let merger = WatermarkMerger::new(topology, component, self.partitions);
         let from = entry.from.task().expect("the signal came on a channel from a task");
-        let (now, idle) = merger.on_signal(cell, from, signal, component.timing.saves_watermark);
+        let (new_watermark, idle) =
+            merger.on_signal(cell, from, signal, component.timing.saves_watermark);
         out.watermark = watermark(component, task.operator_state);
-        if now.is_some() {
+        if new_watermark.is_some() {
             out.report_step(|| StepKind::Advance { from, mark: signal.clone() });
         }
+        // A pending timer that the previous watermark had already passed means that the result of
+        // an upstream timer arrived late.
         let has_timers = |id| topology.component(id).timing.timer_slot.is_some();
         if let Some(table) = &mut task.table
             && component.inputs.iter().any(|input| has_timers(input.from))
@@ -713,10 +789,14 @@ impl EpochReplay<'_> {
                 owned_groups(self.index, component.parallelism, out.emitter.assigner.groups);
             table.has_late_timer_input |= table.has_timer(TimeDomain::Event, before, groups);
         }
-        let until = now.map(|now| (TimeDomain::Event, now));
+        let until = new_watermark.map(|new_watermark| (TimeDomain::Event, new_watermark));
         let (outcome, undeclared) = self.fire_timers(until, None, task, out);
-        now.into_iter().for_each(|now| out.emit_time_signal(Value::Int(now)));
-        idle.into_iter().for_each(|idle| out.emit_time_signal(Value::Bool(!idle)));
+        if let Some(new_watermark) = new_watermark {
+            out.emit_time_signal(Value::Int(new_watermark));
+        }
+        if let Some(idle) = idle {
+            out.emit_time_signal(Value::Bool(!idle));
+        }
         self.check_execution(entry, outcome, out, undeclared)
     }
 
@@ -783,8 +863,10 @@ impl EpochReplay<'_> {
         }
     }
 
+    /// Whether the topology's reference implementation, which computes the result from the whole
+    /// input at once, needs the watermark that each tuple saw.
     fn reference_reads_watermarks(&self) -> bool {
-        self.dataflow.topology.whole_input().is_some_and(|oracle| oracle.reads_watermarks())
+        self.dataflow.topology.whole_input().is_some_and(|reference| reference.reads_watermarks())
     }
 
     /// Splits off the leading executions of `rest` that share a sender and input, and checks that
@@ -801,22 +883,23 @@ impl EpochReplay<'_> {
             return Err(self.channel_violation(&OracleChannel::default(), first));
         };
         let OracleChannel { sent, next, .. } = &mut channels[channel];
-        let (at, expected) = (*next, &sent[*next..]);
+        let (first_tuple, expected) = (*next, &sent[*next..]);
         #[expect(clippy::disallowed_methods, reason = "the address is only a hint for the cache")]
         let is_match = |(entry, sent): &(&ExecutionEntry, &SentTuple)| {
-            // Both lists were written long ago, and the next runs continue them.
+            // Both lists were written long ago and have left the CPU cache. Prefetch the elements
+            // that the next calls will read.
             prefetch(std::ptr::from_ref::<ExecutionEntry>(entry).wrapping_add(32));
             prefetch(std::ptr::from_ref::<SentTuple>(sent).wrapping_add(32));
             entry.from == first.from
                 && sent.input == expected[0].input
                 && entry.tuple() == sent.tuple()
         };
-        let run;
-        (run, *rest) = rest.split_at(rest.iter().zip(expected).take_while(is_match).count());
-        if run.is_empty() {
+        let batch;
+        (batch, *rest) = rest.split_at(rest.iter().zip(expected).take_while(is_match).count());
+        if batch.is_empty() {
             return Err(self.channel_violation(&channels[channel], first));
         }
-        *next += run.len();
-        Ok((run, channel, at))
+        *next += batch.len();
+        Ok((batch, channel, first_tuple))
     }
 }

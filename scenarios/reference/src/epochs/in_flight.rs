@@ -1,4 +1,8 @@
 //! Checks the in-flight tuples in a checkpoint, and carries them over to the next epoch.
+//!
+//! An epoch is the interval between two completed checkpoints. A task's *cut* is the point at which
+//! it took its snapshot. A tuple is in flight if it was sent before the sender's cut, and not
+//! executed before the receiver's.
 
 use std::collections::BTreeMap;
 
@@ -46,11 +50,9 @@ impl Oracle {
     /// Counts the in-flight tuples of the last completed checkpoint by the name of their emitter.
     pub fn in_flight_counts(&self) -> BTreeMap<String, u64> {
         let (components, mut counts) = (self.dataflow.topology.components(), BTreeMap::new());
-        for tuple in self
-            .in_flight
-            .iter()
-            .filter(|it| matches!(it.sent.kind, ElementKind::Tuple | ElementKind::TimerResult(_)))
-        {
+        for tuple in self.in_flight.iter().filter(|tuple| {
+            matches!(tuple.sent.kind, ElementKind::Tuple | ElementKind::TimerResult(_))
+        }) {
             *counts.entry(components[tuple.component].name.to_string()).or_default() += 1;
         }
         counts
@@ -81,14 +83,16 @@ impl Oracle {
         for component in dataflow.topology.components() {
             for (index, _) in (0..).zip(component.tasks()) {
                 for from in senders(&dataflow.topology, component) {
-                    let Some(at) = dataflow.channel(from, component, index) else { continue };
-                    let channel = &mut scratch.channels[at];
+                    let Some(channel_index) = dataflow.channel(from, component, index) else {
+                        continue;
+                    };
+                    let channel = &mut scratch.channels[channel_index];
                     for sent in channel.sent.drain(channel.next..) {
                         let input = &component.inputs[usize::from(sent.input)];
                         let emitter = usize::from(input.from.0);
                         let values = sent.values(&scratch.arenas[emitter]).to_vec();
                         carried.push(InFlightTuple {
-                            channel: at,
+                            channel: channel_index,
                             component: emitter,
                             sent,
                             values,
@@ -100,6 +104,7 @@ impl Oracle {
     }
 }
 
+/// Returns the tasks of all components to which `component` subscribes.
 pub(super) fn senders<'a>(
     topology: &'a stormglass_api::topology::Topology,
     component: &'a Component,
@@ -120,8 +125,8 @@ impl EpochReplay<'_> {
         if self.is_idle_epoch {
             return Ok(());
         }
-        for (from, at) in self.input_channels() {
-            let unconsumed = &channels[at].sent[channels[at].next..];
+        for (from, channel_index) in self.input_channels() {
+            let unconsumed = &channels[channel_index].sent[channels[channel_index].next..];
             if unconsumed.is_empty() && !self.history.has_channel_state {
                 continue;
             }
@@ -135,6 +140,7 @@ impl EpochReplay<'_> {
                 .collect();
             self.check_channel_state(from, unconsumed, &saved)?;
         }
+        // The task must not have saved tuples of a channel that does not exist or is not its own.
         let stray = self.task_history.in_flight(self.checkpoint).find(|state| {
             let is_endpoint = state.from == self.task || state.to == self.task;
             let topology = &self.dataflow.topology;
@@ -148,6 +154,8 @@ impl EpochReplay<'_> {
         }
     }
 
+    /// Compares the saved parts of one channel with its unconsumed tuples, by count and then by the
+    /// fingerprint of their ids.
     fn check_channel_state(
         &self,
         from: TaskId,
@@ -163,13 +171,13 @@ impl EpochReplay<'_> {
                 _ => self.count_violation(from, unconsumed.len() as u64, saved_count, saved),
             });
         }
-        let mut left = unconsumed;
+        let mut remaining = unconsumed;
         for (saver, state) in saved {
-            let (expected, tail) = left.split_at(state.tuples as usize);
+            let (expected, tail) = remaining.split_at(state.tuples as usize);
             if ids_fingerprint(expected) != state.fingerprint {
                 return Err(self.contents_violation(from, *saver, expected, state));
             }
-            left = tail;
+            remaining = tail;
         }
         Ok(())
     }
@@ -224,6 +232,7 @@ impl EpochReplay<'_> {
         self.violation(finding, vec![state.witness])
     }
 
+    /// Builds a violation whose evidence also has the snapshots of both ends of the channel.
     pub(crate) fn cut_violation(
         &self,
         finding: Finding,

@@ -6,8 +6,12 @@
 //! generation: if they differ, the bolt keeps state in a field.
 //!
 //! Spouts and later inputs are executed by the engine and once by the oracle. A difference between
-//! those two breaks `state-equals-oracle` or `output-equals-oracle`. No check finds a field that
+//! those two violates `state-equals-oracle` or `output-equals-oracle`. No check finds a field that
 //! both lose in a restart, if it is a spout's or matters only after many more inputs.
+//!
+//! The oracle executes the job's code again, outside the cluster. Its own copy of a bolt is the
+//! *primary*, and the second copy is the *shadow*. A row is the keyed state of one key, with one
+//! cell per declared state.
 
 use smallvec::SmallVec;
 use stormglass_api::component::Bolt;
@@ -102,19 +106,19 @@ impl ShadowBolt {
             },
         };
         let (row, operator_state) = primary.rows();
-        let (mut row, mut own) =
+        let (mut row, mut shadow_state) =
             (row.map(|row| (copy(row.cells), *row.exists)), copy(operator_state));
 
         let timers = &mut Default::default();
         let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists, timers });
-        let mut execution = Execution::new(&mut collector, row, &mut own);
+        let mut execution = Execution::new(&mut collector, row, &mut shadow_state);
         if self.bolt.execute(tuple, &mut execution).is_err() {
             // A failure is not a result to compare: in the engine, the worker would exit.
             self.remaining = 0;
             return None;
         }
         let row = execution.rows().0.and_then(KeyRow::existing).map(copy);
-        let result = ExecutionResult { digest, row, operator_state: own };
+        let result = ExecutionResult { digest, row, operator_state: shadow_state };
         Some((result, self.is_survivor))
     }
 }

@@ -1,5 +1,8 @@
 //! Checks the reads that no checkpoint will cover, because the job was killed. Sinks without
 //! transactions have already published their effects.
+//!
+//! A `Root` identifies an input record by partition and offset. The `History` lists what each task
+//! has processed; an entry with `Child::ROOT` is the read of a record itself.
 
 use stormglass_api::ids::{Child, Root, TaskId};
 use stormglass_api::topology::SourceKind;
@@ -18,6 +21,8 @@ impl Oracle {
         }
     }
 
+    /// Follows a spout task's reads, and reports the first offset that it skipped although the
+    /// record was not removed.
     fn report_first_gap(&self, task: TaskId, history: &History, findings: &mut Findings) {
         let Some(task_history) = history.task(task) else { return };
         let spout = usize::from(self.dataflow.topology.component_of(task).id.0);
@@ -25,8 +30,8 @@ impl Oracle {
         let entries = task_history.entries.until(u64::MAX).flatten();
         for entry in entries.filter(|entry| entry.child == Child::ROOT) {
             let (partition, offset) = (entry.root.partition(), entry.root.offset());
-            let Some(next) = positions.get_mut(usize::from(partition.0)) else { continue };
-            let mut gap = (*next..offset).map(|skipped| Root::new(partition, skipped));
+            let Some(next_offset) = positions.get_mut(usize::from(partition.0)) else { continue };
+            let mut gap = (*next_offset..offset).map(|skipped| Root::new(partition, skipped));
             if let Some(skipped) = gap.find(|root| !self.removed[spout].contains(root)) {
                 let finding = Finding::OutOfOrder {
                     task,
@@ -38,7 +43,7 @@ impl Oracle {
                 let witness = history.witness(task, entry);
                 return findings.report(self.dataflow.subject(task), finding, [witness]);
             }
-            *next = (*next).max(offset + 1);
+            *next_offset = (*next_offset).max(offset + 1);
         }
     }
 }

@@ -1,4 +1,7 @@
-//! The state that a changed job must have after it has restored a savepoint.
+//! Computes the state that a changed job must have after it has restored a savepoint.
+//!
+//! The result is the oracle for the new deployment. Its *reference run* evaluates the input in
+//! another order. A *cell* is one declared piece of a component's state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,55 +14,60 @@ use stormglass_api::value::Value;
 
 use super::{Oracle, redistribute};
 use crate::dataflow::Dataflow;
-use crate::order_free::{ReorderedEvaluator, TwinStart};
+use crate::order_free::{ReferenceStart, ReorderedEvaluator};
 use crate::results::SinkResults;
 
 impl Oracle {
-    /// Returns the records of a spout that the twin of the job lacks: those before the offsets from
-    /// which it has started, and those after its stop.
-    pub fn records_outside_life(&self, spout: &Component) -> BTreeSet<Root> {
+    /// Returns the records of a spout that the job's reference run must omit: those before the
+    /// job's start offsets, and those after its stop.
+    pub fn records_outside_deployments(&self, spout: &Component) -> BTreeSet<Root> {
         let (id, mut outside) = (usize::from(spout.id.0), BTreeSet::new());
         let positions = (0..=u16::MAX).zip(&self.positions[id]);
-        for (partition, next) in positions.filter(|(at, _)| spout.partitions.contains(at)) {
-            let at = usize::from(partition);
-            let first = self.first_positions.get(id).map_or(0, |offsets| offsets[at]);
-            let end = if self.is_cut_at_stop { self.log.partitions[at].len() } else { *next };
+        for (partition, next) in positions.filter(|(index, _)| spout.partitions.contains(index)) {
+            let index = usize::from(partition);
+            let first = self.first_positions.get(id).map_or(0, |offsets| offsets[index]);
+            let end = if self.is_cut_at_stop { self.log.partitions[index].len() } else { *next };
             let offsets = (0..first).chain(*next..end);
             outside.extend(offsets.map(|offset| Root::new(Partition(partition), offset)));
         }
         outside
     }
 
-    /// Whether a changed query has restored the state and the tables that it would have computed
-    /// itself. Its twin is then the new query on the whole input.
+    /// Whether the restored state and tables of a changed query equal those that it would have
+    /// computed itself. If so, the new query on the whole input serves as its reference run.
     pub fn has_own_state(&self) -> bool {
         let topology = &self.dataflow.topology;
-        let is_plain = |it: &Component| {
-            !it.is_hosted() && it.timing.timer_slot.is_none() && it.operator_cells.is_empty()
+        let is_plain = |component: &Component| {
+            !component.is_hosted()
+                && component.timing.timer_slot.is_none()
+                && component.operator_cells.is_empty()
         };
         if self.is_disabled || !topology.is_sql() || !topology.components().iter().all(is_plain) {
             return false;
         }
-        let twin = ReorderedEvaluator::new(&self.dataflow).with_sinks();
-        twin.leads_to(&self.log, &self.max_offsets(), &self.states, &self.results)
+        let reordered = ReorderedEvaluator::new(&self.dataflow).with_sinks();
+        reordered.leads_to(&self.log, &self.max_offsets(), &self.states, &self.results)
     }
 
-    /// Lets the evaluation in another order begin here, because no input leads to this state.
-    pub fn start_twin(&mut self) {
+    /// Makes the current state the starting point of the reordered evaluation, because no input of
+    /// this job would produce that state.
+    pub fn start_reference(&mut self) {
         let mut states = self.states.clone();
         for (component, state) in self.dataflow.topology.components().iter().zip(&mut states) {
             state.tasks = vec![redistribute(component, &state.tasks, 0, 1)];
         }
-        self.twin_start = Some(Arc::new(TwinStart { states, positions: self.positions.clone() }));
+        self.reference_start =
+            Some(Arc::new(ReferenceStart { states, positions: self.positions.clone() }));
         self.results.iter_mut().for_each(SinkResults::clear_outputs);
         self.watermarks.iter_mut().for_each(Vec::clear);
         if let Some(reversed) = &mut self.reversed {
-            **reversed = ReorderedEvaluator::starting_at(&self.dataflow, self.twin_start.clone());
+            **reversed =
+                ReorderedEvaluator::starting_at(&self.dataflow, self.reference_start.clone());
         }
     }
 
-    /// Notes the records that queues have removed under the deployment before: dead letters, and
-    /// those that its checkpoints have covered beyond the start of this one.
+    /// Records the input that queues removed during the previous deployment: dead letters, and
+    /// records that its checkpoints covered beyond this deployment's start offsets.
     pub fn take_over_queues(&mut self, old: &Oracle) {
         for spout in self.dataflow.topology.spouts() {
             let reads_queue = |other: &&Component| {
@@ -69,8 +77,8 @@ impl Oracle {
             let (from, to) = (usize::from(before.id.0), usize::from(spout.id.0));
             self.removed[to].extend(&old.removed[from]);
             for partition in spout.partitions.clone() {
-                let at = usize::from(partition);
-                let covered = self.positions[to][at]..old.positions[from][at];
+                let index = usize::from(partition);
+                let covered = self.positions[to][index]..old.positions[from][index];
                 self.removed[to]
                     .extend(covered.map(|offset| Root::new(Partition(partition), offset)));
             }
@@ -112,7 +120,8 @@ impl Oracle {
     }
 }
 
-/// Returns a row with the `declared` cells, taken by name from a row with the `stored` ones.
+/// Returns a row with the `declared` cells, taken by name from a row with the `stored` ones. A cell
+/// whose version has changed is migrated, entry by entry if it is a collection.
 fn convert(row: &[Value], stored: &[Cell], declared: &[Cell]) -> Vec<Value> {
     let contents = |cell: &Cell| {
         let (old, value) = stored.iter().zip(row).find(|(old, _)| old.name == cell.name)?;

@@ -1,4 +1,8 @@
 //! Builds the violations that the oracle reports for an epoch. Mostly cold code.
+//!
+//! An epoch is the interval between two completed checkpoints. An *entry* is one execution that the
+//! engine has reported, and a *channel* holds the elements that the oracle expects from one sender.
+//! A *witness* is an observation that serves as evidence, and a task's *cut* is its snapshot.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::ids::{ComponentId, Partition, TaskId};
@@ -19,6 +23,7 @@ impl EpochReplay<'_> {
         Box::new(Violation { subject, finding, at: self.at, events })
     }
 
+    /// Builds the violation for a record or tick that a spout has read out of order.
     #[cold]
     pub(crate) fn source_violation(
         &self,
@@ -41,8 +46,8 @@ impl EpochReplay<'_> {
         self.violation(finding, self.evidence(entry, kind))
     }
 
-    /// Returns the observation of an execution. It names a record, so for other inputs than tuples
-    /// the snapshot that ends the epoch takes its place.
+    /// Returns the observation that witnesses an execution. Such an observation names a record, so
+    /// for inputs that are not tuples, the snapshot that ends the epoch is used instead.
     fn evidence(&self, entry: &ExecutionEntry, kind: ElementKind) -> Vec<Witness> {
         match kind {
             ElementKind::Tuple => vec![self.history.witness(self.task, entry)],
@@ -60,8 +65,8 @@ impl EpochReplay<'_> {
         }
     }
 
-    /// Reports the next element of a channel, if event time has caused it and the task has not
-    /// executed it later either.
+    /// Reports the next element of a channel as missing, if it was caused by event time and the
+    /// task did not execute it later either.
     fn missing_element(&self, from: TaskId, channel: &OracleChannel) -> Option<Finding> {
         let (received, due) = channel.sent.split_at(channel.next);
         let next = due.first().filter(|next| next.kind != ElementKind::Tuple)?;
@@ -71,6 +76,7 @@ impl EpochReplay<'_> {
         if later.any(|entry| entry.tuple() == next.tuple()) {
             return None;
         }
+        // The result of another timer that the same record has fired, which the finding also names.
         let is_sibling = |last: &&SentTuple| {
             matches!(last.kind, ElementKind::TimerResult(_))
                 && last.root == next.root
@@ -101,7 +107,7 @@ impl EpochReplay<'_> {
         entry: &ExecutionEntry,
     ) -> Box<Violation> {
         let kind = self.kind_of(entry, channel);
-        // An element that is due later shows that the next one was passed over.
+        // An element that is due later shows that the next one was skipped.
         let is_due = channel.sent[channel.next..].iter().any(|sent| sent.tuple() == entry.tuple());
         if is_due
             && let Some(finding) =
@@ -112,6 +118,8 @@ impl EpochReplay<'_> {
         if let Some(next) = channel.sent.get(channel.next) {
             return self.order_violation(entry, kind, OrderViolation::NextTuple(next.element()));
         }
+        // The channel is empty. Find out whether the sender emitted the tuple only after its
+        // snapshot.
         let sender = entry.from.task().and_then(|from| Some((from, self.history.task(from)?)));
         let Some((from, emitter)) = sender else {
             return self.order_violation(entry, kind, OrderViolation::NoChannel);
@@ -131,7 +139,9 @@ impl EpochReplay<'_> {
         self.violation(finding, events)
     }
 
-    /// Checks that two copies of a bolt produced the same result from the same input and state.
+    /// Checks that two copies of a bolt produced the same result from the same input and state. If
+    /// the second copy has survived a restart, a difference means that the bolt keeps state in a
+    /// field.
     #[inline]
     pub(crate) fn check_repeatable(
         &self,
@@ -160,7 +170,7 @@ impl EpochReplay<'_> {
     ) -> Box<Violation> {
         let (task, tuple) = (self.task, sent.element());
         let found = entry.group().map(|group| group.0);
-        // With a timer more or less, a watermark and a result of a timer take each other's id.
+        // If a timer is missing or extra, a watermark and a timer's result swap ids.
         let finding = match (sent.kind, found) {
             (ElementKind::TimerResult(_), None) => {
                 Finding::WatermarkBeforeResult { task, from: entry.from, missing: tuple }
@@ -192,8 +202,8 @@ impl EpochReplay<'_> {
         if is_consistent && !emitted_on_unused && collector.misrouted.is_none() {
             return Ok(());
         }
-        if let Some(misrouted) =
-            collector.misrouted.filter(|_| collector.nondet_calls == collector.nondet_values.len())
+        if let Some(misrouted) = collector.misrouted
+            && collector.nondet_calls == collector.nondet_values.len()
         {
             return Err(self.routing_violation(entry, collector.kind, misrouted));
         }

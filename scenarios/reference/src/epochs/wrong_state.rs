@@ -1,5 +1,10 @@
-//! Finds the key and the values behind a wrong fingerprint of state. No verdict depends on this, so
-//! it decodes snapshots with the code of the engine.
+//! Finds the key and the values behind a state fingerprint that differs from the oracle's.
+//!
+//! This only explains a violation and never affects the verdict, so it may decode snapshots with
+//! the engine's code.
+//!
+//! The oracle computes the state that each checkpoint must contain. A row is the state of one key,
+//! with one cell per declared state.
 
 use std::collections::BTreeMap;
 
@@ -31,11 +36,13 @@ impl Oracle {
         findings.expected = Some(expected);
     }
 
+    /// Returns the first cell in which the snapshot `saved` differs from the oracle's state.
     /// Returns `None` unless the violation is about this snapshot.
     fn wrong_state(&self, violation: &Violation, saved: &SavedState) -> Option<WrongState> {
         let topology = &self.dataflow.topology;
         let (bolt, groups) = (topology.component_of(saved.task), topology.groups());
-        let mut right_rows = self.states[usize::from(bolt.id.0)].table.as_ref()?.rows();
+        let mut expected_rows = self.states[usize::from(bolt.id.0)].table.as_ref()?.rows();
+        // Finds the first cell that differs between the expected and the saved row of a key.
         let compare = |key: &[Value], rows: [&[Value]; 2]| {
             bolt.cells.iter().find_map(|cell| {
                 let slot = usize::from(cell.slot);
@@ -65,15 +72,17 @@ impl Oracle {
                 else {
                     return None;
                 };
-                let (key, found) = saved.rows.iter().find(|(other, cells)| {
-                    (fingerprint(other), fingerprint(cells)) == (key, row)
+                let (key, found) = saved.rows.iter().find(|(row_key, cells)| {
+                    (fingerprint(row_key), fingerprint(cells)) == (key, row)
                 })?;
-                let (_, expected) =
-                    right_rows.find(|(other, _)| *other == key.as_slice()).unwrap_or_default();
+                let (_, expected) = expected_rows
+                    .find(|(row_key, _)| *row_key == key.as_slice())
+                    .unwrap_or_default();
                 return compare(key, [expected, &found[..]]);
             }
             _ => return None,
         };
+        // A whole key group differs: decode it, and pair its rows with the expected ones by key.
         let mut decoded = KeyedState::new(0..groups.count, groups, bolt.cells.len() as u16);
         let mut encoded = saved.groups.iter().filter(|encoded| encoded.group.0 == group);
         if (saved.task, saved.checkpoint) != (task, checkpoint)
@@ -81,15 +90,15 @@ impl Oracle {
         {
             return None;
         }
-        let mut both = BTreeMap::<&[Value], [&[Value]; 2]>::new();
-        for (key, row) in
-            right_rows.filter(|(key, _)| groups.group_of(java::deep_hash_code(key.iter())) == group)
+        let mut rows_by_key = BTreeMap::<&[Value], [&[Value]; 2]>::new();
+        for (key, row) in expected_rows
+            .filter(|(key, _)| groups.group_of(java::deep_hash_code(key.iter())) == group)
         {
-            both.entry(key).or_default()[0] = row;
+            rows_by_key.entry(key).or_default()[0] = row;
         }
         for (_, key, row) in decoded.all_rows() {
-            both.entry(key).or_default()[1] = row;
+            rows_by_key.entry(key).or_default()[1] = row;
         }
-        both.into_iter().find_map(|(key, rows)| compare(key, rows))
+        rows_by_key.into_iter().find_map(|(key, rows)| compare(key, rows))
     }
 }

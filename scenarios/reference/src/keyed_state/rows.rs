@@ -129,6 +129,8 @@ impl Rows {
     #[inline(always)]
     pub(super) fn likely_row(&self, hash: i32) -> usize {
         let (mask, mixed) = (self.mask(), mix(hash));
+        // The XOR clears the hash bits of a matching slot, leaving its row number. Any other slot
+        // gives a huge number, so the minimum picks the match.
         let candidate = |step: usize| {
             (self.slots[mixed.wrapping_add(step) & mask] as usize ^ mixed & !mask).wrapping_sub(1)
         };

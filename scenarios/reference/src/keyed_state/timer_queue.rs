@@ -1,5 +1,6 @@
-//! A priority queue of timers. It sorts a short period when that is due, which is faster than a
-//! heap of all timers, and tells which rows are needed next.
+//! A priority queue of timers. Timers are bucketed into short periods, and each bucket is sorted
+//! when it becomes due. That is faster than one heap of all timers, and shows which rows to
+//! prefetch.
 //!
 //! The engine's queue is not shared on purpose: if it lost, delayed or reordered a timer, the
 //! oracle would do the same, and agree with the wrong outputs.
@@ -15,7 +16,7 @@ pub(super) type QueuedTimer = (i64, i32);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct TimerQueue {
-    /// The period that was opened last.
+    /// The period that was opened last. Opening a period sorts its timers into `open`.
     period: Option<i64>,
     /// Remaining timers of that period, packed and sorted.
     open: Vec<u64>,
@@ -26,7 +27,8 @@ pub(super) struct TimerQueue {
     len: usize,
 }
 
-/// Packs a timer without its period. An earlier timer gives a higher number.
+/// Packs a timer's offset within its period and its hash into one number. An earlier timer gives a
+/// higher number, so it sorts to the end of `open`, where removal is cheap.
 fn pack((time, hash): QueuedTimer) -> u64 {
     !((time.rem_euclid(1 << PERIOD_BITS) as u64) << 32 | u64::from((hash ^ i32::MIN) as u32))
 }
@@ -45,7 +47,7 @@ impl TimerQueue {
         match Some(period) <= self.period {
             true => self.added.push(Reverse(timer)),
             false => {
-                // Twice the mean length spares most periods from growing.
+                // With twice the mean length as capacity, most buckets never reallocate.
                 let (len, periods) = (self.len, self.later.len() + 1);
                 let new = || Vec::with_capacity((2 * len / periods).min(512));
                 self.later.entry(period).or_insert_with(new).push(pack(timer));
@@ -54,7 +56,8 @@ impl TimerQueue {
         self.len += 1;
     }
 
-    /// Opens the next period, if the last one is used up and the next begins by `until`.
+    /// Opens the next period, if the last one is used up and the next begins by `until`. Returns
+    /// whether it did.
     #[inline]
     pub(super) fn open_period(&mut self, until: i64) -> bool {
         if self.open.is_empty()

@@ -1,4 +1,8 @@
 //! Divides event time into slices with about equally many records.
+//!
+//! The order-independence check (`order_free`) evaluates a long input one slice at a time, so that
+//! few tuples are in memory at once. Each `Block` of the input knows its range of event times, so a
+//! slice reads only the blocks that overlap it.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -6,8 +10,9 @@ use stormglass_api::ids::{ComponentId, Partition};
 use stormglass_api::time::END;
 use stormglass_sim::sorted::ColdSort;
 
+/// Target number of records per slice.
 const SLICE_RECORDS: u64 = 20_000;
-/// Limits the work for an input without any order, which each slice reads completely.
+/// Limits the work for a completely unordered input, which every slice must read in full.
 const MAX_SLICES: u64 = 32;
 
 /// Returns the number of slices for an input; `None` if it is short.
@@ -22,6 +27,7 @@ pub(super) struct Block {
     offsets: Range<u64>,
     earliest: i64,
     latest: i64,
+    /// The first event time of the block. The slices end at quantiles of these samples.
     sample: i64,
 }
 
@@ -38,7 +44,7 @@ impl Block {
     }
 }
 
-/// The default is one slice.
+/// A division of event time into slices. The default is a single slice.
 #[derive(Debug, Default)]
 pub(super) struct TimeSlices {
     blocks: Vec<Block>,
@@ -61,17 +67,20 @@ impl TimeSlices {
         starts.zip(self.ends.iter().copied().chain([END])).map(|(start, end)| start..=end)
     }
 
-    /// Returns the offsets that can have tuples in a slice; `None` if it is the only one.
+    /// Returns the offsets that can have tuples in `slice`; `None` if there is only one slice.
     pub(super) fn offsets(
         &self,
         spout: ComponentId,
         partition: Partition,
         slice: &RangeInclusive<i64>,
     ) -> Option<Range<u64>> {
-        let own = self.blocks.iter().filter(|block| block.reader == (spout, partition));
-        let needed = own.filter(|it| it.earliest <= *slice.end() && *slice.start() <= it.latest);
-        let all = needed.map(|it| it.offsets.clone()).reduce(|first, next| first.start..next.end);
-        (!self.ends.is_empty()).then(|| all.unwrap_or(0..0))
+        let partition_blocks =
+            self.blocks.iter().filter(|block| block.reader == (spout, partition));
+        let needed = partition_blocks
+            .filter(|block| block.earliest <= *slice.end() && *slice.start() <= block.latest);
+        let covering =
+            needed.map(|block| block.offsets.clone()).reduce(|first, next| first.start..next.end);
+        (!self.ends.is_empty()).then(|| covering.unwrap_or(0..0))
     }
 }
 

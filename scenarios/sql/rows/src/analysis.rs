@@ -1,4 +1,5 @@
-//! Traces the expressions of a job back to the slots that they read, and records their demands.
+//! Traces the expressions of a job back to the input columns and fields (*slots*) that they read,
+//! and records the constraints (*demands*) that generated values should meet.
 
 use stormglass_api::value::Value;
 use stormglass_sql_formats::table::Table;
@@ -47,7 +48,7 @@ impl Lineage {
     }
 }
 
-/// The demands of a job on its tables.
+/// The constraints that a job's queries put on the generated rows of its tables.
 #[derive(Default, Debug)]
 pub(super) struct Analysis<'a> {
     pub(super) slots: Slots,
@@ -110,7 +111,9 @@ impl<'a> Analysis<'a> {
         for (number, insert) in inserts {
             let row = analysis.relation(&insert.relation, Vec::new());
             analysis.outputs[number] = row.iter().map(|lineage| lineage.reads.clone()).collect();
-            if let Some(target) = insert.target.filter(|_| stage(insert).is_some()) {
+            if let Some(target) = insert.target
+                && stage(insert).is_some()
+            {
                 analysis.pass_on(&row, &job.tables[target], job);
             }
             let lookups = std::mem::take(&mut analysis.outer_lookups);
@@ -120,12 +123,16 @@ impl<'a> Analysis<'a> {
             let written = target.columns.iter().filter(|column| column.is_written());
             for (_, lineage) in written.zip(&row).filter(|(column, _)| column.is_not_null) {
                 lineage.reads.iter().for_each(|slot| analysis.slots.require(*slot));
-                // A literal is taken to replace the null, as in `COALESCE`.
-                for (at, keys) in lookups.iter().filter(|_| lineage.literals.is_empty()) {
-                    let table = &mut analysis.tables[*at];
-                    if table.slots.iter().flatten().any(|slot| lineage.reads.contains(slot)) {
-                        table.needs_all_keys = true;
-                        keys.iter().for_each(|slot| analysis.slots.require(*slot));
+                // A null from an outer look-up would violate `NOT NULL`, so each key must find a
+                // row. If the column has a literal, that is assumed to replace the null, as in
+                // `COALESCE`.
+                if lineage.literals.is_empty() {
+                    for (at, keys) in lookups.iter() {
+                        let table = &mut analysis.tables[*at];
+                        if table.slots.iter().flatten().any(|slot| lineage.reads.contains(slot)) {
+                            table.needs_all_keys = true;
+                            keys.iter().for_each(|slot| analysis.slots.require(*slot));
+                        }
                     }
                 }
             }
@@ -133,6 +140,7 @@ impl<'a> Analysis<'a> {
         analysis
     }
 
+    /// Gives each stored column of a table a slot. An alias reuses the slots of its `original`.
     fn add_table(&mut self, table: &Table, tables: &[Table], original: usize) {
         let mut slots = Vec::new();
         for (at, column) in table.columns.iter().enumerate() {
@@ -165,7 +173,8 @@ impl<'a> Analysis<'a> {
             let mut columns = self.columns[at].clone();
             for (written, lineage) in target.written_columns().into_iter().zip(row) {
                 let written = &target.columns[written];
-                let is_same = |it: &Column| it.name == written.name && it.ty == written.ty;
+                let is_same =
+                    |column: &Column| column.name == written.name && column.ty == written.ty;
                 if let Some(read) = reader.columns.iter().position(is_same) {
                     columns[read] = Lineage::merge([&columns[read], lineage]);
                 }
@@ -292,6 +301,7 @@ impl<'a> Analysis<'a> {
         row
     }
 
+    /// Records the demands of a stateless step, and returns the lineage of its output columns.
     fn step(&mut self, step: &Step, mut row: Vec<Lineage>) -> Vec<Lineage> {
         match step {
             Step::Filter(condition) => self.condition(condition, true, &row),
@@ -333,6 +343,8 @@ impl<'a> Analysis<'a> {
         row
     }
 
+    /// Returns the row over which an expression of a pattern is evaluated: the input, then its
+    /// references such as `LAST(A.v)`.
     fn match_row(&mut self, expr: &MatchExpr, input: &[Lineage]) -> Vec<Lineage> {
         let extra = expr.refs.iter().map(|reference| match &reference.selector {
             MatchSelector::First(_, expr) | MatchSelector::Last(_, expr) => self.trace(expr, input),
@@ -346,6 +358,8 @@ impl<'a> Analysis<'a> {
         key.slots.iter().for_each(|slot| self.slots.demands_mut(*slot).is_grouped = true);
     }
 
+    /// Returns the lineage of an aggregate: that of its first argument, unless the result is a
+    /// count.
     fn aggregate(&mut self, call: &AggregateCall, row: &[Lineage]) -> Lineage {
         let args = call.args.iter().chain(&call.filter);
         let args: Vec<Lineage> = args.map(|arg| self.trace(arg, row)).collect();
@@ -386,6 +400,8 @@ impl<'a> Analysis<'a> {
         }
     }
 
+    /// Returns the lineage of an expression over `row`, and records the demands of its comparisons
+    /// and conversions.
     fn trace(&mut self, expr: &Expression, row: &[Lineage]) -> Lineage {
         let (operation, args) = match &expr.node {
             Node::Column(at) => return row.get(*at).cloned().unwrap_or_default(),
@@ -410,6 +426,7 @@ impl<'a> Analysis<'a> {
                 if let Operation::Compare([less, _, greater]) = operation
                     && lineages.iter().all(|side| !side.slots.is_empty())
                 {
+                    // Note which side should be the greater for the comparison to hold.
                     let sign = i64::from(*greater) - i64::from(*less);
                     for (side, sign) in lineages.iter().zip([sign, -sign]) {
                         side.slots.iter().for_each(|at| self.slots.demands_mut(*at).bound += sign);
@@ -440,9 +457,15 @@ impl<'a> Analysis<'a> {
             Operation::Arithmetic(op) => {
                 let number = args[1].as_literal().filter(|_| args[1].ty.is_integer());
                 match (op, number.and_then(Value::as_int).filter(|number| *number > 1)) {
-                    (Arithmetic::Divide, Some(by)) => self.scale(first, Access::Quotient(by)),
-                    (Arithmetic::Times, Some(by)) => self.scale(first, Access::Product(by)),
-                    (Arithmetic::Remainder, Some(by)) => self.scale(first, Access::Remainder(by)),
+                    (Arithmetic::Divide, Some(constant)) => {
+                        self.scale(first, Access::Quotient(constant))
+                    }
+                    (Arithmetic::Times, Some(constant)) => {
+                        self.scale(first, Access::Product(constant))
+                    }
+                    (Arithmetic::Remainder, Some(constant)) => {
+                        self.scale(first, Access::Remainder(constant))
+                    }
                     _ => Lineage::of(Lineage::merge(&lineages).slots),
                 }
             }
@@ -455,6 +478,8 @@ impl<'a> Analysis<'a> {
         result
     }
 
+    /// Traces a call of a built-in function. One that parses its argument demands text or numbers
+    /// that it can parse.
     fn function(
         &mut self,
         name: &str,
@@ -511,7 +536,8 @@ impl<'a> Analysis<'a> {
                 self.member(&first, &Access::Element)
             }
             ("DATE_FORMAT" | "RETURNING SCALAR", _) => first,
-            // Other functions are taken to keep a value of their own type, as `UPPER` and `ABS` do.
+            // Other functions are assumed to roughly preserve a value of their own type, as `UPPER`
+            // and `ABS` do.
             _ if ty == SqlType::Boolean => Lineage::default(),
             _ => {
                 let is_kept = |arg: &Expression| arg.ty.common_type(ty).is_some();
@@ -521,8 +547,8 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    /// Returns a part of each slot. A slot of another type than `access` takes has been converted
-    /// on its way, and stays as it is.
+    /// Returns, for each slot, the slot of the part that `access` extracts, such as a JSON field. A
+    /// slot whose type does not fit `access` was converted on the way, and is returned unchanged.
     fn extract(&mut self, lineage: Lineage, access: Access, ty: SqlType) -> Lineage {
         let part = |slot: usize| {
             let whole = self.slots[slot].ty;
@@ -533,6 +559,7 @@ impl<'a> Analysis<'a> {
         Lineage::of(lineage.slots.into_iter().map(part).collect())
     }
 
+    /// Like `extract`, for the product, quotient or remainder of an integer slot and a constant.
     fn scale(&mut self, lineage: Lineage, access: Access) -> Lineage {
         let part = |slot: usize| match self.slots[slot].ty {
             ty if ty.is_integer() => self.slots.part(slot, access.clone(), SqlType::BigInt),
@@ -547,12 +574,15 @@ impl<'a> Analysis<'a> {
         )
     }
 
+    /// Records a regular expression that the slots of `text` should be able to match.
     fn matched(&mut self, text: &Lineage, pattern: Option<&str>) {
         for slot in &text.slots {
             self.slots.demands_mut(*slot).patterns.extend(pattern.map(str::to_string));
         }
     }
 
+    /// Records a comparison that is known only as text. Columns are found by name, and `operand`
+    /// can also be a literal.
     pub(super) fn guess_comparison(&mut self, column: &str, operand: &str) {
         let named = |path: &str| {
             let name = path.rsplit('.').next().map(|name| name.trim_matches('`'));
@@ -570,17 +600,19 @@ impl<'a> Analysis<'a> {
     /// Records that `a` is compared with `b`, as values of type `ty`.
     fn compare(&mut self, a: &Lineage, b: &Lineage, ty: SqlType, is_equality: bool) {
         for &slot in &a.slots {
-            for (value, own) in &b.literals {
-                let ty = if *own == SqlType::Null { ty } else { *own };
+            for (value, literal_type) in &b.literals {
+                let ty = if *literal_type == SqlType::Null { ty } else { *literal_type };
                 let near = if is_equality { Vec::new() } else { neighbours(value, ty) };
                 let values = near.into_iter().chain([value.clone()]).map(|value| (value, ty));
                 self.slots.demands_mut(slot).candidates.extend(values);
             }
-            for &other in b.slots.iter().filter(|_| is_equality) {
-                let types = [slot, other].map(|at| self.slots[at].ty);
-                if !types.iter().any(|ty| ty.is_timestamp() || *ty == SqlType::Date) {
-                    self.slots.unite(slot, other);
-                    self.slots.demands_mut(slot).is_identifier = true;
+            if is_equality {
+                for &other in b.slots.iter() {
+                    let types = [slot, other].map(|at| self.slots[at].ty);
+                    if !types.iter().any(|ty| ty.is_timestamp() || *ty == SqlType::Date) {
+                        self.slots.unite(slot, other);
+                        self.slots.demands_mut(slot).is_identifier = true;
+                    }
                 }
             }
         }

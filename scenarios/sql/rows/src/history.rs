@@ -1,6 +1,11 @@
-//! Short histories of all tables of a job, in which a few entities change often.
+//! Generates short change histories for all tables of a job, in which a few entities change often.
 //!
-//! `facts` fits them to the statements of the user, and `excerpts` takes them from samples.
+//! `facts` adjusts a history to the facts that the user has stated about the data, and `excerpts`
+//! builds histories from the user's samples.
+//!
+//! A *history* is a list of inserts, updates and deletes, which the hazard search feeds to a job.
+//! An *entity* is the number of the thing that a row is about, such as a customer: rows with the
+//! same entity get the same keys, and so meet in joins. To *draw* is to generate from a seed.
 
 use stormglass_api::ids::Partition;
 use stormglass_api::value::Value;
@@ -47,6 +52,7 @@ impl TableEvent {
     }
 }
 
+/// Generates histories for the tables of one job.
 pub struct HistorySource<'a> {
     job: &'a Job,
     analysis: Analysis<'a>,
@@ -81,7 +87,7 @@ impl<'a> HistorySource<'a> {
 
     /// Returns the tables that have events; only one of those that read the same rows.
     fn tables(&self) -> impl Iterator<Item = usize> {
-        (0..self.job.tables.len()).filter(|at| self.readers(*at).next() == Some(*at))
+        (0..self.job.tables.len()).filter(|table| self.readers(*table).next() == Some(*table))
     }
 
     fn is_database(&self, table: usize) -> bool {
@@ -92,7 +98,7 @@ impl<'a> HistorySource<'a> {
         self.analysis.tables[table].is_looked_up || self.is_database(table)
     }
 
-    /// A scan of a database reads no later changes.
+    /// Whether the job sees changes of a table after it has started. A scan of a database does not.
     fn has_later_changes(&self, table: usize) -> bool {
         self.analysis.tables[table].is_looked_up || !self.is_database(table)
     }
@@ -102,8 +108,8 @@ impl<'a> HistorySource<'a> {
         2 * self.period() - self.timeline.start.rem_euclid(self.period())
     }
 
-    /// Fits the rows to a query that is not planned, but whose text compares the columns of a name
-    /// with an `operand`: a literal or another column.
+    /// Records that the text of a query compares the columns named `column` with `operand`, a
+    /// literal or another column. This fits the rows to a query that has no plan.
     pub fn guess_comparison(&mut self, column: &str, operand: &str) {
         self.analysis.guess_comparison(column, operand);
     }
@@ -143,20 +149,21 @@ impl<'a> HistorySource<'a> {
 
     /// Returns the tables that are streamed; only one of those that read the same rows.
     fn streamed(&self) -> impl Iterator<Item = usize> {
-        (0..self.job.tables.len()).filter(|at| {
-            self.readers(*at).find(|reader| self.job.is_streamed(*reader)) == Some(*at)
+        (0..self.job.tables.len()).filter(|table| {
+            self.readers(*table).find(|reader| self.job.is_streamed(*reader)) == Some(*table)
         })
     }
 
     /// Returns the tables that read the same rows as `table`, including itself.
     pub fn readers(&self, table: usize) -> impl Iterator<Item = usize> {
         let uses = &self.analysis.tables;
-        (0..uses.len())
-            .filter(move |at| uses[*at].is_scanned && uses[*at].original == uses[table].original)
+        (0..uses.len()).filter(move |reader| {
+            uses[*reader].is_scanned && uses[*reader].original == uses[table].original
+        })
     }
 
-    /// Draws the first rows, and at most one event after each gap, which is in milliseconds. A
-    /// crowded history has few different values and many nulls.
+    /// Draws a history: the initial rows, and then at most one event after each of the `gaps`,
+    /// which are in milliseconds. A crowded history has few different values and many nulls.
     pub fn draw(
         &self,
         seed: u64,
@@ -169,12 +176,15 @@ impl<'a> HistorySource<'a> {
         let tables = Vec::from_iter(self.tables());
         let (mut events, mut time) = (Vec::new(), self.timeline.start);
         for table in tables.iter().copied() {
-            for entity in (0..entities).filter(|_| self.has_initial_rows(table)) {
-                let event = self.event(&mut values, &events, table, entity, time);
-                let event = event.filter(|event| !event.deletes && values.chance(90));
-                events.extend(event.map(|event| TableEvent { is_initial: true, ..event }));
+            if self.has_initial_rows(table) {
+                for entity in 0..entities {
+                    let event = self.event(&mut values, &events, table, entity, time);
+                    let event = event.filter(|event| !event.deletes && values.chance(90));
+                    events.extend(event.map(|event| TableEvent { is_initial: true, ..event }));
+                }
             }
         }
+        // A generator of a single row emits it at the start.
         for table in tables.iter().copied().filter(|at| self.limits[*at] == Some(1)) {
             events.extend(self.event(&mut values, &events, table, 0, time));
         }
@@ -202,23 +212,24 @@ impl<'a> HistorySource<'a> {
     /// Draws the insert of an entity that no history has.
     pub fn stranger(&self, table: usize, time: i64) -> Option<TableEvent> {
         let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), 0);
+        // The number lies beyond the few entities of a history, and differs between tables.
         let unused_entity = 70 + 5 * table as u64;
         let event = self.event(&mut values, &[], table, unused_entity, time)?;
         Some(TableEvent { id: vec![Value::Null], ..event })
     }
 
     /// Draws the insert of a row with the key of `event` in another shard, if the table has shards.
-    pub fn twin(&self, event: &TableEvent) -> Option<TableEvent> {
+    pub fn duplicate_key(&self, event: &TableEvent) -> Option<TableEvent> {
         let table = &self.job.tables[event.table];
         let mut values = ValueSource::new(&self.analysis.slots, self.options.clone(), 0);
         let mut others = (0..ATTEMPTS as u64)
             .filter_map(|entity| self.event(&mut values, &[], event.table, entity, event.time));
-        let mut twin = others.find(|other| {
+        let mut duplicate = others.find(|other| {
             let mut shard = (0..event.row.len()).filter(|at| table.is_shard_column(*at));
             shard.any(|at| other.row[at] != event.row[at] && !table.key.contains(&at))
         })?;
-        table.key.iter().for_each(|at| twin.row[*at] = event.row[*at].clone());
-        Some(TableEvent { id: vec![Value::Null], ..twin })
+        table.key.iter().for_each(|at| duplicate.row[*at] = event.row[*at].clone());
+        Some(TableEvent { id: vec![Value::Null], ..duplicate })
     }
 
     /// Draws an event. Returns `None` if a generator has ended, or if it would repeat the key of a
@@ -227,14 +238,14 @@ impl<'a> HistorySource<'a> {
         &self,
         values: &mut ValueSource<'_>,
         earlier: &[TableEvent],
-        index: usize,
+        table_index: usize,
         entity: u64,
         time: i64,
     ) -> Option<TableEvent> {
-        let (table, uses) = (&self.job.tables[index], &self.analysis.tables);
+        let (table, uses) = (&self.job.tables[table_index], &self.analysis.tables);
         let earlier: Vec<&TableEvent> =
-            earlier.iter().filter(|other| other.table == index).collect();
-        if self.limits[index].is_some_and(|limit| earlier.len() >= limit) {
+            earlier.iter().filter(|other| other.table == table_index).collect();
+        if self.limits[table_index].is_some_and(|limit| earlier.len() >= limit) {
             return None;
         }
         let has_changes = table.encodes_changes();
@@ -246,22 +257,26 @@ impl<'a> HistorySource<'a> {
             passes: values.chance(85),
             ..RowDraw::default()
         };
-        let source = RowSource { table, usage: &uses[uses[index].original] };
+        let source = RowSource { table, usage: &uses[uses[table_index].original] };
         let mut row = source.row(values, draw, None);
+        // Without a primary key, a changelog identifies a row by its entity, and in an append-only
+        // table each row is new.
         let id = match table.key.is_empty() {
             true if has_changes => vec![Value::Int(entity as i64)],
             true => vec![Value::Int(earlier.len() as i64)],
             false => table.key.iter().map(|at| row[*at].clone()).collect(),
         };
         let old = earlier.iter().rfind(|other| other.id == id).filter(|other| !other.deletes);
-        // Values of other rows make ties, and rows that meet under one key of a sink.
+        // Copy some values from another row or from the old version. This produces ties, and rows
+        // that collide under one sink key.
         let other =
             (!earlier.is_empty() && values.chance(40)).then(|| values.random.pick(&earlier));
         if let Some(mut model) = other.or(old).map(|other| other.row.clone()) {
             table.key.iter().for_each(|at| model[*at] = row[*at].clone());
             row = source.row(values, draw, Some(&model));
         }
-        // The row refers to another entity, so that an update moves it to another key of a join.
+        // Sometimes keep the primary key but refer to another entity, so that an update moves the
+        // row to another join key.
         if !table.key.is_empty() && values.chance(35) {
             let moved = RowDraw { entity: values.random.below(3), ..draw };
             let mut model = source.row(values, moved, None);
@@ -275,8 +290,15 @@ impl<'a> HistorySource<'a> {
             }
         }
         let deletes = old.is_some() && values.chance(40);
-        let event =
-            TableEvent { table: index, id, row, deletes, time, is_initial: false, partition: None };
+        let event = TableEvent {
+            table: table_index,
+            id,
+            row,
+            deletes,
+            time,
+            is_initial: false,
+            partition: None,
+        };
         (has_changes || old.is_none()).then_some(event)
     }
 }

@@ -1,14 +1,17 @@
-//! Generated records for the tables of a script.
+//! Generates input records for the tables of a SQL script.
 //!
-//! The rows make the queries work. Keys meet in joins, about half of the rows pass the filters,
-//! texts fit the casts and functions that read them, and times fill several windows. Some values
-//! are null, some rows are out of order or late, and tables with changes get updates and deletes.
-//! Some rows tie with the row before them in all sort keys.
+//! The rows are chosen to exercise the queries. Join keys match, about half of the rows pass the
+//! filters, strings suit the casts and functions that read them, and times fill several windows.
+//! Some values are null, some rows are out of order or late, and changelog tables get updates and
+//! deletes. Some rows tie with the previous row in all sort keys.
 //!
-//! `analysis` finds the demands of the queries on `slots`; `values` draws values that meet them,
-//! within the options of `datagen` and `faker`; `patterns` draws texts for regular expressions.
-//! [`history`] draws short histories of changes for the search for hazards, which follow the
-//! facts and samples of [`user_data`].
+//! `analysis` finds the constraints that the queries put on columns and their parts (`slots`).
+//! `values` generates values that meet them, within the options of `datagen` and `faker`, and
+//! `patterns` generates strings for regular expressions. [`history`] generates the short change
+//! histories that the hazard search uses; they respect the facts and samples in [`user_data`].
+//!
+//! An *entity* is the number of the thing that a row is about, such as a customer. Rows with the
+//! same entity get the same keys in all tables.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +51,7 @@ const PERIODS: i64 = 8;
 const ROWS_PER_ENTITY: usize = 3;
 /// Number of rows that are drawn in search of one on which no expression fails.
 const ATTEMPTS: usize = 20;
-/// One of this number of rows ties with the row before it.
+/// One in this many rows ties with the previous row.
 const ROWS_PER_TIE: usize = 8;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -80,6 +83,8 @@ struct Timeline {
 }
 
 impl Timeline {
+    /// Chooses the start and the period so that the rows suit the job's windows, time filters and
+    /// scan ranges.
     fn of(analysis: &Analysis<'_>, tables: &[Table]) -> Timeline {
         let read = tables.iter().zip(&analysis.tables).filter(|(_, usage)| usage.is_scanned);
         let delays = read.clone().filter_map(|(table, _)| Some(table.description.watermark?.1));
@@ -97,8 +102,10 @@ impl Timeline {
             _ if analysis.compares_with_clock => START - period * PERIODS / 2,
             _ => START,
         };
+        // If a filter compares event time with a constant, start two periods before the earliest
+        // such constant.
         let start = bounds.min().map_or(start, |bound| bound - 2 * period);
-        // Most rows lie within the times that the tables scan.
+        // Move the start so that most rows lie within the time ranges that the tables scan.
         let limits = |side: usize| {
             read.clone()
                 .filter_map(move |(table, _)| table.description.scan_times()[side])
@@ -110,6 +117,7 @@ impl Timeline {
         Timeline { start, period, has_pauses: analysis.session_gap > 0 }
     }
 
+    /// Returns the event time of the row at `position` among `count` evenly spread rows.
     fn time(&self, position: usize, count: usize) -> i64 {
         let elapsed = (i128::from(self.period * PERIODS) * position as i128 / count as i128) as i64;
         self.start + elapsed - if self.has_pauses { elapsed % self.period / 2 } else { 0 }
@@ -144,15 +152,15 @@ pub fn generate_topic(
     seed: u64,
     count: usize,
 ) -> Result<Vec<GeneratedRecord>, SettingsError> {
-    let is_there = |other: &TableDescription| other.storage == table.storage;
-    let mut tables = generate_where(script, data, seed, count, &is_there)?;
-    let own = tables.iter().position(|other| other.table == table.name);
-    let mut records = own.map_or(Vec::new(), |at| tables.remove(at).records);
+    let has_same_storage = |other: &TableDescription| other.storage == table.storage;
+    let mut tables = generate_where(script, data, seed, count, &has_same_storage)?;
+    let table_index = tables.iter().position(|other| other.table == table.name);
+    let mut records = table_index.map_or(Vec::new(), |at| tables.remove(at).records);
     for other in tables {
         let objects: Vec<Json> = other.records.iter().filter_map(parse).collect();
-        for (record, more) in records.iter_mut().zip(objects.iter().cycle()) {
+        for (record, extra_fields) in records.iter_mut().zip(objects.iter().cycle()) {
             if let Some(mut object) = parse(record)
-                && add_fields(&mut object, more)
+                && add_fields(&mut object, extra_fields)
             {
                 record.value = Some(object.to_string().into_bytes());
             }
@@ -161,6 +169,7 @@ pub fn generate_topic(
     Ok(records)
 }
 
+/// Generates the records of the scanned tables that `is_wanted` accepts.
 fn generate_where(
     script: &Script,
     data: &UserData,
@@ -231,6 +240,7 @@ fn read_options(
     Ok(options)
 }
 
+/// Generates and encodes the records of one table.
 struct TableWriter<'a, 'b> {
     table: &'a Table,
     usage: &'a TableUse<'a>,
@@ -283,9 +293,12 @@ impl TableWriter<'_, '_> {
                 false => vec![Value::Int(entity as i64)],
             };
             let ties = (position + 1) % ROWS_PER_TIE == 0 && !self.is_static;
-            // An update that tied with its own old row might change nothing.
+            // The rival is the previous row, whose sort keys this row copies. An update must not
+            // tie with its own old row, because it might then change nothing.
             let rival = live.get(&last_key).filter(|_| ties && !(has_changes && key == last_key));
             source.tie(self.values, &mut row, rival);
+            // A new key is inserted. An existing key is deleted or updated in a changelog, and
+            // skipped in any other table.
             match live.get(&key).filter(|_| has_changes || has_key && !is_generator) {
                 None if !self.keep_identifiers(&mut row, draw) => continue,
                 None => self.write(&[self.table.encode(RowKind::Insert, &row)?], time),
@@ -319,13 +332,14 @@ impl TableWriter<'_, '_> {
         }
         let stored = physical_columns(self.table);
         for attempt in 1..=ATTEMPTS {
-            let own =
-                Vec::from_iter(facts.identifiers.iter().map(|it| pick(row, &it.0)).enumerate());
+            let identifiers = Vec::from_iter(
+                facts.identifiers.iter().map(|identifier| pick(row, &identifier.0)).enumerate(),
+            );
             let values = pick(row, &stored);
             let is_taken =
-                |id: &&(usize, _)| self.identified.get(id).is_some_and(|it| *it != values);
-            let Some((taken, _)) = own.iter().find(is_taken) else {
-                self.identified.extend(own.into_iter().map(|id| (id, values.clone())));
+                |id: &&(usize, _)| self.identified.get(id).is_some_and(|known| *known != values);
+            let Some((taken, _)) = identifiers.iter().find(is_taken) else {
+                self.identified.extend(identifiers.into_iter().map(|id| (id, values.clone())));
                 return true;
             };
             let entity = (attempt * self.count + draw.position) as u64;
@@ -349,7 +363,8 @@ impl TableWriter<'_, '_> {
         (current + 1).saturating_sub(self.values.random.below(6))
     }
 
-    /// Draws the number of milliseconds by which a row is behind.
+    /// Draws the number of milliseconds by which a row is out of order. About 2% of the rows exceed
+    /// the watermark delay, unless a stated fact limits their lateness.
     fn disorder(&mut self) -> i64 {
         let Some((_, delay)) = self.table.description.watermark else { return 0 };
         let behind = match self.values.random.below(100) {
@@ -364,12 +379,13 @@ impl TableWriter<'_, '_> {
         self.records.extend(records.iter().map(|record| GeneratedRecord {
             key: record.key().map(<[u8]>::to_vec),
             value: record.value().map(<[u8]>::to_vec),
-            timestamp: Some(record.timestamp()).filter(|own| *own != 0).unwrap_or(timestamp),
+            timestamp: Some(record.timestamp()).filter(|time| *time != 0).unwrap_or(timestamp),
             is_initial: self.is_static,
         }));
     }
 }
 
+/// Draws single rows of one table.
 struct RowSource<'a> {
     table: &'a Table,
     usage: &'a TableUse<'a>,
@@ -386,7 +402,8 @@ impl RowSource<'_> {
     ) -> Vec<Value> {
         let mut row = Vec::new();
         for attempt in 0..ATTEMPTS {
-            // The only values that pass the filters can be unreadable.
+            // All values that pass the filters may make the row fail, so the second half of the
+            // attempts ignores the filters.
             let draw = RowDraw { passes: draw.passes && attempt < ATTEMPTS / 2, ..draw };
             row.clear();
             for (at, slot) in self.usage.slots.iter().enumerate() {
@@ -399,7 +416,8 @@ impl RowSource<'_> {
                         values.shard(slot, draw, self.table.shard_pattern(at))
                     }
                     (Some(slot), Some(old)) if values.keeps(slot) => old[at].clone(),
-                    // Nearly each row of a wide table has some null, which CSV cannot read.
+                    // The last attempt avoids nulls: nearly every row of a wide table has one,
+                    // which CSV cannot read.
                     (Some(slot), _) if attempt + 1 == ATTEMPTS => {
                         let mut drawn =
                             (0..ATTEMPTS).map(|_| values.draw(slot, RowDraw { is_key, ..draw }));
@@ -455,7 +473,7 @@ fn add_fields(object: &mut Json, more: &Json) -> bool {
     let mut is_changed = false;
     for (name, value) in more {
         is_changed |= match object.get_mut(name) {
-            Some(own) => add_fields(own, value),
+            Some(existing) => add_fields(existing, value),
             None => object.insert(name.clone(), value.clone()).is_none(),
         };
     }

@@ -1,4 +1,5 @@
-//! Texts that match a pattern, or a rule of `datagen` or `faker`.
+//! Generates strings that match a `LIKE` pattern, a regular expression, or a `datagen` or `faker`
+//! rule.
 
 use regex_syntax::hir::{Class, Hir, HirKind};
 use stormglass_sql_functions::datetime;
@@ -6,10 +7,11 @@ use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_plan::create_table::datagen::{FieldRule, TemplatePart};
 
-/// Maximum length of a text in bytes, after which loops end.
+/// Length of a text in bytes at which repetitions stop.
 const MAX_LENGTH: usize = 4_096;
 
-/// Translates a pattern of `LIKE` to a regular expression.
+/// Translates a `LIKE` pattern to a regular expression for generating matches. The wildcards are
+/// narrowed to at most one of the letters a to c.
 pub(super) fn from_like(like: &str, escape: Option<char>) -> String {
     let (mut regex, mut letters) = (String::new(), like.chars());
     while let Some(letter) = letters.next() {
@@ -33,6 +35,7 @@ pub(super) fn draw(pattern: &Hir, random: &mut Dice) -> String {
     text
 }
 
+/// Appends a random text that matches `pattern` to `text`.
 fn append(pattern: &Hir, random: &mut Dice, text: &mut String) {
     match pattern.kind() {
         HirKind::Empty | HirKind::Look(_) => {}
@@ -46,6 +49,7 @@ fn append(pattern: &Hir, random: &mut Dice, text: &mut String) {
                     class.iter().map(|range| (range.start().into(), range.end().into())).collect()
                 }
             };
+            // Take at most 128 characters of each range, and prefer readable ones.
             let members = ranges.iter().flat_map(|(first, last)| (*first..=*last).take(128));
             let mut letters: Vec<char> = members.collect();
             if letters.iter().any(char::is_ascii_alphanumeric) {
@@ -56,6 +60,8 @@ fn append(pattern: &Hir, random: &mut Dice, text: &mut String) {
             text.extend(letters.get(random.below(letters.len().max(1) as u64) as usize));
         }
         HirKind::Repetition(repetition) => {
+            // Keep texts short: at most 4 extra repetitions without an upper bound, and 16 with
+            // one.
             let min = u64::from(repetition.min).min(MAX_LENGTH as u64);
             let max = repetition.max.map_or(min + 4, u64::from).min(min + 16);
             for _ in 0..random.between(min, max) {

@@ -1,14 +1,14 @@
-//! The demands of a job's queries on the values of its tables.
+//! The constraints (*demands*) that a job's queries put on the generated values of its tables.
 //!
-//! A *slot* is a column, or a part of one that a query extracts: a field, an element, the number in
-//! a text, the time in a number. A value is composed of the values of its parts, so the extraction
-//! succeeds. Slots that a join compares form a *class*, which has one set of values.
+//! A *slot* is a column, or a part of one that a query extracts: a field, an element, a number in a
+//! string, or a time in a number. A value is composed from the values of its parts, so that the
+//! extraction succeeds. Slots that a join compares form a *class*, which shares one set of values.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
 
-/// The way from a value to one of its parts.
+/// How a query extracts a part from a value.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Access {
     Field(usize),
@@ -21,8 +21,11 @@ pub(super) enum Access {
     Dated(String),
     /// A number counts units since 1970. Holds the number of nanoseconds of a unit.
     Epoch(i64),
+    /// A number is divided by this constant.
     Quotient(i64),
+    /// A number is multiplied by this constant.
     Product(i64),
+    /// A number is taken modulo this constant.
     Remainder(i64),
     /// A text is JSON, and the part is at this path.
     Json(String),
@@ -35,6 +38,7 @@ pub(super) struct Slot {
     /// Names of the column and its fields, joined by dots.
     pub(super) path: String,
     pub(super) ty: SqlType,
+    /// Each part: how it is extracted, and the index of its slot.
     pub(super) parts: Vec<(Access, usize)>,
     /// Another slot of the class, or this one if it holds the demands of the class.
     leader: usize,
@@ -67,6 +71,7 @@ pub(super) struct Demands {
     pub(super) bound: i64,
 }
 
+/// All slots, addressed by index. Their classes are a union-find structure over `Slot::leader`.
 #[derive(Default, Debug)]
 pub(super) struct Slots(Vec<Slot>);
 
@@ -82,7 +87,7 @@ impl Slots {
         self.0.len()
     }
 
-    /// Adds a slot, with parts for the members of a nested type.
+    /// Adds a slot, with parts for the members of a nested type, and returns its index.
     pub(super) fn add(&mut self, path: String, ty: SqlType) -> usize {
         let members: Vec<(Access, &str, SqlType)> = match ty {
             SqlType::Row(row) => {
@@ -131,6 +136,7 @@ impl Slots {
         })
     }
 
+    /// Returns the slot that represents the class of `slot`, and holds its demands.
     pub(super) fn class(&self, mut slot: usize) -> usize {
         while self.0[slot].leader != slot {
             slot = self.0[slot].leader;

@@ -1,4 +1,5 @@
-//! The user's knowledge of the tables of a job: each stated `fact`, and each `sample`.
+//! What the user knows about the data in a job's tables: stated facts (`fact`) and sample records
+//! (`sample`).
 
 use stormglass_api::component::Record;
 use stormglass_api::ids::Root;
@@ -23,7 +24,8 @@ pub struct UserData {
 impl UserData {
     pub const NONE: &'static UserData = &UserData { facts: Vec::new(), samples: Vec::new() };
 
-    /// Returns the facts that are valid for a job. It may lack the tables of other jobs.
+    /// Parses `facts`, and skips those that do not apply to this job, such as facts about another
+    /// job's tables.
     pub fn of_facts(job: &Job, facts: &[String]) -> UserData {
         let mut data = UserData::default();
         for fact in facts.iter().flat_map(|text| StatedFact::parse(text)) {
@@ -35,17 +37,17 @@ impl UserData {
     /// Adds a fact. All facts come before the samples.
     ///
     /// # Errors
-    /// If the job lacks its table, columns or event time.
+    /// If the job lacks the table, the columns or the event time that the fact refers to.
     pub fn add_fact(&mut self, job: &Job, fact: &StatedFact) -> Result<(), SettingsError> {
         self.facts.resize_with(job.tables.len(), TableFacts::default);
-        for at in fact.tables(job)? {
-            self.facts[at].add(fact, &job.tables[at])?;
+        for table_index in fact.tables(job)? {
+            self.facts[table_index].add(fact, &job.tables[table_index])?;
         }
         Ok(())
     }
 
-    /// Adds the records of a storage, in their order of arrival. Returns the first flaw of each
-    /// kind, and the greatest lateness.
+    /// Adds sample records, in their order of arrival, to each table that the job reads from
+    /// `storage`. Returns the first flaw of each kind, and the greatest lateness.
     pub fn add_sample(
         &mut self,
         job: &Job,
@@ -54,10 +56,10 @@ impl UserData {
     ) -> Vec<SampleFlaw> {
         self.samples.resize_with(job.tables.len(), || None);
         let mut flaws = Vec::new();
-        for (at, table) in job.tables.iter().enumerate() {
-            if table.description.storage == storage && job.is_read(at) {
-                let sample = TableSample::read(table, self.facts(at), records);
-                flaws.extend_from_slice(&self.samples[at].insert(sample).flaws);
+        for (table_index, table) in job.tables.iter().enumerate() {
+            if table.description.storage == storage && job.is_read(table_index) {
+                let sample = TableSample::read(table, self.facts(table_index), records);
+                flaws.extend_from_slice(&self.samples[table_index].insert(sample).flaws);
             }
         }
         flaws
@@ -79,7 +81,8 @@ impl UserData {
         self.facts(table).never_deleted.is_some()
     }
 
-    /// Returns the milliseconds by which a row can be behind others of its partition, by a fact.
+    /// Returns the milliseconds by which a row can be behind others of its partition, if a fact
+    /// states them.
     pub fn stated_lateness(&self, table: usize) -> Option<i64> {
         self.facts(table).lateness.as_ref().map(|(millis, _)| *millis)
     }

@@ -1,4 +1,9 @@
-//! Draws the values of slots.
+//! Generates the value of each column or extracted field (*slot*), within the constraints of the
+//! queries.
+//!
+//! The constraints on a slot are its *demands*. Slots that must have matching values, such as the
+//! two sides of a join condition, form a *class*. To *draw* a value is to generate it from the
+//! seeded random source.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::cast::{self, list};
@@ -19,7 +24,7 @@ const CROWDED_NULL_PERCENT: u64 = 20;
 /// Maximum number of databases or tables that match the pattern of a source.
 const SHARDS: u64 = 3;
 
-/// The circumstances of one row.
+/// The parameters for generating one row.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RowDraw {
     pub(super) position: usize,
@@ -44,6 +49,7 @@ struct Choices {
     passing: Vec<Value>,
 }
 
+/// Draws the values of all slots of a job.
 pub(super) struct ValueSource<'a> {
     slots: &'a Slots,
     /// Per slot: its options, if it belongs to a `datagen` or `faker` table.
@@ -117,10 +123,12 @@ impl<'a> ValueSource<'a> {
         self.options[slot].as_ref()?.rule.as_ref()
     }
 
+    /// Collects the candidate values of a slot, and finds those that satisfy most of the conditions
+    /// on it.
     fn choices_of(&self, slot: usize, seed: u64) -> Choices {
         let (ty, demands) = (self.slots[slot].ty, self.slots.demands(slot));
         let mut random = Dice::new(seed, &[0, self.slots.class(slot) as u64]);
-        let mut all: Vec<Value> = Vec::new();
+        let mut values: Vec<Value> = Vec::new();
         let mut candidates = demands.candidates.clone();
         for pattern in demands.patterns.iter().filter_map(|regex| parse_regex(regex)) {
             let text = |_| (patterns::draw(&pattern, &mut random).into(), STRING);
@@ -136,23 +144,23 @@ impl<'a> ValueSource<'a> {
             rule => rule.is_none(),
         };
         for value in candidates.iter().map(|(value, from)| convert(value, *from, ty)) {
-            if value != Value::Null && !all.contains(&value) && is_allowed(&value) {
-                all.push(value);
+            if value != Value::Null && !values.contains(&value) && is_allowed(&value) {
+                values.push(value);
             }
         }
         let score = |value: &Value| {
-            let tests = demands.tests.iter().filter(|(test, test_type, wanted)| {
+            let satisfied = demands.tests.iter().filter(|(test, test_type, wanted)| {
                 test.eval(&[convert(value, ty, *test_type)])
                     .is_ok_and(|result| result == Value::Bool(*wanted))
             });
-            tests.count()
+            satisfied.count()
         };
-        let best = all.iter().chain([&Value::Null]).map(score).max().unwrap_or(0);
+        let best = values.iter().chain([&Value::Null]).map(score).max().unwrap_or(0);
         // The worst score among a spread of ordinary values.
         let ordinary = (0..GROUPS).map(|number| score(&self.numbered(slot, number * 17))).min();
-        let passing = all.iter().chain([&Value::Null]).filter(|value| score(value) == best);
+        let passing = values.iter().chain([&Value::Null]).filter(|value| score(value) == best);
         let passing = passing.filter(|_| ordinary < Some(best)).cloned().collect();
-        Choices { all, passing }
+        Choices { all: values, passing }
     }
 
     /// Returns the value with this number, from 0. Slots of one class agree on it.
@@ -184,6 +192,7 @@ impl<'a> ValueSource<'a> {
         }
     }
 
+    /// Draws the value of a slot for one row.
     pub(super) fn draw(&mut self, slot: usize, mut row: RowDraw) -> Value {
         let slots = self.slots;
         if let Some(code) = &slots.demands(slot).code
@@ -247,30 +256,35 @@ impl<'a> ValueSource<'a> {
         self.choices[slot].passing.iter().any(|value| *value != Value::Null)
     }
 
+    /// Draws a non-nested value: an entity's identifier, a value that the conditions suggest, or an
+    /// ordinary value of the type.
     fn scalar(&mut self, slot: usize, row: RowDraw) -> Value {
-        let (own, demands) = (&self.slots[slot], self.slots.demands(slot));
-        let (choice_count, passing) = (self.choices[slot].all.len(), self.can_pass(slot));
-        if row.is_key && !own.ty.is_timestamp() && own.ty != SqlType::Date {
+        let (definition, demands) = (&self.slots[slot], self.slots.demands(slot));
+        let (choice_count, can_pass) = (self.choices[slot].all.len(), self.can_pass(slot));
+        if row.is_key && !definition.ty.is_timestamp() && definition.ty != SqlType::Date {
             return self.identifier(slot, row.entity);
         }
-        if !own.is_event_time && (row.passes && passing || choice_count > 0 && self.chance(40)) {
+        if !definition.is_event_time
+            && (row.passes && can_pass || choice_count > 0 && self.chance(40))
+        {
             let choices = &self.choices[slot];
-            let values = if row.passes && passing { &choices.passing } else { &choices.all };
+            let values = if row.passes && can_pass { &choices.passing } else { &choices.all };
             let value = self.random.pick(values).clone();
             if value != Value::Null {
                 return value;
             }
         }
-        match own.ty {
+        match definition.ty {
             SqlType::Timestamp(_) | SqlType::TimestampLtz(_) | SqlType::Time(_) => {
-                let distance = if own.is_event_time { 0 } else { self.random.below(row.period) };
+                let distance =
+                    if definition.is_event_time { 0 } else { self.random.below(row.period) };
                 let time = row.time + demands.bound.signum() * distance as i64;
-                convert(&time.into(), SqlType::Timestamp(3), own.ty)
+                convert(&time.into(), SqlType::Timestamp(3), definition.ty)
             }
             SqlType::Date => Value::Int(row.time.div_euclid(DAY) - self.random.below(3) as i64),
             _ if demands.is_identifier => {
-                let other = if self.chance(20) { self.random.below(4) } else { 0 };
-                self.identifier(slot, row.entity + other)
+                let entity_offset = if self.chance(20) { self.random.below(4) } else { 0 };
+                self.identifier(slot, row.entity + entity_offset)
             }
             _ if self.is_crowded => {
                 let number = self.random.below(CROWDED_VALUES);
@@ -298,19 +312,20 @@ impl<'a> ValueSource<'a> {
         literal.unwrap_or_else(|| self.numbered(slot, entity))
     }
 
+    /// Draws a row, an array or a map.
     fn nested(&mut self, slot: usize, row: RowDraw) -> Value {
-        let own = &self.slots[slot];
-        if let SqlType::Row(_) = own.ty {
-            let row = RowDraw { is_required: row.is_required || own.is_required, ..row };
-            return list(own.parts.iter().map(|(_, field)| self.draw(*field, row)));
+        let definition = &self.slots[slot];
+        if let SqlType::Row(_) = definition.ty {
+            let row = RowDraw { is_required: row.is_required || definition.is_required, ..row };
+            return list(definition.parts.iter().map(|(_, field)| self.draw(*field, row)));
         }
         let length = self.options[slot].as_ref().and_then(|options| options.length);
         let length = length.unwrap_or_else(|| {
-            self.random.between((row.passes || own.is_required).into(), 3) as usize
+            self.random.between((row.passes || definition.is_required).into(), 3) as usize
         });
         // The parts are an array's element, or a map's key and value.
-        let (row, first) = (RowDraw { is_required: true, ..row }, own.parts[0].1);
-        let Some((_, value)) = own.parts.get(1) else {
+        let (row, first) = (RowDraw { is_required: true, ..row }, definition.parts[0].1);
+        let Some((_, value)) = definition.parts.get(1) else {
             return list((0..length.min(100)).map(|_| self.draw(first, row)));
         };
         // A map has the keys that the queries ask for.
@@ -331,6 +346,8 @@ impl<'a> ValueSource<'a> {
         let has_time = |part: usize| slots.any(part, &|at| slots[at].ty.is_timestamp());
         let is_tested = |part: usize| !slots.demands(part).tests.is_empty();
         let mut parts = slots[slot].parts.iter();
+        // Choose the part that decides the form of the value. A part that holds a time takes
+        // precedence.
         let timed = parts.clone().find(|(_, part)| has_time(*part));
         let (access, part) = timed.or_else(|| {
             parts.find(|(_, part)| slots[slot].ty.is_text() || row.passes && is_tested(*part))
@@ -370,12 +387,15 @@ impl<'a> ValueSource<'a> {
                 pieces.join(separator)
             }
             _ => {
+                // The queries derive the part by arithmetic, so apply the inverse operation.
                 let number = i128::from(self.draw(*part, row).as_int()?);
                 let whole = match *access {
                     Access::Epoch(unit) => number * 1_000_000 / i128::from(unit),
-                    Access::Quotient(by) => number * i128::from(by),
-                    Access::Product(by) => number / i128::from(by),
-                    Access::Remainder(by) => number + i128::from(by) * i128::from(row.entity),
+                    Access::Quotient(operand) => number * i128::from(operand),
+                    Access::Product(operand) => number / i128::from(operand),
+                    Access::Remainder(operand) => {
+                        number + i128::from(operand) * i128::from(row.entity)
+                    }
                     _ => return None,
                 };
                 whole.to_string()

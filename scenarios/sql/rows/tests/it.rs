@@ -1,4 +1,4 @@
-//! Generated rows make queries publish rows.
+//! Tests that queries produce output from the generated rows.
 
 use stormglass_api::component::Record;
 use stormglass_api::ids::Root;

@@ -1,9 +1,13 @@
-//! Tells a collision of keys that a query causes from one that needs duplicates in its input.
+//! Distinguishes sink-key collisions that a query causes from those that need duplicate input rows.
 //!
-//! A query causes it if the key is narrower than its groups, if it is a bucket of values, or if a
-//! join, a window or `UNNEST` multiplies a row. A key that is only copied from a table is unique if
-//! it is so there. Generated rows repeat any value, so their collisions under such a key say
-//! nothing about the job.
+//! A query causes a collision if the key is narrower than its groups, if the key is a bucket of
+//! values, or if a join, a window or `UNNEST` multiplies a row. A key that is merely copied from a
+//! table is unique if it is unique there. Generated rows can repeat any value, so their collisions
+//! under such a key say nothing about the job.
+//!
+//! `KeyTracer` follows the key's columns down the plan to the source tables. A `Some` result lists
+//! the source columns that must be unique for the key to be unique, and `None` means that the query
+//! itself can repeat the key.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +27,7 @@ use stormglass_sql_plan::relation::{Operator, Relation, as_equi_join};
 /// Functions that put values into buckets.
 const COARSENING: [&str; 4] = ["FLOOR", "CEIL", "ROUND", "DATE_FORMAT"];
 
-/// Columns that are taken to identify the rows of a table.
+/// Columns that are assumed to identify the rows of a table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CopiedKey {
     /// Index of the table.
@@ -32,7 +36,7 @@ pub struct CopiedKey {
 }
 
 impl CopiedKey {
-    /// Returns the assumption in the words of a fact.
+    /// Returns the assumption in the syntax of a stated fact.
     pub fn describe(&self, tables: &[Table]) -> String {
         let table = &tables[self.table];
         let names = Vec::from_iter(self.columns.iter().map(|at| table.columns[*at].name.as_str()));
@@ -67,18 +71,18 @@ fn join_columns(
     key: &ColumnSet,
 ) -> ([ColumnSet; 2], [ColumnSet; 2]) {
     let left = key.range(..width).copied().collect();
-    let mut own: [ColumnSet; 2] = [left, key.range(width..).map(|at| at - width).collect()];
+    let mut fixed: [ColumnSet; 2] = [left, key.range(width..).map(|at| at - width).collect()];
     let mut compared = [ColumnSet::new(), ColumnSet::new()];
     for (left, right, _) in on.iter().filter_map(|condition| as_equi_join(condition, width)) {
         let read = [columns_read(&left), columns_read(&right)];
         for side in 0..2 {
             compared[side].extend(&read[side]);
-            if read[1 - side].is_subset(&own[1 - side]) {
-                own[side].extend(&read[side]);
+            if read[1 - side].is_subset(&fixed[1 - side]) {
+                fixed[side].extend(&read[side]);
             }
         }
     }
-    (own, compared)
+    (fixed, compared)
 }
 
 #[derive(Clone, Copy)]
@@ -100,10 +104,13 @@ impl KeyTracer<'_> {
             let copies = key.iter().map(|at| &row[*at]).filter(|value| !is_coarsened(value));
             return self.trace(input, &copies.flat_map(columns_read).collect());
         }
-        let kept = ColumnSet::from_iter(key.range(..input.width()).copied());
-        let has_appended = kept.len() < key.len();
+        let input_key = ColumnSet::from_iter(key.range(..input.width()).copied());
+        // Whether the key includes a column that the operator adds, such as a row number.
+        let has_appended = input_key.len() < key.len();
         match &relation.operator {
             Operator::Group { keys, calls, .. } => {
+                // A group is unique if each grouping column is in the key, is constant, or is
+                // determined by the key through a join.
                 let is_window = |at: &usize| relation.columns[*at].role != Role::Plain;
                 let is_fixed = |at: usize| {
                     key.contains(&at)
@@ -122,7 +129,8 @@ impl KeyTracer<'_> {
                 if partition.iter().all(is_fixed) && (from == to || has_appended) {
                     return unique;
                 }
-                self.trace(input, &kept).filter(|_| kept.iter().any(|at| !partition.contains(at)))
+                self.trace(input, &input_key)
+                    .filter(|_| input_key.iter().any(|at| !partition.contains(at)))
             }
             Operator::Join { join_type, on, as_of: None, .. } if join_type.has_right_columns() => {
                 self.trace_join(&relation.inputs, on, key)
@@ -135,18 +143,19 @@ impl KeyTracer<'_> {
                 self.trace(input, &start.collect()).filter(|_| has_measure)
             }
             Operator::Step(Step::Unnest(unnest)) => {
-                let read = &kept | &columns_read(&unnest.collection);
+                let read = &input_key | &columns_read(&unnest.collection);
                 self.trace(input, &read).filter(|_| has_appended)
             }
             Operator::Step(Step::Windows(_, windows)) if windows.size > windows.step => {
-                self.trace(input, &kept).filter(|_| has_appended)
+                self.trace(input, &input_key).filter(|_| has_appended)
             }
             Operator::Step(Step::Repeat(_)) => None,
-            _ => self.trace(input, &kept),
+            _ => self.trace(input, &input_key),
         }
     }
 
-    /// Returns the assumptions under which `key` fixes a column, because a join finds it by them.
+    /// Returns the assumptions under which `key` determines `column`: the column comes from a join
+    /// side whose join columns are all fixed by the key.
     fn trace_attribute(
         self,
         relation: &Relation,
@@ -169,12 +178,14 @@ impl KeyTracer<'_> {
             return is_filter.then(|| self.trace_attribute(input, key, column))?;
         };
         let side = usize::from(column >= input.width());
-        let (own, compared) = join_columns(input.width(), on, key);
+        let (fixed, compared) = join_columns(input.width(), on, key);
         let tracer = KeyTracer { is_join_key: true, ..self };
-        let is_found = compared[side].is_subset(&own[side]);
+        let is_found = compared[side].is_subset(&fixed[side]);
         tracer.trace(&relation.inputs[side], &compared[side]).filter(|_| is_found)
     }
 
+    /// Traces a key that has reached a source table. No assumption is needed if it includes an
+    /// enforced primary key.
     fn trace_table(self, table: usize, key: &ColumnSet) -> Option<Vec<CopiedKey>> {
         let Table { key: declared, description, .. } = &self.script.job.tables[table];
         let has_key = !declared.is_empty();
@@ -199,7 +210,7 @@ impl KeyTracer<'_> {
             let Some(target) = insert.target.map(|at| &job.tables[at]) else { return false };
             let written = target.written_columns();
             let position = |at: &usize| {
-                written.iter().position(|own| target.columns[*own].name == columns[*at].name)
+                written.iter().position(|column| target.columns[*column].name == columns[*at].name)
             };
             let key = key.iter().map(position).collect::<Option<ColumnSet>>();
             target.description.storage == description.storage
@@ -208,31 +219,34 @@ impl KeyTracer<'_> {
         intermediate_storages.contains(&description.storage) && all_inserts.iter().any(repeats)
     }
 
-    /// The key must identify the rows of one side, and with their join keys those of the other.
+    /// Traces a key through a join. It must identify the rows of one side and, together with the
+    /// join columns, those of the other. Chooses the side that needs fewer assumptions.
     fn trace_join(
         self,
         sides: &[Relation],
         on: &[Expression],
         key: &ColumnSet,
     ) -> Option<Vec<CopiedKey>> {
-        let (own, compared) = join_columns(sides[0].width(), on, key);
+        let (fixed, compared) = join_columns(sides[0].width(), on, key);
         let trace = |side: usize, key: &ColumnSet| {
             let is_join_key = key.is_subset(&compared[side]);
             KeyTracer { is_join_key, ..self }.trace(&sides[side], key)
         };
         let from_side = |side: usize| {
-            let other = &own[1 - side] | &compared[1 - side];
-            Some([trace(side, &own[side])?, trace(1 - side, &other)?].concat())
+            let other = &fixed[1 - side] | &compared[1 - side];
+            Some([trace(side, &fixed[side])?, trace(1 - side, &other)?].concat())
         };
         (0..2).filter_map(from_side).min_by_key(Vec::len)
     }
 
-    /// Branches stay apart if the key has a literal, or if each copies it from tables of its own.
+    /// Traces a key through a union. The branches cannot collide if the key contains a literal, or
+    /// if each branch copies it from a different table.
     fn trace_union(self, branches: &[Relation], key: &ColumnSet) -> Option<Vec<CopiedKey>> {
         let traced = branches.iter().map(|branch| self.trace(branch, key));
         let traced = traced.collect::<Option<Vec<_>>>()?;
         let mut seen = BTreeSet::new();
-        let is_apart = |keys: &Vec<CopiedKey>| keys.first().is_some_and(|it| seen.insert(it.table));
+        let is_apart =
+            |keys: &Vec<CopiedKey>| keys.first().is_some_and(|key| seen.insert(key.table));
         let has_literal = key.iter().any(|at| is_literal(&branches[0], *at));
         (has_literal || traced.iter().all(is_apart)).then(|| traced.concat())
     }

@@ -1,8 +1,9 @@
-//! Known defects of Flink. Stormglass keeps the right result, and warns of their shapes.
-//! Only races between tasks happen in its engine too.
+//! Known Flink defects. Stormglass computes the correct result, and warns if a job could trigger
+//! one on Flink. Only the races between tasks also occur in Stormglass's engine.
 //!
-//! Each `kind` of defect is tested at each operator of a query, its `site`. The test looks at the
-//! plan first. If the `input` is known, it also asks whether the operator's rows can set it off.
+//! Each `kind` of defect has a test that runs on every operator (`site`) of a query. The test first
+//! looks at the plan, the defect's *shape*. If the `input` is known, it also checks whether the
+//! operator's rows can trigger the defect.
 
 use std::cell::Cell;
 use std::fmt;
@@ -26,12 +27,13 @@ mod planner;
 mod rankings;
 mod records;
 mod site;
-pub mod stand_ins;
+pub mod stubs;
 mod time;
 mod values;
 
 impl DefectKind {
-    /// The name by which `--allow` accepts all kinds but the limits of Stormglass.
+    /// The name with which `--allow` accepts all kinds of defects, except Stormglass's own
+    /// limitations.
     pub const ANY: &str = "flink-defects";
 
     pub fn all() -> impl Iterator<Item = &'static DefectKind> {
@@ -44,7 +46,7 @@ impl DefectKind {
             planner::DEFECTS,
             limits::LIMITS,
         ];
-        let connectors = stand_ins::STAND_INS.iter().map(|stand_in| stand_in.defects);
+        let connectors = stubs::STUBS.iter().map(|stub| stub.defects);
         operators.into_iter().chain(others).chain(connectors).flatten()
     }
 
@@ -64,7 +66,8 @@ impl DefectKind {
         }
     }
 
-    /// A script without a release is taken to be for the latest.
+    /// Whether this release has the defect. A script without a release is assumed to target the
+    /// latest.
     fn affects(&self, version: FlinkVersion) -> bool {
         self.release == FlinkVersion::Any
             || (self.release == FlinkVersion::V1_20) == (version == FlinkVersion::V1_20)
@@ -81,7 +84,7 @@ impl fmt::Display for DefectKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let DefectKind { name, message, remedy, .. } = self;
         if self.is_limit() {
-            return write!(f, "a limit of Stormglass ({name}): {message}. Remedy: {remedy}");
+            return write!(f, "a limitation of Stormglass ({name}): {message}. Remedy: {remedy}");
         }
         let issue = self.issue.map_or(String::new(), |issue| format!(", {issue}"));
         let part = match self.effect {
@@ -100,20 +103,22 @@ pub struct FlinkDefect {
     pub location: Range<usize>,
 }
 
-/// Returns the known defects of Flink whose shape the job has.
+/// Returns the known Flink defects that the job's plan could trigger.
 pub fn flink_defects(script: &Script) -> Vec<FlinkDefect> {
     find_defects(script, &[None])
 }
 
-/// Returns the defects that one of `inputs` can set off. For an unknown input, the shape decides.
-/// Known inputs also show the defects that any job can meet with unusual records. They may differ
-/// only in how the records of their tables are interleaved. An unknown input must come first.
+/// Returns the defects that one of `inputs` can trigger. For an unknown input, the plan alone
+/// decides. Known inputs also show the defects that any job can meet with unusual records. They may
+/// differ only in how the records of their tables are interleaved. An unknown input must come
+/// first.
 pub fn find_defects(script: &Script, inputs: &[Option<&dyn DefectInput>]) -> Vec<FlinkDefect> {
-    let (mut found, needs_input) = (Vec::new(), Cell::new(true));
+    let (mut defects, needs_input) = (Vec::new(), Cell::new(true));
     let inserts = script.job.inserts.iter();
     for mut site in inserts.flat_map(|insert| Site::all(script, insert, &needs_input)) {
         for kind in DefectKind::all().filter(|kind| kind.affects(script.job.version)) {
-            // A test that has not asked for one input has the same result for all.
+            // A test sets `needs_input` when it looks at the input. If it did not, its result is
+            // the same for all inputs, so the remaining ones are skipped.
             needs_input.set(true);
             let is_found = inputs.iter().take_while(|_| needs_input.take()).any(|input| {
                 site.known = *input;
@@ -124,10 +129,10 @@ pub fn find_defects(script: &Script, inputs: &[Option<&dyn DefectInput>]) -> Vec
             }
             let (sink, location) = (site.insert.sink.clone(), site.location().clone());
             let defect = FlinkDefect { kind, sink, location };
-            if !found.contains(&defect) {
-                found.push(defect);
+            if !defects.contains(&defect) {
+                defects.push(defect);
             }
         }
     }
-    found
+    defects
 }

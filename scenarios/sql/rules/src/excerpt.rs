@@ -1,4 +1,5 @@
-//! The text of a script that has an effect. A case keeps no more, because it is passed around.
+//! Reduces a script to the text that affects its job. A saved case keeps nothing more, because
+//! cases are shared with others.
 
 use std::ops::Range;
 
@@ -8,17 +9,20 @@ use stormglass_sql_formats::table::description::TableConnector;
 use stormglass_sql_plan::create_table::{is_address, takes_effect};
 use stormglass_sql_plan::{Script, ScriptOptions, TableDescription};
 
-use crate::defects::stand_ins::decides_recovery;
+use crate::defects::stubs::decides_recovery;
 use crate::options::table;
 use crate::unsimulated::{can_bear_on_result, has_rule_for};
 
-/// Quoted text, a hint, a mark of the source map, or a comment, which is captured.
+/// Matches a comment in group 1. Quoted text, hints and source-map marks match without a group, so
+/// that they are not mistaken for comments.
 const COMMENT: &str = concat!(
     r"'[^']*'|`[^`]*`|/\*\+(?s:.*?)\*/|(?m:^)--#(?:line|left-out|unread|stateless) .*|",
     r"(--.*|/\*(?s:.*?)\*/)",
 );
+/// Matches `'key' = 'value'`, and captures both.
 const OPTION: &str = r"'([^'\s]+)'\s*=\s*'((?:[^']|'')*)'";
-/// Quoted text, or else a description or the place of a jar, or a setting without quotes.
+/// Captures the text of a `COMMENT`, the path of a `JAR`, or the key and value of an unquoted
+/// `SET`. Other quoted text matches without a group, so that it is skipped.
 const REMARK: &str = concat!(
     r"(?i)'[^']*'|`[^`]*`|\b(?:COMMENT\s*'(?P<text>(?:[^']|'')*)'|JAR\s*'(?P<jar>[^']*)'|",
     r"SET\s+(?P<key>[\w.-]+)\s*=\s*(?P<value>[^';\n]+))",
@@ -30,6 +34,7 @@ const ALWAYS_READ: [&str; 6] =
 const READ_BY_RULES: &str =
     "scan. sink. lookup. source. topic-pattern properties.transaction.timeout.ms";
 
+/// Whether the simulation or one of the rules reads this option of a table.
 fn is_read(table: &TableDescription, key: &str) -> bool {
     let is_for_rules = match table.connector {
         TableConnector::Unknown if is_address(key) => return false,
@@ -41,15 +46,17 @@ fn is_read(table: &TableDescription, key: &str) -> bool {
     is_for_rules || takes_effect(table, key) || has_rule_for(key) || decides_recovery(table, key)
 }
 
+/// Overwrites a range with the bytes of `pattern`, but keeps its line breaks.
 fn overwrite(text: &mut [u8], range: Range<usize>, pattern: impl Iterator<Item = u8>) {
-    let kept = text[range].iter_mut().filter(|byte| **byte != b'\n');
-    kept.zip(pattern).for_each(|(byte, new)| *byte = new);
+    let replaced = text[range].iter_mut().filter(|byte| **byte != b'\n');
+    replaced.zip(pattern).for_each(|(byte, new)| *byte = new);
 }
 
 /// Blanks the comments of a script, and replaces the values of the options that nothing reads by
-/// stars. Four digits of a hash keep different addresses apart. Byte offsets stay the same.
+/// asterisks. Four digits of a hash keep different addresses apart. Byte offsets stay the same.
 ///
-/// `script` has the tables of the text. If it `is_hosted`, Flink reads all the settings it knows.
+/// `script` is the parsed `text`. `is_hosted` means that the job runs on real Flink code, which
+/// reads all the settings that it knows.
 pub fn effective_text(text: &str, script: &Script, is_hosted: bool) -> String {
     let compile = |pattern: &str| Regex::new(pattern).expect("the pattern is valid");
     let mut bytes = text.as_bytes().to_vec();
@@ -60,39 +67,46 @@ pub fn effective_text(text: &str, script: &Script, is_hosted: bool) -> String {
     let lists = compile(&format!(r"(?i)\b(?:(SET)|WITH|OPTIONS)\s*(\(?)(?:\s*{OPTION}\s*,?)+"));
     // The other jobs write the input of a selected one, and must still parse.
     let options = ScriptOptions { job: None, ..script.options.clone() };
-    let whole = script.options.job.and_then(|_| Script::parse(&text, &options).ok());
-    let (option, job) = (compile(OPTION), &whole.as_ref().unwrap_or(script).job);
+    let whole_script = script.options.job.and_then(|_| Script::parse(&text, &options).ok());
+    let (option, job) = (compile(OPTION), &whole_script.as_ref().unwrap_or(script).job);
     let used = (0..job.tables.len()).filter(|at| job.is_read(*at) || job.is_written(*at));
     let used = Vec::from_iter(used.map(|at| &job.tables[at].description));
     let is_applied = |key: &str, value: &str| match is_hosted {
         true => table::current_key(key).is_some() || key.starts_with("table."),
         false => table::find(key).is_some() || can_bear_on_result(key, value),
     };
-    for found in compile(REMARK).captures_iter(&text) {
-        let jar = found.name("jar").filter(|_| !is_hosted);
-        let value = found.name("value").filter(|it| !is_applied(&found["key"], it.as_str().trim()));
-        if let Some(place) = found.name("text").or(jar).or(value) {
+    // Mask descriptions, jar paths and unquoted settings that have no effect.
+    for captures in compile(REMARK).captures_iter(&text) {
+        let jar = captures.name("jar").filter(|_| !is_hosted);
+        let value = captures
+            .name("value")
+            .filter(|value| !is_applied(&captures["key"], value.as_str().trim()));
+        if let Some(place) = captures.name("text").or(jar).or(value) {
             overwrite(&mut bytes, place.range(), std::iter::repeat(b'x'));
         }
     }
+    // Mask the values without effect in `SET`, `WITH` and `OPTIONS`.
     for list in lists.captures_iter(&text) {
         let is_setting = list.get(1).is_some() && list[2].is_empty();
         let start = list.get(0).map_or(0, |all| all.start());
-        for found in option.captures_iter(&list[0]) {
-            let (key, value) = (&found[1], found[2].replace("''", "'"));
+        for captures in option.captures_iter(&list[0]) {
+            let (key, value) = (&captures[1], captures[2].replace("''", "'"));
             let has_effect = match is_setting {
                 true => is_applied(key, &value),
                 false if ALWAYS_READ.contains(&key) => true,
-                false => used.iter().any(|it| it.option(key) == Some(&value) && is_read(it, key)),
+                false => used
+                    .iter()
+                    .any(|table| table.option(key) == Some(&value) && is_read(table, key)),
             };
-            let Some(place) = found.get(2).filter(|_| !has_effect) else { continue };
-            // The text of a case is saved again, and a port is no secret.
+            let Some(place) = captures.get(2).filter(|_| !has_effect) else { continue };
+            // Keep an address that an earlier save has masked, and a value as short as a port.
             if is_address(key) && value.bytes().skip(4).all(|byte| byte == b'*') {
                 continue;
             }
             let hash = format!("{:04x}", checksum(value.as_bytes()) & 0xffff);
-            let stand_in = hash.bytes().filter(|_| is_address(key)).chain(std::iter::repeat(b'*'));
-            overwrite(&mut bytes, start + place.start()..start + place.end(), stand_in);
+            let substitute =
+                hash.bytes().filter(|_| is_address(key)).chain(std::iter::repeat(b'*'));
+            overwrite(&mut bytes, start + place.start()..start + place.end(), substitute);
         }
     }
     String::from_utf8_lossy(&bytes).into_owned()

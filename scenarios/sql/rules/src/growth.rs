@@ -1,4 +1,4 @@
-//! The limits of each operator's state, as they follow from the plan.
+//! Derives from the plan how large each operator's state can grow.
 
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::Table;
@@ -11,11 +11,12 @@ use stormglass_sql_plan::physical::facts::{Caveat, CaveatKind, PlannedJob, State
 use stormglass_sql_plan::relation::upsert_keys::{UpsertKeys, is_constant};
 use stormglass_sql_plan::relation::{Operator, Relation};
 
+/// The bounds on the state of one stateful operator.
 #[derive(Clone, Debug)]
 pub struct StateGrowth {
     /// Name of the bolt.
     pub component: String,
-    /// The operator in the words of SQL.
+    /// The name of the operator in SQL terms.
     pub operator: &'static str,
     /// Position in the script, in bytes.
     pub offset: usize,
@@ -87,6 +88,7 @@ fn own_offset(relation: &Relation, tables: &[Table]) -> Option<usize> {
     }
 }
 
+/// Adds the largest watermark delay of the scanned tables to `millis`.
 fn with_watermark_delay(millis: i64, relation: &Relation, tables: &[Table]) -> Span {
     let watermarks = relation.scanned_tables().into_iter().filter_map(|at| tables[at].watermark);
     let delay = watermarks.map(|(_, delay)| delay).max().unwrap_or(0);
@@ -108,6 +110,8 @@ impl<'a> Limits<'a> {
         Limits { operator, keys: None, horizon, entries_per_key }
     }
 
+    /// Returns the limits of the operator of `relation`, or `None` for a kind of operator that is
+    /// not covered.
     fn of(bolt: &StatefulBolt, relation: &'a Relation, tables: &[Table]) -> Option<Self> {
         let retracts = bolt.retracts;
         let appends = |calls: &[AggregateCall]| !retracts && calls.iter().any(is_list);

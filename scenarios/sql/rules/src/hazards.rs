@@ -1,4 +1,8 @@
-//! Hazards: causes in Flink's design by which a sink can differ from what its query means.
+//! Hazards: behaviour that is part of Flink's design, but can make a sink differ from the batch
+//! result of its query.
+//!
+//! The planner records *caveats*, which are risky properties of a plan. This module turns them into
+//! hazards with a message and a remedy.
 
 use std::ops::Range;
 
@@ -16,13 +20,13 @@ use stormglass_sql_plan::{Explanation, Script, duration_text, parse_duration};
 pub enum HazardKind {
     /// State expires while rows still need it.
     Ttl,
-    /// A retraction differs from the row that it retracts: by `NOW()`, `UUID()`, metadata or a
-    /// look-up.
+    /// A retraction differs from the row that it retracts, because of `NOW()`, `UUID()`, metadata
+    /// or a look-up.
     NonDeterministic,
-    /// The changes of different rows meet under one key of a sink, so that a retraction deletes a
-    /// key that another row still has. Or change events arrive out of order.
+    /// Different rows share one sink key, so a retraction deletes a key that another row still has;
+    /// or change events arrive out of order.
     Disorder,
-    /// A replay does not write each key that the lost attempt wrote.
+    /// A replay does not overwrite every key that the failed attempt wrote.
     Recovery,
     /// A change event arrives twice.
     Duplicates,
@@ -30,21 +34,22 @@ pub enum HazardKind {
     KeyChange,
     /// The old row of a change event has only its key.
     PartialOldRow,
-    /// A topic begins after the insert of a row that it changes.
+    /// A topic updates or deletes a row whose insert it no longer contains.
     UnknownRetraction,
     /// An update without its old row is skipped.
     LostUpdate,
-    /// The result depends on the order in which rows arrive: ties that decide which version of a
-    /// key is kept, also of times; `LAST_VALUE` and the like.
+    /// The result depends on the arrival order of rows: ties, including equal times, decide which
+    /// version of a key is kept, or the query uses a function such as `LAST_VALUE`.
     ArrivalOrder,
     /// A row arrives behind the watermark.
     LateRows,
-    /// A row from the future moves the watermark.
+    /// A row with a future timestamp advances the watermark.
     Watermark,
     /// A table without new records holds the watermark back, as in a temporal join with a table
     /// that seldom changes.
     StuckWatermark,
-    /// A delete in a versioned table does not have its own time: it reaches back, or has no effect.
+    /// A delete in a versioned table lacks its own event time, so it applies retroactively or has
+    /// no effect.
     VersionTime,
     /// An update reaches a sink as a delete and an insert.
     BriefDelete,
@@ -71,15 +76,17 @@ impl HazardKind {
         Self::ALL.iter().copied().find(|kind| id.split(':').next() == Some(kind.name()))
     }
 
-    /// Whether the `allowed` names and ids accept this hazard in a sink.
+    /// Whether the `allowed` names and ids accept this hazard in `sink`.
     pub fn is_allowed(self, sink: &str, allowed: &[String]) -> bool {
-        // A limit applies to the count in the user's data, which a run judges.
+        // Ignore the `=limit` suffix of an entry. It bounds the count in the user's data, which a
+        // run checks.
         let mut ids = allowed.iter().filter_map(|entry| entry.split('=').next());
         ids.any(|id| id == self.name() || id == self.id(sink))
     }
 }
 
-/// A way in which a sink can differ from what its query means. Whether it does depends on the run.
+/// A way in which a sink can differ from the batch result of its query. Whether it does depends on
+/// the run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PlanHazard {
     pub kind: HazardKind,
@@ -127,7 +134,8 @@ pub fn auto_commit_interval(table: &TableDescription) -> Option<Span> {
     parse_duration(interval).filter(|span| moves && !span.is_zero())
 }
 
-/// Returns the limits of the buffer of a JDBC sink, unless the plan has that buffer.
+/// Returns the maximum rows and the flush interval of a JDBC sink's buffer, unless the plan already
+/// models that buffer.
 pub fn sink_buffer(table: &TableDescription) -> Option<(usize, Span)> {
     let rows = table.option("sink.buffer-flush.max-rows");
     let interval = table.option("sink.buffer-flush.interval");
@@ -146,9 +154,11 @@ pub fn sink_hazards(planned: &PlannedJob, sink: &PlannedSink) -> Vec<PlanHazard>
     let mut hazards = hazards_of(&planned.caveats);
     hazards.retain(|hazard| hazard.sink == sink.name);
     // Many plans allow this and few runs show it, so it is not among the hazards of the script.
-    if let Some(insert) = planned.inserts_into(sink).pop().filter(|_| sink.replay_can_differ) {
+    if let Some(insert) = planned.inserts_into(sink).pop()
+        && sink.replay_can_differ
+    {
         let target = insert.target.map(|at| &*planned.job.tables[at].description);
-        let rebuild = "write to a sink with transactions, or rebuild the table after a failure";
+        let rebuild = "write to a transactional sink, or rebuild the table after a failure";
         let (kind, remedy) =
             (HazardKind::Recovery, target.and_then(transaction_remedy).unwrap_or(rebuild));
         hazards.push(PlanHazard::new(kind, &sink.name, &insert.location, OTHER_REPLAY, remedy));
@@ -166,7 +176,7 @@ pub fn explanations(script: &Script) -> Vec<(usize, String)> {
     script.explanations().iter().map(with_hazards).collect()
 }
 
-/// Returns the hazards of some caveats. Only those of state that expires can repeat.
+/// Converts caveats to hazards. Duplicates are removed, except among those about expiring state.
 fn hazards_of(caveats: &[Caveat]) -> Vec<PlanHazard> {
     let mut hazards = Vec::new();
     for hazard in caveats.iter().map(PlanHazard::of_caveat) {
@@ -181,7 +191,7 @@ const OTHER_REPLAY: &str = "a failed attempt wrote to the sink, and the replay, 
     inputs in another order or at another time, did not write the same keys";
 
 const STABLE_KEY: &str =
-    "take the key from the input rows alone, or write to a sink with transactions";
+    "derive the key only from the input rows, or write to a transactional sink";
 
 /// Returns the option that hides the rows of a failed attempt, if the sink has one.
 fn transaction_remedy(sink: &TableDescription) -> Option<&'static str> {
@@ -211,7 +221,7 @@ fn describe_expiry(state: &ExpiringState) -> (String, String) {
     let source = if state.is_hint { "the hint STATE_TTL" } else { "'table.exec.state.ttl'" };
     (
         format!("after a time to live of {}, {effect}", duration_text(state.ttl.as_millis())),
-        format!("raise {source} above the longest time for which rows matter"),
+        format!("raise {source} so that rows do not expire while needed"),
     )
 }
 
@@ -227,8 +237,8 @@ fn describe(caveat: &CaveatKind) -> (HazardKind, String, String) {
         }
         CaveatKind::NoUpsertKey(table, key) => {
             let message = format!(
-                "the key {key} of `{}` is no upsert key of the query: a retraction deletes the key \
-                 even if another row still has it",
+                "the key {key} of `{}` is not an upsert key of the query: a retraction deletes \
+                 the key even if another row still has it",
                 table.declared_name
             );
             let remedy = "leave 'table.exec.sink.upsert-materialize' at AUTO, and let any ON \
@@ -245,7 +255,7 @@ fn describe(caveat: &CaveatKind) -> (HazardKind, String, String) {
         }
         CaveatKind::UnstableReplay(table, value) => {
             let message = format!(
-                "{} can differ in a replay: `{}` keeps the lost attempt's keys",
+                "{} can differ in a replay: `{}` keeps the failed attempt's keys",
                 value.subject, table.declared_name
             );
             let remedy = transaction_remedy(table).unwrap_or(STABLE_KEY);
@@ -253,11 +263,11 @@ fn describe(caveat: &CaveatKind) -> (HazardKind, String, String) {
         }
         CaveatKind::ReplayedMiniBatch(table) => {
             let message = format!(
-                "a replay can have a change and its undoing in one mini-batch: `{}` then keeps \
-                 the row of the lost attempt",
+                "a replay can put a change and its retraction in one mini-batch: `{}` then keeps \
+                 the failed attempt's row",
                 table.declared_name
             );
-            let remedy = transaction_remedy(table).unwrap_or("write to a sink with transactions");
+            let remedy = transaction_remedy(table).unwrap_or("write to a transactional sink");
             let remedy = format!("{remedy}, or turn mini-batch off");
             (HazardKind::Recovery, message, remedy)
         }
@@ -315,22 +325,23 @@ impl PlanHazard {
                 "the new version of a row arrives before the delete of the old one",
                 "have the producer keep the order, or remove the PRIMARY KEY of the source",
             ),
-            LateRows => ("a row arrives behind the watermark", "raise the delay of the WATERMARK"),
+            LateRows => ("a row arrives behind the watermark", "increase the WATERMARK delay"),
             Watermark => (
-                "a row from the future makes all others late, even if WHERE rejects it",
+                "a row with a future timestamp makes all others late, even if WHERE rejects it",
                 "remove such rows before the topic, or limit the time in a computed column",
             ),
             StuckWatermark => (
-                "the watermark stands still without new records, and results wait for it",
+                "the watermark stalls without new records, and results wait for it",
                 "SET 'table.exec.source.idle-timeout'",
             ),
             VersionTime => (
-                "a delete has the time of the deleted version or none, and not its own",
+                "a delete carries the deleted version's time or none, not its own",
                 "take the event time from a METADATA column, such as 'timestamp'",
             ),
             BriefDelete => (
                 "an update is written as a delete and an insert",
-                "expect the gap; in a database, keep columns that Flink lacks in another table",
+                "expect the row to be missing briefly; in a database, keep columns that Flink \
+                 does not write in another table",
             ),
             SinkKey => (
                 "different rows have the same PRIMARY KEY, and only one of them stays",
@@ -341,7 +352,7 @@ impl PlanHazard {
                 "remove 'table.exec.source.cdc-events-duplicate', or declare a table per shard",
             ),
             Recovery | NoCheckpoints => {
-                ("a replay writes rows again", "give the sink a key or transactions")
+                ("a replay writes rows again", "give the sink a key, or make it transactional")
             }
             Ttl | NonDeterministic | ArrivalOrder | RankTie => (
                 "the order of the records changes the result",

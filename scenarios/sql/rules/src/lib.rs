@@ -1,18 +1,19 @@
-//! What is known about the plans of Apache Flink, without running them.
+//! Static analysis of Flink SQL jobs: options, hazards, known defects and state growth.
 //!
-//! * [`options`] is the one table of its options, for `SET` and `config.yaml`.
-//! * [`unsimulated`] finds the inputs that bear on a result, and have no effect here.
-//! * `hazards` are causes in Flink's design by which a sink can differ from what its query means.
-//! * `copied_keys` tells the collisions that a query causes from those of its input.
-//! * `defects` are known bugs of Flink that a job can meet.
-//! * [`stand_ins`] describes the stand-in for each connector.
+//! * [`options`] is the single table of Flink's options, for `SET` and `config.yaml`.
+//! * [`unsimulated`] finds settings that affect Flink's result but are not simulated.
+//! * `hazards` are causes in Flink's design by which a sink can differ from the batch result of its
+//!   query.
+//! * `copied_keys` separates key collisions that a query causes from those in its input.
+//! * `defects` are known Flink bugs that a job can trigger.
+//! * [`stubs`] describes the stub for each connector.
 //! * `excerpt` reduces a script to the text that has an effect.
-//! * `growth` tells the limits of each operator's state.
+//! * `growth` derives the bounds of each operator's state.
 
 pub use crate::copied_keys::{CopiedKey, copied_keys};
 pub use crate::defects::{
     DefectEffect, DefectInput, DefectKind, FlinkDefect, TimedChange, find_defects, fine_times_of,
-    flink_defects, stand_ins,
+    flink_defects, stubs,
 };
 pub use crate::excerpt::effective_text;
 pub use crate::growth::{StateGrowth, state_growth};

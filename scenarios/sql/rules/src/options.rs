@@ -75,7 +75,7 @@ impl FlinkOptions {
         Ok(Some(GivenOption { option, key: key.into(), text: text.into(), value }))
     }
 
-    /// Sets an option of the cluster, with the spellings of `SET`. Passes over an unknown key.
+    /// Sets an option of the cluster, with the spellings of `SET`. Ignores an unknown key.
     ///
     /// # Errors
     /// The remedy for an invalid value.
@@ -83,7 +83,11 @@ impl FlinkOptions {
         match (key, text) {
             (DEFAULTS, "flink") => *self = self.clone().with_defaults(),
             (DEFAULTS, _) => return Err("write flink, or remove the key".into()),
-            _ => Self::read(key, text)?.into_iter().for_each(|given| self.insert(given)),
+            _ => {
+                if let Some(given) = Self::read(key, text)? {
+                    self.insert(given);
+                }
+            }
         }
         Ok(())
     }

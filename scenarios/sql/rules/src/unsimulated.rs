@@ -1,7 +1,7 @@
-//! Settings, options, hints and functions that bear on a job's result, and are not simulated.
+//! Finds settings, options, hints and functions that affect a job's result but are not simulated.
 //!
-//! An input *bears on the result* if the real engine can write other rows because of it, or refuses
-//! the job. Addresses, resources and tuning do not. [`rules`] has the options that can.
+//! An input *bears on the result* if it can make Flink write different rows or reject the job.
+//! Addresses, resources and tuning do not. [`rules`] lists the options that can.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -19,7 +19,7 @@ use crate::options::{FlinkOptions, table};
 
 pub mod rules;
 
-/// An input that keeps a job from being judged, unless the user allows it by name.
+/// An input that makes a job inconclusive, unless the user allows it by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnsimulatedInput {
     pub name: String,
@@ -32,7 +32,7 @@ pub struct UnsimulatedInput {
 /// Source of the rows that a job reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RowOrigin {
-    /// The rows are made up, so a function or a connector can have a stand-in, too.
+    /// The rows are generated, so functions and connectors may be stubs too.
     Generated,
     /// The user gives rows, or expects some.
     Given,
@@ -49,8 +49,9 @@ impl UnsimulatedInput {
             || ["pipeline.auto-watermark-interval", "LOOKUP", "MULTI_JOIN"].contains(&&*self.name)
     }
 
-    /// Whether Flink may rightly give another table because of it. Another plan is no such reason.
-    pub fn can_change_meaning(&self) -> bool {
+    /// Whether it can legitimately make Flink produce a different table. A different plan alone
+    /// does not count.
+    pub fn can_change_result(&self) -> bool {
         self.name.starts_with("table.") && !self.name.starts_with("table.optimizer.")
     }
 
@@ -68,7 +69,7 @@ pub fn can_bear_on_result(key: &str, value: &str) -> bool {
     of_setting(key, value, &|_| true).is_some()
 }
 
-/// Whether an option of Flink is simulated for a script, or keeps it from being judged.
+/// Whether an option of Flink is simulated for a script, or makes it inconclusive.
 pub fn has_effect(key: &str, value: &str) -> bool {
     table::find(key).is_some_and(table::FlinkOption::acts_on_script)
         || table::current_key(key).is_some() && can_bear_on_result(key, value)
@@ -79,12 +80,13 @@ pub(crate) fn has_rule_for(key: &str) -> bool {
     TABLE_OPTIONS.iter().any(|rule| rule.covers(key))
 }
 
-/// Judges a setting of the cluster for a job without SQL.
+/// Checks a setting of the cluster for a job without SQL.
 pub fn of_cluster(key: &str, value: &str) -> Option<UnsimulatedInput> {
     of_setting(key, value, &|feature| feature == JobFeature::Any)
 }
 
-/// Returns the inputs of a script that starts with the settings of its `cluster`.
+/// Returns the unsimulated inputs of a script, including the settings that it inherits from its
+/// `cluster`.
 pub fn of_script(
     script: &Script,
     cluster: &BTreeMap<String, String>,
@@ -111,7 +113,8 @@ pub fn of_script(
     inputs
 }
 
-/// Returns the options by which a restart without a checkpoint skips records. A run reads all.
+/// Returns the options that make Flink skip records when it restarts without a checkpoint. A
+/// simulated run reads all records.
 pub fn of_restart_without_state(
     tables: Vec<&TableDescription>,
 ) -> impl Iterator<Item = UnsimulatedInput> {
@@ -123,7 +126,7 @@ pub fn of_restart_without_state(
     })
 }
 
-/// Returns the names of the functions that a script calls, and whose values are made up.
+/// Returns the names of the functions that a script calls and that are replaced by stubs.
 pub fn functions_without_code(script: &Script) -> BTreeSet<String> {
     let name = |note: &ScriptNote| match &note.ignored {
         Some(IgnoredInput::Function(name)) => Some(name.clone()),
@@ -132,7 +135,7 @@ pub fn functions_without_code(script: &Script) -> BTreeSet<String> {
     script.notes().iter().filter_map(name).collect()
 }
 
-/// Returns the words that limit a verdict on these scripts, if they call functions without code.
+/// Returns the caveat to add to a verdict on these scripts, if they call stubbed functions.
 pub fn function_caveat(scripts: &[&Script]) -> Option<String> {
     let names = BTreeSet::from_iter(scripts.iter().copied().flat_map(functions_without_code));
     let names = Vec::from_iter(names).join(", ");
@@ -144,33 +147,37 @@ fn is_set(key: &str, sets: &[TableOption]) -> bool {
     sets.iter().any(|set| current(&set.key) == current(key))
 }
 
+/// Checks one setting, which may be misspelt. `has_feature` tells whether the job has the feature
+/// that a rule applies to.
 fn of_setting(
     key: &str,
     value: &str,
-    has: &dyn Fn(JobFeature) -> bool,
+    has_feature: &dyn Fn(JobFeature) -> bool,
 ) -> Option<UnsimulatedInput> {
     let current = table::current_key(key).unwrap_or(key);
     if let Some(rule) = SETTINGS.iter().find(|rule| rule.covers(current)) {
-        let bears = rule.values.contains(value) && has(rule.needs);
+        let bears = rule.values.contains(value) && has_feature(rule.needs);
         return bears.then(|| UnsimulatedInput::new(key, rule.difference));
     }
     let meant = table::meant_key(key)?;
     let is_simulated = table::find(meant).is_some_and(|option| option.acts_on_script());
-    let bears = is_simulated || of_setting(meant, value, has).is_some();
+    let bears = is_simulated || of_setting(meant, value, has_feature).is_some();
     bears.then(|| UnsimulatedInput::misspelt(key, meant))
 }
 
-/// Finds a guarantee that an insert loses to the settings of the last one.
+/// Reports an insert whose checkpoint mode differs from the script's final one, which the whole run
+/// uses.
 fn of_earlier_job(insert: &Insert, script: &Script) -> Option<UnsimulatedInput> {
     let is_at_least_once = |sets: &[TableOption]| {
         let mode = sets.iter().find(|set| set.key == table::CHECKPOINT_MODE).cloned();
         FlinkOptions::default().after(mode.as_slice()).is_at_least_once()
     };
-    let difference = "these jobs share a run, with the mode of the last";
+    let difference = "these jobs share a run, which uses the last job's mode";
     (is_at_least_once(&insert.settings.sets) != is_at_least_once(&script.settings().sets))
         .then(|| UnsimulatedInput::new(table::CHECKPOINT_MODE, difference).at(&insert.location))
 }
 
+/// Returns the table options that a rule marks as unsimulated.
 fn of_tables(script: &Script, rows: RowOrigin) -> Vec<UnsimulatedInput> {
     let mut inputs = Vec::new();
     for (at, table) in script.job.tables.iter().enumerate() {
@@ -205,6 +212,7 @@ fn of_open_connectors(job: &Job) -> Vec<UnsimulatedInput> {
     inputs
 }
 
+/// Converts a planner note about something that it ignored, if that bears on the result.
 fn of_note(note: &ScriptNote, script: &Script, rows: RowOrigin) -> Option<UnsimulatedInput> {
     let input = match note.ignored.as_ref()? {
         IgnoredInput::Hint { name, options } => of_hint(name, options, script)?,
@@ -229,7 +237,7 @@ fn of_hint(name: &str, options: &[TableOption], script: &Script) -> Option<Unsim
             "Flink repeats a look-up that finds no row"
         }
         "LOOKUP" if find("output-mode").is_some_and(is_unordered) => rules::UNORDERED_LOOKUPS,
-        "STATE_TTL" if has(JobFeature::Streaming) => "this hint must stand right after SELECT",
+        "STATE_TTL" if has(JobFeature::Streaming) => "this hint must directly follow SELECT",
         "MULTI_JOIN" if has(JobFeature::ExpiringState) => rules::OTHER_STATE,
         _ => {
             let meant = nearest(name, ["STATE_TTL", "OPTIONS", "LOOKUP"])?;

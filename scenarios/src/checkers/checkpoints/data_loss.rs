@@ -1,7 +1,7 @@
 //! Verifies that a checkpoint is declared unreadable only if faults destroyed every copy of one of
-//! its files (`restore-latest`), and that a run which is unfinished at the end of the lull has a
-//! proof of permanent data loss (`progress`). A proof excuses only the loss that it names: never
-//! another checkpoint, and never a broken safety invariant.
+//! its files (`restore-latest`), and that a run which is unfinished at the end of the recovery
+//! phase has a proof of permanent data loss (`progress`). A proof excuses only the loss that it
+//! names: never another checkpoint, and never a violated safety invariant.
 //!
 //! Does not verify: that the disks match a proof. `run::inspect::loss_proofs` builds each proof
 //! from the disks.
@@ -24,8 +24,8 @@ use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
 pub(crate) struct LossProofs {
     coordinators: Vec<NodeId>,
     stores: Vec<NodeId>,
-    receiver: NodeId,
-    /// The receiver and the services that sinks write to, each with the path of its log.
+    sink_system: NodeId,
+    /// The sink system and the services that sinks write to, each with the path of its log.
     output_logs: Vec<(NodeId, String)>,
     /// Whether a fault that destroys durable data has been injected.
     data_destroyed: bool,
@@ -41,7 +41,7 @@ impl Checker for LossProofs {
 
     fn new(run: &RunDescription) -> Self {
         let (coordinators, topology) = (run.coordinators.clone(), &run.dataflow.topology);
-        let mut output_logs = vec![(run.receiver, service_log(Role::Receiver.name()))];
+        let mut output_logs = vec![(run.sink_system, service_log(Role::SinkSystem.name()))];
         for service in topology.sinks().filter_map(|sink| sink.service) {
             // With several processes, one log need not be the only copy.
             if let Some(&[node]) = run.services.0.get(usize::from(service.0)).map(Vec::as_slice) {
@@ -52,7 +52,7 @@ impl Checker for LossProofs {
             voter_counts: SortedSet::from_iter([coordinators.len()]),
             coordinators,
             stores: run.stores.clone(),
-            receiver: run.receiver,
+            sink_system: run.sink_system,
             output_logs,
             data_destroyed: false,
             unreadable: Vec::new(),
@@ -120,6 +120,8 @@ impl LossProofs {
         }
     }
 
+    /// Returns a proof that a file of this checkpoint had lost all its copies by the time the
+    /// checkpoint was `declared` unreadable.
     fn for_checkpoint(&self, wanted: CheckpointId, declared: Witness) -> Option<&LossProof> {
         self.proofs.iter().find(|proof| match proof {
             LossProof::Checkpoint { checkpoint, copies, .. } => {
@@ -134,7 +136,7 @@ impl LossProofs {
     pub(crate) fn for_unfinished_run(&self, unfinished: &UnfinishedRun) -> Option<&LossProof> {
         let keeps_exiting = |node: NodeId| {
             unfinished.crash_loop.is_some_and(|failing| match failing.role {
-                Role::Receiver => node == self.receiver,
+                Role::SinkSystem => node == self.sink_system,
                 _ => failing.node == Some(node),
             })
         };

@@ -2,8 +2,11 @@
 //!
 //! * A task's checkpoint files are durable when it acknowledges the checkpoint.
 //! * Each file of a retained checkpoint is on some store, unless faults destroyed every copy.
-//! * In calm time, a lost or damaged replica is replaced: soon if it was reported, and otherwise
-//!   once the stores have verified all their files.
+//! * In a stable period, a lost or corrupt replica is replaced: soon if it was reported, and
+//!   otherwise once the stores have verified all their files.
+//!
+//! A *cluster snapshot* is a periodic view of the true state of all processes; it is unrelated to
+//! checkpoints. A *grant* is the coordinator's decision to start a new generation.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_cluster::observation::Observation;
@@ -40,12 +43,12 @@ pub(crate) enum FileDefect {
     UnderReplicated(CheckpointId, TaskId),
 }
 
-/// Tracks lost and damaged replicas until they are replaced.
+/// Tracks lost and corrupt replicas until they are replaced.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DurableFilesChecker {
     repair_delay: Span,
-    /// Time within which a replica is verified, unless others are queued: the coordinator has one
-    /// verified per monitor interval.
+    /// Time within which a replica is verified, unless others are queued. The coordinator requests
+    /// one verification per monitor interval.
     verified_after: Span,
     monitor_interval: Span,
     copy_time_per_mib: Span,
@@ -60,7 +63,7 @@ pub(crate) struct DurableFilesChecker {
     under_replicated: SortedMap<(CheckpointId, TaskId), Instant>,
     /// Time of the last grant. A new generation restarts the copies that are in progress.
     granted_at: Instant,
-    reported_damage: Vec<(NodeId, CheckpointId, TaskId, Witness)>,
+    reported_corrupt: Vec<(NodeId, CheckpointId, TaskId, Witness)>,
 }
 
 impl Checker for DurableFilesChecker {
@@ -89,7 +92,7 @@ impl Checker for DurableFilesChecker {
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
             Observation::Files(FileEvent::Flawed { store, checkpoint, task }) => {
-                self.reported_damage.push((store, checkpoint, task, **event));
+                self.reported_corrupt.push((store, checkpoint, task, **event));
             }
             Observation::Granted { .. } => self.granted_at = event.at,
             Observation::CheckpointCompleted { bytes, .. } => {
@@ -97,7 +100,7 @@ impl Checker for DurableFilesChecker {
             }
             // A new leader does not know the earlier reports.
             Observation::Leads { .. } => {
-                self.reported_damage.clear();
+                self.reported_corrupt.clear();
                 self.leader = Some(**event);
             }
             _ => {}
@@ -107,7 +110,9 @@ impl Checker for DurableFilesChecker {
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let is_under_replicated = |checkpoint: CheckpointId, task: TaskId| {
             let is_match = |file: &FileDefect| match file {
-                FileDefect::UnderReplicated(affected, by) => (*affected, *by) == (checkpoint, task),
+                FileDefect::UnderReplicated(affected, affected_task) => {
+                    (*affected, *affected_task) == (checkpoint, task)
+                }
                 _ => false,
             };
             snapshot.file_defects.iter().any(is_match)
@@ -117,13 +122,13 @@ impl Checker for DurableFilesChecker {
             0 => 0,
             files => self.peak_defects.max(files),
         };
-        // Drop reports from before the last fault. A later fault may damage the replacement, which
+        // Drop reports from before the last fault. A later fault may corrupt the replacement, which
         // must then be reported again. A coordinator affected by a fault may have lost the report,
         // and its successor may not be elected yet.
-        self.reported_damage.retain(|(_, checkpoint, task, seen)| {
-            is_under_replicated(*checkpoint, *task) && seen.at >= snapshot.calm_since
+        self.reported_corrupt.retain(|(_, checkpoint, task, seen)| {
+            is_under_replicated(*checkpoint, *task) && seen.at >= snapshot.stable_since
         });
-        for &(store, checkpoint, task, seen) in &self.reported_damage {
+        for &(store, checkpoint, task, seen) in &self.reported_corrupt {
             let since = seen.at.max(self.granted_at);
             let max_wait = self.repair_delay + self.max_copy_time();
             if snapshot.now.since(since) > max_wait {
@@ -154,6 +159,7 @@ impl DurableFilesChecker {
         }
         let Some(leader) = self.leader else { return };
         let verify_time = Span::secs(1).scale(self.largest_bytes, VERIFIED_PER_SECOND);
+        // Allow time to find the defect by verifying every retained file, and then to repair it.
         let max_wait = self.verified_after
             + self.monitor_interval * snapshot.retained_files
             + self.repair_delay
@@ -161,7 +167,7 @@ impl DurableFilesChecker {
             + self.max_copy_time();
         let led_since = leader.at.max(self.granted_at);
         for (&(checkpoint, task), &since) in self.under_replicated.iter() {
-            let since = since.max(led_since).max(snapshot.calm_since);
+            let since = since.max(led_since).max(snapshot.stable_since);
             if snapshot.now.since(since) > max_wait {
                 let waited = snapshot.now.since(since);
                 let finding = ClusterFinding::TooFewReplicas { checkpoint, task, waited };

@@ -1,5 +1,5 @@
 //! Verifies that a task which restarts on its machine in the next generation does not download the
-//! last snapshot that it took there (`local-recovery`). A download hides each mistake that makes
+//! last snapshot that it took there (`local-recovery`). A download hides each bug that makes
 //! the local store unreadable.
 //!
 //! Does not verify: the contents of the store (see `state-equals-oracle`), or that older snapshots
@@ -24,8 +24,11 @@ pub(crate) struct LocalRecoveryChecker {
     tasks: Vec<TaskId>,
     /// Whether a task waits for the sync of its local store before it acknowledges a checkpoint.
     survives_power_loss: bool,
+    /// The last snapshot that each task took on each machine, while its local copy should exist.
     last_snapshots: SortedMap<(MachineId, TaskId), LocalSnapshot>,
     faulty_disks: Vec<MachineId>,
+    /// A needless download, which is reported at the next restore because `on_detail` cannot
+    /// report.
     unreported: Option<Finding>,
 }
 
@@ -42,11 +45,11 @@ impl Checker for LocalRecoveryChecker {
     fn new(run: &RunDescription) -> Self {
         let state = &run.scenario.state;
         // A local store has no in-flight data.
-        let is_promised = matches!(state.backend, StateBackend::Log | StateBackend::Embedded)
+        let is_guaranteed = matches!(state.backend, StateBackend::Log | StateBackend::Embedded)
             && state.local_recovery
             && run.scenario.checkpoint.alignment == Alignment::Aligned;
         let components = run.dataflow.topology.components().iter();
-        let keyed = components.filter(|component| is_promised && component.is_keyed());
+        let keyed = components.filter(|component| is_guaranteed && component.is_keyed());
         LocalRecoveryChecker {
             tasks: keyed.flat_map(|component| component.tasks()).collect(),
             survives_power_loss: state.backend == StateBackend::Embedded,
@@ -79,7 +82,8 @@ impl Checker for LocalRecoveryChecker {
             Detail::LocalStateDropped { task } => {
                 self.last_snapshots.remove(&(node.machine, task));
             }
-            // A generation in between may have removed the store.
+            // Only a snapshot of the directly preceding generation must be there, because a
+            // generation in between may have removed the store.
             Detail::DownloadBegan { task, generation, checkpoint, taken_in }
                 if generation.0 == taken_in.0 + 1 && !self.faulty_disks.contains(&node.machine) =>
             {
@@ -95,6 +99,7 @@ impl Checker for LocalRecoveryChecker {
 }
 
 impl LocalRecoveryChecker {
+    /// Stops expecting the local snapshots that an injected fault may have destroyed.
     pub(crate) fn on_fault_step(&mut self, step: &Fault) {
         match *step {
             Fault::CrashMachine { machine } if !self.survives_power_loss => {

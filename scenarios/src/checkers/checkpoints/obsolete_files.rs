@@ -1,7 +1,7 @@
 //! Verifies that stores remove the files of subsumed checkpoints while the cluster is free of
 //! faults and checkpoints complete (`memory-released`). One file is watched at a time.
 //!
-//! Does not verify: the files of aborted checkpoints, which the same order removes.
+//! Does not verify: the files of aborted checkpoints, which the same command removes.
 
 use stormglass_cluster::model::file_names::path_of;
 use stormglass_cluster::observation::Observation;
@@ -13,7 +13,7 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, StoredFile};
 
-/// Time for an order to reach a store.
+/// Time for a deletion command to reach a store.
 const SLACK: Span = Span::secs(5);
 /// Number of completions that may pass after the last pending checkpoint has released a file.
 const SPARE_COMPLETIONS: u32 = 3;
@@ -21,7 +21,7 @@ const SPARE_COMPLETIONS: u32 = 3;
 #[derive(Clone, Debug)]
 pub(crate) struct ObsoleteFileChecker {
     /// Time after which a connection that a fault has broken is replaced.
-    patience: Span,
+    tcp_timeout: Span,
     max_completions: u32,
     watched: Option<WatchedFile>,
 }
@@ -39,7 +39,7 @@ impl Checker for ObsoleteFileChecker {
     fn new(run: &RunDescription) -> Self {
         let max_completions = u32::from(run.scenario.checkpoint.max_concurrent) + SPARE_COMPLETIONS;
         ObsoleteFileChecker {
-            patience: run.scenario.network.patience,
+            tcp_timeout: run.scenario.network.tcp_timeout,
             max_completions,
             watched: None,
         }
@@ -49,7 +49,7 @@ impl Checker for ObsoleteFileChecker {
         let Some(watched) = &mut self.watched else { return };
         match event.observation {
             Observation::CheckpointCompleted { .. } => watched.completions += 1,
-            // The last order of the old leader can be lost.
+            // The old leader's last deletion command can be lost.
             Observation::Leads { .. } => self.watched = None,
             _ => {}
         }
@@ -57,7 +57,8 @@ impl Checker for ObsoleteFileChecker {
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let Some(file) = snapshot.obsolete_file else { return };
-        let connected_since = snapshot.calm_since + self.patience;
+        let connected_since = snapshot.stable_since + self.tcp_timeout;
+        // Start over for a different file, or if a fault may have delayed the deletion command.
         self.watched.take_if(|watched| watched.file != file || watched.since < connected_since);
         let watched =
             self.watched.get_or_insert(WatchedFile { file, since: snapshot.now, completions: 0 });

@@ -1,14 +1,19 @@
 //! Verifies, for each leader and generation of a job with barriers:
 //!
-//! * A checkpoint begins neither before nor long after the interval and the pause are over, and
-//!   only below `max-concurrent`. It ends within its timeout (`checkpoint-schedule`). Flink's
-//!   timers make up for delayed triggers, so there the interval bounds the number of checkpoints.
+//! * A checkpoint begins soon after its interval and the minimum pause have passed, never earlier,
+//!   and only while fewer than `max-concurrent` are pending. It ends within its timeout
+//!   (`checkpoint-schedule`). Flink's timers catch up on delayed triggers, so with them the
+//!   interval only bounds the number of checkpoints.
 //! * If checkpoints are off, none begins before the end of the input.
 //! * The generation ends when more checkpoints fail in a row than it tolerates (`tolerance`).
 //!
-//! Does not verify: that an adaptive interval is the best within its bounds (the engine's tests of
-//! the formulas do), or why a checkpoint fails. Load can be the cause, so only a threshold on
+//! Does not verify: that an adaptive interval is optimal within its bounds (the engine's formula
+//! tests check that), or why a checkpoint fails. Load can be the cause, so only a threshold on
 //! `aborted-checkpoints` can forbid that.
+//!
+//! A *cluster snapshot* is a periodic view of the true state of all processes; it is unrelated to
+//! checkpoints. Late triggers and missed timeouts are detected at these snapshots, and early
+//! triggers when they are observed.
 
 use stormglass_api::ids::{CheckpointId, Generation};
 use stormglass_cluster::cluster::CheckpointSettings;
@@ -170,6 +175,8 @@ impl Checker for ScheduleChecker {
         let interval = adaptive.map_or(interval, |adaptive| adaptive.max);
         let last = self.current.last_trigger.unwrap_or(running);
         let pause_start = self.current.last_completion.or(self.has_fixed_rate().then_some(running));
+        // A checkpoint is overdue once both the interval and the minimum pause have passed, unless
+        // one of the conditions below holds it back.
         let is_due = has_passed(interval, last.at)
             && pause_start.is_none_or(|start| has_passed(min_pause, start.at));
         let awaits_savepoint =
@@ -193,6 +200,8 @@ impl Checker for ScheduleChecker {
 }
 
 impl ScheduleChecker {
+    /// Whether the timer triggers at a fixed rate, as Flink's does, instead of waiting a full
+    /// interval after each trigger.
     fn has_fixed_rate(&self) -> bool {
         self.settings.timer != CheckpointTimer::FullInterval
     }
@@ -220,6 +229,8 @@ impl ScheduleChecker {
         self.current.pending.insert(checkpoint, pending);
     }
 
+    /// Returns a finding if a checkpoint that is triggered `now` is too early or exceeds
+    /// `max-concurrent`. Each checkpoint requested for a rebalance excuses one early trigger.
     fn check_trigger(&mut self, checkpoint: CheckpointId, now: Instant) -> Option<ClusterFinding> {
         let CheckpointSettings { interval, adaptive, min_pause, max_concurrent, .. } =
             self.settings;
@@ -269,6 +280,8 @@ impl ScheduleChecker {
             u32::from(is_failure(reason) && !aborted.kind.is_savepoint());
     }
 
+    /// Records a completion, and reports it if the generation had already exceeded its tolerated
+    /// failures when it triggered the checkpoint.
     fn on_completed(
         &mut self,
         checkpoint: CheckpointId,

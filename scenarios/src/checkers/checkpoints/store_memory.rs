@@ -4,6 +4,9 @@
 //!
 //! Does not verify: the size of keyed state. `state-equals-oracle` covers its rows, and
 //! `run::inspect` finds those that no timer will clear.
+//!
+//! A *snapshot* of an acker or of the cluster is a periodic view of its true state. A *tree* is a
+//! Storm tuple tree, which an acker tracks until it completes or times out.
 
 use std::collections::VecDeque;
 
@@ -64,12 +67,12 @@ impl AckerHistory {
     }
 
     /// Adds a snapshot. An idle executor without a tick for `period` has missed one.
-    fn add(&mut self, acker: &AckerStatus, now: Instant, calm_since: Instant, period: Span) {
+    fn add(&mut self, acker: &AckerStatus, now: Instant, healthy_since: Instant, period: Span) {
         if self.last_tick.is_none() || acker.ticks != self.handled_ticks {
             self.handled_ticks = acker.ticks;
             self.last_tick = Some(now);
         }
-        let is_overdue = self.last_tick.is_some_and(|last| last.max(calm_since) + period <= now);
+        let is_overdue = self.last_tick.is_some_and(|last| last.max(healthy_since) + period <= now);
         if is_overdue && !acker.is_busy {
             self.missed_ticks += 1;
             self.last_tick = Some(now);
@@ -163,12 +166,12 @@ impl MemoryChecker {
         let now = snapshot.now;
         let period = self.upper_bound(self.message_timeout);
         let lifetime = self.upper_bound(self.message_timeout * TREE_TICKS);
-        let calm_since = snapshot.healthy_since(node).max(self.running_since.unwrap_or(now));
+        let healthy_since = snapshot.healthy_since(node).max(self.running_since.unwrap_or(now));
         let history = self.ackers.entry(task).or_default();
-        history.add(acker, now, calm_since, period);
+        history.add(acker, now, healthy_since, period);
         let Some(expired) = history.expire(now, lifetime) else { return };
         let recent = records_read - expired.records_read;
-        if calm_since + lifetime <= now && trees > recent {
+        if healthy_since + lifetime <= now && trees > recent {
             let finding = ClusterFinding::TreesKept { task, trees: trees - recent, lifetime };
             findings.report(Subject::Role(Role::Worker), finding.for_process(node), []);
         }

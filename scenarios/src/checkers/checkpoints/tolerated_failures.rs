@@ -71,7 +71,8 @@ impl ToleranceChecker {
     }
 }
 
-/// Whether an abort counts against `checkpoint.tolerated-failures`.
+/// Whether an abort counts against `checkpoint.tolerated-failures`. Flink 1.20 decides this in
+/// `CheckpointFailureManager`.
 pub(super) const fn is_failure(reason: AbortReason) -> bool {
     matches!(
         reason,

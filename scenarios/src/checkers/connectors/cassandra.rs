@@ -9,7 +9,7 @@
 //! * `service-rules`: a conditional write replaces the value that it expects.
 //!
 //! Does not verify the chain of a row that gets the same value twice, whose versions cannot be told
-//! apart. Counters do not promise exactly-once: an increment that its worker resends may count
+//! apart. Counters do not guarantee exactly-once: an increment that its worker resends may count
 //! twice. So may a duplicate made by the network, if the node has restarted since the original.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{ClusterFinding, Invariant};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use super::lookups::TablePromises;
+use super::lookups::TableGuarantees;
 use crate::checkers::checker::{Checker, ClusterSnapshot, RunDescription, ServiceAddresses};
 use crate::checkers::succession::{Renumbering, Succession};
 
@@ -36,7 +36,7 @@ use crate::checkers::succession::{Renumbering, Succession};
 pub(crate) struct TableUpdateChecker {
     services: ServiceAddresses,
     /// By component.
-    promises: Vec<TablePromises>,
+    guarantees: Vec<TableGuarantees>,
     /// By node and request: the incarnation that last applied the increment.
     applied_increments: BTreeMap<(NodeId, (ClientId, u32, u32)), u32>,
     dataflow: Arc<Dataflow>,
@@ -71,6 +71,8 @@ impl ConditionalRow {
     /// Returns the version of a value, or `None` if it was never written or another value has that
     /// version.
     fn version_of(&mut self, value: u64) -> Option<i64> {
+        // Follow the predecessors back to the absent value 0. The length of that chain is the
+        // version.
         let mut chain = vec![value];
         while let Some(last) = chain.last().copied().filter(|last| *last != 0) {
             chain.push(*self.predecessors.get(&last)?);
@@ -87,6 +89,7 @@ impl ConditionalRow {
     }
 }
 
+/// The increments of one counter row that were sent, and those that were acknowledged.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counter {
     sent: Sums,
@@ -117,7 +120,7 @@ impl Checker for TableUpdateChecker {
     fn new(run: &RunDescription) -> Self {
         TableUpdateChecker {
             services: run.services.clone(),
-            promises: TablePromises::all(run),
+            guarantees: TableGuarantees::all(run),
             applied_increments: BTreeMap::new(),
             dataflow: Arc::clone(&run.dataflow),
             looked_up: BTreeSet::new(),
@@ -169,12 +172,14 @@ impl Checker for TableUpdateChecker {
                 let Some(least) = self.pending.remove(&(event.node, request)) else { return };
                 let Counter { sent, .. } =
                     self.counters.get(&RowKey { table, key }).copied().unwrap_or_default();
-                let promises = &self.promises[usize::from(table.0)];
-                let least = sent.negative + if promises.reads_see_writes { least } else { 0 };
+                let guarantees = &self.guarantees[usize::from(table.0)];
+                // The lowest legal value has all decrements applied, and only the increments that
+                // the read must see. The highest has only the increments applied.
+                let least = sent.negative + if guarantees.reads_see_writes { least } else { 0 };
                 let (found, most) = (value, sent.positive);
                 if !(least..=most).contains(&found) {
                     let finding = ClusterFinding::CounterOff { table, key, found, least, most };
-                    event.report(promises.subject.clone(), finding.for_process(event.node), []);
+                    event.report(guarantees.subject.clone(), finding.for_process(event.node), []);
                 }
             }
             TableEvent::ConditionalWrite { request, table, key, from, to } => {
@@ -200,7 +205,7 @@ impl Checker for TableUpdateChecker {
                 } else {
                     return;
                 };
-                let subject = self.promises[usize::from(table.0)].subject.clone();
+                let subject = self.guarantees[usize::from(table.0)].subject.clone();
                 event.report(subject, finding.for_process(event.node), []);
             }
             _ => {}
@@ -219,10 +224,11 @@ impl Checker for TableUpdateChecker {
     }
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        // A replica that holds one row of a batch must hold all its other rows, or newer versions.
         let looked_up = &self.looked_up;
         self.batches.retain(|(.., table, timestamp), batch| {
-            let promises = &self.promises[usize::from(table.0)];
-            let is_replica = |node: NodeId| self.services.service_of(node) == promises.service;
+            let guarantees = &self.guarantees[usize::from(table.0)];
+            let is_replica = |node: NodeId| self.services.service_of(node) == guarantees.service;
             let (mut replicas, mut complete_replicas) = (0, 0);
             for (node, rows) in snapshot.tables.iter().filter(|(node, _)| is_replica(*node)) {
                 replicas += 1;
@@ -235,7 +241,7 @@ impl Checker for TableUpdateChecker {
                     let missing = batch.iter().find(|row| timestamp_of(row) < Some(*timestamp));
                     let Some(&RowKey { table, key }) = missing else { continue };
                     let finding = ClusterFinding::BatchInParts { table, key };
-                    findings.report(promises.subject.clone(), finding.for_process(*node), []);
+                    findings.report(guarantees.subject.clone(), finding.for_process(*node), []);
                 }
             }
             // Keep the batch while a replica can still apply a part of it.

@@ -1,8 +1,9 @@
 //! Verifies that a distributed table has acknowledged a write for each output that its sink reports
 //! as visible (`service-rules`).
 //!
-//! If timestamps are numbers, that write is the output's or a later one, and it is a tombstone if
-//! and only if the output is a deletion. [`lookups`](super::lookups) follows it to the replicas.
+//! If write timestamps are output numbers (`output_number`) instead of clock readings, that write
+//! is the output's or a later one, and it is a tombstone if and only if the output is a deletion.
+//! [`lookups`](super::lookups) follows it to the replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,6 +41,8 @@ pub(super) fn output_number(generation: Generation, sequence: u32) -> i64 {
 }
 
 impl TableOutputChecker {
+    /// Whether the table has acknowledged a write that accounts for the output `number` of `task`.
+    /// Always true for a sink that does not write to a distributed table.
     fn is_written(&self, row: RowKey, task: TaskId, number: i64) -> bool {
         match self.sinks.get(&row.table) {
             None => true,
@@ -81,6 +84,7 @@ impl Checker for TableOutputChecker {
         match event.observation {
             _ if self.sinks.is_empty() => {}
             Observation::Table(TableEvent::Written { task, timestamp, print, .. }) => {
+                // `print` is the fingerprint of the written values, and 0 marks a tombstone.
                 self.tombstones.insert((task, timestamp), print == 0);
             }
             Observation::Table(TableEvent::Deleting { task, generation, sequence, .. }) => {

@@ -4,13 +4,15 @@
 //!   (`single-writer`).
 //! * Appended records survive restarts of the name node, and readers see no others
 //!   (`flushed-data`).
-//! * A new file begins when the last has its `records` (`service-rules`).
+//! * A new file begins when the previous one holds `records` records (`service-rules`).
 //!
 //! If files have a temporary name until they are complete, only complete files count, and a new
 //! file begins where they end.
 //!
-//! A download verifies the checksum of a block. The connector checks the period of leases.
-//! Does not verify that deleted blocks are freed: no record depends on that.
+//! A download verifies the checksum of a block. The connector checks the period of leases. Does not
+//! verify that deleted blocks are freed: no record depends on that.
+//!
+//! Each input partition is a *folder* of files, and positions are record offsets in that partition.
 
 use stormglass_api::ids::Partition;
 use stormglass_cluster::observation::Observation;
@@ -72,9 +74,11 @@ impl Checker for GrowingFilesChecker {
         | GrowingFileEvent::FoundComplete { folder, .. }) = file_event;
         let state = self.folders.entry(folder).or_default();
         let FolderState { lease: newest, end, completed_end, .. } = *state;
-        let check_loss = |found, before| {
-            let finding = ClusterFinding::AppendedLost { folder, end: found, before };
-            (found < before).then_some(finding)
+        // Returns a finding if the folder ends at `reported_end`, short of its earlier end
+        // `before`.
+        let check_loss = |reported_end, before| {
+            let finding = ClusterFinding::AppendedLost { folder, end: reported_end, before };
+            (reported_end < before).then_some(finding)
         };
         let finding = match file_event {
             GrowingFileEvent::Leased { lease, .. } => {
@@ -84,6 +88,8 @@ impl Checker for GrowingFilesChecker {
             GrowingFileEvent::Appended { lease, from, to, .. } => {
                 state.end = end.max(to);
                 let first = *state.lease_start.get_or_insert(from);
+                // The file that was begun under this lease must end at the next multiple of the
+                // file length.
                 let file_end = (first + 1).next_multiple_of(self.records_per_file);
                 if lease < newest {
                     Some(ClusterFinding::AppendedWithoutLease { folder, lease, newest })
@@ -93,11 +99,11 @@ impl Checker for GrowingFilesChecker {
                     (to > file_end).then_some(ClusterFinding::FileTooLong { folder, end: file_end })
                 }
             }
-            GrowingFileEvent::Recovered { end: found, .. } => {
-                state.end = found;
+            GrowingFileEvent::Recovered { end: reported_end, .. } => {
+                state.end = reported_end;
                 // A new temporary file replaces the last one, perhaps just before a crash.
-                let is_replaced = self.renames && found == completed_end;
-                check_loss(found, end).filter(|_| !is_replaced)
+                let is_replaced = self.renames && reported_end == completed_end;
+                check_loss(reported_end, end).filter(|_| !is_replaced)
             }
             GrowingFileEvent::Located { task, to, .. } => {
                 let end = if self.renames { completed_end } else { end };
@@ -112,11 +118,11 @@ impl Checker for GrowingFilesChecker {
                 let finding = ClusterFinding::AppendedWithoutLease { folder, lease, newest };
                 (lease < newest).then_some(finding)
             }
-            GrowingFileEvent::FoundComplete { end: found, .. } => {
-                state.completed_end = found;
+            GrowingFileEvent::FoundComplete { end: reported_end, .. } => {
+                state.completed_end = reported_end;
                 let finding =
-                    ClusterFinding::RenameLost { folder, end: found, before: completed_end };
-                (found < completed_end).then_some(finding)
+                    ClusterFinding::RenameLost { folder, end: reported_end, before: completed_end };
+                (reported_end < completed_end).then_some(finding)
             }
         };
         if let Some(finding) = finding {

@@ -4,7 +4,7 @@
 //! After the faults, each partition gets a leader and all replicas return to the in-sync set
 //! (`service-rules`), unless data was destroyed. So the data of a broker that was down is checked.
 //!
-//! Does not verify how soon a leader is replaced during a fault, for which no bound is promised.
+//! Does not verify how soon a leader is replaced during a fault, for which no bound is guaranteed.
 
 use stormglass_api::ids::Partition;
 use stormglass_cluster::observation::Observation;
@@ -44,9 +44,11 @@ impl BrokerChecker {
         !self.incomplete_since.is_empty()
     }
 
+    /// Reports a partition that has lacked an in-sync replica for `RESYNC_TIME` without faults or
+    /// commits.
     fn check_replicas_return(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let earlier = std::mem::take(&mut self.incomplete_since);
-        if self.is_data_destroyed || snapshot.calm_since >= snapshot.now {
+        if self.is_data_destroyed || snapshot.stable_since >= snapshot.now {
             return;
         }
         for (&partition, &(epoch, leader)) in self.leaders.iter() {
@@ -59,7 +61,7 @@ impl BrokerChecker {
             let since = earlier.get(&partition).copied().unwrap_or(snapshot.now);
             self.incomplete_since.insert(partition, since);
             let committed_at = self.committed.get(&partition).map_or(since, |(_, last)| last.at);
-            let waited = snapshot.now.since(since.max(committed_at).max(snapshot.calm_since));
+            let waited = snapshot.now.since(since.max(committed_at).max(snapshot.stable_since));
             if waited >= RESYNC_TIME {
                 let finding = ClusterFinding::UnderReplicated { partition, in_sync, waited };
                 findings.report(BROKER, finding.for_process(leader), []);

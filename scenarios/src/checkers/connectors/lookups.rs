@@ -1,7 +1,7 @@
 //! Verifies reads and replicas of a distributed table or a database:
 //!
 //! * `acknowledged-rows`: a lookup returns the last write that was acknowledged before it began, or
-//!   a later one, if the consistency levels promise that. It never returns a value that was not
+//!   a later one, if the consistency levels guarantee that. It never returns a value that was not
 //!   written.
 //! * `replicas-agree`: after some time without faults, each replica of a distributed table has all
 //!   acknowledged writes. It never has a value that was not written. An acknowledged write is
@@ -11,7 +11,7 @@
 //! overwrite writes that happened later; such a table allows that. The sink checkers verify that
 //! the rows are those that the topology computes.
 //!
-//! A database reports its writes like any other receiver. Their generation and sequence number
+//! A database reports its writes like any other sink system. Their generation and sequence number
 //! serve as the timestamp.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +48,7 @@ pub(crate) struct TableChecker {
     dataflow: Arc<Dataflow>,
     services: ServiceAddresses,
     /// By component.
-    promises: Vec<TablePromises>,
+    guarantees: Vec<TableGuarantees>,
     /// All writes: row, timestamp and fingerprint of the value.
     written: BTreeSet<(RowKey, i64, u64)>,
     /// By row: timestamp of the last acknowledged write, and the time of the acknowledgement.
@@ -68,7 +68,7 @@ pub(crate) struct TableChecker {
 
 /// The guarantees of a component's table.
 #[derive(Clone, Debug)]
-pub(super) struct TablePromises {
+pub(super) struct TableGuarantees {
     pub(super) service: Option<ServiceId>,
     pub(super) subject: Subject,
     is_database: bool,
@@ -82,15 +82,17 @@ pub(super) struct TablePromises {
     write_copies: usize,
 }
 
-impl TablePromises {
+impl TableGuarantees {
     /// Returns the guarantees by component.
-    pub(super) fn all(run: &RunDescription) -> Vec<TablePromises> {
+    pub(super) fn all(run: &RunDescription) -> Vec<TableGuarantees> {
         let RunDescription { dataflow, scenario, .. } = run;
-        let promises = |component: &Component| {
+        let guarantees = |component: &Component| {
             let service = component.service.map(|id| dataflow.topology.service(id));
             let is_database = service.is_some_and(ServiceBinding::is::<PostgresSettings>);
             let table = service
                 .and_then(|service| Some((service.settings::<TableSettings>()?, service.nodes)));
+            // Whether the replicas that answer at `level` must overlap those of a read (R + W > N).
+            // A database always qualifies.
             let overlaps_reads = |level: fn(&TableSettings) -> Consistency| {
                 table.map_or(is_database, |(table, nodes)| {
                     let replies = |level| min_replies(level, nodes.into(), scenario);
@@ -98,8 +100,8 @@ impl TablePromises {
                 })
             };
             let is_named = |service: &&ServiceBinding| !Role::NAMES.contains(&&*service.name);
-            let role = if is_database { Role::Receiver } else { Role::Table };
-            TablePromises {
+            let role = if is_database { Role::SinkSystem } else { Role::Table };
+            TableGuarantees {
                 service: component.service,
                 subject: service.filter(is_named).map_or(Subject::Role(role), |service| {
                     Subject::Service(Name(service.name.to_string()))
@@ -114,7 +116,7 @@ impl TablePromises {
                     .map_or(Span::ZERO, |service| max_replica_lag(service, scenario)),
             }
         };
-        dataflow.topology.components().iter().map(promises).collect()
+        dataflow.topology.components().iter().map(guarantees).collect()
     }
 }
 
@@ -145,7 +147,7 @@ impl Checker for TableChecker {
         TableChecker {
             dataflow: Arc::clone(&run.dataflow),
             services: run.services.clone(),
-            promises: TablePromises::all(run),
+            guarantees: TableGuarantees::all(run),
             deleted: BTreeMap::new(),
             written: BTreeSet::new(),
             acknowledged: BTreeMap::new(),
@@ -184,7 +186,7 @@ impl Checker for TableChecker {
                     self.acknowledged.insert(row, (timestamp, event.at));
                     self.newly_acknowledged.insert(row);
                 }
-                if self.promises_of(table).reads_see_writes {
+                if self.guarantees_of(table).reads_see_writes {
                     self.mark_visible(row, timestamp);
                 }
             }
@@ -198,13 +200,15 @@ impl Checker for TableChecker {
                     .component(requester(number))
                     .and_then(|component| component.service);
                 let visible = self.visible.get(&RowKey { table, key }).copied();
-                let min_timestamp = visible.filter(|_| service == self.promises_of(table).service);
+                let min_timestamp =
+                    visible.filter(|_| service == self.guarantees_of(table).service);
                 self.pending_lookups.insert((event.node, number), min_timestamp);
             }
             TableEvent::Found { number, table, key, timestamp, print } => {
                 let row = RowKey { table, key };
-                let subject = self.promises_of(table).subject.clone();
+                let subject = self.guarantees_of(table).subject.clone();
                 let min_timestamp = self.pending_lookups.remove(&(event.node, number)).flatten();
+                // A lookup that finds no row counts as having seen the last deletion.
                 if timestamp.or(self.deleted.get(&row).copied()) < min_timestamp {
                     let finding = ClusterFinding::StaleRow { table, key }.for_process(event.node);
                     event.report(subject.clone(), finding, []);
@@ -215,7 +219,7 @@ impl Checker for TableChecker {
                         ClusterFinding::UnwrittenRow { table, key }.for_process(event.node);
                     event.report(subject, finding, []);
                 }
-                if self.promises_of(table).reads_are_monotonic {
+                if self.guarantees_of(table).reads_are_monotonic {
                     self.mark_visible(row, timestamp);
                 }
             }
@@ -229,20 +233,21 @@ impl Checker for TableChecker {
             rows.into_iter().for_each(|row| self.check_copies(row, snapshot, findings));
         }
         let value_fingerprint = |cell: &StoredCell| cell.value.as_deref().map_or(0, fingerprint);
+        // Each replica must have caught up with the acknowledged writes, and hold no unknown value.
         for (node, rows) in &snapshot.tables {
             let service = self.services.service_of(*node);
             for (row, (timestamp, at)) in &self.acknowledged {
-                let promises = self.promises_of(row.table);
-                let waited = snapshot.now.since((*at).max(snapshot.calm_since));
+                let guarantees = self.guarantees_of(row.table);
+                let waited = snapshot.now.since((*at).max(snapshot.stable_since));
                 let stored = rows.get(*row).map(|cell| cell.written.timestamp);
-                if promises.service == service
-                    && waited >= promises.max_replica_lag
+                if guarantees.service == service
+                    && waited >= guarantees.max_replica_lag
                     && stored < Some(*timestamp)
                 {
                     let RowKey { table, key } = *row;
                     let finding =
                         ClusterFinding::RowNotReplicated { table, key, waited }.for_process(*node);
-                    findings.report(self.promises_of(table).subject.clone(), finding, []);
+                    findings.report(self.guarantees_of(table).subject.clone(), finding, []);
                 }
             }
             let is_unknown = |(StorageKey { kind, row }, cell): &(&StorageKey, &StoredCell)| {
@@ -254,30 +259,32 @@ impl Checker for TableChecker {
             if let Some((stored, _)) = rows.iter().find(is_unknown) {
                 let RowKey { table, key } = stored.row;
                 let finding = ClusterFinding::RowInvented { table, key }.for_process(*node);
-                findings.report(self.promises_of(table).subject.clone(), finding, []);
+                findings.report(self.guarantees_of(table).subject.clone(), finding, []);
             }
         }
     }
 }
 
 impl TableChecker {
-    fn promises_of(&self, table: ComponentId) -> &TablePromises {
-        &self.promises[usize::from(table.0)]
+    fn guarantees_of(&self, table: ComponentId) -> &TableGuarantees {
+        &self.guarantees[usize::from(table.0)]
     }
 
     /// Checks that enough replicas can have the last acknowledged write of a row.
     fn check_copies(&self, row: RowKey, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let (promises, (timestamp, _)) = (self.promises_of(row.table), self.acknowledged[&row]);
+        let (guarantees, (timestamp, _)) = (self.guarantees_of(row.table), self.acknowledged[&row]);
         // A node without rows may still be reading them.
         let mut lacking = snapshot.tables.iter().filter(|(node, rows)| {
-            self.services.service_of(*node) == promises.service
+            self.services.service_of(*node) == guarantees.service
                 && !rows.is_empty()
                 && rows.get(row).is_none_or(|cell| cell.written.timestamp < timestamp)
         });
-        if let Some((node, _)) = lacking.nth(promises.replicas - promises.write_copies) {
-            let (RowKey { table, key }, needed) = (row, promises.write_copies as u64);
+        // At most `replicas - write_copies` replicas may lack the write, so one more is a
+        // violation.
+        if let Some((node, _)) = lacking.nth(guarantees.replicas - guarantees.write_copies) {
+            let (RowKey { table, key }, needed) = (row, guarantees.write_copies as u64);
             let finding = ClusterFinding::TooFewCopies { table, key, needed };
-            findings.report(promises.subject.clone(), finding.for_process(*node), []);
+            findings.report(guarantees.subject.clone(), finding.for_process(*node), []);
         }
     }
 
@@ -291,7 +298,7 @@ impl TableChecker {
             return;
         };
         let table = self.dataflow.component(task).map(|component| component.id);
-        let Some(table) = table.filter(|id| self.promises_of(*id).is_database) else { return };
+        let Some(table) = table.filter(|id| self.guarantees_of(*id).is_database) else { return };
         let row = RowKey { table, key };
         let timestamp = output_number(generation, sequence);
         if matches!(observation, Observation::Table(_)) {

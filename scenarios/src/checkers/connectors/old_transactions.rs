@@ -1,8 +1,9 @@
-//! Verifies that a restored sink has committed or aborted all that its older generations had
-//! prepared in a database, in hidden files or in data files of a table (`service-rules`).
+//! Verifies that a restored sink has committed or aborted every transaction that its older
+//! generations prepared: in a database, in hidden files or in a table's data files
+//! (`service-rules`).
 //!
-//! Nothing is promised about later writes of a zombie, or after data was destroyed. In Kafka, an
-//! open transaction hides later records, which breaks `progress`.
+//! Nothing is guaranteed about a zombie's later writes, or after data was destroyed. In Kafka, an
+//! open transaction hides later records, which violates `progress` instead.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,11 +28,13 @@ pub(crate) struct OldTransactionChecker {
     dataflow: Arc<Dataflow>,
     /// Transactions that have not ended, each with its last pre-commit.
     prepared: BTreeMap<(TaskId, Generation, CheckpointId), Witness>,
+    /// Time at which the coordinators decided to start each generation.
     granted_at: SortedMap<Generation, Instant>,
     is_data_destroyed: bool,
 }
 
 impl OldTransactionChecker {
+    /// Whether `task` is a sink that writes to a database, to part files or to a table format.
     fn is_checked(&self, task: TaskId) -> bool {
         let service = self.dataflow.component(task).and_then(|sink| sink.service);
         service.map(|id| self.dataflow.topology.service(id)).is_some_and(|service| {
@@ -41,6 +44,8 @@ impl OldTransactionChecker {
         })
     }
 
+    /// Reports the open transactions that `task` had pre-committed before the generation
+    /// `restored_in` was granted.
     fn on_restored(&self, task: TaskId, restored_in: Generation, event: &mut CheckedEvent<'_>) {
         let Some(&granted_at) = self.granted_at.get(&restored_in) else { return };
         for (&(writer, generation, _), &prepared) in &self.prepared {
@@ -71,7 +76,7 @@ impl Checker for OldTransactionChecker {
     }
 
     fn succeed(&mut self, old: Self, start: &Succession) {
-        // A job without state need not know the transactions of the one before it.
+        // A job that starts without state need not know its predecessor's transactions.
         if start.restored.is_none() {
             return;
         }

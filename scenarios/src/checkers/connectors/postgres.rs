@@ -29,11 +29,11 @@ use crate::checkers::succession::Succession;
 /// Compares the tables of each database with a sink's copy.
 #[derive(Clone, Debug)]
 pub(crate) struct DatabaseViewChecker {
-    receiver: NodeId,
+    sink_system: NodeId,
     views: Vec<View>,
     deployment: usize,
-    /// The last deployment whose start has left old rows in the copy, which is its reported damage.
-    /// The copy is then compared as if it had been right at that start.
+    /// The last deployment whose start left stale rows in the copy. That anomaly is reported
+    /// separately, so the copy is compared as if it had been correct at that start.
     first_compared: usize,
 }
 
@@ -51,7 +51,8 @@ struct View {
     versions: Option<BTreeMap<u64, (Generation, u32)>>,
 }
 
-/// Executes the application's statements on a map. The first column of a row is its key.
+/// Computes the final tables by applying the source's changes to a map. Returns, by key
+/// fingerprint, the fingerprint of the row and whether it is deleted. The first column is the key.
 fn final_rows(log: &InputLog, partitions: &[(usize, Vec<String>)]) -> BTreeMap<u64, (u64, bool)> {
     let mut rows: BTreeMap<Value, (Vec<Value>, bool)> = BTreeMap::new();
     for record in partitions.iter().flat_map(|(at, _)| log.partitions[*at].origin().records()) {
@@ -102,7 +103,7 @@ impl Checker for DatabaseViewChecker {
             Some(View { writers, partitions, tables, copy: BTreeMap::new(), versions })
         });
         DatabaseViewChecker {
-            receiver: run.receiver,
+            sink_system: run.sink_system,
             views: views.collect(),
             deployment: 0,
             first_compared: 0,
@@ -165,8 +166,8 @@ impl DatabaseViewChecker {
             let rows = keys.iter().filter(differs).count() as u64;
             if rows > 0 && is_complete {
                 let finding = ClusterFinding::ViewDiffers { rows, all: keys.len() as u64 };
-                let subject = Subject::Role(Role::Receiver);
-                findings.report(subject, finding.for_process(self.receiver), []);
+                let subject = Subject::Role(Role::SinkSystem);
+                findings.report(subject, finding.for_process(self.sink_system), []);
             }
         }
     }

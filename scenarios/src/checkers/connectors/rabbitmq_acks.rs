@@ -1,7 +1,7 @@
 //! Verifies that a source acknowledges the records of a queue that completed checkpoints cover,
 //! while there is no fault (`service-rules`). Follows one record at a time.
 //!
-//! With acking, a missing acknowledgement breaks `progress`.
+//! With acking, a missing acknowledgement violates `progress`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,8 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescription};
 
-/// Number of completed checkpoints of which a source must have heard of one.
+/// Number of completed checkpoints after which a source must have been notified of at least one
+/// completion.
 const NOTIFICATIONS: usize = 10;
 
 #[derive(Clone, Debug)]
@@ -29,13 +30,16 @@ pub(crate) struct QueueAckChecker {
     max_delay: Span,
     /// Records that a task holds since their first delivery, with their broker.
     held: BTreeMap<(ComponentId, Root), NodeId>,
+    /// The next record of each task and partition, as of the task's last snapshot.
     positions: SortedMap<(TaskId, Partition), Root>,
+    /// The record whose acknowledgement is awaited.
     followed: Option<CoveredRecord>,
 }
 
 #[derive(Clone, Debug)]
 struct CoveredRecord {
     spout: ComponentId,
+    /// Partition and offset of the record.
     root: Root,
     /// First checkpoint that covers the record.
     checkpoint: CheckpointId,
@@ -64,7 +68,7 @@ impl Checker for QueueAckChecker {
         let network = &run.scenario.network;
         QueueAckChecker {
             dataflow: Arc::clone(&run.dataflow),
-            max_delay: network.patience.max(network.keepalive) + Span::secs(1),
+            max_delay: network.tcp_timeout.max(network.keepalive) + Span::secs(1),
             held: BTreeMap::new(),
             positions: SortedMap::new(),
             followed: None,
@@ -102,8 +106,9 @@ impl Checker for QueueAckChecker {
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let Some(mut record) = self.followed.take() else { return };
+        // If the record is no longer held, following it ends here.
         let Some(&broker) = self.held.get(&(record.spout, record.root)) else { return };
-        record.completions.retain(|at| *at > snapshot.calm_since);
+        record.completions.retain(|at| *at > snapshot.stable_since);
         if let Some(&notified_at) = record.completions.get(NOTIFICATIONS - 1)
             && snapshot.now.since(notified_at) >= self.max_delay
         {

@@ -6,6 +6,9 @@
 //! have read the record again. A replay that gives an id to another result is not detected here.
 //!
 //! The recovery checkers verify that sinks publish all their inputs (`no-loss`).
+//!
+//! A tuple is identified by its `root`, the input record that it stems from, and its `child` number
+//! within that record's tuple tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,10 +40,11 @@ pub(crate) struct OutputQueueChecker {
     queued: BTreeMap<Origin, u32>,
     /// Messages that a restarted broker has reported so far.
     recovered: BTreeMap<Origin, u32>,
-    /// Number of times that a source has executed each record, and each tick before it.
+    /// Number of times that a source has executed each record, and each tick that precedes it.
     readings: BTreeMap<(Root, ComponentId, Child), usize>,
-    /// Tasks and sequence numbers of the outputs that a deduplicating queue took for one message.
-    /// By generation, because a restore can repeat tuples in flight without a reading.
+    /// Tasks and sequence numbers of the outputs that a deduplicating queue merged into one
+    /// message. Keyed by generation, because a restore can repeat in-flight tuples without reading
+    /// their record again.
     merged: BTreeMap<(Origin, Generation), Vec<(TaskId, u32)>>,
 }
 
@@ -117,6 +121,8 @@ impl Checker for OutputQueueChecker {
                     if !outputs.contains(&(task, sequence)) {
                         outputs.push((task, sequence));
                     }
+                    // The queue merged more outputs than replays can explain, so it dropped a
+                    // distinct message.
                     if outputs.len() > self.readings_of(root) {
                         self.report(
                             component,
@@ -196,7 +202,7 @@ mod tests {
     /// records.
     fn first_finding(remove_duplicates: bool, history: &[Observation]) -> Option<Finding> {
         let queue = format!(
-            "services.receiver={{ kind='rabbitmq', remove-duplicates={remove_duplicates} }}"
+            "services.sink-system={{ kind='rabbitmq', remove-duplicates={remove_duplicates} }}"
         );
         let run = with_settings(&["recovery=acking", "guarantee=at-least-once", &queue], 2);
         let sink = run.dataflow.topology.find("publish").unwrap().first_task;
@@ -205,19 +211,25 @@ mod tests {
         let (root, child) = (Root::new(Partition(0), 0), Child::ROOT);
         let sink_input = Observation::Executed { task: sink, from, generation, root, child, group };
         messages.on_executed(Instant::ZERO, NodeId::new(1, 1), &[sink_input], &mut findings);
-        for what in history {
-            let mut what = *what;
-            match &mut what {
+        for observed in history {
+            let mut observed = *observed;
+            match &mut observed {
                 Observation::Appended { task, .. }
                 | Observation::Queue(
                     QueueBrokerEvent::Found { task, .. } | QueueBrokerEvent::Confirmed { task, .. },
                 ) => *task = sink,
                 Observation::Executed { .. } => {
-                    messages.on_executed(Instant::ZERO, NodeId::new(1, 1), &[what], &mut findings);
+                    messages.on_executed(
+                        Instant::ZERO,
+                        NodeId::new(1, 1),
+                        &[observed],
+                        &mut findings,
+                    );
                 }
                 _ => {}
             }
-            let event = Witness { at: Instant::ZERO, node: NodeId::new(1, 1), observation: what };
+            let event =
+                Witness { at: Instant::ZERO, node: NodeId::new(1, 1), observation: observed };
             messages.on_observation(&mut findings.begin_event(event));
         }
         findings.violations().first().map(|violation| violation.finding.clone())

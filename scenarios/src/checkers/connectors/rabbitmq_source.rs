@@ -8,6 +8,8 @@
 //!
 //! The connector's own checker verifies dead letters, limits, and where a quorum queue puts
 //! requeued records (`service-rules`). The recovery checkers verify that no other record is lost.
+//!
+//! A `Root` identifies an input record by its partition and offset.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +33,7 @@ use crate::checkers::succession::{Renumbering, Succession};
 type QueueId = (ComponentId, Option<Partition>);
 
 fn queue_id(spout: &Component, partition: Partition) -> QueueId {
-    (spout.id, Some(partition).filter(|_| spout.source.kind != SourceKind::SharedQueue))
+    (spout.id, (spout.source.kind != SourceKind::SharedQueue).then_some(partition))
 }
 
 /// Models the input queues of each spout.
@@ -52,6 +54,7 @@ struct QueueState {
     unacked: BTreeMap<Root, TaskId>,
     /// Records whose acknowledgement is not durable yet, so that a broker crash can undo it.
     settled: BTreeSet<Root>,
+    /// Records whose acknowledgement is durable.
     done: BTreeSet<Root>,
 }
 
@@ -83,8 +86,8 @@ impl Checker for InputQueueChecker {
                 .unacked
                 .values_mut()
                 .for_each(|task| *task = numbers.task(*task).unwrap_or(*task));
-            if let Some(own) = self.queues.get_mut(&(spout, partition)) {
-                *own = queue;
+            if let Some(current) = self.queues.get_mut(&(spout, partition)) {
+                *current = queue;
             }
         }
     }
@@ -150,6 +153,8 @@ impl InputQueueChecker {
         (log.arrival(root.offset()).expect("the input has the record"), root)
     }
 
+    /// Takes a record back from its consumer. Only a classic queue returns it to its original
+    /// position.
     fn requeue(&mut self, component: ComponentId, root: Root) {
         let arrival_key = self.arrival_key(root);
         if let Some(queue) = self.queue_of(component, root)
@@ -160,6 +165,7 @@ impl InputQueueChecker {
         }
     }
 
+    /// Checks the delivery of a record that has been requeued `returns` times.
     fn on_delivered(
         &mut self,
         task: TaskId,
@@ -184,7 +190,9 @@ impl InputQueueChecker {
         }
         queue.waiting.remove(&arrival_key);
         let other = queue.unacked.values().find(|other| **other != task).copied();
-        if let Some(other) = other.filter(|_| queue.settings.single_active_consumer) {
+        if let Some(other) = other
+            && queue.settings.single_active_consumer
+        {
             let finding =
                 ClusterFinding::TwoActiveReaders { task, other, root }.for_process(event.node);
             event.report(broker, finding, []);

@@ -1,7 +1,7 @@
-//! Verifies `service-rules`: runs the checkers that connectors bring for their own services.
+//! Verifies `service-rules`, by running the checkers that connectors provide for their services.
 //!
-//! A connector without a checker promises no rules of its own. The checkers of loss, duplicates and
-//! final rows still follow its records.
+//! A connector without a checker has no rules of its own. Its records are still checked for loss,
+//! duplicates and final rows.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -22,14 +22,17 @@ use crate::checkers::succession::Succession;
 pub(crate) struct ServiceRules {
     topology: Arc<Topology>,
     addresses: ServiceAddresses,
-    /// The job that has the world gets the reports about all jobs.
+    /// Checks tables that several jobs share. The job that owns the world receives the reports of
+    /// all jobs.
     pub(crate) shared: SharedTableChecker,
     checkers: Vec<(ServiceId, Name, Box<dyn ServiceChecker>)>,
 }
 
+/// Reports a violation if a service's checker returned an error.
 fn record(result: Result<(), String>, service: &Name, findings: &mut Findings) {
     if let Err(rule) = result {
-        let finding = Finding::ServiceRuleBroken { service: service.clone(), rule: UserText(rule) };
+        let finding =
+            Finding::ServiceRuleViolated { service: service.clone(), rule: UserText(rule) };
         findings.report(Subject::Service(service.clone()), finding, []);
     }
 }
@@ -70,9 +73,11 @@ impl Checker for ServiceRules {
     fn succeed(&mut self, old: Self, _: &Succession) {
         self.shared = old.shared;
         for (_, name, mut checker) in old.checkers {
-            if let Some((.., own)) = self.checkers.iter_mut().find(|(_, other, _)| *other == name) {
+            if let Some((.., successor)) =
+                self.checkers.iter_mut().find(|(_, new_name, _)| *new_name == name)
+            {
                 checker.on_deployment(&self.topology);
-                *own = checker;
+                *successor = checker;
             }
         }
     }

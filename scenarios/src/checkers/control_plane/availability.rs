@@ -3,7 +3,7 @@
 //! the last candidacy, and ten election timeouts overall. Clients get two more seconds to find the
 //! leader.
 //!
-//! Does not verify: that a particular client gets its reply, for which no time is promised. In a
+//! Does not verify: that a particular client gets its reply, for which no time is guaranteed. In a
 //! run without clients, `progress` needs the commits.
 
 use stormglass_cluster::observation::{Observation, OperationId};

@@ -1,6 +1,6 @@
-//! Verifies that a coordinator that lacks committed entries advances while all coordinators are
-//! voters, in calm time (`available`). A majority hides a member that never catches up, until
-//! the next failure.
+//! Verifies that a lagging coordinator catches up on committed entries, in a stable period in which
+//! all coordinators are voters (`available`). Otherwise a healthy majority would hide a member that
+//! never catches up, until the next failure.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::quiet::QuietSkip;
@@ -15,7 +15,9 @@ use crate::checkers::checker::{
     Checker, ClusterSnapshot, Frequent, MembershipSize, RunDescription,
 };
 
+/// Assumed maximum size of a Raft message that is not part of a snapshot.
 const SMALL_MESSAGE_BYTES: u64 = 8 << 10;
+/// Assumed maximum size of a Raft snapshot.
 const SNAPSHOT_BYTES: u64 = 512 << 10;
 
 #[derive(Clone, Debug)]
@@ -60,6 +62,8 @@ impl Checker for CatchUpChecker {
                         | RaftPoint::Recovered { .. }
                         | RaftPoint::Persisted { .. }
                 );
+            // Restart the replica's deadline if it made progress or lacks nothing, and at each
+            // election or membership change.
             if advances || *commit_index >= self.committed || is_election {
                 *since = event.at;
             }
@@ -84,7 +88,7 @@ impl Checker for CatchUpChecker {
         for &(node, commit_index, since) in &self.replicas {
             let (entries, waited) = (
                 self.committed.0 - commit_index.0,
-                snapshot.now.since(since.max(snapshot.calm_since)),
+                snapshot.now.since(since.max(snapshot.stable_since)),
             );
             if entries > 0 && waited > self.limit {
                 let finding = ClusterFinding::CoordinatorLags { entries, waited };
@@ -96,7 +100,7 @@ impl Checker for CatchUpChecker {
 
 /// Returns the longest time for a small message to arrive and become durable.
 pub(super) fn step_time(Scenario { network, disk, .. }: &Scenario) -> Span {
-    let slowest = network.bandwidth.map_or(disk.bandwidth.0, |card| card.0.min(disk.bandwidth.0));
+    let slowest = network.bandwidth.map_or(disk.bandwidth.0, |nic| nic.0.min(disk.bandwidth.0));
     let transfer = Span::secs(1).scale(SMALL_MESSAGE_BYTES, slowest);
     network.latency.max + network.between_zones + transfer + disk.sync + disk.latency
 }

@@ -56,10 +56,13 @@ impl Checker for ActivityChecker {
             return;
         }
         // A drain ends the partitions of an inactive spout, and reads nothing.
+        // The mask recognizes the ids of these end-of-partition reports (`Child::end_tick`).
         let is_end = |step: &Observation| {
             matches!(*step, Observation::Executed { child, from, .. }
                 if from == Sender::BROKER && child.0 & Child::end_tick(0).0 == Child::end_tick(0).0)
         };
+        // After a kill every execution is forbidden. Otherwise only reads are, whose sender is the
+        // broker.
         if let Some(Observation::Executed { task, from, generation, .. }) =
             batch.iter().rfind(|step| !is_end(step))
             && (self.killed_at.is_some() || *from == Sender::BROKER)
@@ -72,8 +75,10 @@ impl Checker for ActivityChecker {
         let previous_check = std::mem::replace(&mut self.last_checked, snapshot.now);
         let Some((decision, decided_generation)) = self.inactive else { return };
         let Some((task, generation)) = self.forbidden_execution.take() else { return };
-        let calm_since = snapshot.calm_since.max(decision.at);
-        if generation > decided_generation || previous_check >= calm_since + GRACE_PERIOD {
+        let stable_since = snapshot.stable_since.max(decision.at);
+        // A later generation gets no grace period. The execution happened at some time after the
+        // previous check, so that time is compared with the deadline.
+        if generation > decided_generation || previous_check >= stable_since + GRACE_PERIOD {
             let killed = self.killed_at.is_some();
             let finding = ClusterFinding::RunsInactive { task, generation, killed };
             findings.report(Subject::COORDINATOR, finding.for_process(decision.node), [decision]);

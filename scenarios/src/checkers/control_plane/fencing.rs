@@ -1,7 +1,7 @@
 //! Verifies `fencing`:
 //!
 //! * Generations increase.
-//! * The broker, enough stores and (if there is a sink) the receiver know of a generation before
+//! * The broker, enough stores and (if there is a sink) the sink system know of a generation before
 //!   any of its tasks starts with restored state. So does one process of each fenced service.
 //! * From then on, no service accepts requests of an older generation, except from spared tasks.
 //! * No process accepts a generation that it has fenced itself.
@@ -11,9 +11,11 @@
 //! in its whole pipeline. A store that the fence did not reach may continue to accept packets,
 //! without effect.
 //!
-//! Does not verify: that a service reports all that it accepts. The effects of such a request break
-//! `no-duplicate` or `output-equals-oracle`. Whether replicas agree is the subject of
+//! Does not verify: that a service reports all that it accepts. The effects of such a request
+//! violate `no-duplicate` or `output-equals-oracle`. Whether replicas agree is the subject of
 //! `durable-files`, `committed-records` and `replicas-agree`.
+//!
+//! A *spared* task is one that a partial failover leaves running, so it keeps its older generation.
 
 use std::sync::Arc;
 
@@ -68,7 +70,7 @@ impl Checker for FencingChecker {
         let stores = usize::from(cluster.stores + 1 - store.replication);
         let mut required = vec![(Resource::Store, stores)];
         for (role, resource) in
-            [(Role::Broker, Resource::Broker), (Role::Receiver, Resource::Receiver)]
+            [(Role::Broker, Resource::Broker), (Role::SinkSystem, Resource::SinkSystem)]
         {
             let service = dataflow.topology.find_service(role.name());
             if service.is_none_or(|id| dataflow.topology.service(id).is_fenced) {
@@ -132,6 +134,7 @@ impl FencingChecker {
         }
     }
 
+    /// Checks at the first restore of a generation that the required resources have been fenced.
     fn on_restored(&mut self, task: TaskId, generation: Generation, event: &mut CheckedEvent<'_>) {
         if self.first_restore.is_some() && generation <= self.running_generation {
             return;
@@ -155,6 +158,8 @@ impl FencingChecker {
         (self.first_restore, self.running_generation) = (Some(**event), generation);
     }
 
+    /// Checks that an accepted request is older than neither the running generation nor the
+    /// process's own fence.
     #[inline]
     fn on_accepted(
         &mut self,
@@ -163,9 +168,14 @@ impl FencingChecker {
         task: TaskId,
         event: &mut CheckedEvent<'_>,
     ) {
-        let is_own = |fence: &&Fence| fence.resource == resource && fence.node == event.node;
-        let is_before = |newer| generation < self.spared.generation_of(task, newer);
-        let newer_fence = self.fences.iter().find(is_own).filter(|own| is_before(own.generation));
+        let is_of_this_process =
+            |fence: &&Fence| fence.resource == resource && fence.node == event.node;
+        let is_older_than = |newer| generation < self.spared.generation_of(task, newer);
+        let newer_fence = self
+            .fences
+            .iter()
+            .find(is_of_this_process)
+            .filter(|local_fence| is_older_than(local_fence.generation));
         // A store that the new fence has not reached is harmless; see the module documentation. So
         // is one of several brokers, because reads from it have no effect.
         let is_replicated = resource == Resource::Store
@@ -174,7 +184,7 @@ impl FencingChecker {
         // A deposed leader is harmless too, because it cannot complete a checkpoint.
         let deposed = resource == Resource::Checkpoints
             && self.leader.is_some_and(|leader| leader != event.node);
-        if is_before(self.running_generation) && !is_unfenced && !deposed {
+        if is_older_than(self.running_generation) && !is_unfenced && !deposed {
             let newer = self.running_generation;
             let finding = Finding::AcceptedOld { resource, task, generation, newer };
             event.report(self.dataflow.subject(task), finding, self.first_restore);

@@ -1,7 +1,7 @@
 //! Verifies that the term of the leader that a worker process follows never decreases (`fencing`).
 //!
-//! Does not verify: how soon a worker follows the newest leader, for which no time is promised.
-//! Workers that never do break `progress`.
+//! Does not verify: how soon a worker follows the newest leader, for which no time is guaranteed.
+//! Workers that never do violate `progress`.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::raft::Term;

@@ -93,7 +93,7 @@ impl Checker for LinearizabilityChecker {
             let ops: Vec<Op> = calls.iter().map(|recorded| recorded.op).collect();
             match search(&ops, Some(0)) {
                 Linearizability::Holds => {}
-                Linearizability::Broken(culprit, _) => {
+                Linearizability::Violated(culprit, _) => {
                     let when = calls[culprit].responded.map_or(Instant::ZERO, |seen| seen.at);
                     if first.is_none_or(|(earliest, ..)| when < earliest) {
                         first = Some((when, *key, culprit));
@@ -158,8 +158,9 @@ fn window(calls: &[RecordedCall], from: u64, to: u64) -> (Vec<usize>, Vec<Op>) {
 /// linearization from any initial value, then drops the reads that are not needed.
 fn minimize(calls: &[RecordedCall], culprit: usize) -> Contradiction {
     let to = calls[culprit].op.reply.map_or(u64::MAX, |(when, _)| when);
-    let contradicts =
-        |ops: &[Op], start: Option<u64>| matches!(search(ops, start), Linearizability::Broken(..));
+    let contradicts = |ops: &[Op], start: Option<u64>| {
+        matches!(search(ops, start), Linearizability::Violated(..))
+    };
     let fails = |from: u64| contradicts(&window(calls, from, to).1, None);
     let mut reply_times: Vec<u64> = calls.iter().filter_map(|a| Some(a.op.reply?.0)).collect();
     reply_times.retain(|when| *when < to);
@@ -167,6 +168,8 @@ fn minimize(calls: &[RecordedCall], culprit: usize) -> Contradiction {
     reply_times.cold_sort();
     // Any window that contains a contradictory window is contradictory too: use exponential search,
     // then bisection.
+    // `good` and `bad` index `reply_times`: a window that starts at `bad` is contradictory, and one
+    // that starts at `good` is not.
     let (mut good, mut step) = (reply_times.len(), 1);
     let mut bad = None;
     while bad.is_none() && good > 0 {
@@ -207,6 +210,7 @@ fn minimize(calls: &[RecordedCall], culprit: usize) -> Contradiction {
     Contradiction { ops: replied.map(|(index, _)| index).collect(), start, culprit }
 }
 
+/// Builds the finding for a contradiction, and the observations that support it.
 fn describe(
     register: u16,
     calls: &[RecordedCall],

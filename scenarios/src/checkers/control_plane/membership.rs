@@ -1,8 +1,8 @@
 //! Verifies that tasks of the current assignment run only on workers whose supervisors are cluster
 //! members (`only-members`).
 //!
-//! Does not verify: that members are used evenly. The scheduler asserts that for a schedule from
-//! scratch, and `rebalance` that a departure leads to one.
+//! Does not verify: that members are used evenly. The scheduler asserts that for each new schedule,
+//! and `rebalance` verifies that a member's departure leads to one.
 
 use stormglass_format::scenario::Role;
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};

@@ -1,12 +1,12 @@
-//! Verifies the requests of the operator (`operations`):
+//! Verifies the handling of operator requests, such as savepoints and kills (`operations`):
 //!
 //! * A leader that has nothing else to do answers them. A savepoint begins before further periodic
 //!   checkpoints; from then on `checkpoint-schedule` limits its time.
 //! * A savepoint, activation or kill that is confirmed has happened.
 //! * A savepoint is refused only after an attempt, and a command only by a job that has ended.
 //!
-//! Does not verify: the time of answers while the network is lossy or congested. `rebalance`
-//! and `available` check the effects of the other requests.
+//! Does not verify: the time of answers while the network is lossy or congested. `rebalance` and
+//! `available` check the effects of the other requests.
 
 use stormglass_cluster::message::ClientOperation;
 use stormglass_cluster::model::command::{Answer, Command};
@@ -32,8 +32,10 @@ pub(crate) struct OperationChecker {
     leader: ServingLeader,
     takes_savepoints: bool,
     has_ended: bool,
-    /// Time of the last trigger, if it was periodic, and of this leader and generation.
+    /// Time of the last trigger, if it was periodic and came from the current leader and
+    /// generation.
     periodic_trigger: Option<Instant>,
+    /// Number of requests so far, which is also the number of the open one.
     requests: u64,
     open: Option<OpenRequest>,
     /// Reported at the next snapshot.
@@ -98,9 +100,12 @@ impl Checker for OperationChecker {
                 RaftPoint::MembershipChanged { .. } | RaftPoint::TransferBegan { .. },
             ) => {
                 self.periodic_trigger = None;
-                self.open.iter_mut().for_each(|request| request.servable_since = None);
+                if let Some(request) = &mut self.open {
+                    request.servable_since = None;
+                }
             }
             Observation::CheckpointCompleted { kind, .. } => self.has_ended |= kind.stops_job(),
+            // A failure without a restart delay means that the job has given up.
             Observation::Killed { .. } | Observation::FailureCounted { delay: None, .. } => {
                 self.has_ended = true
             }
@@ -116,6 +121,7 @@ impl Checker for OperationChecker {
 }
 
 impl OperationChecker {
+    /// Checks that the answer to the open request is justified. An answer of `None` is a refusal.
     fn on_answer(&mut self, answer: Answer) {
         let Some(open) = self.open.take() else { return };
         let is_confirmed = answer.is_some();
@@ -142,6 +148,8 @@ impl OperationChecker {
         }
     }
 
+    /// Returns a finding if the open request has waited longer than `max_wait` while the leader was
+    /// free to serve it, and neither the coordinators nor the operator had a fault.
     fn check_wait(&mut self, snapshot: &ClusterSnapshot<'_>) -> Option<Finding> {
         let open = self.open.as_mut()?;
         // Only a periodic checkpoint proves that a savepoint could have begun.
@@ -155,7 +163,7 @@ impl OperationChecker {
         };
         let servable_since = *open.servable_since.get_or_insert(snapshot.now);
         let involved = self.coordinators.iter().chain([&open.operator]);
-        let healthy = involved.map(|node| snapshot.calm_since_of(*node));
+        let healthy = involved.map(|node| snapshot.stable_since_of(*node));
         let waited = last_chance.since(healthy.fold(servable_since, Ord::max));
         let finding = ClusterFinding::NotServed { request: self.requests, waited };
         (waited > self.max_wait).then(|| finding.for_process(open.operator))

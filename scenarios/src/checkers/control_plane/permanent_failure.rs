@@ -1,9 +1,11 @@
 //! Verifies that a job exhausts its restart strategy only for a reason (`no-needless-restart`). If
-//! its last failure is a lost connection, then a fault, the end of a process or a failure of
-//! another kind came shortly before.
+//! its last failure is a lost connection, that must closely follow a fault, a process exit or
+//! another kind of failure.
 //!
 //! Does not verify: the cause of a timeout, or of a failed task, sink or channel. Load, settings
 //! and user code can be one. So can destroyed data, or a network that loses or limits packets.
+//!
+//! A *grant* is the coordinators' decision to start a new generation.
 
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::{Observation, Suspicion};
@@ -22,15 +24,15 @@ pub(crate) struct PermanentFailureChecker {
     settling_time: Span,
     clocks: ClockRates,
     had_fault: bool,
-    /// Whether destroyed data, or a lossy or thin network, can fail the job at any time.
-    has_lasting_cause: bool,
+    /// Whether destroyed data, or a lossy or slow network, can fail the job at any time.
+    has_permanent_cause: bool,
     /// Whether a sink or a channel has failed since the last grant.
     are_tasks_disconnected: bool,
     /// Time of the last observation that explains a failure.
     last_cause: Option<Instant>,
     /// First suspicion for a lost connection since the last grant.
     lost_connection: Option<Witness>,
-    /// The decision to give up, until the next snapshot.
+    /// The decision to stop restarting, which is checked at the next cluster snapshot.
     gave_up: Option<Witness>,
 }
 
@@ -40,10 +42,10 @@ impl Checker for PermanentFailureChecker {
     fn new(run: &RunDescription) -> Self {
         let (network, cluster) = (&run.scenario.network, &run.scenario.cluster);
         PermanentFailureChecker {
-            settling_time: network.keepalive + network.patience + cluster.heartbeat_timeout,
+            settling_time: network.keepalive + network.tcp_timeout + cluster.heartbeat_timeout,
             clocks: ClockRates::new(run),
             had_fault: false,
-            has_lasting_cause: network.loss.0 > 0 || network.worker_bandwidth.is_some(),
+            has_permanent_cause: network.loss.0 > 0 || network.worker_bandwidth.is_some(),
             are_tasks_disconnected: false,
             last_cause: None,
             lost_connection: None,
@@ -54,7 +56,7 @@ impl Checker for PermanentFailureChecker {
     fn on_fault(&mut self, effects: &FaultEffects) {
         self.clocks.on_fault(effects);
         self.had_fault = true;
-        self.has_lasting_cause |= effects.data_destroyed;
+        self.has_permanent_cause |= effects.data_destroyed;
     }
 
     fn on_detail(&mut self, _: NodeId, detail: &Detail) {
@@ -96,10 +98,12 @@ impl Checker for PermanentFailureChecker {
 }
 
 impl PermanentFailureChecker {
+    /// Whether a connection that was lost at `failed_at` has a legitimate cause: a permanent one, a
+    /// fault that had not healed yet, or a fault or other failure within `settling_time` before.
     fn is_explained(&self, failed_at: Instant, healthy_since: Instant) -> bool {
         let is_recent =
             |cause: Instant| failed_at.since(cause) <= self.clocks.longest(self.settling_time);
-        self.has_lasting_cause
+        self.has_permanent_cause
             || failed_at <= healthy_since
             || self.had_fault && is_recent(healthy_since)
             || self.last_cause.is_some_and(is_recent)

@@ -4,10 +4,16 @@
 //! `one-change` (see `durable`). A replica is identified by the reporting process.
 //!
 //! Does not verify: liveness (see `available`), or that messages agree with the trace points.
-//! `linearizable` judges the answers to clients without them.
+//! `linearizable` checks the answers to clients without them.
 //!
 //! An entry is committed when a leader declares it so. Leader completeness uses the term of that
 //! declaration, not the term of the entry.
+//!
+//! Election safety, log matching, leader completeness and state machine safety are the properties
+//! in figure 3 of the Raft paper (Ongaro and Ousterhout, 2014).
+//!
+//! After a restart, the checker may not know which unsynced entries a replica kept, so it tracks a
+//! set of *possible logs* (see `log`). A check fails only if it fails for all of them.
 
 use std::collections::VecDeque;
 
@@ -167,6 +173,7 @@ impl RaftChecker {
         }
     }
 
+    /// Records the membership in the entry at `index`, or defers that until the entry is appended.
     fn on_membership_changed(
         &mut self,
         index: Index,
@@ -243,6 +250,8 @@ impl RaftChecker {
         let Some(leader) = self.replica_id(event.node) else { return };
         let voted = |(_, replica): &(&NodeId, &Replica)| replica.votes.has_voted(term, leader);
         let voters: Vec<NodeId> = self.replicas.iter().filter(voted).map(|(n, _)| *n).collect();
+        // With a bare quorum, every vote must have reached the leader. Otherwise only its own is
+        // certain.
         let mut needed_voters = vec![event.node];
         if let Some(MembershipSize { voters: members, joint }) = self.membership(event.node) {
             let quorum = usize::from(members / 2 + 1);
@@ -300,6 +309,8 @@ impl RaftChecker {
         event.report(Subject::COORDINATOR, finding, events);
     }
 
+    /// Checks that a replica's new commit index lies within its log, that a leader has declared it,
+    /// and that the log agrees with the committed one.
     fn on_committed(&mut self, index: Index, term: Term, event: &mut CheckedEvent<'_>) {
         let node = event.node;
         let replica = self.replicas.entry(node).or_default();
@@ -348,6 +359,8 @@ impl RaftChecker {
         }
     }
 
+    /// Checks log matching for a new entry: no gap, no decreasing term, and the same content and
+    /// predecessors as on other replicas.
     fn on_appended(
         &mut self,
         index: Index,
@@ -361,7 +374,8 @@ impl RaftChecker {
             return;
         }
         let (entry, last) = (LogEntry { index, term }, replica.logs.last_index());
-        // `None` if the preceding entries are not known for certain.
+        // Fingerprint of the new entry and all its predecessors; `None` if those are not known for
+        // certain.
         let chain = |log: &TermLog| {
             let before = self.entries.get(&(last, log.last_term())).map(|known| known.chain);
             let before = before.or_else(|| (last == Index(0)).then_some(0))?;
@@ -440,6 +454,7 @@ impl RaftChecker {
         }
     }
 
+    /// Checks that an applied entry is the committed one, and unaltered.
     fn on_applied(
         &mut self,
         index: Index,

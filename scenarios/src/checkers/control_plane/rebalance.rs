@@ -2,9 +2,11 @@
 //!
 //! * The assignment for an accepted rebalance has the requested executors, and no more workers.
 //! * After a rebalance, join or leave, a generation stops completing checkpoints once the wait for
-//!   workers is over. One that takes none is then replaced, in calm time.
+//!   workers is over. A generation without checkpoints is replaced at that time, if the cluster is
+//!   stable.
 //!
-//! Does not verify: the number of workers if tasks have copies, whose workers take precedence.
+//! Does not verify: the number of workers if tasks are replicated, because the replicas' need for
+//! workers takes precedence.
 
 use std::sync::Arc;
 
@@ -34,7 +36,7 @@ pub(crate) struct RebalanceChecker {
     max_wait: Span,
     /// Number of checkpoints that may complete after the wait.
     max_completions: u32,
-    /// Time for the decision after the wait; `None` if that waits for a snapshot.
+    /// Time allowed for the decision after the wait; `None` if the decision waits for a snapshot.
     decision_time: Option<Span>,
     /// The generation that runs under the current leader, unless it has failed.
     running: Option<Generation>,
@@ -50,6 +52,7 @@ struct AcceptedRebalance {
     executors: Vec<(ComponentId, u16)>,
 }
 
+/// A generation that must be replaced because of a rebalance, join or leave.
 #[derive(Clone, Copy, Debug)]
 struct OutdatedGeneration {
     generation: Generation,
@@ -121,7 +124,7 @@ impl Checker for RebalanceChecker {
         {
             let since = *outdated.running_at.get_or_insert(snapshot.now);
             let waited =
-                snapshot.now.since(since.max(snapshot.calm_since).max(snapshot.quorum_since));
+                snapshot.now.since(since.max(snapshot.stable_since).max(snapshot.quorum_since));
             if waited > self.clocks.longest(self.max_wait + decision_time) {
                 let finding = ClusterFinding::NotRebalanced { generation, waited };
                 findings.report(
@@ -135,6 +138,7 @@ impl Checker for RebalanceChecker {
 }
 
 impl RebalanceChecker {
+    /// Compares an assignment with the accepted rebalance request that it implements, if any.
     fn check_assignment(&self, assignment: &Assignment) -> Option<ClusterFinding> {
         let version = u64::from(assignment.goal_version);
         let request = self.accepted.as_ref().filter(|request| request.goal_version == version)?;
@@ -154,6 +158,7 @@ impl RebalanceChecker {
         })
     }
 
+    /// Reports an outdated generation that keeps completing checkpoints after the wait for workers.
     fn on_completed(&mut self, generation: Generation, event: &mut CheckedEvent<'_>) {
         let outdated = self.outdated.as_mut().filter(|outdated| outdated.generation == generation);
         let Some(outdated) = outdated else { return };

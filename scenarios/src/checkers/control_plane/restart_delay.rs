@@ -6,6 +6,10 @@
 //!
 //! Does not verify: that a failure is counted (the leader asserts it before each restart), or that
 //! the job does restart (see `progress`).
+//!
+//! The strategies are those of Flink 1.20: `FixedDelayRestartBackoffTimeStrategy`,
+//! `FailureRateRestartBackoffTimeStrategy`, `ExponentialDelayRestartBackoffTimeStrategy` and
+//! `NoRestartBackoffTimeStrategy`.
 
 use stormglass_api::ids::Generation;
 use stormglass_cluster::cluster::control::RestartStrategy;
@@ -63,10 +67,10 @@ impl AllowedDecision {
         AllowedDecision { failure_count, delay: may_restart.then_some(delay) }
     }
 
-    fn allows(&self, found: Option<Span>) -> bool {
-        match (self.delay, found) {
-            (Some((least, most)), Some(found)) => (least..=most).contains(&found),
-            (expected, found) => expected.is_none() && found.is_none(),
+    fn allows(&self, chosen_delay: Option<Span>) -> bool {
+        match (self.delay, chosen_delay) {
+            (Some((least, most)), Some(chosen_delay)) => (least..=most).contains(&chosen_delay),
+            (expected, chosen_delay) => expected.is_none() && chosen_delay.is_none(),
         }
     }
 }
@@ -122,24 +126,27 @@ impl RestartStrategyChecker {
         (self.generation, self.since, self.cause) = (generation, event.at, None);
     }
 
-    fn on_failure_counted(&mut self, found: Option<Span>, event: &mut CheckedEvent<'_>) {
+    /// Checks the leader's decision after a failure. `chosen_delay` is `None` if the job fails
+    /// permanently.
+    fn on_failure_counted(&mut self, chosen_delay: Option<Span>, event: &mut CheckedEvent<'_>) {
         let Some(strategy) = self.strategy else { return };
         let from = self.cause.map_or(self.since, |cause| cause.at);
         let failure = (from, event.at);
         let allowed = self.allowed_decisions(&strategy, failure);
-        let matching = allowed.iter().filter(|decision| decision.allows(found));
+        let matching = allowed.iter().filter(|decision| decision.allows(chosen_delay));
         let counts: Vec<u32> = matching.map(|decision| decision.failure_count).collect();
         if counts.is_empty() {
             let expected =
                 allowed.first().and_then(|decision| decision.delay).map(|(least, _)| least);
             let generation = self.generation;
-            let finding = ClusterFinding::StrategyIgnored { generation, found, expected };
+            let finding =
+                ClusterFinding::StrategyIgnored { generation, found: chosen_delay, expected };
             event.report(Subject::COORDINATOR, finding.for_process(event.node), self.cause);
         }
         self.possible_counts = counts;
         self.failures.push(failure);
-        (self.delay, self.decision) = (found.unwrap_or_default(), Some(**event));
-        if found.is_none() {
+        (self.delay, self.decision) = (chosen_delay.unwrap_or_default(), Some(**event));
+        if chosen_delay.is_none() {
             let strategy = Name(strategy.name().to_string());
             let last = self.cause.unwrap_or(**event);
             let failures = self.failures.len() as u64;
@@ -147,6 +154,7 @@ impl RestartStrategyChecker {
         }
     }
 
+    /// Returns every decision that the strategy could make for a failure between `from` and `to`.
     fn allowed_decisions(
         &self,
         strategy: &RestartStrategy,
@@ -191,12 +199,14 @@ impl RestartStrategyChecker {
                 };
                 let since_restart = self.failures.last().map(restart);
                 let (least, longest) = since_restart.unwrap_or_default();
+                // The counter resets once the job has run for `threshold`. If that is uncertain,
+                // allow both outcomes.
                 let continues = next_counts.filter(|_| least < threshold);
                 let resets = (longest >= threshold).then_some(1);
                 let decision = |n: u32| {
                     let growth = (1..n).map(|_| backoff_multiplier).product::<f64>();
                     let delay = initial_backoff.as_nanos() as f64 * growth;
-                    let jittered = |by: f64| Span::nanos((delay * (1.0 + by)) as u64);
+                    let jittered = |jitter: f64| Span::nanos((delay * (1.0 + jitter)) as u64);
                     let bounded = |delay: Span| delay.max(initial_backoff).min(max_backoff);
                     let least = bounded(jittered(-jitter_factor)).as_nanos();
                     let least = Span::nanos(least.saturating_sub(ROUNDING.as_nanos()));

@@ -5,7 +5,7 @@
 //! load-based. A worker exits as a zombie only after a newer generation than its own.
 //!
 //! Does not verify: that a suspicion is correct (see `fair-suspicion`), that a restart helps (see
-//! `progress`), or why workers register late with a new leader, for which no time is promised.
+//! `progress`), or why workers register late with a new leader, for which no time is guaranteed.
 
 use stormglass_api::ids::Generation;
 use stormglass_cluster::cluster::control::Scheduler;
@@ -32,6 +32,7 @@ pub(crate) struct RestartReasonChecker {
     may_spread: bool,
     /// Times of operator requests, latest first. Each request justifies one restart.
     requests: Vec<Instant>,
+    /// Whether something has happened since the last grant that justifies the next restart.
     has_reason: bool,
     takeover: Takeover,
     /// Whether a new leader must repeat the micro-batches in flight.
@@ -91,7 +92,9 @@ impl Checker for RestartReasonChecker {
             }
             Observation::Leads { .. } => self.has_reason |= self.has_commit_phase,
             Observation::Assigned { node, .. } => {
-                self.assigned.iter_mut().for_each(|nodes| _ = nodes.insert(node))
+                if let Some(nodes) = &mut self.assigned {
+                    _ = nodes.insert(node);
+                }
             }
             Observation::ZombieExit { node, generation } if generation == self.newest => {
                 let finding = ClusterFinding::ExitedInVain { generation }.for_process(node);
@@ -100,18 +103,22 @@ impl Checker for RestartReasonChecker {
             Observation::Granted { generation, workers, .. } => {
                 self.newest = self.newest.max(generation);
                 let spreads = self.may_spread && workers > self.workers;
-                let patience = self.clocks.shortest(self.min_silence);
+                let timeout = self.clocks.shortest(self.min_silence);
                 let is_needed = self.has_reason
-                    || self.takeover.explains(event, patience)
+                    || self.takeover.explains(event, timeout)
                     || spreads
                     || self.is_load_based;
+                // Without another reason, the restart uses up the earliest operator request that is
+                // due.
                 if !is_needed && self.requests.pop_if(|at| *at <= event.at).is_none() {
                     let finding =
                         ClusterFinding::RestartedInVain { generation }.for_process(event.node);
                     event.report(Subject::COORDINATOR, finding, []);
                 }
                 (self.has_reason, self.workers) = (false, workers);
-                self.assigned.iter_mut().for_each(|nodes| *nodes = SortedSet::new());
+                if let Some(nodes) = &mut self.assigned {
+                    *nodes = SortedSet::new();
+                }
             }
             _ => {}
         }

@@ -3,8 +3,8 @@
 //! coordinators leads to an election (`available`).
 //!
 //! Does not verify: clusters whose network or disks can delay heartbeats for an election timeout.
-//! Raft promises them no stable leader. Nor jobs with the backend `memory`, whose state is in the
-//! log of the coordinators.
+//! Raft guarantees them no stable leader. Jobs with the `memory` backend are exempt too, because
+//! their state is in the coordinators' log.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::raft::{RaftPoint, Term};
@@ -32,7 +32,7 @@ pub(crate) struct StableLeaderChecker {
     leader: ServingLeader,
     /// Time of the last election or restart; `None` if the leader may have been asked to leave.
     stable_since: Option<Instant>,
-    /// Judged at the next snapshot, which knows the faults.
+    /// A step-down that is checked at the next cluster snapshot, which shows the recent faults.
     step_down: Option<StepDown>,
     /// A transfer that no election has followed yet.
     transfer: Option<Transfer>,
@@ -122,12 +122,14 @@ impl Checker for StableLeaderChecker {
 
 impl StableLeaderChecker {
     /// Returns the time after which neither a fault nor a delay has disturbed the coordinators.
+    /// Returns `Instant::FAR`, which disables the checks, if heartbeats can be delayed for an
+    /// election timeout even without faults.
     fn settled_at(&self, stable_since: Instant, snapshot: &ClusterSnapshot<'_>) -> Instant {
         let timeout = self.clocks.shortest(self.min_election_timeout);
         if self.max_silence.is_none_or(|silence| self.clocks.longest(silence) >= timeout) {
             return Instant::FAR;
         }
-        let healthy = self.coordinators.iter().map(|node| snapshot.calm_since_of(*node));
+        let healthy = self.coordinators.iter().map(|node| snapshot.stable_since_of(*node));
         healthy.fold(stable_since, Ord::max) + self.settling_time
     }
 }

@@ -1,10 +1,11 @@
-//! Verifies that a worker releases the tasks of an older generation within ten seconds after its
-//! heartbeats show that it knows it has no tasks in the running generation (`single-owner`).
-//! That holds under faults, too. In calm time it has one heartbeat timeout, at least five seconds,
-//! whether it knows or not.
+//! Verifies that workers release the tasks of older generations (`single-owner`).
 //!
-//! Does not verify: that old tasks do no harm in the meantime (see `fencing`). That is also the
-//! only promise for workers that are disconnected from the coordinator.
+//! Once a worker's heartbeats show that it knows it has no tasks in the running generation, it has
+//! ten seconds to release them, even under faults. In a stable period it has one heartbeat timeout,
+//! but at least five seconds, whether it knows or not.
+//!
+//! Does not verify: that old tasks do no harm in the meantime (see `fencing`). Fencing is also the
+//! only guarantee for workers that are disconnected from the coordinator.
 
 use stormglass_api::ids::Generation;
 use stormglass_cluster::observation::Observation;
@@ -18,7 +19,7 @@ use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescriptio
 
 /// Maximum time for which a connected worker may claim old tasks.
 const GRACE: Span = Span::secs(10);
-/// Minimum calm time that a worker gets to learn that it has no tasks.
+/// Minimum stable period that a worker gets to learn that it has no tasks.
 const NOTICE_TIME: Span = Span::secs(5);
 
 /// Tracks workers that claim tasks of old generations.
@@ -29,7 +30,7 @@ pub(crate) struct SingleOwnerChecker {
     /// The newest generation that has started running, with the observation of its start.
     running: Option<(Generation, Witness)>,
     /// Time after which a write reveals a broken connection.
-    patience: Span,
+    tcp_timeout: Span,
     granted: Generation,
     claims: SortedMap<(NodeId, Generation), Claim>,
 }
@@ -52,7 +53,7 @@ impl Checker for SingleOwnerChecker {
         SingleOwnerChecker {
             heartbeat_timeout,
             running: None,
-            patience: run.scenario.network.patience,
+            tcp_timeout: run.scenario.network.tcp_timeout,
             granted: Generation(0),
             claims: SortedMap::new(),
         }
@@ -75,10 +76,10 @@ impl Checker for SingleOwnerChecker {
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let Some((newest, running)) = self.running else { return };
-        let mut connected_since = snapshot.calm_since;
+        let mut connected_since = snapshot.stable_since;
         if connected_since > Instant::ZERO {
             // A fault can leave a broken connection behind.
-            connected_since += self.patience;
+            connected_since += self.tcp_timeout;
         }
         for (&(worker, generation), claim) in self.claims.iter() {
             let since = claim.first.at.max(running.at).max(connected_since);
@@ -93,6 +94,9 @@ impl Checker for SingleOwnerChecker {
 }
 
 impl SingleOwnerChecker {
+    /// Handles a heartbeat in which a worker claims tasks of `generation`, if a newer generation is
+    /// running. `dismissed` is the newest generation in which the worker knows that it has no
+    /// tasks.
     fn on_claim(
         &mut self,
         node: NodeId,
@@ -107,7 +111,8 @@ impl SingleOwnerChecker {
         let is_dismissed = newest <= dismissed;
         let new = Claim { first: **event, last: **event, is_dismissed };
         let claim = self.claims.entry((node, generation)).or_insert(new);
-        // After a gap in the heartbeats, this may be a new incarnation of the worker.
+        // Start a new series after a gap in the heartbeats, because this may be a new incarnation
+        // of the worker, and when the worker first knows that it has no tasks.
         if event.at.since(claim.last.at) > self.heartbeat_timeout
             || is_dismissed && !claim.is_dismissed
         {

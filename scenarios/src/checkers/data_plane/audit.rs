@@ -1,7 +1,11 @@
-//! Verifies that built-in operators emit what their specifications compute, by the [`Auditor`].
+//! The audit: uses the [`Auditor`] to verify that built-in operators emit what their specifications
+//! compute.
 //!
 //! Does not verify: a user's own bolts, which have no specification. The oracle executes them
-//! again, and `whole_input` and `expected-rows` judge their logic.
+//! again, and `whole_input` and `expected-rows` check their logic.
+//!
+//! A *specification* is a simple, independent model of an operator. This module feeds the
+//! operators' events to the auditor, and reports its first mismatch.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -26,7 +30,7 @@ use crate::protocol_state::retention::Retention;
 #[derive(Clone, Debug)]
 pub(crate) struct AuditCheck {
     pub(crate) auditor: Auditor,
-    /// Set in a run whose verdict nobody reads.
+    /// Whether the audit is disabled, because the run's verdict is not used.
     pub(crate) is_off: bool,
     dataflow: Arc<Dataflow>,
     retained: Retention<()>,
@@ -115,7 +119,7 @@ impl AuditCheck {
 
     /// Whether a bolt has emitted from a processing-time timer after the last completed checkpoint.
     pub(crate) fn has_uncommitted_timers(&self, bolt: &Component) -> bool {
-        // The checkpoint from which a deployment has started is before all of its own.
+        // The checkpoint from which a deployment started precedes all of its own checkpoints.
         let completed = self.retained.newest().map(|(checkpoint, ())| checkpoint);
         let mut snapshots = bolt.tasks().filter_map(|task| self.timer_outputs.get(&task));
         bolt.timing.has_processing_timers
@@ -139,7 +143,8 @@ impl AuditCheck {
                 if kind.is_savepoint() {
                     self.auditor.pin_states();
                 }
-                // One more than is retained: a stateful bolt goes back to it until it commits.
+                // Keep one more than is retained, because a stateful bolt rolls back to it until
+                // its commit.
                 if let Some(oldest) = self.retained.oldest_if_full() {
                     self.auditor.forget_before(oldest);
                 }
@@ -163,6 +168,8 @@ impl AuditCheck {
         }
     }
 
+    /// Returns why the audit of these operators is incomplete, if it is: it stopped at a violation
+    /// elsewhere, or did not know the state of a key.
     fn coverage(&self, operators: &[&Component]) -> Result<(), Skipped> {
         if let Some(violation) = self.violation() {
             let is_here = operators.iter().any(|bolt| bolt.id == violation.component);

@@ -1,4 +1,5 @@
-//! Verifies the steps that only a clock causes, in calm time. The oracle takes them as observed.
+//! Verifies the timing of processing-time timers and idle timeouts, in a stable period. The oracle
+//! cannot check these: it accepts them as they are observed.
 //!
 //! * A bolt with an idle thread and room for its output fires its due timers (`no-stall`).
 //! * A partition becomes idle after its timeout (`no-stall`), and not before (`legal-order`).
@@ -20,11 +21,12 @@ const MAX_TIMER_LAG: Span = Span::secs(2);
 pub(crate) struct ClockChecker {
     rates: ClockRates,
     last_snapshot: Instant,
-    /// The first snapshot with each due timer.
+    /// For each due timer, the time of the first cluster snapshot that showed it as due.
     timers: SortedMap<(NodeId, TaskId, i64), Instant>,
     partitions: SortedMap<(NodeId, TaskId, Partition), Silence>,
 }
 
+/// A period in which a source task has read no record from a partition.
 #[derive(Clone, Copy, Debug)]
 struct Silence {
     /// The latest status, or the first one after the timeout.
@@ -48,9 +50,11 @@ impl Checker for ClockChecker {
     }
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        // The state is rebuilt from each snapshot. The previous state counts only if no fault has
+        // intervened.
         let (now, mut before) = (snapshot.now, std::mem::take(self));
         self.rates = before.rates;
-        if before.last_snapshot <= snapshot.calm_since {
+        if before.last_snapshot <= snapshot.stable_since {
             before = Self::default();
         }
         self.last_snapshot = now;
@@ -67,9 +71,12 @@ impl Checker for ClockChecker {
         for &(node, status) in &snapshot.idleness {
             let IdlenessStatus { task, time, timeout, .. } = status;
             let key = (node, task, time.partition);
-            let known = before.partitions.get(&key).filter(|it| it.status.rounds <= status.rounds);
+            let known =
+                before.partitions.get(&key).filter(|known| known.status.rounds <= status.rounds);
             let mut silence =
                 known.copied().unwrap_or(Silence { status, earliest: None, latest: now });
+            // The partition was read since the last snapshot, so a new silence begins. Its lower
+            // bound is known only if event time has advanced.
             if silence.status.next != status.next {
                 let has_record = silence.status.time.highest < time.highest;
                 (silence.earliest, silence.latest) =
@@ -78,6 +85,8 @@ impl Checker for ClockChecker {
             // The margin is a fifth, unless clocks drift further.
             let early = timeout.scale(4, 5).min(self.rates.shortest(timeout));
             let late = timeout.scale(6, 5).max(self.rates.longest(timeout));
+            // After the timeout, the task still needs fetch replies to mark the partition as idle.
+            // `rounds` counts them per partition, and two more rounds must suffice.
             if before.last_snapshot < silence.latest + late {
                 silence.status = status;
             } else if !time.is_idle && status.rounds > silence.status.rounds + 1 {

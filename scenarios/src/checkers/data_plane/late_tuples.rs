@@ -1,4 +1,7 @@
 //! Collects the tuples that bolts report as late, ignoring repeated reports during replays.
+//!
+//! A tuple is identified by its `Root`, the input record from which it derives, and its `Child` id
+//! among that record's descendants.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //! (`unique-nonces`). An attacker who has two messages with the same nonce can read both.
 //!
 //! Does not verify: that messages are encrypted at all, which the engine's tests of frames do. A
-//! corrupted message that is accepted breaks `legal-order` or `state-equals-oracle`.
+//! corrupted message that is accepted violates `legal-order` or `state-equals-oracle`.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::wire::WireEvent;
@@ -28,16 +28,18 @@ impl Checker for NonceChecker {
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
-        let Observation::Wire(WireEvent::Sealed { nonce_life: life, count }) = event.observation
+        let Observation::Wire(WireEvent::Sealed { nonce_incarnation: incarnation, count }) =
+            event.observation
         else {
             return;
         };
-        match self.last.get(&(event.node, life)).copied() {
+        match self.last.get(&(event.node, incarnation)).copied() {
             Some((last, before)) if count <= last => {
-                let finding = ClusterFinding::NonceAgain { life, count }.for_process(event.node);
+                let finding =
+                    ClusterFinding::NonceAgain { incarnation, count }.for_process(event.node);
                 event.report(Subject::Role(Role::Worker), finding, [before]);
             }
-            _ => drop(self.last.insert((event.node, life), (count, **event))),
+            _ => drop(self.last.insert((event.node, incarnation), (count, **event))),
         }
     }
 }

@@ -6,8 +6,11 @@
 //!   generation.
 //!
 //! Does not verify: that the row is correct (the oracle does, once a checkpoint covers the owner's
-//! executions), or that every query receives a reply. A client is promised none; a task that waits
-//! forever breaks `progress`.
+//! executions), or that every query receives a reply. A client has no such guarantee; a task that
+//! waits forever violates `progress`.
+//!
+//! An *owner* is the task that holds the state of the queried key. A generation is *granted* when
+//! the coordinators decide to start it.
 
 use std::sync::Arc;
 

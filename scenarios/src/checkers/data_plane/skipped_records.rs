@@ -4,8 +4,12 @@
 //! Also diagnoses runs that cannot finish because of their input, and proves the cause: either the
 //! only copy of a record is gone, or a spout or bolt also fails outside the engine.
 //!
-//! Does not verify: errors that occur only in the engine. They are not excused: they break
+//! Does not verify: errors that occur only in the engine. They are not excused: they violate
 //! `progress` if they persist, and count for a threshold on `errors`.
+//!
+//! A `Root` identifies an input record. To fail *outside the engine* is to fail when the
+//! component's code is run directly on the input, without a cluster. A *hosted* component is real
+//! JVM code, which cannot be run that way.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -17,7 +21,7 @@ use stormglass_api::topology::{Component, SourceKind};
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::detail::Detail;
 use stormglass_cluster::observation::input::InputEvent;
-use stormglass_external::ChildFailure;
+use stormglass_external::SubprocessFailure;
 use stormglass_format::scenario::{Guarantee, Role, Scenario};
 use stormglass_inputs::records;
 use stormglass_reference::dataflow::Dataflow;
@@ -31,8 +35,8 @@ use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{Checker, FaultEffects, Frequent, RunDescription};
 use crate::checkers::succession::Succession;
-use crate::outcome::fates::{Fate, FateEffect, FateRule};
-use crate::outcome::{CodeFailure, ErrorFacts, Unjudged, Why};
+use crate::outcome::record_outcomes::{OutcomeEffect, OutcomeRule, RecordOutcome};
+use crate::outcome::{CodeFailure, ErrorFacts, InconclusiveReason, Why};
 
 const BROKER: Subject = Subject::Role(Role::Broker);
 /// Number of failures after which an error is considered permanent.
@@ -57,8 +61,8 @@ pub(crate) struct PoisonInputChecker {
     last_executed: Option<(TaskId, Root)>,
     /// The error of the task that is about to fail, and whether it came from a callback.
     pending_error: Option<(ComponentError, bool)>,
-    /// The failures of child processes since a task last failed.
-    child_failures: Vec<ChildFailure>,
+    /// The failures of subprocesses since a task last failed.
+    subprocess_failures: Vec<SubprocessFailure>,
     /// By component and record: the number of failures, and the last error.
     failures: SortedMap<(ComponentId, Root), (u32, ComponentError)>,
     /// By component and error.
@@ -103,7 +107,7 @@ impl Checker for PoisonInputChecker {
             scenario: Arc::clone(&run.scenario),
             trim_requested: false,
             pending_error: None,
-            child_failures: Vec::new(),
+            subprocess_failures: Vec::new(),
             repeated: SortedMap::new(),
             permanent_error: None,
             last_failure: None,
@@ -147,24 +151,27 @@ impl Checker for PoisonInputChecker {
 }
 
 impl PoisonInputChecker {
-    pub(crate) fn on_child_failure(&mut self, failure: &ChildFailure) {
-        self.child_failures.push(failure.clone());
+    pub(crate) fn on_subprocess_failure(&mut self, failure: &SubprocessFailure) {
+        self.subprocess_failures.push(failure.clone());
     }
 
     /// Handles an error that a spout or bolt returned for the record that it was executing.
     fn on_task_failed(&mut self, task: TaskId, now: Instant) {
-        let mut failures = std::mem::take(&mut self.child_failures);
+        let mut subprocess_failures = std::mem::take(&mut self.subprocess_failures);
         let Some((error, in_callback)) = self.pending_error.take() else { return };
         let Some((_, root)) = self.last_executed.filter(|(last, _)| *last == task) else { return };
         let dataflow = Arc::clone(&self.dataflow);
         let Some(component) = dataflow.component(task) else { return };
-        // A bolt outlives its child, so other children can have failed since.
-        failures.retain(|failure| !component.is_external || failure.message() == error.0);
-        if component.is_external || !failures.is_empty() {
-            let failure = failures.pop().unwrap_or_else(|| error.0.into());
+        // A bolt outlives its subprocess, so other subprocesses can have failed since.
+        subprocess_failures
+            .retain(|failure| !component.is_external || failure.message() == error.0);
+        if component.is_external || !subprocess_failures.is_empty() {
+            let failure = subprocess_failures.pop().unwrap_or_else(|| error.0.into());
             let [error, output] = [failure.why, failure.last_output].map(UserText);
-            let failure =
-                CodeFailure { child_output: Some(output), ..CodeFailure::new(component.id, error) };
+            let failure = CodeFailure {
+                subprocess_output: Some(output),
+                ..CodeFailure::new(component.id, error)
+            };
             self.permanent_error.get_or_insert((now, failure.into()));
             return;
         }
@@ -172,7 +179,7 @@ impl PoisonInputChecker {
             Some(TaskError { at: now, root, component: component.id, error: error.clone() });
         let times = self.failures.get(&(component.id, root)).map_or(0, |(times, _)| *times);
         self.failures.insert((component.id, root), (times + 1, error.clone()));
-        // The results of a timer belong to the record whose watermark happened to reach it.
+        // A timer's results are attributed to whichever record's watermark fired the timer.
         let after_timers =
             dataflow.upstream(component).any(|source| source.timing.timer_slot.is_some());
         let root = Some(root).filter(|root| !in_callback && !after_timers && !root.is_timer());
@@ -232,7 +239,7 @@ impl PoisonInputChecker {
         let Scenario { restart_strategy, guarantee, .. } = &*self.scenario;
         let reads_log = |spout: &Component| spout.source.kind == SourceKind::Log;
         self.permanent_error.as_ref().filter(|(_, why)| {
-            matches!(why, Why::CodeFails { failure } if failure.child_output.is_some())
+            matches!(why, Why::CodeFails { failure } if failure.subprocess_output.is_some())
                 || restart_strategy.is_none()
                     && *guarantee != Guarantee::AtMostOnce
                     && self.dataflow.topology.spouts().all(reads_log)
@@ -329,25 +336,27 @@ impl PoisonInputChecker {
     }
 
     /// Returns the reason why a job still fails at `now`, if a legal replay explains that.
-    pub(crate) fn replay_proof(&self, now: Instant) -> Option<Unjudged> {
+    pub(crate) fn replay_proof(&self, now: Instant) -> Option<InconclusiveReason> {
         let TaskError { at, root, component, error } = self.last_failure.as_ref()?;
-        let lull = self.scenario.drain_timeout(records::duration(&self.log));
-        let is_recent = now < *at + lull.scale(1, 2);
+        let convergence_timeout = self.scenario.drain_timeout(records::duration(&self.log));
+        let is_recent = now < *at + convergence_timeout.scale(1, 2);
         let failure = CodeFailure::new(*component, error.into());
         (is_recent
             && self.scenario.may_repeat_updates()
             && self.needs_replay(*component, *root, error))
-        .then(|| Unjudged::job_failed(CodeFailure { needs_replay: true, ..failure }.into()))
+        .then(|| {
+            InconclusiveReason::job_failed(CodeFailure { needs_replay: true, ..failure }.into())
+        })
     }
 
-    /// Whether a replay explains an error: outside the engine the bolt accepts the input, and
-    /// has the same error if one record comes twice.
+    /// Whether a replay explains an error: outside the engine, the bolt accepts the input as it is,
+    /// but returns the same error if one record is delivered twice.
     fn needs_replay(&self, component: ComponentId, root: Root, error: &ComponentError) -> bool {
         let Self { dataflow, log, .. } = self;
         if dataflow.topology.externals().next().is_some() {
             return false;
         }
-        // Behind a buffer, the failing tuple can stem from any record.
+        // Downstream of a buffering bolt, the failing tuple can stem from any record.
         let upstream = dataflow.upstream(dataflow.topology.component(component));
         let spouts = upstream.filter(|component| component.inputs.is_empty());
         let records = spouts.flat_map(|spout| spout.partitions.clone()).flat_map(|partition| {
@@ -360,8 +369,12 @@ impl PoisonInputChecker {
         error_with(None).is_none() && [root].into_iter().chain(others).any(explains)
     }
 
-    /// Returns the fate of the records that the broker has dropped before the job committed them.
-    pub(crate) fn dropped_records(&self, committed: impl Fn(Partition) -> u64) -> Option<Fate> {
+    /// Returns the outcome of the records that the broker has dropped before the job committed
+    /// them.
+    pub(crate) fn dropped_records(
+        &self,
+        committed: impl Fn(Partition) -> u64,
+    ) -> Option<RecordOutcome> {
         let (first, start) = self.uncommitted_loss(committed)?;
         let on_request = self.truncated.get(&first.partition()) >= Some(&start);
         let detail = Some(match self.retention.filter(|_| !on_request) {
@@ -370,12 +383,18 @@ impl PoisonInputChecker {
         });
         let (topic, _) = self.dataflow.topology.topic_of(first.partition());
         let records = self.lost.values().map(|(next, start)| start - next.offset()).sum();
-        Some(Fate { detail, ..Fate::new(FateRule::Retention, FateEffect::Lost, topic, records) })
+        Some(RecordOutcome {
+            detail,
+            ..RecordOutcome::new(OutcomeRule::Retention, OutcomeEffect::Lost, topic, records)
+        })
     }
 
     /// Returns the reason why the run cannot finish, if it is proved.
-    pub(crate) fn proof(&self) -> Option<Unjudged> {
+    pub(crate) fn proof(&self) -> Option<InconclusiveReason> {
         let repeats = self.repeated.values().any(|failure| failure.times >= PERMANENT_AFTER);
-        self.permanent_error.clone().filter(|_| repeats).map(|(_, why)| Unjudged::job_failed(why))
+        self.permanent_error
+            .clone()
+            .filter(|_| repeats)
+            .map(|(_, why)| InconclusiveReason::job_failed(why))
     }
 }

@@ -1,5 +1,5 @@
-//! Verifies `no-stall`: in calm time, a task of a running generation that has input, room for its
-//! output and an idle thread executes something, unless it is aligning barriers.
+//! Verifies `no-stall`: in a stable period, a task of a running generation that has input, room for
+//! its output and an idle thread executes something, unless it is aligning barriers.
 //!
 //! Does not verify: throughput, which only thresholds demand, or tasks that wait for each other
 //! (see `progress`).
@@ -48,7 +48,7 @@ impl Checker for StallChecker {
         StallChecker {
             max_idle: MAX_IDLE + batch_time * 2,
             poll: flow.poll,
-            reconnect_time: network.patience.max(network.keepalive) + cluster.monitor_interval,
+            reconnect_time: network.tcp_timeout.max(network.keepalive) + cluster.monitor_interval,
             ..Self::default()
         }
     }
@@ -83,14 +83,18 @@ impl Checker for StallChecker {
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let Some(running) = self.running else { return };
         let before = std::mem::take(&mut self.runnable);
-        for status in snapshot.runnable.iter().filter(|it| !self.aligning.contains_key(&it.task)) {
+        for status in
+            snapshot.runnable.iter().filter(|status| !self.aligning.contains_key(&status.task))
+        {
             let idle_since = match before.get(&status.task) {
                 Some(&(executed, since)) if executed == status.executed => since,
                 _ => snapshot.now,
             };
             self.runnable.insert(status.task, (status.executed, idle_since));
-            let mut able_since = snapshot.calm_since.max(running.at);
+            let mut able_since = snapshot.stable_since.max(running.at);
             let mut max_idle = self.max_idle;
+            // A task that depends on another process may sleep between polls, or wait for a
+            // connection that a fault has broken.
             if status.needs_peer {
                 max_idle = max_idle.max(self.poll * 2);
                 able_since += self.reconnect_time;

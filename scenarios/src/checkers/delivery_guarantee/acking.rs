@@ -6,7 +6,7 @@
 //! * A transaction is committed only after every keyed task has prepared it (`consistent-cut`).
 //! * A task starts with, and rolls back to, the last committed state (`restore-latest`). Remote
 //!   state is compared row by row, when it is used.
-//! * No tree times out before the message timeout (`patient-spout`).
+//! * No tree times out before the message timeout (`no-early-timeout`).
 //! * A source has no more pending records than allowed (`pending-limit`).
 //! * A record is read once per generation, by one task, unless its tree fails, a queue redelivers
 //!   it, or a consumer group assigns its partition anew (`read-once`).
@@ -23,11 +23,14 @@
 //!
 //! Unanchored tuples and their descendants may be lost.
 //!
-//! Does not verify: order, which is not promised; values, or children of a record that were never
-//! executed. The audit judges these for built-in operators, and `whole_input` for rows that no
+//! Does not verify: order, which is not guaranteed; values, or children of a record that were never
+//! executed. The audit checks these for built-in operators, and `whole_input` for rows that no
 //! replay reaches. After a tree has failed, a component downstream of a stateful bolt need only
 //! have some effect of the record. The same holds downstream of a component that has read a clock
 //! or a random number for that record.
+//!
+//! A tuple is identified by its `root`, the input record that it stems from, and its `child` number
+//! within that record's tuple tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -90,7 +93,7 @@ pub(crate) struct AckingChecker {
     /// With remote state: fingerprint of each committed row, by task and key.
     committed_rows: BTreeMap<(TaskId, u64), u64>,
     committed_offsets: SortedMap<(ComponentId, Partition), u64>,
-    /// Records, by spout, that a new child process must acknowledge again, with the generation in
+    /// Records, by spout, that a new subprocess must acknowledge again, with the generation in
     /// which it started. The broker does not report an offset that is committed again.
     restarted_records: BTreeMap<(u16, Root), Generation>,
     messages: MessageCounts,
@@ -111,10 +114,11 @@ pub(crate) struct AckingChecker {
     has_untracked_tuples: bool,
     /// By component: the tuples that are reported as late, until their update of state is observed.
     late_reports: BTreeSet<(u16, Root, Child)>,
-    /// Tasks of replaced generations that have filtered a record, each with its unused streams.
-    /// They count once the tree is acked, because the record need not be read again then.
+    /// Tasks of replaced generations that have filtered out a record, each with its unused streams.
+    /// They count once the tuple tree is acked, because the record is then not read again.
     stale_filters: BTreeMap<(Generation, Root), Vec<(TaskId, u16)>>,
-    /// Task and record of the latest execution, to which the following `Answered` belong.
+    /// Task and record of the latest execution. The `Answered` observations that follow it report
+    /// the clock values and random numbers that it has read.
     last_execution: Option<(TaskId, Root)>,
     /// By component: see [`required_tuples::deterministic_components`].
     is_deterministic: Vec<bool>,
@@ -174,7 +178,9 @@ impl ComponentEffects {
         if let Some(applied) = self.applied.get_mut(usize::from(from)) {
             let is_new = applied.insert(root, child);
             self.duplicates += u64::from(!is_new && self.rebuilt.is_empty());
-            self.late.extend((is_new && is_late).then_some(root));
+            if is_new && is_late {
+                self.late.insert(root);
+            }
         }
     }
 
@@ -183,10 +189,13 @@ impl ComponentEffects {
         if let Some(state) = self.rebuilt.get_mut(usize::from(from)) {
             let is_new = state.insert(root, child);
             self.duplicates += u64::from(!is_new);
-            self.late.extend((is_new && is_late).then_some(root));
+            if is_new && is_late {
+                self.late.insert(root);
+            }
         }
     }
 
+    /// Whether a record has taken effect here, or need not.
     fn accounts_for(&self, root: Root) -> bool {
         let effects = if self.rebuilt.is_empty() { &self.applied } else { &self.rebuilt };
         self.exempt.contains(root) || effects.iter().any(|effects| effects.has_record(root))
@@ -200,7 +209,7 @@ impl AckingChecker {
         Invariant::ConsistentCut,
         Invariant::RestoreLatest,
         Invariant::PendingLimit,
-        Invariant::PatientSpout,
+        Invariant::NoEarlyTimeout,
         Invariant::ReadOnce,
     ];
 
@@ -319,6 +328,8 @@ impl AckingChecker {
             }
             AckingEvent::Unanchored { task, root, child, .. } => {
                 self.has_untracked_tuples = true;
+                // The tuple is untracked at every task that it may reach. An outlet is a route to
+                // one downstream component.
                 for outlet in &self.dataflow.routing[usize::from(self.component_of(task))].outlets {
                     for index in 0..outlet.tasks {
                         let child = outlet.child_at(child, index);
@@ -426,6 +437,8 @@ impl AckingChecker {
         if generation == self.generation && !self.at_most_once {
             let receiver = ComponentId(component as u16);
             let from = usize::from(update.from);
+            // Every delivery repeats the tuple if its sender is deterministic, and neither the
+            // sender nor a component upstream has read a clock or a random number.
             let is_deterministic = |random: &[u16]| {
                 let upstream = &self.dataflow.routing[from].upstream;
                 self.is_deterministic[from]
@@ -453,8 +466,8 @@ impl AckingChecker {
             self.effects[component].lost += std::mem::take(&mut updates.in_memory);
         }
         let component = self.dataflow.topology.component(ComponentId(component as u16));
-        let is_child_spout = component.is_external && component.inputs.is_empty();
-        if is_child_spout && !updates.keeps_state && !self.at_most_once {
+        let is_shell_spout = component.is_external && component.inputs.is_empty();
+        if is_shell_spout && !updates.keeps_state && !self.at_most_once {
             // The spout starts over.
             let index = Some(task.0 - component.first_task.0);
             let partitions = component.partitions.clone().map(Partition);
@@ -478,8 +491,8 @@ impl AckingChecker {
     /// streams.
     fn exempt_filtered(&mut self, task: TaskId, root: Root, unused: u16) {
         let component = self.component(task);
-        for at in self.dataflow.reachable_only_over(component, unused) {
-            self.effects[at].exempt.insert(root);
+        for component_index in self.dataflow.reachable_only_over(component, unused) {
+            self.effects[component_index].exempt.insert(root);
         }
     }
 
@@ -505,6 +518,8 @@ impl AckingChecker {
         taken
     }
 
+    /// Handles a task's prepared state version. For any other `step`, checks that the task has
+    /// exactly the last committed state.
     fn on_state_version(
         &mut self,
         task: TaskId,
@@ -602,6 +617,7 @@ impl AckingChecker {
         let has_any = effects.applied.iter().any(|applied| applied.has_record(root));
         let is_applied =
             |child| effects.applied.iter().any(|applied| applied.contains(root, child));
+        // After a failed tree, the replay can deliver the same tuple under a shifted child number.
         let shifts = &self.id_shifts[usize::from(component.0)];
         let is_applied_by_replay = |child: Child| {
             self.required.has_failed(root)
@@ -722,7 +738,7 @@ impl RecoveryChecker for AckingChecker {
                     self.stale_filters.entry((generation, root)).or_default().push((task, unused));
                 }
             }
-            // A smaller word is the task index of a random route, which changes no tuple.
+            // A value below the task count is the target of a random route, which changes no tuple.
             Observation::Answered { task, word, .. } if word >= self.tasks.len() as u64 => {
                 if let Some((_, root)) = self.last_execution.filter(|(last, _)| *last == task) {
                     self.required.on_random_input(self.component_of(task), root);
@@ -739,7 +755,9 @@ impl RecoveryChecker for AckingChecker {
                 if !self.at_most_once {
                     self.already_read.clear();
                 }
-                self.replay.iter_mut().for_each(ReplayTracker::restart);
+                if let Some(replay) = &mut self.replay {
+                    replay.restart();
+                }
                 self.effects
                     .iter_mut()
                     .flat_map(|effects| &mut effects.rebuilt)

@@ -4,8 +4,8 @@
 //!
 //! * `lineage` detects lost and duplicate records.
 //! * `direct` checks non-transactional sinks, and `sums` aggregating sinks.
-//! * `staging` models the receiver's open transactions, `committed` the tables of a database, and
-//!   `expiry` transaction timeouts.
+//! * `staging` models the sink system's open transactions, `committed` the tables of a database,
+//!   and `expiry` transaction timeouts.
 //! * `restore` checks which checkpoints complete and which are restored.
 //! * `retained` rolls the checkers back when the engine falls back to an older checkpoint.
 //! * `snapshot` carries the checkers' state over a savepoint, and `deployments` their knowledge of
@@ -14,6 +14,9 @@
 //! Memory use is proportional to the uncommitted work, plus one bit per record, component and child
 //! number. Clones share this memory. An observation only appends to a flat queue; the work is done
 //! when a checkpoint completes.
+//!
+//! A checkpoint *covers* the records and outputs that precede its barrier. A `Root` identifies an
+//! input record, and a *cut* is a task's snapshot for a checkpoint.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -49,7 +52,7 @@ use super::mechanism::{OracleResults, RecoveryChecker, StoredRows};
 use super::record_sets::RecordEffects;
 use crate::checkers::checker::{FaultEffects, RunDescription};
 use crate::outcome::DuplicateFacts;
-use crate::outcome::fates::{Fate, FateEffect, FateRule};
+use crate::outcome::record_outcomes::{OutcomeEffect, OutcomeRule, RecordOutcome};
 use crate::outcome::rows::LostTransaction;
 
 mod committed;
@@ -94,13 +97,14 @@ pub(crate) struct BarrierChecker {
     expiry: ExpiryChecker,
     direct: DirectSinkChecker,
     committed: CommittedRows,
-    /// The destruction of the receiver's log by a fault, if it happened.
+    /// The destruction of the sink system's log by a fault, if it happened.
     destroyed_log: Option<DestroyedCopy>,
-    /// The oldest due outputs that a sink has aborted or passed over, and that event. They are lost
-    /// unless it writes them again.
+    /// The oldest outputs that a sink had to commit but aborted or skipped, with that event. They
+    /// are lost unless the sink writes them again.
     discarded: Option<(TaskId, CheckpointId, Witness)>,
     is_stopped: bool,
-    has_twin: bool,
+    /// Whether the scenario compares results with reference runs.
+    has_reference: bool,
     drains: bool,
     /// Kept only if another deployment can follow.
     pub(crate) start_points: Option<Box<StartPoints>>,
@@ -108,6 +112,7 @@ pub(crate) struct BarrierChecker {
     pub(crate) defers_commits: bool,
     /// Whether any start so far has mixed the results of different executions.
     mixes_results: bool,
+    /// Whether the job has started from non-zero offsets instead of a checkpoint.
     has_resumed: bool,
     earlier: Vec<EarlierDeployment>,
 }
@@ -120,7 +125,7 @@ impl BarrierChecker {
         Invariant::StateEqualsOracle,
         Invariant::OutputEqualsOracle,
         Invariant::Repeatable,
-        Invariant::EqualsTwin,
+        Invariant::EqualsReference,
         Invariant::LegalOrder,
         Invariant::ConsistentCut,
         Invariant::VisibleOnlyWhenComplete,
@@ -154,7 +159,7 @@ impl BarrierChecker {
             destroyed_log: None,
             discarded: None,
             is_stopped: false,
-            has_twin: run.scenario.twins,
+            has_reference: run.scenario.reference_runs,
             drains: run.drains,
             start_points: run.has_upgrades().then(Box::default),
             defers_commits: false,
@@ -167,6 +172,8 @@ impl BarrierChecker {
         }
     }
 
+    /// Handles the start of a generation: checks the checkpoint that it restores, and rolls back
+    /// the work since then.
     fn on_granted(
         &mut self,
         generation: Generation,
@@ -182,13 +189,16 @@ impl BarrierChecker {
         if !self.restores.on_granted(generation, restore, event) {
             self.oracle.disable();
         }
-        self.start_points.iter_mut().for_each(|points| points.on_restart());
+        if let Some(points) = &mut self.start_points {
+            points.on_restart();
+        }
         self.history.on_granted(generation);
         self.oracle.on_granted(&self.history, self.saves_event_time);
         self.direct.on_granted(&self.dataflow, &self.history, &self.oracle.removed);
     }
 
-    /// Checks the generation as a job that starts from offsets.
+    /// Handles a source that starts at the offset `next` without restored state. Earlier records
+    /// are no longer expected to take effect.
     fn on_resumed(&mut self, task: TaskId, next: Root) {
         self.has_resumed |= next.offset() > 0;
         let BarrierChecker { dataflow, oracle, has_resumed: true, .. } = self else { return };
@@ -200,6 +210,8 @@ impl BarrierChecker {
         self.direct.unrepeated_until = Some(Generation(self.history.generation().0 - 1));
     }
 
+    /// Checks everything that a completed checkpoint covers, and saves the checkers' state for a
+    /// fallback.
     fn on_checkpoint_completed(
         &mut self,
         checkpoint: CheckpointId,
@@ -223,8 +235,8 @@ impl BarrierChecker {
         }
     }
 
-    /// Checks a savepoint on a copy, because the job can go back behind it. The next checkpoint
-    /// covers its steps again.
+    /// Checks a savepoint on a copy of the checker, because a failover can restore an older
+    /// checkpoint. The next checkpoint covers the same executions again.
     fn preview_savepoint(
         &self,
         savepoint: CheckpointId,
@@ -264,7 +276,9 @@ impl BarrierChecker {
         event: &mut CheckedEvent<'_>,
     ) {
         let duplicate = self.lineage.on_published(task, outputs);
-        if let Some(tuple) = duplicate.filter(|_| self.exactly_once) {
+        if let Some(tuple) = duplicate
+            && self.exactly_once
+        {
             let finding = Finding::PublishedTwice { task, tuple, checkpoint, generation };
             event.report(self.dataflow.subject(task), finding, []);
         }
@@ -287,17 +301,19 @@ impl BarrierChecker {
         }
     }
 
+    /// Checks the rows that a service holds at the end of the run. After a loss of disk data,
+    /// checks only a part of them and returns the reason.
     pub(crate) fn check_final_rows(
         &mut self,
         stored: &StoredRows,
         findings: &mut Findings,
     ) -> Result<(), Skipped> {
-        let StoredRows { rows, damaged_until } = stored;
+        let StoredRows { rows, data_lost_until } = stored;
         let service = rows.first().and_then(|row| self.direct.services.service_of(row.node));
         self.committed.compare(&self.dataflow, service, stored, findings);
-        if damaged_until.is_some() {
+        if data_lost_until.is_some() {
             self.direct.check_rows_since_restart(&self.dataflow, rows, findings);
-            return Err(Skipped::DiskDamaged);
+            return Err(Skipped::DiskDataLost);
         }
         for row in rows {
             if let Observation::RowKept { task, .. } = row.observation
@@ -312,11 +328,11 @@ impl BarrierChecker {
     }
 
     /// Limits the input of the final comparisons to the records before a stop. A drained job must
-    /// have ended its event time, as its twin does at the end of that input.
+    /// have ended its event time, as its reference run does at the end of that input.
     fn cut_input_at_stop(&mut self, findings: &mut Findings) {
         let knows_outputs =
             if self.exactly_once { !self.oracle.is_disabled } else { self.pending().is_none() };
-        if !(self.has_twin && self.is_stopped && knows_outputs) || self.uncovered().is_none() {
+        if !(self.has_reference && self.is_stopped && knows_outputs) || self.uncovered().is_none() {
             return;
         }
         self.oracle.is_cut_at_stop = true;
@@ -384,7 +400,9 @@ impl BarrierChecker {
     ) {
         let (task, generation, checkpoint) = transaction;
         self.committed.on_published(&self.dataflow, task, outputs, event.at);
-        if let Some(points) = self.start_points.as_mut().filter(|_| !outputs.is_empty()) {
+        if let Some(points) = self.start_points.as_mut()
+            && !outputs.is_empty()
+        {
             let last = points.last_outputs.entry(task).or_insert(checkpoint);
             *last = checkpoint.max(*last);
         }
@@ -413,7 +431,9 @@ impl BarrierChecker {
         }
         for &output in outputs {
             let mismatch = self.oracle.outputs.check_output(transaction, output);
-            if let Some(finding) = mismatch.filter(|_| !self.oracle.is_disabled) {
+            if let Some(finding) = mismatch
+                && !self.oracle.is_disabled
+            {
                 event.report(self.dataflow.subject(task), finding, []);
             }
         }
@@ -430,7 +450,7 @@ impl BarrierChecker {
             let finding = Finding::ExecutedBeforeRestore { task, root, generation };
             event.report(self.dataflow.subject(task), finding, []);
         }
-        // The news that the last savepoint is complete can reach a hosted bolt after the end.
+        // A hosted bolt can be notified of the last savepoint's completion after the job has ended.
         let is_notification =
             root.is_timer() && self.dataflow.topology.component_of(task).is_hosted();
         if self.is_stopped && !is_notification && generation == self.history.generation_of(task) {
@@ -453,7 +473,9 @@ impl BarrierChecker {
         uncommitted.filter(|_| !self.exactly_once).find(covered)
     }
 
-    /// Notes an event after which the outputs of some checkpoints should not be pending.
+    /// Handles an abort or commit after which `task` should have no pending outputs for the
+    /// checkpoints that `is_affected` selects. If it has some, remembers the event as their
+    /// possible loss, unless an earlier such loss is still open.
     fn on_discarded(
         &mut self,
         task: TaskId,
@@ -461,7 +483,7 @@ impl BarrierChecker {
         event: Witness,
     ) {
         let pending = || self.oracle.outputs.all_pending().map(|(task, _, due)| (task, due));
-        if self.discarded.is_none_or(|(task, due, _)| pending().all(|it| it != (task, due))) {
+        if self.discarded.is_none_or(|(task, due, _)| pending().all(|other| other != (task, due))) {
             let first = pending().find(|(owner, due)| *owner == task && is_affected(*due));
             self.discarded = first.map(|(task, due)| (task, due, event));
         }
@@ -778,8 +800,8 @@ impl RecoveryChecker for BarrierChecker {
         self.mixes_results || !self.skipped_outputs().is_empty()
     }
 
-    fn records_outside_life(&self, spout: &Component) -> BTreeSet<Root> {
-        self.oracle.records_outside_life(spout)
+    fn records_outside_deployments(&self, spout: &Component) -> BTreeSet<Root> {
+        self.oracle.records_outside_deployments(spout)
     }
 
     fn is_cut_at_stop(&self) -> bool {
@@ -789,7 +811,7 @@ impl RecoveryChecker for BarrierChecker {
     fn is_upgraded(&self, sink: &Component) -> bool {
         let mut bolts = self.dataflow.upstream(sink);
         let is_timed = bolts.any(|bolt| bolt.timing.watermark_slot.is_some());
-        self.oracle.is_upgraded || self.oracle.twin_start.is_some() && is_timed
+        self.oracle.is_upgraded || self.oracle.reference_start.is_some() && is_timed
     }
 
     fn removed_records(&self, spout: &Component) -> BTreeSet<Root> {
@@ -856,7 +878,7 @@ impl RecoveryChecker for BarrierChecker {
         self.destroyed_log.get_or_insert_with(|| log.clone());
     }
 
-    /// Transactions at the receiver are not lost: without a coordinator, they just stay
+    /// Transactions at the sink system are not lost: without a coordinator, they just stay
     /// uncommitted.
     fn on_abandoned(&mut self, since: Instant, now: Instant) {
         self.earlier.iter_mut().for_each(|old| old.checker.on_abandoned(since, now));
@@ -884,10 +906,11 @@ impl RecoveryChecker for BarrierChecker {
     fn open_transactions(&self) -> Vec<Warning> {
         let mut warnings = Vec::new();
         for sink in self.dataflow.topology.sinks() {
-            let own =
+            let transactions =
                 self.staging.sizes().filter(|(key, _)| sink.tasks().any(|task| task == key.0));
-            let count =
-                own.filter(|(key, _)| self.expiry.has_outlived_restore(*key)).count() as u64;
+            let count = transactions
+                .filter(|(key, _)| self.expiry.has_outlived_restore(*key))
+                .count() as u64;
             if count > 0 {
                 warnings
                     .push(Warning::TransactionsLeft { sink: Name(sink.name.to_string()), count });
@@ -902,16 +925,25 @@ impl RecoveryChecker for BarrierChecker {
         earlier.chain(self.expiry.lost_transactions()).collect()
     }
 
-    fn destroyed_data(&self) -> Vec<Fate> {
-        let mut fates =
+    fn destroyed_data(&self) -> Vec<RecordOutcome> {
+        let mut record_outcomes =
             Vec::from_iter(self.earlier.iter().flat_map(|old| old.checker.destroyed_data()));
-        fates.extend(self.retained.fates.iter().chain(&self.expiry.assumed_loss).cloned());
+        record_outcomes
+            .extend(self.retained.record_outcomes.iter().chain(&self.expiry.assumed_loss).cloned());
         let outputs = self.expiry.destroyed_outputs() + self.direct.sums.destroyed_records;
-        if let Some(log) = self.destroyed_log.clone().filter(|_| outputs > 0) {
-            let fate = Fate::new(FateRule::DestroyedOutputs, FateEffect::Lost, &log.who.0, outputs);
-            fates.push(Fate { proofs: vec![LossProof::Outputs { log }], ..fate });
+        if let Some(log) = self.destroyed_log.clone()
+            && outputs > 0
+        {
+            let loss = RecordOutcome::new(
+                OutcomeRule::DestroyedOutputs,
+                OutcomeEffect::Lost,
+                &log.who.0,
+                outputs,
+            );
+            record_outcomes
+                .push(RecordOutcome { proofs: vec![LossProof::Outputs { log }], ..loss });
         }
-        fates
+        record_outcomes
     }
 
     fn inherit(&mut self, savepoint: CheckpointId, snapshot: &CheckerSnapshot) {

@@ -6,12 +6,15 @@
 //! * Every record finally reaches every keyed component and sink, unless its tree ended earlier
 //!   (`no-loss`).
 //! * Published outputs equal those that the user's spouts and bolts compute in the order in which
-//!   tasks consumed their inputs (`output-equals-oracle`). A look-up has the answer that the
-//!   committing incarnation got.
+//!   tasks consumed their inputs (`output-equals-oracle`). Each lookup returns the value that the
+//!   committing incarnation received.
 //!
 //! Does not verify: state that never affects an output, or any values if results depend on time,
-//! randomness or custom groupings. The audit judges the steps of built-in operators there, too; no
+//! randomness or custom groupings. The audit checks the steps of built-in operators there, too; no
 //! check does so for a user's bolts.
+//!
+//! A tuple is identified by its `root`, the input record that it stems from, and its `child` number
+//! within that record's tuple tree. An *incarnation* is one run of a task on one process.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -174,12 +177,15 @@ impl ChangelogChecker {
         inbox.transactions = number + 1;
         inbox.states.retain(|transactions, _| *transactions > number);
         // An incarnation that lags behind another commits nothing new.
-        let new = tuples.saturating_sub(inbox.committed).min(inbox.consumed.len() as u64) as usize;
+        let newly_committed =
+            tuples.saturating_sub(inbox.committed).min(inbox.consumed.len() as u64) as usize;
         let first = inbox.committed + 1;
         inbox.committed = inbox.committed.max(tuples);
         let kind = &self.dataflow.topology.components()[component].kind;
         let is_bolt = matches!(kind, ComponentKind::Bolt(_));
-        let consumed: Vec<ConsumedTuple> = inbox.consumed.drain(..new).collect();
+        // Run the newly committed tuples through the oracle, with the lookup results that the
+        // newest incarnation received.
+        let consumed: Vec<ConsumedTuple> = inbox.consumed.drain(..newly_committed).collect();
         if is_bolt {
             let inputs = (first..).zip(&consumed).map(|(position, record)| {
                 let answers =
@@ -206,6 +212,8 @@ impl ChangelogChecker {
         }
     }
 
+    /// Compares a published output, whose fingerprint is `actual`, with the oracle's, and reports a
+    /// duplicate.
     fn on_published(
         &mut self,
         task: TaskId,
@@ -220,7 +228,9 @@ impl ChangelogChecker {
         let sink = &self.dataflow.topology.components()[component];
         let expected = self.oracle.publish(sink, tuple).filter(|_| !self.oracle.is_disabled);
         if let Some(values) = expected.filter(|expected| fingerprint(expected) != actual) {
-            event.findings.expected.iter_mut().for_each(|step| step.outputs.push(values.to_vec()));
+            if let Some(step) = &mut event.findings.expected {
+                step.outputs.push(values.to_vec());
+            }
             let expected = fingerprint(&values);
             let written = |fingerprint| SinkWrite { tuple, fingerprint, key: 0 };
             let (found, expected) = (written(actual), written(expected));
@@ -254,8 +264,8 @@ impl ChangelogChecker {
     /// streams.
     fn exempt_filtered(&mut self, task: TaskId, root: Root, unused: u16) {
         let component = &self.dataflow.topology.components()[self.component_of(task)];
-        for at in self.dataflow.reachable_only_over(component, unused) {
-            self.effects[at].exempt.insert(root);
+        for component_index in self.dataflow.reachable_only_over(component, unused) {
+            self.effects[component_index].exempt.insert(root);
         }
     }
 
@@ -349,7 +359,10 @@ impl RecoveryChecker for ChangelogChecker {
                 if !is_restored && transactions > inbox.transactions {
                     inbox.states.entry(transactions).or_default().push(print);
                 } else if is_restored
-                    && inbox.states.get(&transactions).is_some_and(|all| !all.contains(&print))
+                    && inbox
+                        .states
+                        .get(&transactions)
+                        .is_some_and(|logged| !logged.contains(&print))
                 {
                     let finding = Finding::LoggedStateAltered { task, transactions };
                     event.report(self.dataflow.subject(task), finding, []);

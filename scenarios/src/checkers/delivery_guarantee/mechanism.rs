@@ -1,4 +1,8 @@
 //! Interface of the checkers for recovery mechanisms.
+//!
+//! A record is identified by its `Root` (partition and offset), and a tuple that derives from it by
+//! an additional `Child` id. `Executed` reports that a task processed a tuple, `Staged` that an
+//! output entered a sink transaction, and a *cut* is a task's snapshot for a checkpoint.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +28,7 @@ use super::barriers::snapshot::CheckerSnapshot;
 use super::record_sets::RecordEffects;
 use crate::checkers::checker::FaultEffects;
 use crate::outcome::DuplicateFacts;
-use crate::outcome::fates::{Fate, FateRule};
+use crate::outcome::record_outcomes::{OutcomeRule, RecordOutcome};
 use crate::outcome::rows::LostTransaction;
 
 #[derive(Clone, Copy, Debug)]
@@ -39,8 +43,9 @@ pub(crate) struct OracleResults<'a> {
 pub(crate) struct StoredRows {
     /// The observations that it would report after a restart.
     pub(crate) rows: Vec<Witness>,
-    /// The time of its last crash, if a fault has damaged its disk. Earlier writes can be lost.
-    pub(crate) damaged_until: Option<Instant>,
+    /// The time of its last crash, if a fault has destroyed data on its disk. Earlier writes can be
+    /// lost.
+    pub(crate) data_lost_until: Option<Instant>,
 }
 
 /// Tracks the records of a run, and checks the guarantees of its recovery mechanism.
@@ -105,6 +110,7 @@ pub(crate) trait RecoveryChecker {
     fn in_flight(&self) -> u64;
     /// Returns the numbers of updates and outputs that took effect more than once.
     fn duplicates(&self) -> DuplicateFacts;
+    /// Returns the effects that records have had at a component.
     fn effects(&self, component: ComponentId) -> RecordEffects<'_>;
 
     /// Returns the windows that reopened because checkpoints do not save event time.
@@ -112,7 +118,7 @@ pub(crate) trait RecoveryChecker {
         Vec::new()
     }
 
-    /// Stops executing user code again, in a run whose verdict nobody reads.
+    /// Disables the re-execution of user code, in a run whose verdict is not used.
     fn disable_oracle(&mut self) {}
 
     /// Makes the oracle keep checksums in place of the results of sinks, where they suffice.
@@ -126,7 +132,8 @@ pub(crate) trait RecoveryChecker {
     fn oracle_results(&self) -> Option<OracleResults<'_>> {
         None
     }
-    /// Whether the sinks can have, or lack, rows of deployments that this one does not continue.
+    /// Whether the sinks may have extra or missing rows from deployments that this one does not
+    /// continue.
     fn has_mixed_results(&self) -> bool {
         false
     }
@@ -135,11 +142,13 @@ pub(crate) trait RecoveryChecker {
     fn has_resumed(&self) -> bool {
         false
     }
-    /// Returns the records of a spout that a start from offsets has skipped, or a stop has left.
-    fn records_outside_life(&self, _spout: &Component) -> BTreeSet<Root> {
+    /// Returns the records of a spout that were skipped by a start from offsets, or left unread by
+    /// a stop.
+    fn records_outside_deployments(&self, _spout: &Component) -> BTreeSet<Root> {
         BTreeSet::new()
     }
-    /// Whether the job has stopped early, and is compared with a twin that has no later records.
+    /// Whether the job stopped early. It is then compared with a reference run whose input ends at
+    /// the stop.
     fn is_cut_at_stop(&self) -> bool {
         false
     }
@@ -173,20 +182,20 @@ pub(crate) trait RecoveryChecker {
         self.pending().is_none()
     }
 
-    /// Handles the destruction of the log of the receiver, or of a service that sinks write to.
+    /// Handles the destruction of the log of the sink system, or of a service that sinks write to.
     fn on_output_log_destroyed(&mut self, _log: &DestroyedCopy) {}
     /// Handles the permanent end of coordination at `since`: too few coordinators are left, or the
     /// job has failed for good.
     fn on_abandoned(&mut self, _since: Instant, _now: Instant) {}
-    /// Handles the end of a run whose job still works. Transactions that the receiver holds are
+    /// Handles the end of a run whose job still works. Transactions that the sink system holds are
     /// pending, not lost, unless they were pre-committed before `overdue_before`.
     fn on_cut_short(&mut self, _overdue_before: Instant) {}
     /// Whether no state is left that a generation could start from.
     fn is_state_lost(&self) -> bool {
         false
     }
-    /// Returns the fates of the data that faults have provably destroyed.
-    fn destroyed_data(&self) -> Vec<Fate> {
+    /// Returns the record outcomes for the data that faults have provably destroyed.
+    fn destroyed_data(&self) -> Vec<RecordOutcome> {
         Vec::new()
     }
     /// Warns of the prepared transactions that have outlived the recovery of their task.
@@ -198,7 +207,7 @@ pub(crate) trait RecoveryChecker {
         Vec::new()
     }
     fn has_lost_outputs(&self) -> bool {
-        self.destroyed_data().iter().any(|fate| fate.rule != FateRule::DestroyedCheckpoint)
+        self.destroyed_data().iter().any(|loss| loss.rule != OutcomeRule::DestroyedCheckpoint)
     }
 
     /// Initializes the checker for a run that starts from another run's savepoint.

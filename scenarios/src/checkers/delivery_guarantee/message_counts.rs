@@ -1,4 +1,4 @@
-//! Finds the messages that became durable in a queue just before a crash, without a report.
+//! Finds queue messages that became durable just before a broker crash, and so were never reported.
 
 use stormglass_sim::sorted::SortedMap;
 

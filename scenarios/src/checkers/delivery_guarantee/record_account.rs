@@ -1,5 +1,5 @@
-//! Sorts the input records by their fates. A record is followed to the first keyed bolts and sinks
-//! on its way: behind these, tuples carry the results of many records.
+//! Classifies the input records by outcome. A record is followed only to the first keyed bolts and
+//! sinks on its path, because downstream of those, a tuple carries the results of many records.
 
 use std::collections::BTreeSet;
 
@@ -8,16 +8,16 @@ use stormglass_api::topology::{Component, Grouping, Topology};
 use stormglass_reference::dataflow::Dataflow;
 
 use super::mechanism::RecoveryChecker;
-use crate::outcome::fates::RecordAccount;
+use crate::outcome::record_outcomes::RecordAccount;
 
-/// Returns the keyed bolts and sinks that a partition reaches through no other keyed bolt. Each
-/// comes with whether it gets the tuples as broadcasts, which update no key.
+/// Returns the keyed bolts and sinks that a partition's records reach without passing another keyed
+/// bolt. The flag says whether the tuples arrive as broadcasts, which update no key.
 fn first_receivers(topology: &Topology, partition: Partition) -> Vec<(&Component, bool)> {
     let (mut senders, mut receivers) = (Vec::new(), Vec::new());
     for component in topology.in_order() {
         let mut inputs = component.inputs.iter();
-        let input =
-            inputs.find(|it| senders.contains(&it.from) && !topology.is_watermark_input(it));
+        let input = inputs
+            .find(|input| senders.contains(&input.from) && !topology.is_watermark_input(input));
         match input {
             Some(_) if component.is_sink() => receivers.push((component, false)),
             Some(input) if component.is_keyed() => {
@@ -31,7 +31,8 @@ fn first_receivers(topology: &Topology, partition: Partition) -> Vec<(&Component
 }
 
 impl RecordAccount {
-    /// Adds the records at `offsets` of the partition of `end`. Rules have dropped those in `lost`.
+    /// Adds the records at `offsets` in the partition of `end`. `lost` has the records that an
+    /// outcome rule has dropped.
     pub(crate) fn add_partition(
         &mut self,
         dataflow: &Dataflow,
@@ -41,13 +42,18 @@ impl RecordAccount {
         lost: &BTreeSet<Root>,
     ) {
         let (partition, words) = (end.partition(), end.offset().div_ceil(64) as usize);
+        // Build bitmaps by offset. A record is used if any first receiver has applied it, filtered
+        // if its tuples ended before all of them, and excused if an earlier deployment has
+        // processed it.
         let (mut used, mut filtered) = (vec![0; words], vec![u64::MAX; words]);
         let mut excused = vec![0; words];
         for (receiver, is_broadcast) in first_receivers(&dataflow.topology, partition) {
             let (effects, mut ended) = (recovery.effects(receiver.id), vec![0; words]);
             effects.applied.iter().for_each(|tuples| tuples.add_to(partition, &mut used));
             effects.exempt.add_to(partition, if is_broadcast { &mut used } else { &mut ended });
-            effects.earlier.iter().for_each(|records| records.add_to(partition, &mut excused));
+            if let Some(records) = &effects.earlier {
+                records.add_to(partition, &mut excused);
+            }
             filtered.iter_mut().zip(ended).for_each(|(everywhere, here)| *everywhere &= here);
         }
         let invisible = recovery.lost_transactions();

@@ -2,6 +2,9 @@
 //!
 //! The sets are chunked bitmaps in which full chunks use no memory. Few chunks are partially filled
 //! at any time, so a clone simply copies them.
+//!
+//! A tuple is identified by its `root`, the input record that it stems from, and its `child` number
+//! within that record's tuple tree.
 
 use hashbrown::HashTable;
 use smallvec::SmallVec;
@@ -38,6 +41,7 @@ impl Chunk {
 /// Size up to which a set needs no allocation.
 const MAX_INLINE: usize = 3;
 
+/// A set of offsets in one partition.
 #[derive(Clone, Debug)]
 pub(crate) enum OffsetSet {
     /// Sorted offsets, as long as a bitmap would be larger. Timer outputs have many child numbers
@@ -75,6 +79,8 @@ impl OffsetSet {
         }
         self.insert_slow(offset)
     }
+    /// Inserts an offset whose chunk is not partially filled, or into a sparse set, which becomes a
+    /// bitmap once that is smaller.
     #[cold]
     #[inline(never)]
     fn insert_slow(&mut self, offset: u64) -> bool {
@@ -269,6 +275,7 @@ impl TupleSet {
     /// Adds a tuple. Returns false if it has already occurred as often as allowed.
     #[inline(always)]
     pub(crate) fn insert(&mut self, root: Root, child: Child) -> bool {
+        // Fast path: a new tuple with one of the two child numbers in `first`.
         if let Some(tuples) = self.partitions.get_mut(usize::from(root.partition().0))
             && let is_second = matches!(tuples.first[1], Some((second, _)) if second == child)
             && let Some((first, offsets)) = &mut tuples.first[usize::from(is_second)]
@@ -279,6 +286,8 @@ impl TupleSet {
         }
         self.insert_slow(root, child)
     }
+    /// Inserts a tuple into the first layer of its child number that lacks it. Returns false if all
+    /// allowed layers have it.
     #[inline(never)]
     fn insert_slow(&mut self, root: Root, child: Child) -> bool {
         if root.is_timer() {
@@ -313,10 +322,10 @@ pub(crate) fn count_duplicates(
     repeated: impl Fn(usize) -> u64,
 ) -> DuplicateFacts {
     let mut total = DuplicateFacts::default();
-    for (at, component) in dataflow.topology.components().iter().enumerate() {
+    for (index, component) in dataflow.topology.components().iter().enumerate() {
         match component.kind {
-            ComponentKind::Sink(_) => total.outputs += repeated(at),
-            _ => total.updates += repeated(at),
+            ComponentKind::Sink(_) => total.outputs += repeated(index),
+            _ => total.updates += repeated(index),
         }
     }
     total

@@ -1,4 +1,4 @@
-//! Tests of the sets of records against a simple model.
+//! Tests of the record sets against a simple model.
 
 use std::collections::BTreeSet;
 

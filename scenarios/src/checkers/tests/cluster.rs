@@ -71,14 +71,14 @@ impl History {
     ) -> &mut Self {
         for _ in 0..seconds * 10 {
             self.now += Span::millis(100);
-            let calm = self.disturbed.values().copied().max().unwrap_or(Instant::ZERO);
+            let healthy_since = self.disturbed.values().copied().max().unwrap_or(Instant::ZERO);
             let mut look = ClusterSnapshot {
                 now: self.now,
                 last_disturbed: &self.disturbed,
                 quorum_since: self.quorum_since,
-                calm_since: calm,
+                stable_since: healthy_since,
                 hindered_at: Instant::ZERO,
-                all_healthy_since: calm,
+                all_healthy_since: healthy_since,
                 idle_stores: Vec::new(),
                 uploads: Vec::new(),
                 ackers: Vec::new(),
@@ -467,7 +467,7 @@ fn files_of_checkpoints_stay() {
 }
 
 #[test]
-fn a_damaged_replica_is_replaced() {
+fn a_corrupt_replica_is_replaced() {
     let (checkpoint, task) = (CheckpointId(4), TaskId(1));
     let flawed = O::Files(FileEvent::Flawed { store: STORE, checkpoint, task });
     let short = Arc::new(move |look: &mut ClusterSnapshot<'_>| {

@@ -206,14 +206,14 @@ fn answered(question: u32, generation: u32, row: u64) -> O {
 
 #[test]
 fn an_answer_is_current_if_its_owner_was_the_newest_when_it_gave_it() {
-    let calm =
+    let in_order =
         [(1, LEADER, granted(1)), (2, WORKER, queried(1, 1, 5)), (3, CLIENT, answered(1, 1, 5))];
-    assert_eq!(violations(0, &calm), []);
+    assert_eq!(violations(0, &in_order), []);
     // The answer arrives after a new grant, but was current when the task gave it.
-    let late = [calm[0], calm[1], (3, LEADER, granted(2)), (4, CLIENT, answered(1, 1, 5))];
+    let late = [in_order[0], in_order[1], (3, LEADER, granted(2)), (4, CLIENT, answered(1, 1, 5))];
     assert_eq!(violations(0, &late), []);
     let zombie = [
-        calm[0],
+        in_order[0],
         (2, LEADER, granted(2)),
         (3, WORKER, queried(1, 1, 5)),
         (4, CLIENT, answered(1, 1, 5)),

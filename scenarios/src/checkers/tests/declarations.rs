@@ -1,4 +1,5 @@
-//! Every checker receives each observation that its source code matches.
+//! Tests that each checker declares in `READS` the frequent observations that its source code
+//! matches.
 #![expect(clippy::disallowed_methods, reason = "reads source files, and simulates nothing")]
 
 use std::collections::BTreeSet;

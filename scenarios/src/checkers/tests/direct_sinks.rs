@@ -145,7 +145,7 @@ fn a_dead_letter_excuses_no_rolled_back_row_of_a_later_generation() {
     }
 }
 
-/// Returns the observations of a receiver that restarts after `events` and reports its rows.
+/// Returns the observations of a sink system that restarts after `events` and reports its rows.
 fn recovered_rows(events: &[Event]) -> Vec<O> {
     let mut rows = std::collections::BTreeMap::new();
     for event in events {
@@ -158,7 +158,7 @@ fn recovered_rows(events: &[Event]) -> Vec<O> {
 }
 
 #[test]
-fn a_receiver_that_starts_again_has_every_row() {
+fn a_sink_system_that_starts_again_has_every_row() {
     let (mini, events) = run_with_restarts(Delivery::Idempotent, 1);
     let recovered = recovered_rows(&events);
     let with_rows = |rows: &[O]| {

@@ -16,7 +16,9 @@ fn check_with_timeout(mini: &MiniEngine, events: &[Event], assumed: bool) -> Che
     let mut checkers = Checkers::new(&with_scenario(conditions(mini), |scenario| {
         scenario.sink.transaction_timeout = Span::nanos(250);
         let assumption = Assumption::OutageBelowTransactionTimeout;
-        scenario.assume.extend(Some(assumption).filter(|_| assumed));
+        if assumed {
+            scenario.assume.push(assumption);
+        }
     }));
     for (at, event) in (1..).zip(events) {
         checkers.on_observation(Instant(at), event.node, &event.what);
@@ -53,7 +55,7 @@ fn a_loss_by_a_timeout_is_a_loss() {
     assert_eq!(violation.invariant(), Invariant::NoLoss);
     let timeout = Span::nanos(250);
     assert_found!(violation, Finding::OutputsExpired { timeout: t, .. } if t == timeout);
-    assert_eq!(checkers.unjudged(), None);
+    assert_eq!(checkers.inconclusive_reason(), None);
     // The expiry causes no other output to be reported as missing.
     assert!(checkers.is_complete());
 }
@@ -63,8 +65,8 @@ fn a_violated_assumption_allows_the_loss() {
     let (mini, events) = expired_history(250);
     let checkers = check_with_timeout(&mini, &events, true);
     assert_eq!(checkers.violations(), &[]);
-    let [fate] = &checkers.destroyed_data()[..] else { panic!("one loss") };
-    assert!(fate.rule.name() == "expired-outputs" && fate.accepted.is_some(), "{fate:?}");
+    let [loss] = &checkers.destroyed_data()[..] else { panic!("one loss") };
+    assert!(loss.rule.name() == "expired-outputs" && loss.accepted.is_some(), "{loss:?}");
 }
 
 #[test]
@@ -72,7 +74,7 @@ fn a_satisfied_assumption_excuses_nothing() {
     let (mini, events) = expired_history(249);
     let checkers = check_with_timeout(&mini, &events, true);
     assert_eq!(checkers.violations().len(), 1, "{:?}", checkers.violations());
-    assert_eq!(checkers.unjudged(), None);
+    assert_eq!(checkers.inconclusive_reason(), None);
 }
 
 #[test]
@@ -85,11 +87,11 @@ fn what_no_completed_checkpoint_covers_is_not_lost() {
     insert(&mut events, at, expired);
     for assumed in [false, true] {
         let checkers = check_with_timeout(&mini, &events, assumed);
-        assert_eq!((checkers.violations(), checkers.unjudged()), (&[][..], None));
+        assert_eq!((checkers.violations(), checkers.inconclusive_reason()), (&[][..], None));
     }
 }
 
-/// The receiver replies as soon as it has expired a transaction, before that is on disk. So the
+/// The sink system replies as soon as it has expired a transaction, before that is on disk. So the
 /// sink may report the loss before the expiry is observed. Its commit attempt still counts.
 #[test]
 fn a_commit_attempt_counts_before_the_expiry_is_durable() {

@@ -28,7 +28,7 @@ fn check_stalled(
     }
     proofs.iter().for_each(|proof| checkers.on_loss_proof(proof.clone()));
     if let Some(pending) = checkers.pending() {
-        checkers.on_standstill(UnfinishedRun {
+        checkers.on_unfinished(UnfinishedRun {
             after: Span::secs(60),
             pending,
             crash_loop: None,
@@ -57,11 +57,11 @@ fn no_quorum(voters: usize, corrupted: &[u16]) -> LossProof {
 }
 
 #[test]
-fn a_run_that_stands_still_without_a_proof_is_broken() {
+fn a_run_that_stands_still_without_a_proof_fails() {
     let (mini, events) = stuck();
     let checkers = check_stalled(&mini, &events, 3, &[]);
     assert_eq!(violated(&checkers), [Invariant::Progress, Invariant::NoLoss]);
-    assert_eq!(checkers.unjudged(), None);
+    assert_eq!(checkers.inconclusive_reason(), None);
 }
 
 #[test]
@@ -71,9 +71,9 @@ fn without_a_quorum_nothing_goes_on() {
         let proof = no_quorum(coordinators.into(), out);
         let checkers = check_stalled(&mini, &events, coordinators, std::slice::from_ref(&proof));
         assert_eq!(checkers.violations(), &[], "{out:?} of {coordinators}");
-        let unjudged = checkers.unjudged().expect("it stands still");
-        assert_eq!((unjudged.cause, unjudged.proofs), (Cause::OutOfBudget, vec![proof]));
-        assert!(matches!(unjudged.why, Why::Unfinished { .. }), "{:?}", unjudged.why);
+        let reason = checkers.inconclusive_reason().expect("it stands still");
+        assert_eq!((reason.cause, reason.proofs), (Cause::OutOfBudget, vec![proof]));
+        assert!(matches!(reason.why, Why::Unfinished { .. }), "{:?}", reason.why);
     }
 }
 
@@ -108,10 +108,11 @@ fn a_proof_holds_for_every_membership() {
     let (mini, mut events) = stuck();
     let changed = RaftPoint::MembershipChanged { index: Index(9), voters: 3, joint: false };
     events.push(Event { node: NodeId::new(0, 9), what: O::Raft(changed) });
-    let judge = |out: &[u16]| violated(&check_stalled(&mini, &events, 5, &[no_quorum(5, out)]));
-    assert!(judge(&[0, 1]).contains(&Invariant::Progress));
-    assert!(judge(&[2, 3, 4]).contains(&Invariant::Progress));
-    assert!(!judge(&[0, 1, 2, 4]).contains(&Invariant::Progress));
+    let violated_without =
+        |out: &[u16]| violated(&check_stalled(&mini, &events, 5, &[no_quorum(5, out)]));
+    assert!(violated_without(&[0, 1]).contains(&Invariant::Progress));
+    assert!(violated_without(&[2, 3, 4]).contains(&Invariant::Progress));
+    assert!(!violated_without(&[0, 1, 2, 4]).contains(&Invariant::Progress));
 }
 
 /// Exceeding the fault budget excuses missing results, but never wrong ones.
@@ -121,7 +122,7 @@ fn no_proof_excuses_what_is_wrong() {
     let update = position(&events, super::orders::is_update);
     let twice = events[update].clone();
     events.insert(update, twice);
-    let proofs = [no_quorum(1, &[0]), receiver_loss_proof(events.len() as u64)];
+    let proofs = [no_quorum(1, &[0]), sink_system_loss_proof(events.len() as u64)];
     let checkers = check_stalled(&mini, &events, 1, &proofs);
     assert!(!violated(&checkers).contains(&Invariant::Progress), "{:?}", checkers.violations());
     assert!(violated(&checkers).contains(&Invariant::LegalOrder), "{:?}", checkers.violations());
@@ -139,13 +140,13 @@ fn no_proof_excuses_what_is_wrong() {
     );
 }
 
-/// Builds a proof that the receiver's log was destroyed at `at`.
-fn receiver_loss_proof(at: u64) -> LossProof {
-    LossProof::Outputs { log: destroyed(NodeId::new(30, 7), &service_log("receiver"), at) }
+/// Builds a proof that the sink system's log was destroyed at `at`.
+fn sink_system_loss_proof(at: u64) -> LossProof {
+    LossProof::Outputs { log: destroyed(NodeId::new(30, 7), &service_log("sink-system"), at) }
 }
 
-/// The loss of the receiver's log excuses only unpublished outputs that were pre-committed before
-/// it.
+/// The loss of the sink system's log excuses only unpublished outputs that were pre-committed
+/// before it.
 #[test]
 fn outputs_are_lost_with_the_only_copy_of_them() {
     let (mini, mut events) = fault_free_history();
@@ -155,18 +156,18 @@ fn outputs_are_lost_with_the_only_copy_of_them() {
         O::PreCommitted { task: t, checkpoint: c, .. } => (t, c) == (task, checkpoint),
         _ => false,
     };
-    let handed_over = 1 + position(&events, is_its_precommit) as u64;
-    let checkers = check_stalled(&mini, &events, 1, &[receiver_loss_proof(handed_over)]);
+    let precommitted = 1 + position(&events, is_its_precommit) as u64;
+    let checkers = check_stalled(&mini, &events, 1, &[sink_system_loss_proof(precommitted)]);
     assert_eq!(checkers.violations(), &[]);
-    let [fate] = &checkers.destroyed_data()[..] else { panic!("one loss") };
-    assert_eq!((fate.rule.name(), fate.proofs.len()), ("destroyed-outputs", 1));
+    let [loss] = &checkers.destroyed_data()[..] else { panic!("one loss") };
+    assert_eq!((loss.rule.name(), loss.proofs.len()), ("destroyed-outputs", 1));
     let another = LossProof::Outputs {
-        log: destroyed(NodeId::new(20, 7), &service_log("receiver"), handed_over),
+        log: destroyed(NodeId::new(20, 7), &service_log("sink-system"), precommitted),
     };
-    let file = LossProof::Outputs { log: destroyed(NodeId::new(30, 7), "some file", handed_over) };
-    for proof in [receiver_loss_proof(handed_over - 1), another, file] {
+    let file = LossProof::Outputs { log: destroyed(NodeId::new(30, 7), "some file", precommitted) };
+    for proof in [sink_system_loss_proof(precommitted - 1), another, file] {
         let checkers = check_stalled(&mini, &events, 1, std::slice::from_ref(&proof));
         assert_eq!(violated(&checkers), [Invariant::Progress, Invariant::NoLoss], "{proof:?}");
-        assert_eq!(checkers.unjudged(), None);
+        assert_eq!(checkers.inconclusive_reason(), None);
     }
 }

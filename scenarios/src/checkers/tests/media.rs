@@ -140,10 +140,11 @@ fn a_growing_file_has_one_writer_and_keeps_its_records() {
 }
 
 #[test]
-fn nonces_rise_within_each_life() {
+fn nonces_rise_within_each_incarnation() {
     let found = |history: &[(u32, u64)]| {
-        let sealed =
-            |&(nonce_life, count)| Observation::Wire(WireEvent::Sealed { nonce_life, count });
+        let sealed = |&(nonce_incarnation, count)| {
+            Observation::Wire(WireEvent::Sealed { nonce_incarnation, count })
+        };
         first_finding(NonceChecker::default(), history.iter().map(sealed))
     };
     assert_eq!(found(&[(1, 0), (1, 1), (1, 5), (2, 0)]), None);

@@ -184,7 +184,7 @@ impl MiniEngine {
         for (n, resource) in (0..).zip([
             Resource::Broker,
             Resource::Store,
-            Resource::Receiver,
+            Resource::SinkSystem,
             Resource::Checkpoints,
         ]) {
             let node = NodeId::new(n, 7);
@@ -206,7 +206,9 @@ impl MiniEngine {
         let progressed = cluster.step(self);
         self.try_complete(&mut cluster);
         self.cluster = Some(cluster);
-        if let Some(mut zombie) = self.zombie.take().filter(|_| self.rng.below(8) != 0) {
+        if let Some(mut zombie) = self.zombie.take()
+            && self.rng.below(8) != 0
+        {
             zombie.step(self);
             self.zombie = Some(zombie);
         }
@@ -230,7 +232,7 @@ impl MiniEngine {
         let Some(&(task, generation, checkpoint, _)) = self.unpublished.front() else {
             return false;
         };
-        let (receiver, mut records) = (NodeId::new(2, 7), 0);
+        let (sink_system, mut records) = (NodeId::new(2, 7), 0);
         let name = (task, generation, checkpoint);
         while let Some((task, generation, checkpoint, output)) = self.unpublished.pop_front() {
             if (task, generation, checkpoint) != name {
@@ -239,11 +241,14 @@ impl MiniEngine {
             }
             let (root, child, print) = output;
             records += 1;
-            self.report(receiver, O::Staged { task, generation, checkpoint, root, child, print });
+            self.report(
+                sink_system,
+                O::Staged { task, generation, checkpoint, root, child, print },
+            );
         }
-        self.report(receiver, O::PreCommitted { task, generation, checkpoint, records });
+        self.report(sink_system, O::PreCommitted { task, generation, checkpoint, records });
         let commit = stormglass_api::ids::CommitNumber::WHOLE;
-        self.report(receiver, O::Published { task, generation, checkpoint, records, commit });
+        self.report(sink_system, O::Published { task, generation, checkpoint, records, commit });
         true
     }
 
@@ -383,7 +388,9 @@ impl Cluster {
         let spout = matches!(self.tasks[at].logic, TaskLogic::Spout(_));
         if spout {
             let due = mini.triggered.filter(|_| live && self.tasks[at].last_snapshot.is_none());
-            if let Some(checkpoint) = due.filter(|_| mini.rng.below(4) == 0) {
+            if let Some(checkpoint) = due
+                && mini.rng.below(4) == 0
+            {
                 self.take_snapshot(at, checkpoint, mini);
                 return true;
             }

@@ -25,7 +25,7 @@ fn is_read(o: &O) -> bool {
 }
 
 #[test]
-fn calm_runs_do_something() {
+fn fault_free_runs_do_something() {
     let (mini, events) = fault_free_history();
     let checkers = check_history(&mini, &events);
     let id = |name: &str| mini.topology.find(name).expect("a component").id;

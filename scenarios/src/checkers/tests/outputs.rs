@@ -41,7 +41,7 @@ fn early_outputs_are_seen() {
 }
 
 #[test]
-fn a_restarted_receiver_may_say_it_again() {
+fn a_restarted_sink_system_may_say_it_again() {
     let (mini, mut events) = fault_free_history();
     let transaction = first_transaction(&events);
     let (all, end) = (events[transaction.clone()].to_vec(), *transaction.end());
@@ -104,7 +104,7 @@ fn missing_outputs_are_seen() {
 fn a_run_that_is_cut_short_loses_only_overdue_outputs() {
     let (mini, mut events) = fault_free_history();
     events.remove(last(&events, is_visible));
-    let broken = |overdue_before: u64| {
+    let violated = |overdue_before: u64| {
         let mut checkers = super::new_checkers(&mini);
         for (at, event) in (1..).zip(&events) {
             checkers.on_observation(Instant(at), event.node, &event.what);
@@ -114,8 +114,8 @@ fn a_run_that_is_cut_short_loses_only_overdue_outputs() {
         Vec::from_iter(checkers.violations().iter().map(|violation| violation.invariant()))
     };
     let pre_committed_at = 1 + last(&events, |o| matches!(o, O::PreCommitted { .. })) as u64;
-    assert_eq!(broken(pre_committed_at), []);
-    assert!(broken(pre_committed_at + 1).contains(&Invariant::NoLoss));
+    assert_eq!(violated(pre_committed_at), []);
+    assert!(violated(pre_committed_at + 1).contains(&Invariant::NoLoss));
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn pending_work_is_reported() {
     assert!(checkers.recovery.in_flight() < before);
     let pending = checkers.pending().expect("the rest of the input");
     let what = UnfinishedRun { after: Span::secs(60), pending, crash_loop: None, obstacle: None };
-    checkers.on_standstill(what);
+    checkers.on_unfinished(what);
     let violation = checkers.violations().last().expect("no progress");
     assert_eq!(violation.invariant(), Invariant::Progress);
     assert_eq!(violation.finding, Finding::Unfinished { what });

@@ -106,7 +106,7 @@ fn generations_rise() {
 #[test]
 fn resources_are_fenced_before_a_restore() {
     let (mini, events) = history_with_restart();
-    for resource in [Resource::Broker, Resource::Store, Resource::Receiver] {
+    for resource in [Resource::Broker, Resource::Store, Resource::SinkSystem] {
         let mut corrupted = events.clone();
         corrupted.retain(|e| {
             let O::Fenced { resource: fenced, generation, .. } = e.what else { return true };

@@ -125,16 +125,16 @@ fn an_older_checkpoint_is_restored_if_the_newest_is_gone() {
     let mut events = mini.events.clone();
     report_unreadable(&mut events, 2);
     let checkers = check_stores(&mini, &events, 1, true);
-    assert_eq!((violations(&checkers), checkers.unjudged()), (vec![], None));
+    assert_eq!((violations(&checkers), checkers.inconclusive_reason()), (vec![], None));
     // With transactions, outputs are published twice.
     let mini = run_with_stale_restore(Delivery::Transactional);
     let mut events = mini.events.clone();
     report_unreadable(&mut events, 2);
     let checkers = check_stores(&mini, &events, 1, true);
     assert_eq!(violations(&checkers), []);
-    let [fate] = &checkers.destroyed_data()[..] else { panic!("one fallback") };
-    assert!(fate.rule.name() == "destroyed-checkpoint" && fate.count > 0, "{fate:?}");
-    assert_eq!(fate.proofs, [checkpoint_loss_proof(2, &[0, 1], &[0, 1])]);
+    let [loss] = &checkers.destroyed_data()[..] else { panic!("one fallback") };
+    assert!(loss.rule.name() == "destroyed-checkpoint" && loss.count > 0, "{loss:?}");
+    assert_eq!(loss.proofs, [checkpoint_loss_proof(2, &[0, 1], &[0, 1])]);
 }
 
 #[test]

@@ -1,4 +1,8 @@
 //! Compares a sink with the exact rows that the [`WholeInput`] of a Rust topology computes.
+//!
+//! The topology's author supplies this reference, which computes a sink's table directly from all
+//! input records. *Gaps* are the parts of the input that the job did not process: removed records,
+//! and event time beyond its last watermark.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +10,7 @@ use stormglass_api::topology::{Component, TableChecksum, Topology, WholeInput, W
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_inputs::rows::RowField;
 use stormglass_reference::dataflow::last_write_wins;
-use stormglass_reference_sql::meaning::RowCounts;
+use stormglass_reference_sql::batch_result::RowCounts;
 use stormglass_reference_sql::run_oracle::comparison::Processing;
 use stormglass_reference_sql::table_input::{InputGaps, Removal};
 use stormglass_runner::difference::{count_rows, subtract};
@@ -18,7 +22,7 @@ use super::finished_run::{FinishedRun, RunEnd, abstained, keep_difference};
 use crate::outcome::results::ResultFacts;
 
 /// Reports the wrong rows of a sink. Sets `needs_tables` instead if only checksums are known.
-pub(super) fn judge(
+pub(super) fn check_sink(
     run: &FinishedRun<'_>,
     sink: &Component,
     results: &mut Vec<ResultFacts>,
@@ -40,9 +44,11 @@ pub(super) fn judge(
     if run.dataflow.upstream(sink).any(|bolt| run.has_lost_event_time(bolt)) {
         return Err(Skipped::EventTimeLost);
     }
-    let (lasting, visible) = (run.oracle_table(sink), run.visible_table(reference, sink));
+    // Prefer a table in which each record has taken effect exactly once: the oracle's, or a queue's
+    // without its repeated messages. Otherwise use what readers see.
+    let (committed, visible) = (run.oracle_table(sink), run.visible_table(reference, sink));
     let deduplicated = run.deduplicated_table(reference, sink);
-    let exact = lasting.or(deduplicated.as_ref());
+    let exact = committed.or(deduplicated.as_ref());
     let table = exact.or(visible.as_ref()).ok_or(Skipped::AlreadyDecided)?;
     let processing = exact.map_or(run.processing(sink, table), |_| Processing::ExactlyOnce);
     if processing == Processing::Inexact {
@@ -61,10 +67,10 @@ pub(super) fn judge(
         findings.needs_tables |= expected != checksum;
         return Ok(());
     }
-    let found = table.counts();
-    let mut wrong = wrong_rows(rows, &found, processing);
-    if lasting.is_none() && reference.upsert_key().is_none() {
-        remove_overwritten(topology, sink, &found, &mut wrong);
+    let actual = table.counts();
+    let mut wrong = wrong_rows(rows, &actual, processing);
+    if committed.is_none() && reference.upsert_key().is_none() {
+        remove_overwritten(topology, sink, &actual, &mut wrong);
     }
     if gaps.watermark.is_some() {
         // Rows that wait for event time are pending, and can replace those of a table with updates.
@@ -74,11 +80,11 @@ pub(super) fn judge(
         let differing = wrong.len();
         wrong.retain(|_, surplus| *surplus > 0 && !can_change);
         let open_cells = (differing - wrong.len()) as u64;
-        let (sink, cells) = (sink.name.to_string(), found.len() as u64 + open_cells);
+        let (sink, cells) = (sink.name.to_string(), actual.len() as u64 + open_cells);
         results.push(ResultFacts { sink, cells, open_cells, ..ResultFacts::default() });
     }
     if !wrong.is_empty() {
-        keep_difference(findings, sink, &wrong, &found);
+        keep_difference(findings, sink, &wrong, &actual);
         let (rows, example) = (wrong.len() as u64, WrongRows::new(&wrong));
         let finding = Finding::TableDiffers { component: sink.id, rows, example };
         findings.report(run.dataflow.subject_of(sink.id), finding, []);
@@ -86,6 +92,7 @@ pub(super) fn judge(
     Ok(())
 }
 
+/// Returns the rows that the reference computes, without the records that `gaps` lists as removed.
 fn expected_rows(
     run: &FinishedRun<'_>,
     reference: &dyn WholeInput,
@@ -98,16 +105,17 @@ fn expected_rows(
     let rows = reference.table(&whole).map_err(abstained)?;
     let Some(why) = run.cause_of(gaps).filter(|_| !gaps.is_empty()) else { return Ok(rows) };
     whole.with_records(|records| {
-        let read = records.iter().filter(|it| gaps.removal(it.spout, it.position).is_none());
+        let read =
+            records.iter().filter(|record| gaps.removal(record.spout, record.position).is_none());
         reference.rows(&Vec::from_iter(read.copied())).ok_or_else(|| why.clone())
     })
 }
 
-/// Returns the surplus of each row whose number differs by more than the guarantee allows.
-fn wrong_rows(expected: Vec<Vec<Value>>, found: &RowCounts, processing: Processing) -> RowCounts {
-    let mut wrong = subtract(found, &count_rows(expected));
+/// Returns the surplus of each row whose count differs by more than the guarantee allows.
+fn wrong_rows(expected: Vec<Vec<Value>>, actual: &RowCounts, processing: Processing) -> RowCounts {
+    let mut wrong = subtract(actual, &count_rows(expected));
     wrong.retain(|row, surplus| match processing {
-        Processing::RepeatsRows => *surplus < 0 || found.get(row) == Some(surplus),
+        Processing::RepeatsRows => *surplus < 0 || actual.get(row) == Some(surplus),
         Processing::LosesRows => *surplus > 0,
         Processing::ExactlyOnce | Processing::Inexact => true,
     });
@@ -119,7 +127,7 @@ fn wrong_rows(expected: Vec<Vec<Value>>, found: &RowCounts, processing: Processi
 fn remove_overwritten(
     topology: &Topology,
     sink: &Component,
-    found: &RowCounts,
+    actual: &RowCounts,
     wrong: &mut RowCounts,
 ) {
     let input = &sink.inputs[0];
@@ -127,7 +135,7 @@ fn remove_overwritten(
         let key = |row: &Vec<Value>| {
             Vec::from_iter(input.key.iter().map(|at| row.get(usize::from(*at)).cloned()))
         };
-        let visible = BTreeSet::from_iter(found.keys().map(key));
+        let visible = BTreeSet::from_iter(actual.keys().map(key));
         wrong.retain(|row, surplus| *surplus > 0 || !visible.contains(&key(row)));
     }
 }

@@ -1,4 +1,5 @@
-//! Finds the records that have taken effect once, although the guarantee does not promise it.
+//! Finds the records that certainly took effect exactly once, in a job whose delivery guarantee is
+//! weaker. Rows that depend only on these records must be correct.
 
 use std::sync::Arc;
 
@@ -18,18 +19,19 @@ pub(crate) struct ExactRecords {
     /// Whether a restart loses the state of tasks, and perhaps tuples.
     is_lossy: bool,
     generation: Generation,
-    /// By component.
+    /// By component: the records that the spout has read.
     read: Vec<RecordSet>,
     /// `read` at the last event that can have lost effects.
     read_before_loss: Vec<RecordSet>,
-    /// By component.
+    /// By component: the tuples that the sink has written.
     written: Vec<TupleSet>,
     /// The records that were read or written twice, or read by a replaced task.
-    doubtful: RecordSet,
+    uncertain: RecordSet,
 }
 
 impl ExactRecords {
-    /// Returns `None` unless a SQL job can repeat or lose effects. Compaction renumbers records.
+    /// Returns `None` unless a SQL job can repeat or lose effects. Also returns `None` for a
+    /// compacted input, because compaction renumbers records.
     pub(super) fn new(run: &RunDescription) -> Option<Self> {
         let Scenario { recovery, checkpoint, .. } = &*run.scenario;
         let is_inexact = recovery.uses_acking()
@@ -44,15 +46,16 @@ impl ExactRecords {
             read: vec![empty.clone(); components],
             read_before_loss: vec![empty.clone(); components],
             written: vec![TupleSet::default(); components],
-            doubtful: empty,
+            uncertain: empty,
         })
     }
 
+    /// Whether the record `root`, as read by `spout`, certainly took effect exactly once.
     pub(super) fn contains(&self, spout: ComponentId, root: Root) -> bool {
-        let at = usize::from(spout.0);
-        self.read[at].contains(root)
-            && !self.read_before_loss[at].contains(root)
-            && !self.doubtful.contains(root)
+        let index = usize::from(spout.0);
+        self.read[index].contains(root)
+            && !self.read_before_loss[index].contains(root)
+            && !self.uncertain.contains(root)
     }
 
     pub(crate) fn on_observation(&mut self, observation: &Observation) {
@@ -84,7 +87,7 @@ impl ExactRecords {
         let Some(spout) = self.dataflow.component(task) else { return };
         let read = &mut self.read[usize::from(spout.id.0)];
         if read.contains(root) || self.is_lossy && generation < self.generation {
-            self.doubtful.insert(root);
+            self.uncertain.insert(root);
         }
         read.insert(root);
     }
@@ -92,10 +95,11 @@ impl ExactRecords {
     fn on_written(&mut self, task: TaskId, root: Root, child: Child) {
         let Some(sink) = self.dataflow.component(task) else { return };
         if !self.written[usize::from(sink.id.0)].insert(root, child) {
-            self.doubtful.insert(root);
+            self.uncertain.insert(root);
         }
     }
 
+    /// Notes that the effects of all records read so far may be lost.
     fn on_loss(&mut self) {
         self.read_before_loss.clone_from(&self.read);
     }

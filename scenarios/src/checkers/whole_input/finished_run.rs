@@ -1,4 +1,10 @@
-//! The input and the tables of a run that has ended.
+//! A finished run as the `whole-input` check sees it: the input that took effect, and the sinks'
+//! final tables.
+//!
+//! That check compares each sink with a reference computed from the whole input. *Gaps* are the
+//! parts of the input that the job did not process: removed records, and event time beyond its last
+//! watermark. The *oracle* re-executes the work that checkpoints cover, and the *audit* checks
+//! built-in operators step by step.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +21,7 @@ use stormglass_reference::dataflow::{Dataflow, last_write_wins};
 use stormglass_reference::event_time::LateEntry;
 use stormglass_reference::order_free::event_times;
 use stormglass_reference::results::SinkResults;
-use stormglass_reference_sql::meaning::{ClockRange, RowCounts};
+use stormglass_reference_sql::batch_result::{ClockRange, RowCounts};
 use stormglass_reference_sql::run_oracle::comparison::Processing;
 use stormglass_reference_sql::run_oracle::disturbances::{RecordsBySpout, WaitingKeys};
 use stormglass_reference_sql::table_input::{InputGaps, Removal};
@@ -39,19 +45,19 @@ pub(crate) struct RunEnd<'a> {
     pub(crate) restarts: u64,
     /// Number of records that were read again.
     pub(crate) replayed: u64,
-    /// Whether the job was aborted while rows that no ack or offset covers could be under way.
+    /// Whether the job was aborted while rows that no ack or offset covers could be in flight.
     pub(crate) is_end_cut_off: bool,
-    /// Whether tasks hold rows that lasting faults keep from their sinks.
+    /// Whether tasks hold rows that permanent faults keep from their sinks.
     pub(crate) are_rows_stranded: bool,
     pub(crate) clock: Option<ClockRange>,
     /// Upper bound of the time by which any clock has advanced.
     pub(crate) elapsed: Span,
-    /// Whether this is the second run of a script on Flink, in which no state expires.
+    /// Whether this is the second run of a script on Flink, with state TTL disabled.
     pub(crate) suspends_expiry: bool,
     /// Whether the next deployment runs the same job, and so checks its plan.
     pub(crate) is_plan_checked_later: bool,
     /// Returns the visible outputs of a sink, and those of its lost transactions, which `no-loss`
-    /// judges. `None` if they were not kept because the oracle has them.
+    /// checks. `None` if they were not kept because the oracle has them.
     pub(crate) outputs: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,
     /// Returns the first copy of each of those outputs, if the sink publishes to a queue.
     pub(crate) distinct_messages: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,
@@ -111,7 +117,8 @@ impl FinishedRun<'_> {
         Some(table_of(reference, &(self.end.distinct_messages)(sink)?))
     }
 
-    /// Returns the reason if no job has processed the whole input of a sink.
+    /// Fails with the reason to skip the check, unless one job has processed the whole input of a
+    /// sink.
     pub(super) fn check_table_is_final(&self, sink: &Component) -> Result<(), Skipped> {
         // Only the oracle knows the timers that a stop has left.
         let knows_timers = self.oracle_table(sink).is_some() || !self.awaits_clock(sink);
@@ -134,6 +141,7 @@ impl FinishedRun<'_> {
         self.dataflow.upstream(sink).any(|bolt| self.auditor.has_uncommitted_timers(bolt))
     }
 
+    /// Returns the keys upstream of a sink whose processing-time timers have not fired, by bolt.
     pub(super) fn waiting_keys(&self, sink: &Component) -> Vec<WaitingKeys> {
         let bolts = self.dataflow.upstream(sink).map(|bolt| WaitingKeys {
             bolt: bolt.name.to_string(),
@@ -152,13 +160,13 @@ impl FinishedRun<'_> {
         self.kept_records(sink, waits, &|spout, root| exact.contains(spout.id, root))
     }
 
-    /// Returns the records that no removed one affects, not even by its watermark.
+    /// Returns the records that are unaffected by any removed record, even through its watermark.
     pub(super) fn records_beside_removed(&self, sink: &Component) -> RecordsBySpout {
         self.kept_records(sink, has_event_time, &|_, _| true)
     }
 
-    /// Returns the chosen records that no queue has removed, and that pass no bolt which `waits`
-    /// on their way to a sink.
+    /// Returns the chosen records that no queue has removed, and whose path to a sink has no bolt
+    /// for which `waits` is true.
     fn kept_records(
         &self,
         sink: &Component,
@@ -188,10 +196,11 @@ impl FinishedRun<'_> {
     }
 
     fn missing_records(&self, spout: &Component) -> BTreeSet<Root> {
-        &self.recovery.removed_records(spout) | &self.recovery.records_outside_life(spout)
+        &self.recovery.removed_records(spout) | &self.recovery.records_outside_deployments(spout)
     }
 
-    /// Returns the effect of missing records. A failed attempt can have read beyond a stop.
+    /// Returns whether missing records are certainly unread, or may have had an effect. A failed
+    /// attempt can have read beyond a stop.
     pub(super) fn removal(&self, sink: &Component) -> Removal {
         let mut spouts = self.dataflow.upstream(sink);
         let is_exact = self.oracle_table(sink).is_some()
@@ -200,6 +209,8 @@ impl FinishedRun<'_> {
         if is_exact { Removal::Unread } else { Removal::PerhapsRead }
     }
 
+    /// Returns the records that are missing upstream of a sink, and the event time reached if it is
+    /// not the final watermark.
     pub(super) fn gaps(&self, sink: &Component) -> InputGaps {
         let removal = self.removal(sink);
         let mut gaps = InputGaps::default();
@@ -219,7 +230,8 @@ impl FinishedRun<'_> {
         InputGaps { watermark: (reached < END).then(|| self.completed_time(sink, reached)), ..gaps }
     }
 
-    /// Returns the event time up to which no bolt before a sink holds rows back at a watermark.
+    /// Returns the event time up to which all bolts upstream of a sink have emitted their rows, at
+    /// a given watermark.
     fn completed_time(&self, sink: &Component, watermark: i64) -> i64 {
         let upstream = self.dataflow.upstream(sink);
         let overdue = upstream.filter_map(|bolt| self.auditor.earliest_overdue(bolt.id, watermark));
@@ -273,8 +285,8 @@ impl FinishedRun<'_> {
             return observed;
         }
         let times = (0..=u16::MAX).zip(event_times(self.dataflow, self.input, spout));
-        let own = times.filter(|(partition, _)| spout.partitions.contains(partition));
-        let slowest = own.map(|(_, times)| times.into_iter().max()).min().flatten();
+        let spout_times = times.filter(|(partition, _)| spout.partitions.contains(partition));
+        let slowest = spout_times.map(|(_, times)| times.into_iter().max()).min().flatten();
         let pause = strategy.every + strategy.batch.unwrap_or_default();
         let lag = strategy.disorder.as_millis() + pause.as_millis() + 1;
         slowest.map_or(BEGINNING, |time| time.saturating_sub(lag))
@@ -290,6 +302,8 @@ impl FinishedRun<'_> {
             || self.recovery.duplicates() != DuplicateFacts::default()
     }
 
+    /// Returns how failures can have changed a sink's table: not at all, by repeating rows, by
+    /// losing rows, or in any way.
     pub(super) fn processing(&self, sink: &Component, table: &SinkResults) -> Processing {
         let Scenario { recovery, guarantee, .. } = self.scenario;
         let has_changelogs = !recovery.uses_acking() && !recovery.takes_checkpoints();
@@ -309,6 +323,7 @@ impl FinishedRun<'_> {
         self.dataflow.topology.spouts().all(|spout| spout.source.kind != SourceKind::SharedQueue)
     }
 
+    /// Whether the audit has found a violation in an operator upstream of the sink.
     pub(super) fn follows_wrong_operator(&self, sink: &Component) -> bool {
         let wrong = self.auditor.violation().map(|violation| violation.component);
         self.dataflow.upstream(sink).any(|bolt| Some(bolt.id) == wrong)
@@ -324,8 +339,8 @@ impl FinishedRun<'_> {
         upstream.any(|bolt| bolt.timing.has_processing_timers && !bolt.timing.flushes)
     }
 
-    /// Whether a bolt can have taken late records for punctual ones, because its event time began
-    /// anew after a restart.
+    /// Whether a bolt may have treated late records as on time, because a restart reset its event
+    /// time.
     pub(super) fn has_lost_event_time(&self, bolt: &Component) -> bool {
         self.recovery.reopened_windows().iter().any(|window| window.component == bolt.name)
             || self.has_reset_event_time()
@@ -384,7 +399,9 @@ impl FinishedRun<'_> {
         }
         let mut raise = |root: Root, watermark: i64| {
             let (partition, offset) = (usize::from(root.partition().0), root.offset() as usize);
-            if let Some(highest) = watermarks.get_mut(partition).filter(|_| !root.is_timer()) {
+            if let Some(highest) = watermarks.get_mut(partition)
+                && !root.is_timer()
+            {
                 highest.resize(highest.len().max(offset + 1), BEGINNING);
                 highest[offset] = highest[offset].max(watermark);
             }
@@ -421,6 +438,7 @@ fn depends_on_state(component: &Component) -> bool {
     component.has_state() || !component.reads.is_empty()
 }
 
+/// Returns the reason to skip a check because the reference declines to compute a result.
 pub(super) fn abstained(reason: String) -> Skipped {
     Skipped::Abstained { reason: UserText(reason) }
 }
@@ -430,13 +448,13 @@ pub(super) fn keep_difference(
     findings: &mut Findings,
     sink: &Component,
     surplus: &RowCounts,
-    found: &RowCounts,
+    actual_rows: &RowCounts,
 ) {
-    let Some(kept) = &mut findings.expected else { return };
+    let Some(expectations) = &mut findings.expected else { return };
     let mut rows = RowDifference::default();
     for (row, surplus) in surplus {
-        let actual = found.get(row).copied().unwrap_or(0);
+        let actual = actual_rows.get(row).copied().unwrap_or(0);
         rows.add(row.clone(), actual - surplus, actual);
     }
-    kept.sinks.push(WrongTable { component: sink.id, rows });
+    expectations.sinks.push(WrongTable { component: sink.id, rows });
 }

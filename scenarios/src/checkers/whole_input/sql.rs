@@ -1,4 +1,13 @@
-//! Judges the table that a reader of a SQL sink sees against the meaning of its query.
+//! Compares the table that readers of a SQL sink see with the batch result of its query.
+//!
+//! To tell a wrong plan from the effects of faults, late rows and state TTL, the plan is also
+//! checked in a *control run* that has none of these.
+//!
+//! A *deviation* is a set of differing rows with its cause, such as a hazard. An *open cell* is a
+//! value of the batch result for which the query allows several results. A *rule* is a legal way
+//! for an operator to depart from the batch result, such as dropping a late row or expiring state.
+//! *Own* data is the user's, as opposed to generated rows. A *hosted* job runs on real Flink
+//! operators.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -9,8 +18,8 @@ use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::{HazardKind, PlanHazard};
 use stormglass_format::budget::Name;
 use stormglass_reference::results::SinkResults;
-use stormglass_reference_sql::meaning::{
-    Meaning, OpenCause, QueryLosses, RowCounts, misses_row_outside,
+use stormglass_reference_sql::batch_result::{
+    BatchResult, OpenCause, QueryLosses, RowCounts, misses_row_outside,
 };
 use stormglass_reference_sql::run_oracle::comparison::{
     InputComparison, PlanCheck, Processing, SinkRun, split_off_orphans,
@@ -39,7 +48,7 @@ pub(super) struct SqlCheck<'a> {
     run: &'a FinishedRun<'a>,
     oracle: &'a JobOracle,
     whole: InputComparison<'a>,
-    /// Set if the input is too large to be evaluated without a reason.
+    /// Set if the input is so large that it is evaluated in full only when necessary.
     prefix: Option<InputComparison<'a>>,
     without_expiry: OnceCell<Vec<ResultFacts>>,
 }
@@ -53,15 +62,15 @@ impl<'a> SqlCheck<'a> {
         SqlCheck { run, oracle, whole, prefix, without_expiry: OnceCell::new() }
     }
 
-    /// Judges the table of a sink. If that is skipped, the control run still checks the plan.
-    pub(super) fn judge(
+    /// Checks the table of a sink. If that is skipped, the control run still checks the plan.
+    pub(super) fn check_sink(
         &self,
         sink: &Component,
         results: &mut Vec<ResultFacts>,
         findings: &mut Findings,
     ) -> Result<(), Skipped> {
         let oracle = self.oracle.sink(&sink.name).ok_or(Skipped::NoReference)?;
-        if self.run.scenario.lack_of_meaning().is_some() {
+        if self.run.scenario.why_no_batch_result().is_some() {
             results.extend(self.repeated_outputs(sink, oracle));
             return Err(Skipped::NoReference);
         }
@@ -70,30 +79,31 @@ impl<'a> SqlCheck<'a> {
             Err(Skipped::Abstained { reason }) => {
                 self.report_plan(sink, Err(reason.0.clone()), findings)
             }
-            // A control run on Flink takes as long as the run, and would judge no row of it.
+            // A control run on Flink takes as long as the run itself, and would check none of the
+            // run's rows.
             Err(Skipped::Unfinished) if self.oracle.hosted.is_some() => {}
             Err(Skipped::Unfinished) if self.run.end.is_plan_checked_later => {}
             Err(why) if findings.violations().is_empty() => {
-                results.extend(self.judge_without_table(sink, oracle, why, findings));
+                results.extend(self.check_without_table(sink, oracle, why, findings));
             }
             _ => {}
         }
         result
     }
 
-    /// Returns the visible rows that failed attempts have left, for a query of unknown meaning.
+    /// Returns the visible rows that failed attempts have left, for a query without a batch result.
     fn repeated_outputs(&self, sink: &Component, oracle: &SinkOracle) -> Option<ResultFacts> {
         self.run.check_table_is_final(sink).ok()?;
-        let (visible, lasting) =
+        let (visible, committed) =
             (self.run.visible_table(oracle, sink)?, self.run.oracle_table(sink)?);
-        let rows = subtract(&visible.counts(), &lasting.counts());
+        let rows = subtract(&visible.counts(), &committed.counts());
         let deviations =
             Vec::from_iter(Deviation::new(oracle, DeviationCause::RepeatedOutputs, rows));
         Some(ResultFacts { sink: sink.name.to_string(), deviations, ..ResultFacts::default() })
     }
 
     /// Checks the plan. If the job has read its input, also returns the hazards of the control run.
-    fn judge_without_table(
+    fn check_without_table(
         &self,
         sink: &Component,
         oracle: &SinkOracle,
@@ -103,11 +113,11 @@ impl<'a> SqlCheck<'a> {
         let (input, unseen) = (self.prefix.as_ref().unwrap_or(&self.whole), RowCounts::new());
         let has_read_all = *why == Skipped::InputRemoved;
         let mut deviations = Vec::new();
-        let check = input.meaning(oracle).and_then(|meaning| {
-            let check = input.check_plan(oracle, &meaning)?;
+        let check = input.batch_result(oracle).and_then(|batch_result| {
+            let check = input.check_plan(oracle, &batch_result)?;
             deviations = [
                 check.deviations.clone(),
-                self.without_assumed(oracle, input.replaced_rows(oracle, &meaning, &unseen)),
+                self.without_assumed(oracle, input.replaced_rows(oracle, &batch_result, &unseen)),
             ]
             .concat();
             Ok(check)
@@ -134,6 +144,8 @@ impl<'a> SqlCheck<'a> {
         })
     }
 
+    /// Compares the final table of a sink with the batch result, finds the cause of each
+    /// difference, and reports those that are not allowed.
     fn compare(
         &self,
         sink: &Component,
@@ -148,12 +160,12 @@ impl<'a> SqlCheck<'a> {
         let why = gap.clone().unwrap_or(Skipped::InputRemoved);
         let oracle = &self.oracle.with_gaps(oracle, gaps).ok_or(why)?;
         let visible = self.run.visible_table(oracle, sink);
-        // The oracle's table lacks the outputs of failed attempts, which are judged separately.
-        let lasting = self.run.oracle_table(sink);
-        let lasting =
-            lasting.filter(|_| visible.is_none() || lacks_records || self.run.is_disturbed());
+        // The oracle's table lacks the outputs of failed attempts, which are checked separately.
+        let committed = self.run.oracle_table(sink);
+        let committed =
+            committed.filter(|_| visible.is_none() || lacks_records || self.run.is_disturbed());
         let deduplicated = self.run.deduplicated_table(oracle, sink);
-        let exact = lasting.or(deduplicated.as_ref());
+        let exact = committed.or(deduplicated.as_ref());
         let table = exact.or(visible.as_ref()).ok_or(Skipped::AlreadyDecided)?;
         let replayed = visible.as_ref().filter(|visible| !visible.has_rows_of(table));
         let rules = self.rules_before(sink);
@@ -163,15 +175,15 @@ impl<'a> SqlCheck<'a> {
                 || replayed.is_some()
                 || has_skipped
                 || self.whole.is_hazardous(oracle)
-                || prefix.meaning(oracle).is_ok_and(|meaning| {
-                    meaning.cell_count() == 0 || self.own_sums_may_wrap(&meaning.losses)
+                || prefix.batch_result(oracle).is_ok_and(|batch_result| {
+                    batch_result.cell_count() == 0 || self.own_sums_may_wrap(&batch_result.losses)
                 });
             if !can_differ || table.rows_checksum.is_some() {
                 findings.needs_tables |= can_differ;
                 return Err(Skipped::LargeInput { records: prefix.record_count() });
             }
         }
-        let at_any_time = self.whole.meaning(oracle).map_err(abstained)?;
+        let at_any_time = self.whole.batch_result(oracle).map_err(abstained)?;
         // Only the search for causes needs a sorted copy of the table.
         let is_plain = is_whole && replayed.is_none() && !self.whole.can_replace_rows(oracle);
         if is_plain && at_any_time.is_exactly(table.rows()) && at_any_time.open_cell_count() == 0 {
@@ -184,11 +196,16 @@ impl<'a> SqlCheck<'a> {
                 ..ResultFacts::default()
             });
         }
-        let timed =
-            self.run.end.clock.and_then(|clock| self.whole.meaning_at(oracle, &at_any_time, clock));
-        let meaning = timed.as_ref().unwrap_or(&at_any_time);
+        // If the query reads the clock, narrow the batch result to the times that this run has
+        // seen.
+        let timed = self
+            .run
+            .end
+            .clock
+            .and_then(|clock| self.whole.batch_result_at(oracle, &at_any_time, clock));
+        let batch_result = timed.as_ref().unwrap_or(&at_any_time);
         let lacks_last_timers = self.run.recovery.has_stopped_before_timers(sink)
-            || lasting.is_some() && self.run.has_uncommitted_timers(sink);
+            || committed.is_some() && self.run.has_uncommitted_timers(sink);
         let mut run = SinkRun {
             processing: exact.map_or(self.run.processing(sink, table), |_| Processing::ExactlyOnce),
             table: FinalTable {
@@ -208,60 +225,67 @@ impl<'a> SqlCheck<'a> {
             let check = plan.insert(self.whole.check_plan(oracle, &at_any_time));
             check.as_ref().map_or(Vec::new(), |check| check.deviations.clone())
         };
-        let mut deviations = self.explain(sink, oracle, meaning, &run, control);
+        let mut deviations = self.explain(sink, oracle, batch_result, &run, control);
         // The rules explain differing rows, and show expiry in open cells.
         if !deviations.is_empty() || oracle.hazard(HazardKind::Ttl).is_some() {
             rules_are_known?;
         }
-        // If Flink fails to load the job without expiry, nothing shows that expiry is the cause.
+        // If Flink cannot load the job without state TTL, there is no evidence that expiry is the
+        // cause.
         if let Some(hosted) = &self.oracle.hosted
             && self.without_expiry.get().is_some_and(|results| results.is_empty())
-            && deviations.iter().any(|it| it.hazard() == Some(HazardKind::Ttl))
+            && deviations.iter().any(|deviation| deviation.hazard() == Some(HazardKind::Ttl))
         {
             hosted.engine.can_suspend_expiry().map_err(abstained)?;
         }
+        // Add the deviations in what readers see: rows replaced under one key, and rows left by
+        // failed attempts.
         let replayed = replayed.map(SinkResults::counts);
         let seen = replayed.as_ref().unwrap_or(&run.table.rows);
         let mut replaced =
-            self.without_assumed(oracle, self.whole.replaced_rows(oracle, meaning, seen));
+            self.without_assumed(oracle, self.whole.replaced_rows(oracle, batch_result, seen));
         replaced.retain(|new| deviations.iter().all(|known| known.cause != new.cause));
         deviations.extend(replaced);
-        let damage =
-            has_skipped.then(|| self.damage(sink, oracle, seen, &mut deviations)).transpose()?;
+        let anomalies =
+            has_skipped.then(|| self.anomalies(sink, oracle, seen, &mut deviations)).transpose()?;
         if replayed.is_some() && !has_skipped {
-            let rows = self.replayed_rows(sink, oracle, meaning, seen, &run.table.rows);
-            deviations.extend(self.explain_replayed(sink, oracle, meaning, rows));
+            let rows = self.replayed_rows(sink, oracle, batch_result, seen, &run.table.rows);
+            deviations.extend(self.explain_replayed(sink, oracle, batch_result, rows));
         }
         deviations.iter().for_each(|deviation| self.report(sink, deviation, seen, findings));
-        if deviations.iter().any(|it| it.cause == DeviationCause::LateRows)
+        if deviations.iter().any(|deviation| deviation.cause == DeviationCause::LateRows)
             && let Some(wrong) =
                 self.whole.wrong_by_late_rows(oracle, &at_any_time).map_err(abstained)?
             && let Some(finding) = self.of_flink(sink, "the rules for late rows allow", &wrong)
         {
             findings.report(self.run.dataflow.subject_of(sink.id), finding, []);
         }
+        // The run has covered only a part of the input, so check the plan on all of it in the
+        // control run.
         if !is_whole && !self.run.end.is_plan_checked_later && findings.violations().is_empty() {
             plan.get_or_insert_with(|| self.whole.check_plan(oracle, &at_any_time));
         }
-        plan.into_iter().for_each(|check| self.report_plan(sink, check, findings));
-        let (cells, open_cells) = (meaning.cell_count(), meaning.open_cell_count());
+        if let Some(check) = plan {
+            self.report_plan(sink, check, findings);
+        }
+        let (cells, open_cells) = (batch_result.cell_count(), batch_result.open_cell_count());
         let can_hide_expiry = open_cells > 0 && oracle.hazard(HazardKind::Ttl).is_some();
         let open_table = can_hide_expiry.then_some(run.table.rows);
         Ok(ResultFacts {
             sink: sink.name.to_string(),
             cells,
-            own_losses: self.own_losses(oracle, &meaning.losses),
-            losses: Some(meaning.losses.clone()),
+            own_losses: self.own_losses(oracle, &batch_result.losses),
+            losses: Some(batch_result.losses.clone()),
             open_cells,
             gap,
             deviations,
             open_table,
-            damage,
+            anomalies,
         })
     }
 
-    /// Compares the rows of all attempts with the meaning that includes the skipped records.
-    fn damage(
+    /// Compares the rows of all attempts with the batch result that includes the skipped records.
+    fn anomalies(
         &self,
         sink: &Component,
         oracle: &SinkOracle,
@@ -271,14 +295,14 @@ impl<'a> SqlCheck<'a> {
         let mut gaps = self.run.gaps(sink);
         gaps.removed.clear();
         let oracle = self.oracle.with_gaps(oracle, gaps).ok_or(Skipped::InputRemoved)?;
-        let meaning = self.whole.meaning(&oracle).map_err(abstained)?;
-        let mut rows = meaning.difference(seen);
+        let batch_result = self.whole.batch_result(&oracle).map_err(abstained)?;
+        let mut rows = batch_result.difference(seen);
         let total = |rows: &RowCounts, sign: i64| -> u64 {
             rows.values().map(|copies| (copies * sign).max(0) as u64).sum()
         };
         let (missing, surplus) = (total(&rows, -1), total(&rows, 1));
-        // A repeated row can have other values in its open cells.
-        let is_open = meaning.open_cell_count() > 0;
+        // A repeated row can differ in its open cells, for which the query allows several values.
+        let is_open = batch_result.open_cell_count() > 0;
         rows.retain(|row, copies| *copies > 0 && (is_open || seen[row] > *copies));
         let (repeated, expected) = (total(&rows, 1), total(seen, 1) + missing - surplus);
         deviations.extend(Deviation::new(&oracle, DeviationCause::RepeatedOutputs, rows));
@@ -289,22 +313,24 @@ impl<'a> SqlCheck<'a> {
         self.run.scenario.is_own_data(self.run.scenario.place_of(input.partition).settings)
     }
 
-    /// Whether a sum over the prefix comes near the end of its type if it grows with the input.
+    /// Whether a sum would come close to overflowing its type, if it kept growing as it does over
+    /// the prefix.
     fn own_sums_may_wrap(&self, of_prefix: &QueryLosses) -> bool {
         let growth = u128::from(self.run.input.len()) / PREFIX_RECORDS as u128;
         of_prefix.headroom.is_some_and(|headroom| headroom <= growth * GROWTH_MARGIN)
             && self.run.scenario.has_own_data()
     }
 
-    /// Returns those of `all` losses that remain if the generated tables are empty.
-    fn own_losses(&self, oracle: &SinkOracle, all: &QueryLosses) -> QueryLosses {
-        if all.wrapped_sums + all.null_rows == 0 {
+    /// Returns the losses that remain if the generated tables are empty, given those over the whole
+    /// input.
+    fn own_losses(&self, oracle: &SinkOracle, total: &QueryLosses) -> QueryLosses {
+        if total.wrapped_sums + total.null_rows == 0 {
             return QueryLosses::default();
         }
         let (topology, mut input) = (&self.run.dataflow.topology, self.run.partitions());
         match input.iter().filter(|partition| self.is_own(partition)).count() {
             0 => return QueryLosses::default(),
-            own if own == input.len() => return all.clone(),
+            own if own == input.len() => return total.clone(),
             _ => {}
         }
         for generated in input.iter_mut().filter(|partition| !self.is_own(partition)) {
@@ -312,11 +338,11 @@ impl<'a> SqlCheck<'a> {
         }
         let own =
             InputComparison::new(self.oracle, topology, input, ReadOrder::OfSources(topology));
-        // If the query fails on them alone, nothing excuses a loss.
-        own.meaning(oracle).map_or_else(|_| all.clone(), |meaning| meaning.losses)
+        // If the query fails on the user's tables alone, all losses count as the user's.
+        own.batch_result(oracle).map_or_else(|_| total.clone(), |batch_result| batch_result.losses)
     }
 
-    /// Replaces the facts from the audit, which a job on Flink lacks.
+    /// Supplies the facts that otherwise come from the audit, which a job on Flink does not have.
     fn add_possible_rules(&self, oracle: &SinkOracle, run: &mut SinkRun) -> Result<(), Skipped> {
         let Some(hosted) = self.whole.hosted() else { return Ok(()) };
         let possible = hosted.possible_rules(oracle, self.run.end.elapsed).map_err(|error| {
@@ -327,12 +353,13 @@ impl<'a> SqlCheck<'a> {
             late_inputs: run.late_inputs,
             last_timers: run.last_timers,
         } = possible;
-        run.rules.retain(|it| !(self.run.end.suspends_expiry && it.applied.rule == Rule::Expiry));
+        run.rules
+            .retain(|rule| !(self.run.end.suspends_expiry && rule.applied.rule == Rule::Expiry));
         run.is_fully_audited = false;
         Ok(())
     }
 
-    /// Returns the finding for wrong rows, if they are those of Flink.
+    /// Returns the finding for wrong rows if real Flink computed them; `None` otherwise.
     fn of_flink(&self, sink: &Component, reference: &str, wrong: &Deviation) -> Option<Finding> {
         Some(Finding::FlinkDiffers {
             component: sink.id,
@@ -348,13 +375,13 @@ impl<'a> SqlCheck<'a> {
         &self,
         sink: &Component,
         oracle: &SinkOracle,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         run: &SinkRun,
         control: impl FnOnce() -> Vec<Deviation>,
     ) -> Vec<Deviation> {
         // An operator that breaks its specification can have changed any row.
         if self.run.follows_wrong_operator(sink) {
-            let rows = meaning.difference(&run.table.rows);
+            let rows = batch_result.difference(&run.table.rows);
             return Vec::from_iter(Deviation::new(oracle, DeviationCause::Unexplained, rows));
         }
         let second_run = || {
@@ -362,64 +389,78 @@ impl<'a> SqlCheck<'a> {
             results.iter().find(|result| result.sink == oracle.plan.name)
         };
         let without_expiry = || {
-            let all = second_run()?.deviations.iter();
-            Some(all.filter(|it| arises_in_job(it, run.processing)).cloned().collect())
+            let remaining = second_run()?.deviations.iter();
+            Some(
+                remaining
+                    .filter(|deviation| arises_in_job(deviation, run.processing))
+                    .cloned()
+                    .collect(),
+            )
         };
-        let mut found = self.whole.deviations(oracle, meaning, run, without_expiry, control);
-        let has_expiry = found.iter().any(|it| it.hazard() == Some(HazardKind::Ttl));
+        let mut deviations =
+            self.whole.deviations(oracle, batch_result, run, without_expiry, control);
+        let has_expiry =
+            deviations.iter().any(|deviation| deviation.hazard() == Some(HazardKind::Ttl));
         let table = || second_run()?.open_table.as_ref();
-        if !has_expiry && meaning.open_cell_count() > 0 {
-            found.extend(self.whole.expiry_in_open_cells(oracle, run, table));
-        } else if let [expiry] = &mut found[..]
-            && meaning.openings().iter().any(|part| part.cause == OpenCause::ArrivalOrder)
+        // The batch result cannot show expiry in open cells, so compare those with a second run
+        // without state TTL.
+        if !has_expiry && batch_result.open_cell_count() > 0 {
+            deviations.extend(self.whole.expiry_in_open_cells(oracle, run, table));
+        } else if let [expiry] = &mut deviations[..]
+            && batch_result.openings().iter().any(|part| part.cause == OpenCause::ArrivalOrder)
             && table().is_some_and(|right| misses_row_outside(&expiry.rows, right))
             && let Some(changed) = self.whole.expiry_in_open_cells(oracle, run, table)
         {
-            // The meaning's example of an open row can be one that no order of arrival gives.
+            // The batch result's example of an open row can be one that no order of arrival gives.
             *expiry = changed;
         }
-        if !self.promises_right_table(sink) {
-            return found;
+        if !self.guarantees_right_table(sink) {
+            return deviations;
         }
-        let split = |deviation| split_off_orphans(oracle, meaning, &run.table.rows, deviation);
-        found.into_iter().flat_map(split).collect()
+        let split = |deviation| split_off_orphans(oracle, batch_result, &run.table.rows, deviation);
+        deviations.into_iter().flat_map(split).collect()
     }
 
     /// Whether this is the upsert sink of a script, in which a replay should leave no trace.
-    fn promises_right_table(&self, sink: &Component) -> bool {
+    fn guarantees_right_table(&self, sink: &Component) -> bool {
         matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent))
             && self.run.scenario.origin.script().is_some()
     }
 
-    /// Returns the visible rows that the oracle's table, which is `lasting`, does not account for.
+    /// Returns the visible rows that the oracle's table, which is `committed`, does not account
+    /// for.
     fn replayed_rows(
         &self,
         sink: &Component,
         oracle: &SinkOracle,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         seen: &RowCounts,
-        lasting: &RowCounts,
+        committed: &RowCounts,
     ) -> RowCounts {
-        let mut rows = subtract(seen, lasting);
+        let mut rows = subtract(seen, committed);
         if self.whole.can_mix_attempts(oracle)
             && rows.values().all(|copies| *copies > 0)
-            && meaning.difference(lasting).is_empty()
+            && batch_result.difference(committed).is_empty()
         {
-            return meaning.difference(seen);
+            return batch_result.difference(seen);
         }
         if self.run.follows_timers(sink) {
-            // The oracle has missed the last timers, so only the meaning can judge recent rows.
+            // The oracle has missed the last timers, so only the batch result can check recent
+            // rows.
             let recent = (self.run.end.rows_since_restart)(sink);
             rows.retain(|row, copies| *copies > 0 && !recent.contains(row));
             if rows.is_empty() {
-                return subtract(&meaning.difference(seen), &meaning.difference(lasting));
+                return subtract(
+                    &batch_result.difference(seen),
+                    &batch_result.difference(committed),
+                );
             }
         }
         rows
     }
 
-    /// Returns the rules that have acted upstream of a sink. The reports of operators add those of
-    /// the keys that were not audited.
+    /// Returns the rules that operators upstream of a sink have applied. They come from the audit
+    /// and, for keys that it does not cover, from the operators' own reports.
     fn rules_before(&self, sink: &Component) -> Vec<BoltRule> {
         let mut rules = Vec::new();
         for bolt in self.run.dataflow.upstream(sink) {
@@ -449,8 +490,8 @@ impl<'a> SqlCheck<'a> {
             return None;
         }
         let has_late_inputs = |bolt: &&Component| {
-            let mut own = rules.iter().filter(|acted| acted.bolt == bolt.name.as_str());
-            own.any(|acted| matches!(acted.applied.rule, Rule::LateRow | Rule::LateVersion))
+            let mut bolt_rules = rules.iter().filter(|acted| acted.bolt == bolt.name.as_str());
+            bolt_rules.any(|acted| matches!(acted.applied.rule, Rule::LateRow | Rule::LateVersion))
         };
         let of_bolt = |bolt: &Component| {
             let inputs = auditor.late_inputs(bolt.id)?.to_vec();
@@ -459,21 +500,22 @@ impl<'a> SqlCheck<'a> {
         dataflow.upstream(sink).filter(has_late_inputs).map(of_bolt).collect()
     }
 
-    /// The rows of removed records are legal in any sink, because no replay can correct them.
+    /// Splits the rows that failed attempts have left into legal repetitions and wrong rows. The
+    /// rows of removed records are legal in any sink, because no replay can correct them.
     fn explain_replayed(
         &self,
         sink: &Component,
         oracle: &SinkOracle,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         rows: RowCounts,
     ) -> Vec<Deviation> {
-        let legal = if !self.promises_right_table(sink) {
+        let legal = if !self.guarantees_right_table(sink) {
             rows.clone()
         } else if self.run.gaps(sink).removed.is_empty() {
             RowCounts::new()
         } else {
             let undisturbed = self.run.records_beside_removed(sink);
-            self.whole.disturbed_rows(oracle, meaning, &undisturbed, rows.clone())
+            self.whole.disturbed_rows(oracle, batch_result, &undisturbed, rows.clone())
         };
         let hazard = oracle.hazard(HazardKind::Recovery).cloned();
         let cause = hazard.map_or(DeviationCause::Unexplained, DeviationCause::Hazard);
@@ -482,14 +524,15 @@ impl<'a> SqlCheck<'a> {
         repeated.into_iter().chain(wrong).collect()
     }
 
-    /// Removes the collisions under a key that only generated rows repeat.
+    /// Removes the key collisions that occur only between generated rows.
     fn without_assumed(&self, oracle: &SinkOracle, mut rows: Vec<Deviation>) -> Vec<Deviation> {
         let is_assumed = || !self.run.scenario.assumed_keys(&oracle.plan).is_empty();
-        rows.retain(|it| it.hazard() != Some(HazardKind::SinkKey) || !is_assumed());
+        rows.retain(|deviation| deviation.hazard() != Some(HazardKind::SinkKey) || !is_assumed());
         rows
     }
 
-    /// Returns wrong rows. One that has lost its key comes with the row that has kept it.
+    /// Returns examples of wrong rows. A row that was overwritten under its key comes with the row
+    /// that replaced it.
     fn example(&self, sink: &Component, deviation: &Deviation, seen: &RowCounts) -> WrongRows {
         let key = self.oracle.sink(&sink.name).and_then(|oracle| oracle.plan.upsert_key.as_ref());
         match (deviation.hazard(), key, deviation.rows.first_key_value()) {
@@ -514,7 +557,7 @@ impl<'a> SqlCheck<'a> {
             (sink.id, deviation.count, self.example(sink, deviation, seen));
         let finding = match &deviation.cause {
             DeviationCause::Unexplained => self
-                .of_flink(sink, "its query means", deviation)
+                .of_flink(sink, "the batch result", deviation)
                 .unwrap_or(Finding::TableDiffers { component, rows, example }),
             DeviationCause::Hazard(hazard)
                 if !self.run.scenario.allows_in(hazard.kind, &sink.name) =>
@@ -538,6 +581,8 @@ impl<'a> SqlCheck<'a> {
         UserText(format!("{place}: {message}. Remedy: {remedy}. `--allow {name}` accepts it"))
     }
 
+    /// Records the result of the control run, and reports a wrong step or an unexplained deviation
+    /// in it.
     fn report_plan(
         &self,
         sink: &Component,
@@ -545,12 +590,12 @@ impl<'a> SqlCheck<'a> {
         findings: &mut Findings,
     ) {
         let result = check.map_err(abstained).map(|PlanCheck { deviations, wrong_step }| {
-            let defect = deviations.iter().find(|it| it.is_unexplained());
+            let defect = deviations.iter().find(|deviation| deviation.is_unexplained());
             let finding = match (wrong_step, defect) {
                 (Some(step), _) => Finding::ControlStepDiffers { step: UserText(step) },
                 (None, Some(defect)) => {
                     let (rows, example) = (defect.count, WrongRows::new(&defect.rows));
-                    self.of_flink(sink, "its query means, in a second run without faults", defect)
+                    self.of_flink(sink, "the batch result, in a second run without faults", defect)
                         .unwrap_or(Finding::PlanDiffers { component: sink.id, rows, example })
                 }
                 (None, None) => return,
@@ -561,7 +606,7 @@ impl<'a> SqlCheck<'a> {
     }
 }
 
-/// Whether a deviation is part of the difference between the job's own table and the meaning.
+/// Whether a deviation is part of the difference between the job's own table and the batch result.
 fn arises_in_job(deviation: &Deviation, processing: Processing) -> bool {
     use DeviationCause::{DroppedUpdates, RepeatedOutputs};
     match deviation.hazard() {

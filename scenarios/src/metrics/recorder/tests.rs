@@ -48,7 +48,7 @@ fn a_long_run_has_wider_buckets() {
 }
 
 #[test]
-fn lives_begin_and_end_when_they_are_seen_to() {
+fn lifetimes_begin_and_end_when_they_are_observed() {
     let mut recorder = HistoryRecorder::default();
     let (one, two) = (NodeId::new(1, 1), NodeId::new(2, 1));
     recorder.on_liveness(at(100), one, 1, true);
@@ -58,17 +58,17 @@ fn lives_begin_and_end_when_they_are_seen_to() {
     recorder.on_liveness(at(300), one, 2, true);
     // The process crashed and restarted between two samples.
     recorder.on_liveness(at(300), two, 2, true);
-    let life = |node, incarnation, from, until: Option<u64>| ProcessLifetime {
+    let lifetime = |node, incarnation, from, until: Option<u64>| ProcessLifetime {
         node,
         incarnation,
         from: at(from),
         until: until.map(at),
     };
-    let lives = [
-        life(one, 1, 100, Some(150)),
-        life(two, 1, 100, Some(300)),
-        life(one, 2, 300, None),
-        life(two, 2, 300, None),
+    let lifetimes = [
+        lifetime(one, 1, 100, Some(150)),
+        lifetime(two, 1, 100, Some(300)),
+        lifetime(one, 2, 300, None),
+        lifetime(two, 2, 300, None),
     ];
-    assert_eq!(recorder.lifetimes, lives);
+    assert_eq!(recorder.lifetimes, lifetimes);
 }

@@ -24,7 +24,7 @@ fn restart(fault: usize, began: u64) -> RestartFacts {
         checkpoint: None,
         began: at(began),
         detection: second,
-        decision: second,
+        rescheduling: second,
         restore: second,
         replay: second,
         interrupted: false,

@@ -55,8 +55,8 @@ fn only_the_first_report_of_a_decision_counts() {
 
 #[test]
 fn a_restarted_coordinator_echoes_itself() {
-    let life = [(A, applied(1)), (A, granted(1)), (A, applied(2)), (A, completed(1))];
-    let again = deduplicated(&[life, life].concat());
+    let incarnation = [(A, applied(1)), (A, granted(1)), (A, applied(2)), (A, completed(1))];
+    let again = deduplicated(&[incarnation, incarnation].concat());
     assert_eq!(again.iter().filter(|o| **o == granted(1)).count(), 1);
     assert_eq!(again.iter().filter(|o| **o == completed(1)).count(), 1);
     assert_eq!(again.len(), 6, "entries applied are told each time");

@@ -97,7 +97,7 @@ fn a_crashed_coordinator_does_not_lead() {
     let restarted =
         Observation::Raft(RaftPoint::Recovered { term: Term(1), last: Default::default() });
     cluster.observed(coordinator(2), &restarted);
-    assert_eq!(leader(&cluster), None, "a new life has forgotten it");
+    assert_eq!(leader(&cluster), None, "a new incarnation has forgotten it");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The tuples that a sink has executed, by the ids that observations report.
+//! Stores the tuples that a sink has executed, and finds them by the ids in observations.
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
@@ -11,9 +11,11 @@ pub(super) type OutputId = (u64, Root, Child);
 
 #[derive(Clone, Debug)]
 pub(super) struct ExecutedOutputs<T> {
-    /// In the order of execution, which is mostly that of publication. The tables have indices.
+    /// In the order of execution, which is mostly that of publication. The two hash tables store
+    /// indices into this queue.
     outputs: ChunkedQueue<(OutputId, T)>,
-    /// Has the hash of each id, too, so that it grows without reading the outputs.
+    /// The hash of each id and the index of its output. With the hash stored, the table can grow
+    /// without reading the outputs.
     by_id: HashTable<(u32, u32)>,
     /// Index of the output that is likely to be published next.
     next: u64,
@@ -40,7 +42,7 @@ impl<T> ExecutedOutputs<T> {
     /// Adds an output, unless its id is known.
     pub(super) fn insert_with(&mut self, id: OutputId, output: impl FnOnce() -> T) {
         let hash = hash(id);
-        let has_id = |(_, at): &(u32, u32)| self.outputs[u64::from(*at)].0 == id;
+        let has_id = |(_, index): &(u32, u32)| self.outputs[u64::from(*index)].0 == id;
         let entry = self.by_id.entry(widened(hash), has_id, |(hash, _)| widened(*hash));
         if let Entry::Vacant(entry) = entry {
             entry.insert((hash, self.outputs.end() as u32));
@@ -48,29 +50,33 @@ impl<T> ExecutedOutputs<T> {
         }
     }
 
+    /// Returns the output with this id. Tries the successor of the last hit before the hash table.
     pub(super) fn get(&mut self, id: OutputId) -> Option<&T> {
-        let has_id = |at: u64| at < self.outputs.end() && self.outputs[at].0 == id;
-        let at = match has_id(self.next) {
+        let has_id = |index: u64| index < self.outputs.end() && self.outputs[index].0 == id;
+        let index = match has_id(self.next) {
             true => self.next,
-            false => self.by_id.find(widened(hash(id)), |(_, at)| has_id((*at).into()))?.1.into(),
+            false => {
+                self.by_id.find(widened(hash(id)), |(_, index)| has_id((*index).into()))?.1.into()
+            }
         };
-        self.next = at + 1;
-        Some(&self.outputs[at].1)
+        self.next = index + 1;
+        Some(&self.outputs[index].1)
     }
 
     /// Returns the lowest id with this fingerprint of values.
     pub(super) fn find(&mut self, print: u64) -> Option<OutputId> {
         let Self { outputs, by_fingerprint, searched, .. } = self;
-        let print_at = |at: &u64| outputs[*at].0.0;
+        let print_at = |index: &u64| outputs[*index].0.0;
+        // Index the outputs that were added since the last call.
         for new in std::mem::replace(searched, outputs.end())..outputs.end() {
             let id = outputs[new].0;
-            let entry = by_fingerprint.entry(id.0, |at| print_at(at) == id.0, print_at);
+            let entry = by_fingerprint.entry(id.0, |index| print_at(index) == id.0, print_at);
             let lowest = entry.or_insert(new).into_mut();
             if id < outputs[*lowest].0 {
                 *lowest = new;
             }
         }
-        by_fingerprint.find(print, |at| print_at(at) == print).map(|at| outputs[*at].0)
+        by_fingerprint.find(print, |index| print_at(index) == print).map(|index| outputs[*index].0)
     }
 }
 

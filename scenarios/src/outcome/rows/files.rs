@@ -1,4 +1,7 @@
-//! The files in which readers see the committed rows of a `filesystem` table.
+//! Assigns the committed rows of a `filesystem` table to the files in which readers see them.
+//!
+//! The simulated sink writes rows, not files. So after the run, the input is divided into one
+//! *step* per completed checkpoint, and `SinkFiles` computes the files that each step commits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,6 +25,7 @@ use stormglass_verdict::finding::UserText;
 
 use super::{SinkRows, VisibleChange};
 
+/// The completion times and source offsets of a run's checkpoints.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CheckpointLog {
     completed: BTreeMap<CheckpointId, Instant>,
@@ -32,6 +36,7 @@ pub(crate) struct CheckpointLog {
 }
 
 impl CheckpointLog {
+    /// Returns an empty log if the script writes to a `filesystem` table.
     pub(super) fn of(scenario: &Scenario) -> Option<CheckpointLog> {
         let outputs = scenario.origin.script()?.script().outputs();
         let mut targets = outputs.iter().filter_map(|output| output.target);
@@ -106,7 +111,8 @@ impl CheckpointLog {
         is_finished: bool,
     ) -> Option<Warning> {
         let inserts = || job.inserts.iter().filter(|insert| insert.sink == rows.sink);
-        // The results of a watermark can miss the checkpoint of the record that has raised it.
+        // Results that a watermark fires can miss the checkpoint that covers the record which
+        // advanced it.
         let lag = inserts().any(|insert| insert.relation.uses_event_time());
         let (target, mut steps) =
             (inserts().next()?.target?, self.steps(topology, log, lag.into()));
@@ -118,6 +124,8 @@ impl CheckpointLog {
             Vec::from_iter([Instant::ZERO].into_iter().chain(self.completed.values().copied()));
         let mut changes = Vec::new();
         for (change, first) in rows.changes.iter().zip(self.covering.get(&rows.sink)?) {
+            // A commit can come later than its checkpoint. Move the times of this and later steps
+            // up to it.
             let step = 1 + checkpoints.partition_point(|other| *other < first);
             let earlier = times.iter_mut().skip(step).take_while(|time| **time < change.at);
             earlier.for_each(|time| *time = change.at);

@@ -2,6 +2,10 @@
 //!
 //! Observations report which outputs become visible and when, but carry only fingerprints. The
 //! values come from the batches that sink tasks execute.
+//!
+//! An output is identified by the fingerprint of its values (`print`), the input record that it
+//! stems from (`root`), and its number in that record's tuple tree (`child`). A sink's *target* is
+//! the system that it writes to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,7 +48,7 @@ pub(crate) struct RowRecorder {
     sinks: Vec<Option<SinkRecorder>>,
     /// Outputs of transactions that are not visible yet.
     staged: StagedOutputs<OutputId>,
-    /// Transactions that are visible. A receiver that restarts may report them again.
+    /// Transactions that are visible. A sink system that restarts may report them again.
     published: BTreeSet<(TransactionKey, CommitNumber)>,
     /// Kept only if a script writes files.
     pub(crate) checkpoints: Option<CheckpointLog>,
@@ -54,7 +58,7 @@ pub(crate) struct RowRecorder {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SinkTarget {
-    Receiver,
+    SinkSystem,
     Database,
     Queue,
     /// A distributed table, in which the write with the later timestamp wins.
@@ -86,6 +90,7 @@ struct StoredCopies {
     found: u64,
 }
 
+/// Collects the visible changes of one sink.
 #[derive(Clone, Debug)]
 struct SinkRecorder {
     rows: SinkRows,
@@ -128,14 +133,14 @@ impl RowRecorder {
         let sink = |component: &Component| {
             let ComponentKind::Sink(delivery) = component.kind else { return None };
             let service = component.service.map(|id| topology.service(id));
-            let is_receiver = service.is_some_and(|service| service.name == "receiver");
+            let is_sink_system = service.is_some_and(|service| service.name == "sink-system");
             let target = match delivery {
                 Delivery::Idempotent if last_write_wins(topology, component) => SinkTarget::Table,
                 _ if queue_broker_of(topology, component).is_some() => SinkTarget::Queue,
-                _ if is_receiver && scenario.cluster.kind_of("receiver") == "postgres" => {
+                _ if is_sink_system && scenario.cluster.kind_of("sink-system") == "postgres" => {
                     SinkTarget::Database
                 }
-                _ => SinkTarget::Receiver,
+                _ => SinkTarget::SinkSystem,
             };
             let limit = match keeps_all(&component.name) {
                 true => usize::MAX,
@@ -153,7 +158,7 @@ impl RowRecorder {
         }
     }
 
-    /// Continues the tables of the deployment before.
+    /// Continues the previous deployment's tables.
     pub(crate) fn succeed(&mut self, old: RowRecorder) {
         for mut old in old.sinks.into_iter().flatten() {
             let mut sinks = self.sinks.iter_mut().flatten();
@@ -184,23 +189,27 @@ impl RowRecorder {
         self.sinks.iter().flatten().map(|sink| sink.rows.clone()).collect()
     }
 
-    /// Returns the changes as if the lost transactions had been committed in their turn.
+    /// Returns the changes as if the lost transactions had been committed in order.
     pub(crate) fn rows_with(&self, lost: &[LostTransaction<'_>]) -> Vec<SinkRows> {
         if lost.is_empty() {
             return self.rows();
         }
-        let mut all = self.clone();
+        let mut with_lost = self.clone();
         // A sink can write a transaction again whose log was destroyed.
         let whole = self.published.iter().filter(|(_, commit)| *commit == CommitNumber::WHOLE);
         let published = BTreeSet::from_iter(whole.map(|&((task, _, id), _)| (task, id)));
-        for it in lost.iter().filter(|it| !published.contains(&(it.task, it.checkpoint))) {
-            all.add_transaction(Instant::ZERO, it.task, it.checkpoint, it.outputs);
+        for lost in lost.iter().filter(|lost| !published.contains(&(lost.task, lost.checkpoint))) {
+            with_lost.add_transaction(Instant::ZERO, lost.task, lost.checkpoint, lost.outputs);
         }
-        let sinks = all.sinks.into_iter().flatten().zip(self.sinks.iter().flatten());
+        let sinks = with_lost.sinks.into_iter().flatten().zip(self.sinks.iter().flatten());
         let rows = sinks.map(|(SinkRecorder { mut rows, commits, .. }, visible)| {
+            // The lost transactions were appended at the end. Sort all changes by their
+            // checkpoints.
             if rows.changes.len() > visible.rows.changes.len() {
                 let mut changes = Vec::from_iter(rows.changes.into_iter().enumerate());
-                changes.sort_by_key(|(at, _)| commits.range(..=*at).next_back().map(|it| *it.1));
+                changes.sort_by_key(|(index, _)| {
+                    commits.range(..=*index).next_back().map(|commit| *commit.1)
+                });
                 rows.changes = changes.into_iter().map(|(_, change)| change).collect();
             }
             rows
@@ -214,7 +223,7 @@ impl RowRecorder {
         Vec::from_iter(queues.map(|SinkRecorder { rows, repeated_messages, .. }| {
             let mut rows = rows.clone();
             let changes = rows.changes.into_iter().enumerate();
-            let first = changes.filter(|(at, _)| !repeated_messages.contains(at));
+            let first = changes.filter(|(index, _)| !repeated_messages.contains(index));
             rows.changes = first.map(|(_, change)| change).collect();
             rows
         }))
@@ -253,7 +262,9 @@ impl RowRecorder {
     }
 
     pub(crate) fn on_observation(&mut self, at: Instant, observation: &Observation) {
-        self.checkpoints.iter_mut().for_each(|log| log.on_observation(at, observation));
+        if let Some(log) = &mut self.checkpoints {
+            log.on_observation(at, observation);
+        }
         match *observation {
             Observation::PreCommitted { task, generation, checkpoint, records } => {
                 self.staged.seal((task, generation, checkpoint), records);
@@ -268,9 +279,9 @@ impl RowRecorder {
                     outputs.into_iter().for_each(|id| sink.append(at, id));
                     let (count, name) =
                         (sink.rows.changes.len(), &self.topology.component_of(task).name);
-                    self.checkpoints
-                        .iter_mut()
-                        .for_each(|log| log.on_published(name, checkpoint, count));
+                    if let Some(log) = &mut self.checkpoints {
+                        log.on_published(name, checkpoint, count);
+                    }
                 }
             }
             Observation::TransactionAborted { task, generation, checkpoint, .. }
@@ -290,27 +301,35 @@ impl RowRecorder {
                 }
             }
             Observation::Aggregated { task, key, value, records } => {
-                self.sink(task).into_iter().for_each(|sink| sink.on_sum(at, key, value, records));
+                if let Some(sink) = self.sink(task) {
+                    sink.on_sum(at, key, value, records);
+                }
             }
             Observation::Table(
                 event
                 @ (TableEvent::Written { table, .. } | TableEvent::Acknowledged { table, .. }),
             ) => {
                 let sink = self.sink(self.topology.component(table).first_task);
-                sink.into_iter().for_each(|sink| sink.on_table_event(at, event));
+                if let Some(sink) = sink {
+                    sink.on_table_event(at, event);
+                }
             }
             // A write can become durable just before a crash: then it is visible after the restart.
-            Observation::ServiceReturned { resource: Resource::Receiver, .. } => {
+            Observation::ServiceReturned { resource: Resource::SinkSystem, .. } => {
                 let stored =
                     self.sinks.iter_mut().flatten().flat_map(|sink| sink.stored.values_mut());
                 stored.for_each(|copies| copies.found = 0);
             }
             Observation::RowKept { task, key, print, .. } => {
-                self.sink(task).into_iter().for_each(|sink| sink.on_row_found(at, key, print));
+                if let Some(sink) = self.sink(task) {
+                    sink.on_row_found(at, key, print);
+                }
             }
             Observation::Queue(QueueBrokerEvent::Found { task, root, child, .. }) => {
                 let id = StoredId::Message(root, child);
-                self.sink(task).into_iter().for_each(|sink| sink.on_found(at, id));
+                if let Some(sink) = self.sink(task) {
+                    sink.on_found(at, id);
+                }
             }
             Observation::Queue(QueueBrokerEvent::Recovered { .. }) => {
                 let queues = self.sinks.iter_mut().flatten();
@@ -371,10 +390,12 @@ impl SinkRecorder {
 
     /// Makes later sums add to the visible ones.
     fn close_sums(&mut self) {
-        for (key, at) in self.latest.iter().filter(|_| self.delivery == Delivery::Aggregating) {
-            let VisibleChange { kind, row, .. } = &self.rows.changes[*at];
-            let sum = row.values.last().and_then(Value::as_int);
-            self.earlier_sums.insert(*key, sum.filter(|_| kind.adds()).unwrap_or(0));
+        if self.delivery == Delivery::Aggregating {
+            for (key, index) in self.latest.iter() {
+                let VisibleChange { kind, row, .. } = &self.rows.changes[*index];
+                let sum = row.values.last().and_then(Value::as_int);
+                self.earlier_sums.insert(*key, sum.filter(|_| kind.adds()).unwrap_or(0));
+            }
         }
     }
 
@@ -382,6 +403,8 @@ impl SinkRecorder {
         self.rows.changes.len() >= self.limit
     }
 
+    /// Keeps the values of a tuple that the sink executes, under the id by which its target will
+    /// report it.
     fn on_tuple(&mut self, id: OutputId, sink: &Component, input: usize, values: &[Value]) {
         let key = sink.inputs[input].key.as_slice();
         let (all_fields, without_kind) = &self.inputs[input];
@@ -431,7 +454,7 @@ impl SinkRecorder {
                 values.iter().for_each(|value| value.encode(&mut bytes));
                 self.encodings.insert(hash::fingerprint(&bytes), print);
             }
-            SinkTarget::Receiver => {}
+            SinkTarget::SinkSystem => {}
         }
     }
 
@@ -468,6 +491,8 @@ impl SinkRecorder {
         self.latest.get(&key).map(|index| &self.rows.changes[*index])
     }
 
+    /// Returns the kind of a write that has none of its own: `+U` if its key has a row, otherwise
+    /// `+I`.
     fn kind_of_write(&self, key: Option<u64>) -> RowKind {
         match key.and_then(|key| self.current(key)) {
             Some(current) if current.kind.adds() => RowKind::UpdateAfter,
@@ -501,6 +526,8 @@ impl SinkRecorder {
         self.push(VisibleChange { at, kind, key: Some(key), row });
     }
 
+    /// Makes a write to a distributed table visible when it is acknowledged, unless its key has a
+    /// later one.
     fn on_table_event(&mut self, at: Instant, event: TableEvent) {
         match event {
             TableEvent::Written { key, timestamp, print, .. } => {
@@ -521,7 +548,7 @@ impl SinkRecorder {
         }
     }
 
-    /// Handles a row that a restarted receiver reports from its tables.
+    /// Handles a row that a restarted sink system reports from its tables.
     fn on_row_found(&mut self, at: Instant, key: u64, values_hash: u64) {
         if self.delivery != Delivery::Idempotent {
             return self.on_found(at, StoredId::Row(values_hash));
@@ -541,7 +568,9 @@ impl SinkRecorder {
         copies.found += 1;
         if copies.found > copies.visible {
             let print = copies.fingerprint;
-            self.executed.find(print).into_iter().for_each(|id| self.write_copy(at, stored, id));
+            if let Some(id) = self.executed.find(print) {
+                self.write_copy(at, stored, id);
+            }
         }
     }
 }

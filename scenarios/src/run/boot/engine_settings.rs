@@ -10,7 +10,7 @@ use stormglass_api::value::Value;
 use stormglass_cluster::cluster::deployments::{Deployments, InheritedMetadata};
 use stormglass_cluster::cluster::regions::FailoverRegions;
 use stormglass_cluster::cluster::{
-    CheckpointSettings, Cluster, ControlSettings, ReceiverSettings, ReplacementSettings,
+    CheckpointSettings, Cluster, ControlSettings, ReplacementSettings, SinkSystemSettings,
     StoreSettings, control,
 };
 use stormglass_cluster::connector::BoundConnector;
@@ -52,7 +52,8 @@ pub(super) fn cluster(
     let (packet, _) = scenario.simulated_packets();
     let commit = |spout: &Component| Some((spout.id, scenario.auto_commit(&spout.name)?));
     let auto_commits = SortedMap::from_iter(topology.spouts().filter_map(commit));
-    // Other jobs read the rows of a lost buffer again.
+    // Sink buffers matter only with auto-committed offsets. Otherwise a restart reads the rows of a
+    // lost buffer again.
     let script = scenario.origin.script().filter(|_| !auto_commits.is_empty());
     let outputs = script.into_iter().flat_map(|parsed| parsed.script().outputs());
     let buffers = outputs.filter_map(|output| {
@@ -69,7 +70,7 @@ pub(super) fn cluster(
         input_files: input_files(scenario, log),
         coordinators: layout.nodes(Role::Coordinator),
         brokers: layout.nodes(Role::Broker),
-        sink: ReceiverSettings {
+        sink: SinkSystemSettings {
             service: scenario.sink.service * scenario.effective_scale(),
             ..scenario.sink
         },
@@ -121,13 +122,15 @@ fn initial_executors(scenario: &Scenario, topology: &Topology) -> SortedMap<Comp
     executors.filter_map(|(name, count)| Some((topology.find(name)?.id, *count))).collect()
 }
 
-/// Reads the bound service, in which a remedy for overload raises the interval.
+/// Returns the maximum poll interval. It is read from the topology's service, because that is where
+/// a remedy for overload raises it.
 fn max_poll_interval(scenario: &Scenario, topology: &Topology) -> Option<Span> {
     let (name, _) = scenario.stream_groups().next()?;
     let service = topology.service(topology.find_service(name)?);
     Some(service.settings::<KafkaSettings>()?.group?.max_poll_interval)
 }
 
+/// Returns the bytes of state that one tuple changes, for each component described as a vertex.
 fn changes_per_tuple(scenario: &Scenario, topology: &Topology) -> SortedMap<ComponentId, u64> {
     let flows = scenario.vertex_flows().into_iter();
     flows.filter_map(|(name, flow)| Some((topology.find(name)?.id, flow.changed_bytes()))).collect()
@@ -149,6 +152,8 @@ fn input_files(scenario: &Scenario, log: &InputLog) -> InputFiles {
     InputFiles::new(log, is_in_files, scenario.cluster.stores, scenario.store.replication)
 }
 
+/// Returns the backend to simulate. A job described only by `vertices` gets a cheaper one in place
+/// of the embedded store.
 fn state_backend(Scenario { state, topology, .. }: &Scenario) -> StateBackend {
     if state.backend != StateBackend::Embedded || topology.vertices.is_empty() {
         return state.backend;
@@ -202,7 +207,8 @@ fn control(Scenario { cluster, disk, network, .. }: &Scenario) -> ControlSetting
     }
 }
 
-/// Returns the time at which a supervisor first shared_topics, if the plan has such an operation.
+/// Returns the time at which a supervisor first joins the cluster, if the plan has such an
+/// operation.
 pub(super) fn joins_at(plan: &Plan, supervisor: u32) -> Option<Instant> {
     let joins = |planned: &&PlannedOperation| {
         matches!(planned.operation, Operation::Join { .. })
@@ -237,16 +243,18 @@ pub(super) fn queries(
 
 /// Returns the kind of the savepoints after which the job continues.
 ///
-/// Under Flink's rules, a failover does not restore them. It still does if a later deployment
-/// starts from one: the rows that Flink then repeats or tears are a warning of that start.
+/// Under Flink's rules, a failover does not restore them. The exception is a savepoint from which a
+/// later deployment starts. The rows that Flink would then duplicate or write in part are reported
+/// as a warning.
 fn savepoint_kind(scenario: &Scenario) -> CheckpointKind {
     let follows_flink = scenario.checkpoint.timer != control::CheckpointTimer::FullInterval
         || scenario.checkpoint.are_off();
     let has_failovers = scenario.recovery == RecoveryMechanism::Checkpoints
         && scenario.restart_strategy != Some(control::RestartStrategy::NoRestart {});
-    let mut hand_overs = scenario.operations.iter().filter_map(|spec| spec.operation.hand_over());
+    let mut redeployments =
+        scenario.operations.iter().filter_map(|spec| spec.operation.redeployment());
     let is_start =
-        hand_overs.any(|how| how.stop == StopMode::Cancel && how.from == StartFrom::Savepoint);
+        redeployments.any(|how| how.stop == StopMode::Cancel && how.from == StartFrom::Savepoint);
     match follows_flink && has_failovers && !is_start {
         true => CheckpointKind::IntermediateSavepoint,
         false => CheckpointKind::Savepoint,
@@ -299,7 +307,7 @@ pub(super) fn script(
             }
         };
         let retries = if planned.operation.is_upgrade() { u32::MAX } else { 0 };
-        ClientStep { at: planned.at, request, timeout: planned.patience, retries }
+        ClientStep { at: planned.at, request, timeout: planned.timeout, retries }
     });
     steps.collect()
 }

@@ -16,7 +16,7 @@ const SERVICES: [Role; 8] = [
     Role::Coordinator,
     Role::Broker,
     Role::Store,
-    Role::Receiver,
+    Role::SinkSystem,
     Role::Supervisor,
     Role::Table,
     Role::Writer,
@@ -86,10 +86,10 @@ impl ServiceRestarter {
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
     ) -> Option<CrashLoop> {
-        use Role::{Broker, Coordinator, Receiver, Service, Store, Table};
+        use Role::{Broker, Coordinator, Service, SinkSystem, Store, Table};
         let layout = &cluster.layout;
         let roles =
-            [Broker, Receiver, Store, Coordinator, Table].map(|role| (role, layout.nodes(role)));
+            [Broker, SinkSystem, Store, Coordinator, Table].map(|role| (role, layout.nodes(role)));
         let names = cluster.setup.scenario.cluster.named_services();
         let named = names.map(|(name, _)| (Service, layout.service_nodes(name)));
         roles
@@ -98,6 +98,7 @@ impl ServiceRestarter {
             .find_map(|(role, nodes)| self.failing_among(faults, role, &nodes))
     }
 
+    /// Returns a crash loop if most of `nodes` have exited repeatedly since the last fault healed.
     fn failing_among(
         &self,
         faults: &FaultInjector,

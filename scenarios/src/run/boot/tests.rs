@@ -25,7 +25,7 @@ fn machines_of_a_role_are_dealt_among_the_racks_and_racks_among_the_zones() {
     let at = |domains: &[(u16, u16)]| domains.iter().copied().map(Some).collect::<Vec<_>>();
     assert_eq!(domains(Role::Coordinator), at(&[(1, 1), (2, 2), (3, 1)]));
     assert_eq!(domains(Role::Broker), at(&[(1, 1)]));
-    assert_eq!(domains(Role::Receiver), at(&[(1, 1)]));
+    assert_eq!(domains(Role::SinkSystem), at(&[(1, 1)]));
     assert_eq!(domains(Role::Store), at(&[(1, 1), (2, 2)]));
     assert_eq!(domains(Role::Supervisor), at(&[(1, 1), (2, 2), (3, 1), (4, 2), (1, 1)]));
     assert_eq!(domains(Role::Worker), domains(Role::Supervisor), "one slot each");
@@ -39,7 +39,7 @@ fn machines_of_a_role_are_dealt_among_the_racks_and_racks_among_the_zones() {
 #[test]
 fn by_default_there_is_one_rack_for_all() {
     let layout = layout_with(&[]);
-    for role in [Role::Coordinator, Role::Broker, Role::Store, Role::Receiver, Role::Worker] {
+    for role in [Role::Coordinator, Role::Broker, Role::Store, Role::SinkSystem, Role::Worker] {
         let node = layout.node(role, 1).expect("there is one");
         assert_eq!(layout.rack_and_zone(node.machine), Some((1, 1)), "{role}");
     }

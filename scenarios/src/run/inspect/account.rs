@@ -1,4 +1,8 @@
-//! Samples tasks for the account of time, and compares the measurements with the simulated world.
+//! Samples tasks for the time account, and cross-checks the measurements against the simulated
+//! world.
+//!
+//! The *time account* divides each task's time into work, snapshots, waiting, downtime and
+//! idleness. An `Identity` is a self-check that these measurements must satisfy.
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_cluster::probes::Site;
@@ -32,7 +36,8 @@ struct TaskSample {
 }
 
 impl AccountSampler {
-    /// Samples at each call during a failover, and otherwise less often.
+    /// Samples the tasks: at each call during a failover, and otherwise once per
+    /// `RESOURCE_INTERVAL`.
     pub(crate) fn sample(&mut self, cluster: &mut SimulatedCluster) {
         let now = cluster.world.now();
         let phase = cluster.world.watcher().protocols.generations.phase(now);
@@ -75,6 +80,7 @@ impl AccountSampler {
     }
 }
 
+/// Returns the state of each task, indexed by task id - 1.
 fn sample_tasks(cluster: &SimulatedCluster, phase: Phase) -> Vec<TaskSample> {
     let generations = &cluster.world.watcher().protocols.generations;
     let recovery = RecoveryMechanism::engine_config(&cluster.setup.scenario);
@@ -99,7 +105,11 @@ fn sample_tasks(cluster: &SimulatedCluster, phase: Phase) -> Vec<TaskSample> {
             }
         }
     }
-    if let Some((_, worker)) = cluster.workers().next().filter(|_| !recovery.keeps_tasks()) {
+    // If a failover restarts running tasks too, all tasks in the region of a failed task count as
+    // down.
+    if let Some((_, worker)) = cluster.workers().next()
+        && !recovery.keeps_tasks()
+    {
         let regions = worker.failover_regions();
         let region_of_each = (1..=u16::MAX).map(|task| regions.of(TaskId(task)));
         let tasks = samples.iter().zip(region_of_each.clone());
@@ -115,7 +125,7 @@ fn sample_tasks(cluster: &SimulatedCluster, phase: Phase) -> Vec<TaskSample> {
     samples
 }
 
-/// Compares the counts with the open checkpoints of the leader, if it runs the job.
+/// Whether every triggered checkpoint is counted as completed or aborted, or is open at the leader.
 fn checkpoints_add_up(cluster: &SimulatedCluster) -> bool {
     let Some(leader) = cluster.leader() else { return true };
     let counts = &cluster.world.watcher().metrics.checkpoints;

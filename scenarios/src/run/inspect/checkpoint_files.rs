@@ -1,4 +1,4 @@
-//! Inspects the stores' disks for checkpoint files that are missing, damaged or not durable.
+//! Inspects the stores' disks for checkpoint files that are missing, corrupt or not durable.
 
 use std::sync::Arc;
 
@@ -60,15 +60,16 @@ impl FileInspector {
     ) {
         self.newest = self.newest.max(Some(checkpoint));
         // Concurrent incremental checkpoints have different bases, so a file can be needed again.
-        self.obsolete
-            .take_if(|(id, _)| cluster.newest_metadata().is_some_and(|it| is_referenced(*id, it)));
+        self.obsolete.take_if(|(id, _)| {
+            cluster.newest_metadata().is_some_and(|metadata| is_referenced(*id, metadata))
+        });
         self.obsolete = self.obsolete.or_else(|| Some((self.subsumed_file(cluster)?, checkpoint)));
         // Keep every coordinator's entry: some may have newer replica lists.
         self.completed = cluster.metadata().flat_map(Metadata::retained).cloned().collect();
         self.completed.cold_sort_by_key(|completed| completed.checkpoint);
         self.inspect_completed(cluster, faults);
         // Detect files that were deleted too early, before the next checkpoint subsumes this one.
-        for file in self.damaged_files(cluster, faults) {
+        for file in self.defective_files(cluster, faults) {
             cluster.world.watcher_mut().checkers.check_file(&file);
         }
     }
@@ -83,7 +84,8 @@ impl FileInspector {
         })
     }
 
-    /// Returns a copy of the watched file that no backlog keeps its store from removing.
+    /// Returns a remaining copy of the watched file, unless its store's disk or network is busy and
+    /// may have delayed the removal.
     pub(crate) fn obsolete_file(&mut self, cluster: &SimulatedCluster) -> Option<StoredFile> {
         let (world, metadata) = (&cluster.world, cluster.newest_metadata()?);
         let (id, subsumed_by) =
@@ -177,7 +179,8 @@ impl FileInspector {
         }
     }
 
-    pub(crate) fn damaged_files(
+    /// Returns the files of retained checkpoints that are lost or have too few intact copies.
+    pub(crate) fn defective_files(
         &mut self,
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
@@ -195,13 +198,13 @@ impl FileInspector {
         if std::mem::replace(&mut self.edits, edits) != edits {
             self.all_intact = None;
         }
-        let damaged = self.find_damaged(cluster, faults);
-        self.all_intact = newest.filter(|_| damaged.is_empty());
-        damaged
+        let defective = self.find_defective(cluster, faults);
+        self.all_intact = newest.filter(|_| defective.is_empty());
+        defective
     }
 
     /// Checks the files of the checkpoints after `all_intact`.
-    fn find_damaged(
+    fn find_defective(
         &mut self,
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
@@ -244,7 +247,8 @@ impl FileInspector {
     }
 }
 
-/// Checks that a file has an intact copy for each entry of `known`, and notes them there.
+/// Returns a defect if a file has fewer intact copies than `known` has entries. `known` caches the
+/// copies, so that unchanged ones are not checked again.
 fn check_file(
     cluster: &SimulatedCluster,
     faults: &FaultInjector,

@@ -1,5 +1,7 @@
-//! The rows that wait for a watermark in a job whose input has no end. If further input can move
-//! the watermark, they are only counted. Otherwise they have the fate `stuck-watermark`.
+//! Finds rows that only the final watermark emits, in a job whose real input never ends.
+//!
+//! If further input could advance the watermark, the rows are only counted. Otherwise they get the
+//! outcome `stuck-watermark`.
 
 use std::cell::LazyCell;
 
@@ -19,35 +21,43 @@ use crate::checkers::Checkers;
 use crate::metrics::event_times::event_time_bolts;
 use crate::outcome::RunOutcome;
 use crate::outcome::assumptions::Assumed;
-use crate::outcome::fates::{Fate, FateEffect, FateRule};
+use crate::outcome::record_outcomes::{OutcomeEffect, OutcomeRule, RecordOutcome};
 use crate::run::setup::{Setup, table_input};
 
-/// Number of records per table that stand for an input which is too long for a full audit.
+/// Number of records per table that are sampled from an input that is too long for a full audit.
 const SAMPLED_RECORDS: usize = 1_000;
 
-/// The number of `rows` of a sink that only the end of the input releases, among `all`.
+/// The rows of a sink that are emitted only at the end of the input.
 pub struct ReleasedRows {
+    /// Name of the sink.
     pub sink: String,
+    /// Number of rows that wait for the end of the input.
     pub rows: u64,
+    /// Number of all rows of the sink.
     pub all: u64,
 }
 
-/// A Kafka source of Flink with more tasks than partitions. A task without a partition sends no
-/// watermark, unless it has an idle timeout. In a run such tasks do not count.
+/// A Flink Kafka source with more tasks than partitions. On Flink, a task without a partition holds
+/// back the watermark unless it has an idle timeout. The simulation ignores such tasks.
 pub struct SpareTasks<'a> {
+    /// Name of the source.
     pub source: &'a str,
+    /// Its parallelism.
     pub tasks: u16,
-    /// Whether the user has set both numbers. A sample shows only the partitions that it has.
+    /// Whether the user has set both numbers. A sample of the input may lack some partitions.
     pub is_stated: bool,
 }
 
 impl SpareTasks<'_> {
-    pub fn judge(&self, scenario: &Scenario, rows: ReleasedRows, outcome: &mut RunOutcome) {
+    /// Reports the rows as stuck if the user has set both numbers. Otherwise adds the assumption
+    /// that every task has a partition.
+    pub fn check(&self, scenario: &Scenario, rows: ReleasedRows, outcome: &mut RunOutcome) {
         let SpareTasks { source, tasks, is_stated } = self;
         if *is_stated {
             let cause = format!(
                 "{source} has fewer partitions than its {tasks} tasks, and on Flink a task without \
-                 one holds the watermark back; lower the parallelism, or set a short idle timeout"
+                 a partition holds back the watermark; lower the parallelism, or set a short idle \
+                 timeout"
             );
             add_stuck_rows(scenario, rows, cause, outcome);
         } else {
@@ -57,18 +67,26 @@ impl SpareTasks<'_> {
     }
 }
 
+/// Adds the outcome `stuck-watermark` for the rows of a sink, unless that sink already has one.
 pub fn add_stuck_rows(
     scenario: &Scenario,
     ReleasedRows { sink, rows, all }: ReleasedRows,
     cause: String,
     outcome: &mut RunOutcome,
 ) {
-    let fate = Fate::new(FateRule::StuckWatermark, FateEffect::Pending, &sink, rows);
+    let record_outcome =
+        RecordOutcome::new(OutcomeRule::StuckWatermark, OutcomeEffect::Pending, &sink, rows);
     // The same rows can wait for several sources.
-    if outcome.fates.rules.iter().all(|known| known.rule != fate.rule || known.place != sink) {
-        outcome
-            .fates
-            .add(&scenario.allow_hazards, Fate { among: all, detail: Some(cause), ..fate });
+    if outcome
+        .record_outcomes
+        .rules
+        .iter()
+        .all(|known| known.rule != record_outcome.rule || known.place != sink)
+    {
+        outcome.record_outcomes.add(
+            &scenario.allow_hazards,
+            RecordOutcome { among: all, detail: Some(cause), ..record_outcome },
+        );
     }
 }
 
@@ -82,35 +100,40 @@ pub fn states_partitions(scenario: &Scenario, spout: &Component) -> bool {
     let first = topics.find(|topic| !scenario.topics.contains_key(&topic.key));
     written.has_key(&place.path("partitions"))
         || place.partitions.start == 0
-            && first.is_some_and(|it| it.value.get("partitions").is_some())
+            && first.is_some_and(|first| first.value.get("partitions").is_some())
 }
 
-/// Judges a script or a topology that has read all records. A host checks its own jobs.
-pub(super) fn judge(setup: &Setup, checkers: &Checkers, outcome: &mut RunOutcome) {
+/// Looks for rows that a stuck watermark holds back, in a script or topology that has read all
+/// records. Jobs on real Flink code are checked by their host instead.
+pub(super) fn check(setup: &Setup, checkers: &Checkers, outcome: &mut RunOutcome) {
     let Setup { scenario, topology, log, .. } = setup;
     if log.is_unbounded {
-        judge_unused_partitions(setup, &checkers.dataflow, outcome);
+        check_unused_partitions(setup, &checkers.dataflow, outcome);
     }
     let Some((parsed, oracle)) = scenario.origin.script().zip(JobOracle::of(topology)) else {
         return;
     };
     let job = &oracle.job;
     let has_event_time = job.tables.iter().any(|table| table.watermark.is_some());
-    if !parsed.is_endless() || !has_event_time || scenario.lack_of_meaning().is_some() {
+    if !parsed.is_endless() || !has_event_time || scenario.why_no_batch_result().is_some() {
         return;
     }
     let plan = LazyCell::new(|| job.plan("job").and_then(|planned| planned.build()).ok());
-    let mut kept = None;
+    let mut cached_input = None;
+    // Evaluate the script on its input only when first needed, and reuse it unless the query fails.
     let mut rows_at_end = |stuck| {
-        let mut input = kept.take().or_else(|| ReadInput::new(setup, job, plan.as_ref()?))?;
+        let mut input =
+            cached_input.take().or_else(|| ReadInput::new(setup, job, plan.as_ref()?))?;
         let rows = input.rows_at_end(stuck)?;
-        kept = Some(input);
+        cached_input = Some(input);
         Some(rows)
     };
-    for table in job.tables.iter().filter(|it| it.watermark.is_some() && it.idle_timeout.is_none())
+    for table in
+        job.tables.iter().filter(|table| table.watermark.is_some() && table.idle_timeout.is_none())
     {
         let declared = &table.description;
         let own_tasks = declared.option("scan.parallelism").and_then(|text| text.parse().ok());
+        // Find unbounded Kafka sources that have more tasks than partitions.
         if let Some(tasks) = own_tasks.or(parsed.script().settings().parallelism)
             && let Some(spout) = topology.find(&table.name)
             && (1..usize::from(tasks)).contains(&spout.partitions.len())
@@ -120,7 +143,7 @@ pub(super) fn judge(setup: &Setup, checkers: &Checkers, outcome: &mut RunOutcome
             let is_stated = states_partitions(scenario, spout);
             let spare = SpareTasks { source: &table.name, tasks, is_stated };
             for rows in rows_at_end(Some(spare.source)).unwrap_or_default() {
-                spare.judge(scenario, rows, outcome);
+                spare.check(scenario, rows, outcome);
             }
         }
     }
@@ -134,7 +157,7 @@ pub(super) fn judge(setup: &Setup, checkers: &Checkers, outcome: &mut RunOutcome
 }
 
 /// Finds the empty sinks behind a partition whose share of an endless input is 0.
-fn judge_unused_partitions(setup: &Setup, dataflow: &Dataflow, outcome: &mut RunOutcome) {
+fn check_unused_partitions(setup: &Setup, dataflow: &Dataflow, outcome: &mut RunOutcome) {
     let Setup { scenario, topology, log, .. } = setup;
     let reaches =
         |from: &Component, to: &Component| dataflow.upstream(to).any(|other| other.id == from.id);
@@ -157,8 +180,8 @@ fn judge_unused_partitions(setup: &Setup, dataflow: &Dataflow, outcome: &mut Run
                 let all = spout.partitions.clone().map(records).sum();
                 let rows = ReleasedRows { sink: sink.name.to_string(), rows: all, all };
                 let cause = format!(
-                    "a partition of {} has the share 0, and holds the watermark back; set an idle \
-                     timeout",
+                    "a partition of {} gets no records (its share is 0), and holds back the \
+                     watermark; set an idle timeout",
                     spout.name
                 );
                 add_stuck_rows(scenario, rows, cause, outcome);
@@ -167,13 +190,13 @@ fn judge_unused_partitions(setup: &Setup, dataflow: &Dataflow, outcome: &mut Run
     }
 }
 
-/// A script that has read its input without a cluster, and has seen no watermark yet.
+/// A script that has been evaluated on its input without a cluster, before any watermark.
 struct ReadInput<'a> {
     setup: &'a Setup,
     tables: Vec<&'a Table>,
     driver: ScheduleDriver<'a>,
     state: TopologySnapshot,
-    /// A step without records, in which the watermarks stand still.
+    /// A step without records, in which no watermark advances.
     pause: InputStep,
     published: SinkChanges,
 }
@@ -207,8 +230,9 @@ impl<'a> ReadInput<'a> {
         })
     }
 
-    /// Counts the rows that wait for the end of the `stuck` table, or else for that of any. `None`
-    /// if the query fails, after which its bolts can hold rows that no restore removes.
+    /// Counts the rows that wait for the end of the `stuck` table, or of any table if it is `None`.
+    /// Returns `None` if the query fails, because its bolts may then hold rows that no restore
+    /// removes.
     fn rows_at_end(&mut self, stuck: Option<&str>) -> Option<Vec<ReleasedRows>> {
         let ReadInput { setup: Setup { topology, log, .. }, tables, driver, .. } = self;
         let keeps_event_time = true;
@@ -216,14 +240,19 @@ impl<'a> ReadInput<'a> {
         let watermarks = tables.iter().filter_map(|table| {
             Some(driver.harness.max_event_time(&table.name)?.saturating_sub(table.watermark?.1))
         });
+        // Advance the other tables' watermarks as far as they can get while the job runs. What the
+        // final watermark then releases was waiting for it.
         let highest = watermarks.max();
         for table in tables.iter().filter(|table| Some(table.name.as_str()) != stuck) {
             let of_partition = |partition: u16| {
                 let (column, delay) = table.watermark?;
-                let own =
-                    log.partitions.get(usize::from(partition)).filter(|own| !own.is_empty())?;
-                let times =
-                    own.records().filter_map(|record| table.added_row(&record)?[column].as_int());
+                let partition_log = log
+                    .partitions
+                    .get(usize::from(partition))
+                    .filter(|partition_log| !partition_log.is_empty())?;
+                let times = partition_log
+                    .records()
+                    .filter_map(|record| table.added_row(&record)?[column].as_int());
                 let newest = times.max().or(driver.harness.max_event_time(&table.name))?;
                 Some(newest.saturating_sub(delay))
             };
@@ -240,12 +269,14 @@ impl<'a> ReadInput<'a> {
         }
         let in_time = driver.step(&self.pause).ok()?;
         let ended = tables.iter().map(|table| table.name.clone()).collect();
-        let mut found = Vec::new();
+        let mut released_by_sink = Vec::new();
         for (sink, released) in driver.step(&InputStep { ended, ..self.pause.clone() }).ok()? {
             let rows = released.len() as u64;
             let all = rows + (self.published[&sink].len() + in_time[&sink].len()) as u64;
-            found.extend((rows > 0).then_some(ReleasedRows { sink, rows, all }));
+            if rows > 0 {
+                released_by_sink.push(ReleasedRows { sink, rows, all });
+            }
         }
-        Some(found)
+        Some(released_by_sink)
     }
 }

@@ -1,5 +1,5 @@
-//! The part of a cluster that lasting faults have left. The job must finish if that has a worker
-//! and a coordinator that reach each other and all that they need.
+//! Finds the healthy core that is left after permanent faults: a worker and a coordinator that can
+//! reach each other and every service that they need. If one exists, the job must finish.
 
 use stormglass_cluster::model::command::LeaderAndIsr;
 use stormglass_connectors::kafka::broker::Broker;
@@ -13,15 +13,16 @@ use stormglass_verdict::finding::{Invariant, Violation};
 use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::FaultInjector;
 
-/// Whether no lasting fault keeps two processes from working together.
-fn are_connected(faults: &[&Fault], one: NodeId, other: NodeId) -> bool {
+/// Whether no permanent fault keeps two processes from working together.
+fn are_connected(faults: &[&Fault], first: NodeId, second: NodeId) -> bool {
     !faults.iter().any(|fault| match fault {
-        Fault::Crash { node } | Fault::Pause { node, .. } => [one, other].contains(node),
+        Fault::Crash { node } | Fault::Pause { node, .. } => [first, second].contains(node),
         Fault::CrashMachine { machine }
         | Fault::StallDisk { machine, .. }
-        | Fault::LoseDisk { machine, .. } => [one.machine, other.machine].contains(machine),
+        | Fault::LoseDisk { machine, .. } => [first.machine, second.machine].contains(machine),
         Fault::Cut { links, .. } => {
-            links.covers(one.machine, other.machine) || links.covers(other.machine, one.machine)
+            links.covers(first.machine, second.machine)
+                || links.covers(second.machine, first.machine)
         }
         _ => false,
     })
@@ -30,9 +31,10 @@ fn are_connected(faults: &[&Fault], one: NodeId, other: NodeId) -> bool {
 /// Returns the controller's view of each partition that these processes replicate.
 fn partitions(cluster: &SimulatedCluster, nodes: &[NodeId]) -> Vec<LeaderAndIsr> {
     let Some(controller) = cluster.leader() else { return Vec::new() };
-    let brokers = || nodes.iter().filter_map(|it| cluster.world.process(*it)?.service::<Broker>());
+    let brokers =
+        || nodes.iter().filter_map(|node| cluster.world.process(*node)?.service::<Broker>());
     let mut leaders = controller.metadata().for_deployment(0).leaders;
-    leaders.retain(|partition, _| brokers().any(|it| it.durable_end(*partition).is_some()));
+    leaders.retain(|partition, _| brokers().any(|broker| broker.durable_end(*partition).is_some()));
     leaders.into_values().collect()
 }
 
@@ -41,6 +43,8 @@ fn core_workers(cluster: &SimulatedCluster, faults: &[&Fault]) -> Result<Vec<Nod
     let (layout, setup) = (&cluster.layout, &cluster.setup);
     let coordinators = layout.nodes(Role::Coordinator);
     let (mut leaders, mut workers) = (coordinators.clone(), layout.nodes(Role::Worker));
+    // Keeps the `users` that can reach at least `needed` of `nodes`. Fails with the name `part` if
+    // none is left.
     let require = |users: &mut Vec<NodeId>, part: &str, nodes: &[NodeId], needed: usize| {
         users.retain(|user| {
             nodes.iter().filter(|node| are_connected(faults, *user, **node)).count() >= needed
@@ -73,7 +77,7 @@ fn core_workers(cluster: &SimulatedCluster, faults: &[&Fault]) -> Result<Vec<Nod
     Ok(workers)
 }
 
-/// Returns a proof if lasting faults have left no healthy core.
+/// Returns a proof if permanent faults have left no healthy core.
 pub(crate) fn loss_proof(cluster: &SimulatedCluster, faults: &FaultInjector) -> Option<LossProof> {
     if !faults.has_permanent() {
         return None;
@@ -88,12 +92,14 @@ fn hanging_leader(cluster: &SimulatedCluster, faults: &[&Fault]) -> Option<NodeI
     stalls.retain(|fault| matches!(fault, Fault::StallDisk { .. }));
     cluster.setup.topology.services().iter().find_map(|service| {
         let nodes = cluster.layout.service_nodes(&service.name);
-        let leaders = partitions(cluster, &nodes).into_iter().map(|it| usize::from(it.leader));
+        let leaders =
+            partitions(cluster, &nodes).into_iter().map(|partition| usize::from(partition.leader));
         leaders.map(|at| nodes[at]).find(|leader| !are_connected(&stalls, *leader, *leader))
     })
 }
 
-/// Warns if Kafka or the engine of the job's profile stalls, although there is a healthy core.
+/// Warns if real Kafka, or the real engine that the job's profile imitates, would stall although
+/// there is a healthy core.
 pub(crate) fn real_engine_warning(
     cluster: &SimulatedCluster,
     faults: &FaultInjector,
@@ -103,8 +109,9 @@ pub(crate) fn real_engine_warning(
         return None;
     }
     let mut faults = Vec::from_iter(faults.permanent());
-    let left = core_workers(cluster, &faults).ok()?.len() as u64;
-    let lacks_progress = violations.iter().any(|broken| broken.invariant() == Invariant::Progress);
+    let workers_left = core_workers(cluster, &faults).ok()?.len() as u64;
+    let lacks_progress =
+        violations.iter().any(|violation| violation.invariant() == Invariant::Progress);
     if lacks_progress && let Some(broker) = hanging_leader(cluster, &faults) {
         return Some(Warning::KafkaKeepsLeader { broker: Name(cluster.layout.name(broker)) });
     }
@@ -120,9 +127,11 @@ pub(crate) fn real_engine_warning(
     };
     let is_stuck = lacks_progress && !cluster.layout.nodes(Role::Worker).iter().all(is_healthy);
     match settings.profile {
-        Profile::Storm if is_stuck => Some(Warning::StormKeepsWorker { left }),
-        Profile::Flink if is_stuck => Some(Warning::FlinkKeepsWorker { left }),
-        Profile::Flink if left < needed => Some(Warning::FlinkLacksSlots { left, needed }),
+        Profile::Storm if is_stuck => Some(Warning::StormKeepsWorker { left: workers_left }),
+        Profile::Flink if is_stuck => Some(Warning::FlinkKeepsWorker { left: workers_left }),
+        Profile::Flink if workers_left < needed => {
+            Some(Warning::FlinkLacksSlots { left: workers_left, needed })
+        }
         _ => None,
     }
 }

@@ -1,4 +1,5 @@
-//! The settings that limit the work of a job: how often it exceeds each, and how each is raised.
+//! The job's own limits, such as timeouts: counts how often each is exceeded, and raises them in
+//! the search for an overload remedy.
 
 use std::sync::Arc;
 
@@ -34,6 +35,7 @@ pub(crate) struct LimitCounts([u64; JobLimit::ALL.len()]);
 
 impl LimitCounts {
     pub(crate) fn of(cluster: &SimulatedCluster) -> Self {
+        // A probe counts how often the engine has reached a place in its code.
         let hits =
             |probe| cluster.world.probe_hits_of(probe, &|node| cluster.layout.depends_on(node));
         let metrics = &cluster.world.watcher().metrics;
@@ -59,8 +61,8 @@ impl LimitCounts {
 }
 
 impl JobLimit {
-    /// Returns the time that a fast cluster needs to avert a timeout. Only a request waits for no
-    /// periodic timer, such as that of the next checkpoint.
+    /// Returns the time that a faster cluster needs to avoid a timeout. Except for a request, this
+    /// includes waiting for a periodic timer, such as that of the next checkpoint.
     pub(crate) fn lead_time(self) -> Span {
         Span::millis(if self == JobLimit::RequestTimeout { 200 } else { 1_500 })
     }
@@ -124,7 +126,7 @@ fn raise_in_services<C: Connector + Clone>(
     limit: fn(&mut C) -> Option<&mut Span>,
 ) -> Vec<(String, String)> {
     let mut changes = Vec::new();
-    let deployed = setup.upgrade.iter_mut().flat_map(|life| &mut life.topologies);
+    let deployed = setup.upgrade.iter_mut().flat_map(|upgrade| &mut upgrade.topologies);
     for topology in deployed.chain([&mut setup.topology]) {
         changes.clear();
         for service in Arc::make_mut(topology).services_mut() {

@@ -16,7 +16,8 @@ use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::FaultInjector;
 use crate::run::termination::Progress;
 
-/// Time between two samples of resources; 7 is prime, to meet all phases of the job.
+/// Time between two resource samples. The prime factor 7 avoids aliasing with the job's periodic
+/// work.
 pub(super) const RESOURCE_INTERVAL: Span = Span::millis(700);
 
 /// Samples which tasks are under back-pressure, how many tuples wait for each, and how much memory
@@ -119,7 +120,8 @@ fn add_machines(busy: &mut BusyTimes, cluster: &SimulatedCluster) {
     let workers = layout.worker_machines();
     for machine in layout.machines().chain(layout.shared_machines()) {
         let node = ClusterLayout::service(machine);
-        // Deployments that time out go to the workers in turn, so the first stands for all.
+        // Deployments that time out move from worker to worker, so the first worker represents all
+        // of them.
         let stands_for_all = machine.0 == workers.start && is_starting(cluster);
         if !stands_for_all && world.is_idle(machine) {
             busy.skip(Device::ALL.len() + 1);

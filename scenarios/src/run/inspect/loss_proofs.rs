@@ -15,22 +15,23 @@ use crate::run::cluster::{ProcessFile, SimulatedCluster};
 use crate::run::faults::FaultInjector;
 
 impl ProcessFile {
-    fn last_damage(
+    /// Returns the last loss of data in this file, with the fault that caused it.
+    fn last_data_loss(
         &self,
         cluster: &SimulatedCluster,
         faults: &FaultInjector,
     ) -> Option<DestroyedCopy> {
         let (node, path) = (self.node, format!("{}{}", self.directory, self.file));
-        let damage = cluster.world.damage(node.machine).into_iter();
-        let damage = damage.rev().find(|damage| *damage.file == *path)?;
-        let fault = faults.damaging_fault(cluster, node, damage.at);
+        let losses = cluster.world.data_losses(node.machine).into_iter();
+        let loss = losses.rev().find(|loss| *loss.file == *path)?;
+        let fault = faults.destructive_fault(cluster, node, loss.at);
         let (who, file) = (Name(self.who.clone()), Name(self.file.clone()));
-        Some(DestroyedCopy { node, who, file, how: damage.kind, at: damage.at, fault })
+        Some(DestroyedCopy { node, who, file, how: loss.kind, at: loss.at, fault })
     }
 }
 
-/// Returns proofs if the job reads the topic of another, faults have damaged each of its logs, and
-/// no broker has the whole topic.
+/// Returns proofs if the job reads the topic of another, faults have destroyed data in each of its
+/// logs, and no broker has the whole topic.
 pub(crate) fn topic_loss_proofs(
     cluster: &SimulatedCluster,
     faults: &FaultInjector,
@@ -41,7 +42,7 @@ pub(crate) fn topic_loss_proofs(
     if logs.is_empty() || logs.iter().find_map(topic).is_some() {
         return None;
     }
-    let destroyed = logs.iter().map(|log| log.last_damage(cluster, faults));
+    let destroyed = logs.iter().map(|log| log.last_data_loss(cluster, faults));
     destroyed.map(|log| log.map(|log| LossProof::Outputs { log })).collect()
 }
 
@@ -52,7 +53,8 @@ pub(crate) fn prove_losses(cluster: &mut SimulatedCluster, faults: &FaultInjecto
     let mut outputs = Vec::new();
     for name in cluster.setup.topology.services().iter().map(|service| &service.name) {
         let nodes = cluster.layout.service_nodes(name).into_iter();
-        let logs = nodes.filter_map(|node| last_damage(cluster, faults, node, &service_log(name)));
+        let logs =
+            nodes.filter_map(|node| last_data_loss(cluster, faults, node, &service_log(name)));
         outputs.extend(logs.map(|log| LossProof::Outputs { log }));
     }
     for proof in quorum.into_iter().chain(outputs).chain(healthy_core::loss_proof(cluster, faults))
@@ -71,7 +73,7 @@ fn quorum_loss_proof(cluster: &SimulatedCluster, faults: &FaultInjector) -> Opti
     };
     let unrecoverable = coordinators.iter().filter(is_unrecoverable);
     let logs: Vec<DestroyedCopy> = unrecoverable
-        .filter_map(|node| last_damage(cluster, faults, *node, COORDINATOR_LOG))
+        .filter_map(|node| last_data_loss(cluster, faults, *node, COORDINATOR_LOG))
         .collect();
     let voters = coordinators.len();
     (!logs.is_empty()).then_some(LossProof::Quorum { voters, logs })
@@ -96,16 +98,16 @@ pub(crate) fn file_loss_proof(
     let holder = |(at, node): (u16, &NodeId)| file.replicas.contains(at).then_some(*node);
     let holders: Vec<NodeId> = (0..).zip(&stores).filter_map(holder).collect();
     let copies =
-        holders.iter().filter_map(|node| last_damage(cluster, faults, *node, &path)).collect();
+        holders.iter().filter_map(|node| last_data_loss(cluster, faults, *node, &path)).collect();
     let (checkpoint, file) = (checkpoint.0, Name(path.to_string()));
     Some(LossProof::Checkpoint { checkpoint, file, holders, copies })
 }
 
-fn last_damage(
+fn last_data_loss(
     cluster: &SimulatedCluster,
     faults: &FaultInjector,
     node: NodeId,
     file: &str,
 ) -> Option<DestroyedCopy> {
-    ProcessFile::new(&cluster.layout, node, file).last_damage(cluster, faults)
+    ProcessFile::new(&cluster.layout, node, file).last_data_loss(cluster, faults)
 }

@@ -2,7 +2,12 @@
 //!
 //! A skip begins at a sample at which the cluster has been healthy for a while, has finished its
 //! work, and has only timers pending. It ends shortly before the next record, fault or deadline.
-//! The decision must not depend on the observers of a run, nor on the input that a rehearsal lacks.
+//! The decision must not depend on what a run records or checks, nor on an upstream job's records,
+//! which the preliminary run does not know.
+//!
+//! A *wait*, or *gap*, is the time until the next record or fault, and may consist of several
+//! skips. An *empty* checkpoint is one that saves nothing new. A skip leaves those out, and counts
+//! them with the duration of one that was simulated.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -29,20 +34,22 @@ use crate::run::faults::{FaultInjector, injection_time};
 use crate::run::setup::Setup;
 use crate::run::termination::Progress;
 
-/// Start of each run that is simulated in full. Settings that fail an idle cluster show in it.
+/// Initial time that is never skipped. Settings that make an idle cluster fail take effect within
+/// it.
 const WARM_UP: Span = Span::mins(5);
 /// Minimum time that is simulated after a fault, a failure or an operation.
-const MIN_CALM: Span = Span::mins(1);
+const MIN_SETTLING_TIME: Span = Span::mins(1);
 /// Minimum length of the whole wait for the next record or fault. Deadlines divide it into skips.
 const MIN_GAP: Span = Span::secs(2);
 /// Time before a fault in which the empty checkpoints next to a record are simulated.
 const BEFORE_FAULT: Span = Span::secs(10);
 const MIN_SKIP: Span = Span::millis(500);
-/// One of this number of gaps simulates an empty checkpoint, which stands for the skipped ones.
+/// One in this many gaps simulates an empty checkpoint, which represents the skipped ones.
 const GAPS_PER_EMPTY_CHECKPOINT: u64 = 32;
 /// Number of gaps that also simulate the empty checkpoints before and after a record.
 const FIRST_GAPS: u64 = 256;
-/// Checkpoints after the needed ones up to an empty one. The first can still remove files.
+/// Number of checkpoints after the needed ones until one is empty. The first of them can still
+/// remove files.
 const UNTIL_EMPTY: u64 = 2;
 /// Time for a record to be readable after its arrival, and for a fetch to be repeated.
 const FETCH_TIME: Span = Span::millis(50);
@@ -54,7 +61,8 @@ const SLOW_FETCH_TIME: Span = Span::secs(5);
 pub(crate) struct QuietPeriod {
     /// Start of the wait.
     since: Instant,
-    /// The next record, fault or deployment. Without one the run is ending, and skips nothing.
+    /// Time of the next record, fault or deployment. If there is none, the run is ending and skips
+    /// nothing.
     awaited: Instant,
     /// Latest end of a skip.
     limit: Instant,
@@ -63,11 +71,13 @@ pub(crate) struct QuietPeriod {
 }
 
 impl QuietPeriod {
+    /// Returns a period that lasts until `awaited`, or indefinitely.
     pub(crate) fn before(awaited: Option<Instant>) -> Self {
         let awaited = awaited.unwrap_or(Instant::FAR);
         QuietPeriod { since: Instant::ZERO, awaited, limit: awaited, empty_until: awaited }
     }
 
+    /// Returns the part of the period in which another job is quiet too.
     pub(crate) fn shared_with(self, other: Self) -> Self {
         QuietPeriod {
             since: self.since.max(other.since),
@@ -82,6 +92,7 @@ impl QuietPeriod {
         if deadline < self.awaited { end } else { end.max(self.empty_until) }
     }
 
+    /// Returns the latest end of a skip, or `None` if the wait is too short or has no end.
     pub(crate) fn end(self, now: Instant) -> Option<Instant> {
         (self.awaited < Instant::FAR && is_long_wait(self.since, now, self.awaited))
             .then_some(self.limit)
@@ -99,8 +110,8 @@ pub(crate) fn skip_length(now: Instant, limit: Instant) -> Option<Span> {
     Some((Instant::ZERO + SAMPLE_INTERVAL * sample).since(now)).filter(|length| *length >= MIN_SKIP)
 }
 
-/// Returns a time before the next sample, if one is taken now. Heartbeats can be in step with the
-/// samples, so these times go through all phases.
+/// Returns a time before the next sample at which to retry a skip. Heartbeats can be synchronized
+/// with the samples, so the offset varies from one retry to the next.
 pub(crate) fn retry_time(now: Instant) -> Option<Instant> {
     let (sample, rest) =
         (now.nanos() / SAMPLE_INTERVAL.as_nanos(), now.nanos() % SAMPLE_INTERVAL.as_nanos());
@@ -115,12 +126,13 @@ struct FileTimeout {
     check_interval: Span,
 }
 
+/// Decides when one job is quiet, and performs its skips.
 #[derive(Clone, Debug)]
 pub(crate) struct QuietTime {
     pub is_on: bool,
     pub facts: QuietFacts,
     /// Time that is simulated after a disturbance, so that all of its timeouts pass.
-    calm_time: Span,
+    settling_time: Span,
     /// Time that is simulated before and after each record.
     poll_time: Span,
     /// The part of it in which no source waits for its next poll.
@@ -151,7 +163,7 @@ pub(crate) struct QuietTime {
     next_arrival: Instant,
     /// The timers of the job, from [`QuietTime::next_deadline`] for the skip that follows it.
     timers: Vec<(PendingTimer, TimerRole)>,
-    /// Time of the first calm sample without work since the last arrival.
+    /// Time of the first stable sample without work since the last arrival.
     waiting_since: Instant,
 }
 
@@ -165,7 +177,7 @@ impl QuietTime {
             || cluster.heartbeat_interval + latency >= cluster.heartbeat_timeout
             || cluster.coordinators.min > 1
                 && raft.heartbeat + latency * 2 >= raft.election_timeout.min;
-        // A scaled record stands for many, which arrive all the time.
+        // In a scaled-down run, each record represents many that arrive continuously.
         let is_never_idle = scenario.effective_scale() > 1;
         let uses_older_checkpoints = plan.faults.iter().any(|fault| fault.action.destroys())
             || topology.spouts().any(|spout| spout.source.awaits_checkpoints);
@@ -173,7 +185,7 @@ impl QuietTime {
         // The next checkpoint drops committed transactions from the state, repeats a notification,
         // and commits a partition by its watermark.
         let needs_next = !plan.operations.is_empty()
-            || !plan.rare_events.is_empty()
+            || !plan.buggify_points.is_empty()
             || !file_timeouts.is_empty();
         let [without_restore, with_restore] = [false, !plan.faults.is_empty()].map(|may_restore| {
             let further = match uses_older_checkpoints {
@@ -184,7 +196,7 @@ impl QuietTime {
         });
         let timeouts = [
             cluster.heartbeat_timeout * 2,
-            network.keepalive + network.patience,
+            network.keepalive + network.tcp_timeout,
             scenario.store.lost_after * 3,
         ];
         let poll = scenario.simulated_flow().poll;
@@ -194,7 +206,7 @@ impl QuietTime {
                 && (!is_unreliable || scenario.pace.is_long())
                 && !is_never_idle,
             facts: QuietFacts { omits_lost_heartbeats: is_unreliable, ..QuietFacts::default() },
-            calm_time: timeouts.into_iter().fold(MIN_CALM, Ord::max),
+            settling_time: timeouts.into_iter().fold(MIN_SETTLING_TIME, Ord::max),
             poll_time: FETCH_TIME + poll + latency * 4,
             fetch_time: FETCH_TIME + latency * 4,
             reading_time: SLOW_FETCH_TIME + poll * 2,
@@ -219,7 +231,8 @@ impl QuietTime {
         QuietTime { facts: self.facts, ..QuietTime::new(setup) }
     }
 
-    /// Returns the time that may be skipped if no process objects; `None` if the job is not quiet.
+    /// Returns the time that may be skipped, subject to the processes' timers; `None` if the job is
+    /// not quiet.
     pub(crate) fn sample(
         &mut self,
         cluster: &mut SimulatedCluster,
@@ -241,9 +254,10 @@ impl QuietTime {
             activity.on_work(now);
             self.next_adaptation = now + now.since(Instant::ZERO).scale(1, 16);
         }
-        let calm_at = activity.disturbed_at.max(faults.healed_at) + self.calm_time;
+        let stable_at = activity.disturbed_at.max(faults.healed_at) + self.settling_time;
         let mut active_at = activity.worked_at;
-        if !self.is_on || now < calm_at.max(Instant::ZERO + WARM_UP).max(active_at + self.poll_time)
+        if !self.is_on
+            || now < stable_at.max(Instant::ZERO + WARM_UP).max(active_at + self.poll_time)
         {
             return None;
         }
@@ -275,14 +289,18 @@ impl QuietTime {
         let awaited = [arrival, faults.next_due(), next_deployment(cluster, progress)];
         let awaited = awaited.into_iter().flatten().fold(Instant::FAR, Ord::min);
         let file_deadline = self.file_deadlines.peek().map_or(Instant::FAR, |first| first.0);
-        let own = cluster.setup.plan.faults.iter().zip(&faults.states).take(cluster.own_faults);
-        let waiting = own.filter(|(_, state)| state.resolved.is_none());
+        let own_faults =
+            cluster.setup.plan.faults.iter().zip(&faults.states).take(cluster.own_faults);
+        let waiting = own_faults.filter(|(_, state)| state.resolved.is_none());
         let triggers = waiting.filter_map(|(fault, _)| may_fire_at(fault, active_at, cluster));
         let limit = triggers.fold(awaited.min(file_deadline).min(self.next_adaptation), Ord::min);
+        // Decide how many checkpoints must still be simulated. A long run needs fewer if no fault
+        // can restore them before the next record is checkpointed.
         let is_record_next =
             arrival == Some(limit) && faults.next_due().is_none_or(|at| at > limit + BEFORE_FAULT);
         let superseded_at = arrival.map(|at| at + self.max_shift(&cluster.setup.scenario));
-        let is_superseded = superseded_at.is_some_and(|at| is_calm_until(at, cluster, faults));
+        let is_superseded =
+            superseded_at.is_some_and(|at| is_fault_free_until(at, cluster, faults));
         self.needed_checkpoints = match is_superseded && self.is_long(cluster) {
             true => self.without_restore,
             false => self.with_restore,
@@ -302,7 +320,8 @@ impl QuietTime {
         self.reading_time + checkpoint_period(scenario) * (scenario.checkpoints_per_record() + 1)
     }
 
-    /// Whether a job with barriers is past its [`FIRST_GAPS`].
+    /// Whether the job recovers from checkpoints and has had more than `FIRST_GAPS` gaps. From then
+    /// on, more of its empty checkpoints are skipped.
     fn is_long(&self, cluster: &SimulatedCluster) -> bool {
         self.waits.max(self.gaps) > FIRST_GAPS
             && cluster.setup.scenario.recovery == RecoveryMechanism::Checkpoints
@@ -326,8 +345,8 @@ impl QuietTime {
         }
     }
 
-    /// Returns the first true time at which a process of the job has more than its routine to do.
-    /// If a timer is too near for any skip, returns its time at once.
+    /// Returns the earliest true time at which a process of the job has non-routine work. Returns
+    /// early if a timer is too near for any skip.
     pub(crate) fn next_deadline(
         &mut self,
         timers: &[PendingTimer],
@@ -360,7 +379,7 @@ impl QuietTime {
         cluster: &'a SimulatedCluster,
     ) -> impl Iterator<Item = (PendingTimer, TimerRole)> + use<'a> {
         let (world, observer) = (&cluster.world, cluster.world.watcher());
-        // `gaps` stands still while all waits are too short for the additional checkpoints.
+        // `gaps` does not grow while all waits are too short for the additional checkpoints.
         let gap = if self.is_long(cluster) { self.waits.max(self.gaps) } else { self.gaps };
         let measures = !self.has_empty_checkpoint || gap.is_multiple_of(GAPS_PER_EMPTY_CHECKPOINT);
         let needed = self.needed_checkpoints + UNTIL_EMPTY * u64::from(measures);
@@ -487,8 +506,8 @@ fn next_arrival(cluster: &SimulatedCluster) -> Instant {
     first
 }
 
-/// Whether each fault is over, or begins after `until`. An armed fault can strike at any time.
-fn is_calm_until(until: Instant, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
+/// Whether each fault is over, or begins after `until`. An armed fault can take effect at any time.
+fn is_fault_free_until(until: Instant, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
     let mut planned = cluster.setup.plan.faults.iter().zip(&faults.states);
     !faults.has_permanent()
         && faults.next_due().is_none_or(|at| at > until)
@@ -510,13 +529,14 @@ fn may_lag(cluster: &SimulatedCluster) -> bool {
 
 /// Returns the time at which the job is stopped for an upgrade, or its successor starts.
 fn next_deployment(cluster: &SimulatedCluster, progress: &Progress) -> Option<Instant> {
-    let downtime = cluster.setup.next_hand_over()?.downtime;
+    let downtime = cluster.setup.next_redeployment()?.downtime;
     let stop = cluster.setup.plan.operations.last().map(|upgrade| upgrade.at);
     progress.stopped_at.map(|at| at + downtime).or(stop)
 }
 
-/// Returns the next time at which routine events can fire the trigger of a fault. They get as many
-/// rounds as the trigger counts, after each work and after each of its start times.
+/// Returns the next time at which routine events, such as heartbeats, can fire a fault's trigger.
+/// After each piece of work and each `since` time of the trigger, enough rounds of such events are
+/// simulated to reach the trigger's counts.
 fn may_fire_at(
     fault: &PlannedFault,
     active_at: Instant,
@@ -537,9 +557,9 @@ fn may_fire_at(
     let counts = trigger
         .chain()
         .map(|stage| u64::from(stage.nth) + u64::from(stage.checkpoint.unwrap_or(0)));
-    let patience = round * (2 * counts.sum::<u64>());
+    let max_wait = round * (2 * counts.sum::<u64>());
     // A stage counts no event before the stages that it follows.
     let starts = routine.map(|stage| stage.chain().filter_map(|earlier| earlier.since).max());
     let starts = starts.map(|since| active_at.max(Instant::ZERO + since.unwrap_or_default()));
-    starts.filter(|start| now < *start + patience).min()
+    starts.filter(|start| now < *start + max_wait).min()
 }

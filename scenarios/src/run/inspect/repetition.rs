@@ -1,21 +1,24 @@
-//! Repeats a run that differs from the oracle. Both execute the user's code, so the difference says
-//! nothing about the engine or about state unless that code is deterministic.
+//! Tests whether user code is deterministic, by repeating a run that differs from the oracle.
+//!
+//! The engine and the oracle both execute the user's code. Unless that code is deterministic, a
+//! difference between them says nothing about the engine or the job's state.
 
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
 use crate::outcome::RunOutcome;
 use crate::run::setup::{RecordOptions, Setup};
 
-/// With this number of runs, a single random choice of two goes unnoticed once in 256 times.
+/// With this many runs, a single random choice between two values goes unnoticed once in 256 times.
 const REPETITIONS: usize = 5;
 
-/// Whether the job can have Rust code of a user. Child processes and hosts have their own checks.
+/// Whether the job can contain a user's Rust code. Subprocesses and hosts have their own checks.
 pub(crate) fn is_checked(setup: &Setup) -> bool {
     let is_rust = !setup.topology.is_sql() && setup.host.is_none();
-    is_rust && setup.bugs.is_empty() && !setup.record.trusts_children
+    is_rust && setup.bugs.is_empty() && !setup.record.trusts_subprocesses
 }
 
-/// Adds a violation of `repeatable` if the repetitions differ from each other.
+/// If the first violation is a difference from the oracle, repeats the run, and adds a violation of
+/// `repeatable` if the repetitions differ from each other.
 pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
     use Invariant::{ConsistentCut, LegalOrder, OutputEqualsOracle, StateEqualsOracle};
     let violations = &mut outcome.findings.violations;
@@ -27,7 +30,7 @@ pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
         return;
     }
     let repeat = || {
-        let record = RecordOptions { trusts_children: true, ..RecordOptions::default() };
+        let record = RecordOptions { trusts_subprocesses: true, ..RecordOptions::default() };
         let again = Setup { record, fail_fast: true, ..setup.clone() }.run();
         (again.digest, again.violations().to_vec())
     };

@@ -11,6 +11,7 @@ use crate::run::savepoint::state_match::key_fields;
 /// The state of a component: a row for each key.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ComponentTable {
+    /// Name of the component.
     pub name: String,
     /// Names of the columns: those of the key, then those of the states.
     pub columns: Vec<String>,

@@ -1,4 +1,5 @@
-//! The topics of a run that inserts of its script write. They are filled before the run.
+//! Intermediate topics: those that one `INSERT` of a SQL script writes and another reads. They are
+//! filled before the run.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,7 +23,7 @@ struct ScriptTopic<'a> {
 fn topics(scenario: &Scenario) -> BTreeMap<&str, ScriptTopic<'_>> {
     let mut topics = BTreeMap::new();
     for (table, topic) in scenario.script_topics() {
-        for place in scenario.topic_places().filter(|it| std::ptr::eq(it.settings, topic)) {
+        for place in scenario.topic_places().filter(|place| std::ptr::eq(place.settings, topic)) {
             let is_written = scenario.origin_of(table, topic) == TableOrigin::Inserts;
             let partitions = place.partitions.start.into()..place.partitions.end.into();
             topics.insert(table.storage.as_str(), ScriptTopic { table, is_written, partitions });
@@ -41,13 +42,16 @@ impl ScriptTopic<'_> {
 
     /// Returns the log with these records in the topic. Equal keys share a partition.
     fn replace(&self, log: &InputLog, records: Vec<Record>) -> InputLog {
-        let mut own = vec![Vec::new(); self.partitions.len()];
+        let mut by_partition = vec![Vec::new(); self.partitions.len()];
         for (number, record) in (0..).zip(records) {
             let hash = record.key().map_or(number, fingerprint);
-            own[(hash % self.partitions.len() as u64) as usize].push(record);
+            by_partition[(hash % self.partitions.len() as u64) as usize].push(record);
         }
         let mut partitions = log.partitions.to_vec();
-        partitions.splice(self.partitions.clone(), InputLog::new(own).partitions.iter().cloned());
+        partitions.splice(
+            self.partitions.clone(),
+            InputLog::new(by_partition).partitions.iter().cloned(),
+        );
         let mut repeats = log.repeats.to_vec();
         repeats
             .iter_mut()
@@ -58,20 +62,25 @@ impl ScriptTopic<'_> {
     }
 }
 
-/// Whether a scenario selects some jobs, which read a table that inserts write.
+/// Whether a scenario runs only some of a script's jobs, and these read a table that an `INSERT`
+/// writes.
 pub(super) fn reads_other_jobs(scenario: &Scenario) -> bool {
-    let is_partial = scenario.origin.script().is_some_and(|it| it.script().options.job.is_some());
+    let is_partial =
+        scenario.origin.script().is_some_and(|planned| planned.script().options.job.is_some());
     is_partial && topics(scenario).values().any(|topic| topic.is_written)
 }
 
-/// Returns the topics that some jobs read, from the `log` of `all` jobs.
+/// Returns the topics that the selected jobs read, taken from the `log` of `all` jobs.
 pub(super) fn part_of(scenario: &Scenario, all: &Scenario, log: &InputLog) -> InputLog {
-    let (own, all) = (topics(scenario), topics(all));
-    let count = own.values().map(|topic| topic.partitions.len()).sum();
+    let (selected, all) = (topics(scenario), topics(all));
+    let count = selected.values().map(|topic| topic.partitions.len()).sum();
     let mut partitions = InputLog::new(vec![Vec::new(); count]).partitions.to_vec();
-    for (storage, topic) in own {
+    for (storage, topic) in selected {
         let given = &log.partitions[all[storage].partitions.clone()];
-        partitions[topic.partitions].iter_mut().zip(given).for_each(|(to, it)| to.clone_from(it));
+        partitions[topic.partitions]
+            .iter_mut()
+            .zip(given)
+            .for_each(|(to, from)| to.clone_from(from));
     }
     InputLog { is_unbounded: log.is_unbounded, ..InputLog::from_iter(partitions) }
 }
@@ -84,7 +93,9 @@ pub(super) fn fill(scenario: &Scenario, mut log: InputLog, epoch: Span) -> Input
     }
     let topics = topics(scenario);
     for storage in &script.intermediate_storages {
-        let Some(topic) = topics.get(storage.as_str()).filter(|it| it.is_written) else { continue };
+        let Some(topic) = topics.get(storage.as_str()).filter(|topic| topic.is_written) else {
+            continue;
+        };
         let records_of = |table: &TableDescription| topics[&*table.storage].records(&log);
         let records = written_records(script, topic.table, &records_of, epoch);
         log = topic.replace(&log, records);

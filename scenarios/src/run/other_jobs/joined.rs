@@ -1,12 +1,15 @@
-//! Jobs that a topic joins: the reader fetches from the writer's brokers while both run.
+//! Runs two jobs that a topic connects: the reader fetches from the writer's brokers while both
+//! run.
 //!
-//! The checkers of the reader need its whole input in advance. So the same deterministic world runs
-//! twice. In the rehearsal the reader is not judged, and the driver learns the records of the topic
-//! when it seals it. Nothing that influences the world may depend on these records. A chain of jobs
-//! needs a rehearsal for each topic.
+//! The reader's checkers need its whole input in advance, so the same deterministic world runs
+//! twice. In the first run, the *rehearsal*, the reader is not checked, and the driver collects the
+//! topic's records when it seals the topic. Nothing that influences the world may depend on these
+//! records. A chain of jobs needs one rehearsal per topic.
 //!
 //! A reader that needs the records in its own service gets a copy instead, from a run of the writer
 //! alone.
+//!
+//! To *seal* a topic is to end it once its writer has finished.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -93,7 +96,7 @@ impl Run {
         let (job, outcome) = if index == 0 || is_cut_short {
             (self.first.cluster.job(), Ok(self.conclude(panicked.err())))
         } else {
-            let judged = catch_unwind(AssertUnwindSafe(|| {
+            let checked = catch_unwind(AssertUnwindSafe(|| {
                 self.submitted.with_run(
                     &mut self.first.cluster,
                     index - 1,
@@ -101,12 +104,12 @@ impl Run {
                 )
             }));
             let job = self.submitted.run(index - 1).cluster.job();
-            (job, judged.map_err(|payload| self.check_panicked(&*payload)))
+            (job, checked.map_err(|payload| self.check_panicked(&*payload)))
         };
         let Upstream { setup: Setup { scenario, topology, .. }, topic, .. } = upstream;
         let mut facts = TopicFacts {
             scenario: scenario.name.clone(),
-            verdict: "broken, because a check has panicked".to_string(),
+            verdict: "failed, because a check panicked".to_string(),
             sink: topology.component(topic.sink).name.to_string(),
             isolation: topic.isolation.name(),
             ..TopicFacts::default()
@@ -118,25 +121,33 @@ impl Run {
             }
             Err(panic) => facts.findings.violations.push(panic),
         }
+        // Without a sealed topic, use the records of the queue. If there is no queue either, the
+        // topic is lost.
         let Some((seal, contents)) = sealed else {
             if queue.is_none() && std::mem::take(&mut facts.held) {
-                let why = UserText(format!("no broker has the topic of {} in the end", job.name));
-                facts.findings.doubt(Cause::Undecided, Why::RowsNotComparable { why });
+                let why = UserText(format!(
+                    "no broker has the topic of {} at the end of the run",
+                    job.name
+                ));
+                facts.findings.mark_inconclusive(Cause::Undecided, Why::RowsNotComparable { why });
             }
             let records =
                 queue.map_or(vec![Vec::new(); topic.partitions.into()], |queue| queue.records);
             return TopicInput { records, uncompacted: None, facts, seal: None };
         };
         let TopicContents { records, uncompacted, counts } = Arc::unwrap_or_clone(contents);
-        let len =
-            |all: &Vec<Vec<Record>>| all.iter().map(|records| records.len() as u64).sum::<u64>();
+        let len = |partitions: &Vec<Vec<Record>>| {
+            partitions.iter().map(|records| records.len() as u64).sum::<u64>()
+        };
         let facts = TopicFacts {
             aborted: counts.aborted,
             lost: counts.lost,
             late: counts.late,
             longest_wait: counts.longest_wait,
             waited_for: counts.waited_for.map_or(String::new(), |task| topology.task_name(task)),
-            compacted: uncompacted.as_ref().map_or(0, |all| len(all).saturating_sub(len(&records))),
+            compacted: uncompacted
+                .as_ref()
+                .map_or(0, |partitions| len(partitions).saturating_sub(len(&records))),
             ..facts
         };
         TopicInput { records, uncompacted, facts, seal: Some(seal) }
@@ -149,8 +160,8 @@ impl TopicFacts {
         self.held = outcome.findings.is_empty();
         self.verdict = outcome.summary();
         self.assumptions = outcome.assumptions_as(&self.scenario);
-        self.fates.clone_from(&outcome.fates);
-        self.children.add_run(&outcome.children);
+        self.record_outcomes.clone_from(&outcome.record_outcomes);
+        self.subprocesses.add_run(&outcome.subprocesses);
         self.repeated = outcome.duplicates.outputs;
     }
 }

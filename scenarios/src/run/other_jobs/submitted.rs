@@ -1,18 +1,19 @@
-//! The other jobs of a world: those that publish the input of the first, and topologies that are
-//! submitted to the running cluster.
+//! Drives the other jobs in a world: upstream jobs that publish the first job's input, and
+//! topologies that are submitted to the running cluster.
 //!
-//! As in Flink's application mode, each has its own coordinators and stores, and its own workers on
-//! the worker machines that all topologies share. (Storm has one coordinator for all topologies,
-//! but also never runs two topologies in one worker.) Equal services are shared, too: each of their
-//! machines is one server, with a part for each topology. The parts have the same threads, locks,
-//! visible rows and last stable offsets, but their own ports and logs.
+//! As in Flink's application mode, each job has its own coordinators and stores, and its own
+//! workers on the worker machines that all jobs share. (Storm has one coordinator for all
+//! topologies, but also never runs two topologies in one worker.) Equal services are shared too:
+//! each of their machines is one server, with one instance per job. The instances share threads,
+//! locks, visible rows and last stable offsets, but have their own ports and logs.
 //!
-//! A fault of a process or of its machine strikes all parts. `trim`, `rewind`, the faults of
-//! Debezium and those of single messages strike only the part of the job that has the fault. So
-//! does `rot`, except that on a named service the first job picks among the files of all.
+//! A process or machine fault affects all instances. `trim`, `rewind`, Debezium faults and
+//! single-message faults affect only the instance of the job whose plan has the fault. So does
+//! `rot`, except that on a named service the first job picks among the files of all jobs.
 //!
 //! The [`TopologyRun`] of such a job has an empty world, and borrows the first job's world whenever
-//! it has something to do. Each job injects its own faults, and learns of those of the others.
+//! it has something to do. Each job injects its own faults, and is informed of the other jobs'
+//! faults.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -39,7 +40,7 @@ struct SubmittedRun {
     at: Instant,
     has_begun: bool,
     has_ended: bool,
-    is_input_broken: bool,
+    has_lost_input: bool,
     run: TopologyRun,
 }
 
@@ -53,7 +54,7 @@ impl SubmittedRuns {
             at,
             has_begun: false,
             has_ended: false,
-            is_input_broken: false,
+            has_lost_input: false,
             run,
         });
     }
@@ -74,9 +75,9 @@ impl SubmittedRuns {
         self.0[index].has_ended
     }
 
-    /// Whether the input of a job was broken at the last sample.
-    pub(crate) fn is_input_broken(&self) -> bool {
-        self.0.iter().any(|other| other.is_input_broken)
+    /// Whether a job had lost input at the last sample.
+    pub(crate) fn has_lost_input(&self) -> bool {
+        self.0.iter().any(|other| other.has_lost_input)
     }
 
     pub(crate) fn has_open_topic(&self) -> bool {
@@ -121,12 +122,14 @@ impl SubmittedRuns {
         let observer = first.cluster.world.watcher();
         let observers = [observer].into_iter().chain(&observer.submitted);
         let runs = || [&*first].into_iter().chain(self.0.iter().map(|other| &other.run));
-        let own: Vec<Vec<FaultState>> = runs()
+        let states_by_job: Vec<Vec<FaultState>> = runs()
             .zip(observers)
             .map(|(run, observer)| run.faults.own_states(run.cluster.own_faults, observer))
             .collect();
         let healed_at = runs().map(|run| run.faults.healed_at).fold(Instant::ZERO, Ord::max);
-        let others_than = |job: usize| [own[..job].concat(), own[job + 1..].concat()].concat();
+        let others_than = |job: usize| {
+            [states_by_job[..job].concat(), states_by_job[job + 1..].concat()].concat()
+        };
         let observer = first.cluster.world.watcher_mut();
         first.faults.follow(others_than(0), &first.cluster.setup.plan, &mut observer.checkers);
         first.faults.healed_at = healed_at;
@@ -157,9 +160,9 @@ impl SubmittedRuns {
     /// Samples and inspects the topologies that have started.
     pub(crate) fn sample(&mut self, first: &mut SimulatedCluster, now: Instant) {
         for (index, other) in self.0.iter_mut().enumerate().filter(|(_, other)| other.has_begun) {
-            (other.has_ended, other.is_input_broken) = other.with_world(first, index, |run| {
+            (other.has_ended, other.has_lost_input) = other.with_world(first, index, |run| {
                 run.sample(now);
-                (run.is_over(), run.is_input_broken())
+                (run.is_over(), run.has_lost_input())
             });
         }
     }
@@ -208,11 +211,11 @@ impl SubmittedRuns {
             for (&name, is_reached) in &submitted.sometimes {
                 *outcome.sometimes.entry(name).or_default() |= is_reached;
             }
-            outcome.children.add_run(&submitted.children);
-            outcome.broken_identities.extend(submitted.broken_identities.clone());
+            outcome.subprocesses.add_run(&submitted.subprocesses);
+            outcome.violated_identities.extend(submitted.violated_identities.clone());
             match (other.run.cluster.role, &mut outcome.topic) {
                 (JobRole::Submitted, _) => {
-                    outcome.fates.adopt(&submitted.fates);
+                    outcome.record_outcomes.adopt(&submitted.record_outcomes);
                     other.merge_facts(submitted, killed, outcome);
                 }
                 (_, Some(topic)) if index == 0 && topic.held => topic.set_outcome(&submitted),
@@ -286,7 +289,7 @@ impl SubmittedRun {
 }
 
 impl SimulatedCluster {
-    /// Returns the names with which another job's report tells the findings of this one.
+    /// Returns the names that another job's report needs to describe this job's findings.
     pub(super) fn job(&self) -> FindingTopology {
         let topology = Arc::clone(&self.setup.topology);
         FindingTopology {

@@ -1,4 +1,5 @@
-//! Ends a topic that another job reads.
+//! Seals a topic once its writer has finished, so that the job which reads it sees the end of its
+//! input.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -30,7 +31,8 @@ pub(crate) fn brokers_of(
     kafka.map_or(Vec::new(), |service| layout.service_nodes(&service.name))
 }
 
-/// The payload with which a run ends that differs from its rehearsal.
+/// The panic payload of a run that differs from its rehearsal, the preliminary run of the same
+/// world.
 pub(crate) struct RehearsalMismatch;
 
 /// Seals the topic of a job that has done its work, so that readers see an end.
@@ -44,7 +46,7 @@ pub(crate) struct TopicSealer {
 }
 
 impl TopicSealer {
-    /// Creates the sealer of a topic on these brokers, which are none for a job without readers.
+    /// Creates the sealer of a topic on these brokers. The list is empty if no job reads the topic.
     pub(crate) fn new(brokers: Vec<NodeId>, expected: Option<Seal>) -> Self {
         TopicSealer { brokers, expected, ..TopicSealer::default() }
     }
@@ -53,12 +55,13 @@ impl TopicSealer {
         !self.brokers.is_empty() && self.sealed.is_none()
     }
 
-    /// Whether the run must continue for the seal, which may take as long as `patience`.
-    pub(crate) fn is_awaited(&self, now: Instant, patience: Span) -> bool {
-        self.is_open() && self.requested_at.is_none_or(|at| now < at + patience)
+    /// Whether the run must continue for the seal, which may take as long as `timeout`.
+    pub(crate) fn is_awaited(&self, now: Instant, timeout: Span) -> bool {
+        self.is_open() && self.requested_at.is_none_or(|at| now < at + timeout)
     }
 
-    /// Asks the brokers for the seal, until one of them has it.
+    /// Takes the sealed topic from a broker if one has it, and otherwise asks the brokers to seal
+    /// it. Call this until the topic is no longer open.
     ///
     /// # Panics
     /// With [`RehearsalMismatch`], if the world differs from that of the rehearsal.
@@ -77,7 +80,9 @@ impl TopicSealer {
             self.sealed = Some((seal, Arc::new(contents)));
             return;
         }
-        let alive = self.brokers.iter().filter_map(|it| world.process(*it)?.service::<Broker>());
+        // Wait until the running brokers have leaders for all logs and have confirmed all records.
+        let alive =
+            self.brokers.iter().filter_map(|broker| world.process(*broker)?.service::<Broker>());
         let alive = Vec::from_iter(alive);
         if alive.first().is_some_and(|broker| !broker.is_settled(&alive)) {
             return;

@@ -1,4 +1,8 @@
 //! Builds the input of a job, with the job that publishes it if there is one.
+//!
+//! That *upstream* job is either *joined*, so that it runs in the same simulation as its reader, or
+//! *copied*, so that it runs alone first and the reader gets its records. Joining needs a
+//! *rehearsal*, a preliminary run that collects the topic's records for the checkers.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -217,9 +221,8 @@ fn catch_user_panic(
 ) -> Result<InputLog, Diagnostic> {
     catch_unwind(AssertUnwindSafe(records)).unwrap_or_else(|panic| {
         let UserText(message) = UserText::from_panic(&*panic);
-        let message =
-            format!("a panic occurred while the records of `{path}` were made: {message}");
-        let help = "look at the topic's generator, and at `record_key` of the spouts that read it";
+        let message = format!("generating the records of `{path}` panicked: {message}");
+        let help = "check the topic's generator, and `record_key` of the spouts that read it";
         Err(scenario.origin.error_at_value(path, message).help(help))
     })
 }
@@ -269,7 +272,8 @@ fn primary_input(
     let setup =
         Setup::draw(&upstream, registry, &upstream_loader, seed, &readers)?.with_aimed_operations();
     if setup.upgrade.is_some() {
-        let message = format!("`{from}` starts from a savepoint: its topic lacks what came before");
+        let message =
+            format!("`{from}` starts from a savepoint, so its topic lacks the earlier records");
         let help = "read a scenario without `rescaled-from` and `upgrade`".to_string();
         return Err(error_at("from", message, help));
     }
@@ -278,14 +282,17 @@ fn primary_input(
     let is_kafka = writes_to_kafka(&setup.topology, sink);
     let is_queue = queue_broker_of(&setup.topology, sink).is_some();
     let service = sink.service.map(|id| setup.topology.service(id));
-    if let Some(service) = service.filter(|_| !is_kafka && !is_queue) {
+    if let Some(service) = service
+        && !is_kafka
+        && !is_queue
+    {
         let message =
             format!("`{}` writes to `{}`, which no other job can read", sink.name, service.name);
         let help = "let it publish to Kafka, or to a queue".to_string();
         return Err(error_at("from", message, help));
     }
     if matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating)) {
-        let message = format!("`{}` keeps sums, and publishes no records", sink.name);
+        let message = format!("`{}` is an aggregating sink, so it publishes no records", sink.name);
         return Err(error_at("from", message, "make it a transactional sink".to_string()));
     }
     if compacted_until.is_some() && !is_kafka {

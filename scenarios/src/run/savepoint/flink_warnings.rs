@@ -1,4 +1,5 @@
-//! Warnings of stops and starts at which Flink loses, hides, tears or repeats further rows.
+//! Warns about ways to stop and start a job in which real Flink would lose, hide, duplicate or
+//! partly write more rows than the simulation does.
 
 use stormglass_api::topology::{Component, SourceKind};
 use stormglass_cluster::connector::BoundConnector;
@@ -60,7 +61,7 @@ pub(crate) fn of_stop(setup: &Setup) -> Vec<Warning> {
     if operations().any(Operation::drains) {
         let retrying = setup.hosted_operators().unwrap_or_default().retrying.into_iter().map(Name);
         retrying.map(|operator| Warning::RetriesEnded { operator }).collect()
-    } else if setup.next_hand_over().is_none() {
+    } else if setup.next_redeployment().is_none() {
         let sinks = sinks_with_hidden_rows(setup).into_iter();
         sinks.map(|sink| Warning::OpenFileHidden { sink }).collect()
     } else {
@@ -72,7 +73,8 @@ pub(crate) fn of_stop(setup: &Setup) -> Vec<Warning> {
 fn other_start_positions(setup: &Setup) -> Vec<Warning> {
     let has_offsets = setup.savepoint.is_some();
     let simulated = if has_offsets { "group-offsets" } else { "earliest-offset" };
-    let tables = setup.scenario.origin.script().map_or(Vec::new(), |it| it.script().sources());
+    let tables =
+        setup.scenario.origin.script().map_or(Vec::new(), |planned| planned.script().sources());
     let mut sources = Vec::new();
     for table in tables {
         let mode = match table.connector {
@@ -82,6 +84,7 @@ fn other_start_positions(setup: &Setup) -> Vec<Warning> {
         };
         let mode = mode.to_ascii_lowercase();
         let is_fixed = matches!(&*mode, "specific-offsets" | "timestamp");
+        // A start from nothing is compatible with a fixed start position.
         if mode != simulated && (has_offsets || !is_fixed) {
             sources.push((table.name.clone(), format!("'{mode}'")));
         }
@@ -112,12 +115,14 @@ fn keeps_files_open(setup: &Setup, sink: &Component) -> bool {
         || sink.service.is_some_and(|id| setup.topology.service(id).is::<PartFileSettings>())
 }
 
-fn has_policy(setup: &Setup, sink: &Component, test: fn(&FilePolicy<'_>) -> bool) -> bool {
-    let outputs = setup.scenario.origin.script().map_or(Vec::new(), |it| it.script().outputs());
-    let own = outputs.iter().filter(|output| output.sink == sink.name.as_str());
-    own.filter_map(|output| output.target).any(|table| {
+/// Whether a sink writes a `filesystem` table whose file policy satisfies `predicate`.
+fn has_policy(setup: &Setup, sink: &Component, predicate: fn(&FilePolicy<'_>) -> bool) -> bool {
+    let outputs =
+        setup.scenario.origin.script().map_or(Vec::new(), |planned| planned.script().outputs());
+    let sink_outputs = outputs.iter().filter(|output| output.sink == sink.name.as_str());
+    sink_outputs.filter_map(|output| output.target).any(|table| {
         table.connector == TableConnector::Filesystem
-            && FilePolicy::of(table).is_ok_and(|policy| test(&policy))
+            && FilePolicy::of(table).is_ok_and(|policy| predicate(&policy))
     })
 }
 

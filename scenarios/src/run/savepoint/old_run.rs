@@ -1,4 +1,5 @@
-//! What the earlier deployments of a job leave to the current one.
+//! What the current deployment of a job inherits from earlier ones: their outcome, savepoints and
+//! committed offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,10 +14,11 @@ use crate::outcome::{RunOutcome, UpgradeFacts, UpgradedState};
 
 #[derive(Debug)]
 pub(crate) struct OldRun {
-    /// The outcome of the life so far, whose verdict holds only if the new job starts.
+    /// The outcome of the deployments so far, whose verdict applies only if the new job starts.
     pub outcome: RunOutcome,
     pub facts: UpgradeFacts,
-    /// The entries of `facts.states` that follow from the ways to stop and to start.
+    /// The entries of `facts.states` that follow from how the old job stopped and the new one
+    /// starts.
     pub effects: Vec<UpgradedState>,
     pub start: Succession,
     pub saved: SavedProgress,
@@ -29,9 +31,9 @@ pub(crate) struct OldRun {
 pub(crate) struct SavedProgress {
     /// The latest savepoint, if it is readable.
     pub savepoint: Option<Arc<Savepoint>>,
-    /// Whether the job has restarted between that savepoint and the next checkpoint.
+    /// Whether the job restarted after that savepoint and before the next checkpoint.
     pub has_restarted_behind_savepoint: bool,
-    /// Whether a job without its state has run since that savepoint.
+    /// Whether a job has run without restoring that savepoint since it was taken.
     pub is_savepoint_bypassed: bool,
     /// Whether a job has started from that savepoint, and completed a checkpoint.
     pub is_savepoint_subsumed: bool,
@@ -42,10 +44,10 @@ pub(crate) struct SavedProgress {
     pub committed: SpoutOffsets,
     /// The last offsets that were committed while no broker was out of reach.
     pub surely_committed: SpoutOffsets,
-    /// The last transaction with outputs, by the name of a sink. A sink is absent if it has written
-    /// without transactions or repeats outputs, as the ids then say nothing about its records.
+    /// By sink name: the last transaction with outputs. A sink is absent if it has written without
+    /// transactions or repeats outputs, because transaction ids then say nothing about its records.
     pub last_outputs: BTreeMap<String, Option<CheckpointId>>,
-    /// The highest offsets whose outputs any deployment was to commit.
+    /// The highest offsets whose outputs any deployment had to commit.
     pub published: SpoutOffsets,
     /// The number of tuples in flight at the last commit, by the name of their emitter.
     pub in_flight: BTreeMap<String, u64>,
@@ -73,27 +75,35 @@ impl OffsetKey {
 impl SpoutOffsets {
     /// `offsets` are by component and partition.
     pub(crate) fn new(topology: &Topology, offsets: &[Vec<u64>]) -> Self {
-        let mut all = BTreeMap::new();
+        let mut by_key = BTreeMap::new();
         for (component, offsets) in topology.components().iter().zip(offsets) {
-            let own = (0..).zip(offsets).filter(|(at, _)| component.partitions.contains(at));
-            all.extend(own.map(|(at, next)| (OffsetKey::new(component, at), *next)));
+            let read_partitions = (0..)
+                .zip(offsets)
+                .filter(|(partition, _)| component.partitions.contains(partition));
+            by_key.extend(
+                read_partitions
+                    .map(|(partition, next)| (OffsetKey::new(component, partition), *next)),
+            );
         }
-        SpoutOffsets(all)
+        SpoutOffsets(by_key)
     }
 
     pub(crate) fn get(&self, spout: &Component, partition: u16) -> u64 {
         self.find(&OffsetKey::new(spout, partition))
     }
 
-    /// A spout with an unknown name gets the highest offset among the readers of its topic.
+    /// Returns the offset for `key`, or 0 if there is none. A spout with an unknown name gets the
+    /// highest offset among the readers of its topic.
     fn find(&self, key: &OffsetKey) -> u64 {
-        let readers = self.0.iter().filter(|(it, _)| key.is_log && it.partition == key.partition);
+        let readers =
+            self.0.iter().filter(|(other, _)| key.is_log && other.partition == key.partition);
         self.0.get(key).or_else(|| readers.map(|(_, next)| next).max()).copied().unwrap_or(0)
     }
 
+    /// Raises each offset to that of `other`, and adds those that only `other` has.
     pub(crate) fn raise_to(&mut self, other: SpoutOffsets) {
-        for (key, own) in &mut self.0 {
-            *own = other.find(key).max(*own);
+        for (key, offset) in &mut self.0 {
+            *offset = other.find(key).max(*offset);
         }
         for (key, next) in other.0 {
             self.0.entry(key).or_insert(next);
@@ -102,7 +112,8 @@ impl SpoutOffsets {
 
     /// Returns the number of records of a spout between `start` and these offsets.
     pub(crate) fn records_since(&self, start: &SpoutOffsets, spout: &Component) -> u64 {
-        let since = |at| self.get(spout, at).saturating_sub(start.get(spout, at));
+        let since =
+            |partition| self.get(spout, partition).saturating_sub(start.get(spout, partition));
         spout.partitions.clone().map(since).sum()
     }
 }

@@ -1,4 +1,5 @@
-//! The repeats and losses that a start must cause if it does not continue where the job has ended.
+//! Computes the duplicates and losses that result when a deployment does not start exactly where
+//! the previous one ended.
 
 use stormglass_api::ids::CheckpointId;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, SourceKind};
@@ -16,7 +17,7 @@ pub(crate) struct JobStart<'a> {
     pub reached: SpoutOffsets,
     pub saved: &'a SavedProgress,
     pub restores_state: bool,
-    /// The checkpoint that has the `offsets`.
+    /// The checkpoint from which the `offsets` are taken.
     pub resumed: Option<CheckpointId>,
 }
 
@@ -49,7 +50,8 @@ impl JobStart<'_> {
         removed + if self.restores_state { 0 } else { before }
     }
 
-    /// Returns the number of records that the old job had gone back to, and has not read again.
+    /// Returns the number of records that the old job was due to replay, but had not read again
+    /// when it ended.
     fn passed_over(&self, spout: &Component) -> u64 {
         match spout.source.kind {
             SourceKind::Log => self.offsets.records_since(&self.reached, spout),
@@ -57,7 +59,8 @@ impl JobStart<'_> {
         }
     }
 
-    /// Whether a sink keeps the earlier values that the old job has written over its rows.
+    /// Whether a sink is left with stale values, which the old job wrote during an unfinished
+    /// replay.
     pub(crate) fn outdates_rows(&self, sink: &Component) -> bool {
         is_idempotent(sink) && self.total(sink, Self::passed_over) > 0
     }
@@ -77,12 +80,14 @@ impl JobStart<'_> {
     /// Returns the sum over the spouts whose records reach a component.
     pub(super) fn total(&self, component: &Component, count: fn(&Self, &Component) -> u64) -> u64 {
         let reaches = |spout: &&Component| {
-            spout.id == component.id || self.job.upstream(component).any(|it| it.id == spout.id)
+            spout.id == component.id
+                || self.job.upstream(component).any(|upstream| upstream.id == spout.id)
         };
         self.job.topology.spouts().filter(reaches).map(|spout| count(self, spout)).sum()
     }
 
-    /// Returns the number of tuples of a component that only the unused checkpoint has.
+    /// Returns the number of a component's in-flight tuples that are lost because the unaligned
+    /// checkpoint that contains them is not restored.
     pub(crate) fn lost_in_flight(&self, component: &Component) -> Option<u64> {
         let count = self.saved.in_flight.get(component.name.as_str()).copied();
         count.filter(|_| !self.restores_state && self.total(component, Self::skipped) > 0)
@@ -92,12 +97,14 @@ impl JobStart<'_> {
         self.job.topology.spouts().any(|spout| self.skipped(spout) > 0)
     }
 
+    /// Returns what this start repeats, loses or recomputes in the offsets, outputs and states of
+    /// each component.
     pub(crate) fn effects(&self) -> Vec<UpgradedState> {
         use UpgradeEffect::{CountedTwice, Lost, New, Repeated, Rewound};
-        let mut all = Vec::new();
+        let mut effects = Vec::new();
         for component in self.job.topology.in_order() {
             let mut add = |state: &str, effect, reason| {
-                all.push(UpgradedState::new(&component.name, state, effect, reason))
+                effects.push(UpgradedState::new(&component.name, state, effect, reason))
             };
             let repeated = self.total(component, Self::repeated);
             let skipped = self.total(component, Self::skipped);
@@ -109,7 +116,8 @@ impl JobStart<'_> {
                         "outputs",
                         Lost,
                         format!(
-                            "the old job has rewound them, and ended {behind} before this start"
+                            "the old job reverted them during a replay, and ended {behind} before \
+                             the new start offsets"
                         ),
                     );
                 }
@@ -125,30 +133,38 @@ impl JobStart<'_> {
                 ComponentKind::Sink(Delivery::Idempotent) => add(
                     "outputs",
                     Rewound,
-                    again + ", so rows go back to earlier values for a time",
+                    again + ", so rows temporarily revert to earlier values",
                 ),
                 ComponentKind::Sink(Delivery::Aggregating) => add("outputs", CountedTwice, again),
                 ComponentKind::Sink(_) => add("outputs", Repeated, again),
                 _ => {}
             }
             if let Some(count) = self.lost_in_flight(component) {
-                add("tuples in flight", Lost, format!("the unaligned checkpoint has {count}"));
+                add(
+                    "tuples in flight",
+                    Lost,
+                    format!("{count} in the unaligned checkpoint, which is not restored"),
+                );
             }
             let partitions = component.has_partition_state.then_some("partition state");
             for state in cells(component).map(|cell| cell.name).chain(partitions) {
                 if skipped > 0 {
-                    add(state, Lost, format!("lacks {} before the start", records(skipped)));
+                    add(
+                        state,
+                        Lost,
+                        format!("lacks {} before the start offsets", records(skipped)),
+                    );
                 } else if !self.restores_state {
                     add(state, New, "is computed again from the first record".into());
                 }
             }
         }
-        all
+        effects
     }
 }
 
-/// Returns the effect of a drain on the bolts that wait for event time, if `has_more` holds for a
-/// spout before them.
+/// Returns the effect of a drain on the event-time bolts for which `has_more` is true of an
+/// upstream spout.
 pub(crate) fn of_drain(
     job: &Dataflow,
     has_more: impl Fn(&Component) -> bool,
@@ -158,7 +174,7 @@ pub(crate) fn of_drain(
             && (bolt.is_keyed() || bolt.is_hosted())
             && job.upstream(bolt).any(|spout| spout.inputs.is_empty() && has_more(spout))
     });
-    let reason = "the final watermark has fired its timers before all records had arrived";
+    let reason = "the final watermark fired its timers before all records had arrived";
     waiting
         .map(|bolt| {
             UpgradedState::new(&bolt.name, "event time", UpgradeEffect::EndedEarly, reason.into())
@@ -166,11 +182,14 @@ pub(crate) fn of_drain(
         .collect()
 }
 
-/// Adds the effects of a start to the matched states. A state that has one is not listed as kept.
+/// Adds the effects of a start to the matched states. A state with such an effect is no longer
+/// listed as kept.
 pub(crate) fn add_to(states: &mut Vec<UpgradedState>, effects: &[UpgradedState]) {
-    states.retain(|kept| {
-        kept.effect != UpgradeEffect::Kept
-            || !effects.iter().any(|it| it.component == kept.component && it.state == kept.state)
+    states.retain(|matched| {
+        matched.effect != UpgradeEffect::Kept
+            || !effects.iter().any(|effect| {
+                effect.component == matched.component && effect.state == matched.state
+            })
     });
     states.extend_from_slice(effects);
 }

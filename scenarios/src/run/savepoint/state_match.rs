@@ -1,4 +1,6 @@
 //! Matches the states of a savepoint with those of a changed topology, by their names.
+//!
+//! A cell is one named state of a bolt, like a state descriptor in Flink.
 
 use stormglass_api::state::cell::Cell;
 use stormglass_api::state_table::schema::{Mapping, StateSchema};
@@ -33,6 +35,7 @@ pub(crate) fn compare(
         |component: &Component, state: &str, (effect, reason): (UpgradeEffect, String)| {
             states.push(UpgradedState::new(&component.name, state, effect, reason));
         };
+    // First, the saved states that the new job does not claim.
     for saved in old.in_order() {
         let claimed = counterpart(new, saved).map_or(Vec::new(), state_names);
         for state in state_names(saved).into_iter().filter(|name| !claimed.contains(name)) {
@@ -40,12 +43,13 @@ pub(crate) fn compare(
             if ignores_unclaimed {
                 add(saved, state, (UpgradeEffect::Lost, reason));
             } else {
-                let reason = reason + "; with `ignore-unclaimed-state` it is lost";
+                let reason = reason + "; `ignore-unclaimed-state` would discard it";
                 add(saved, state, (UpgradeEffect::RefusedAtSubmission, reason));
             }
         }
     }
-    // By component: a new spout whose records it has already processed in the old job.
+    // Then the states of the new job. `replays` holds, for each component, the name of a new
+    // upstream spout that reads again a topic that the old job has read.
     let mut replays: Vec<Option<&str>> = vec![None; new.components().len()];
     for component in new.in_order() {
         let saved = counterpart(old, component);
@@ -56,7 +60,7 @@ pub(crate) fn compare(
             false => component.inputs.iter().find_map(|input| replays[usize::from(input.from.0)]),
         };
         replays[usize::from(component.id.0)] = replay;
-        let twice = replay.map(|spout| {
+        let counted_twice = replay.map(|spout| {
             let reason = format!("`{spout}` reads the records before the savepoint again");
             let caveat = component.timing.watermark_slot.map_or("", |_| "; they may be late");
             (UpgradeEffect::CountedTwice, reason + caveat)
@@ -64,8 +68,10 @@ pub(crate) fn compare(
         if is_spout {
             add(component, OFFSETS, offsets_effect(saved, component, was_read));
         }
-        if let (ComponentKind::Sink(_), Some(_), Some(twice)) = (&component.kind, saved, &twice) {
-            add(component, "outputs", twice.clone());
+        if let (ComponentKind::Sink(_), Some(_), Some(counted_twice)) =
+            (&component.kind, saved, &counted_twice)
+        {
+            add(component, "outputs", counted_twice.clone());
         }
         for cell in cells(component) {
             let stored =
@@ -86,14 +92,16 @@ pub(crate) fn compare(
                     format!("from version {} to {}", stored.version, cell.version),
                 ),
             };
-            let harm = refusal.or_else(|| mixed(saved, component)).or_else(|| twice.clone());
+            let harm =
+                refusal.or_else(|| mixed(saved, component)).or_else(|| counted_twice.clone());
             add(component, cell.name, harm.unwrap_or(restored));
         }
     }
     states
 }
 
-/// Describes the first stored value that has another meaning. A column that is pruned has none.
+/// Describes the first stored value that the new job interprets differently. Pruned columns are
+/// ignored.
 fn mixed(saved: &Component, component: &Component) -> Option<(UpgradeEffect, String)> {
     let (old, new) = saved.state_types.as_ref().zip(component.state_types.as_ref())?;
     let mut pairs = old.meanings.iter().zip(&new.meanings);
@@ -109,9 +117,8 @@ fn keyed_refusal(
     component: &Component,
 ) -> Option<(UpgradeEffect, String)> {
     let differs = |what: &str, [before, after]: [String; 2]| {
-        (before != after).then(|| {
-            format!("the state has another {what}: {before} in the savepoint, {after} now")
-        })
+        (before != after)
+            .then(|| format!("the {what} has changed: {before} in the savepoint, {after} now"))
     };
     let groups = [old, new].map(|topology| topology.max_parallelism().to_string());
     if let Some(reason) = differs("number of key groups", groups) {
@@ -136,7 +143,7 @@ pub(crate) fn key_fields<'a>(topology: &'a Topology, component: &Component) -> V
     let names = component.inputs.iter().find_map(|input| {
         let Grouping::Fields(key) = &input.grouping else { return None };
         let stream = topology.stream_of(input);
-        Some(key.iter().map(|at| stream.fields.0[usize::from(*at)].as_str()).collect())
+        Some(key.iter().map(|index| stream.fields.0[usize::from(*index)].as_str()).collect())
     });
     names.unwrap_or_default()
 }
@@ -159,7 +166,7 @@ fn offsets_effect(
 ) -> (UpgradeEffect, String) {
     let (effect, reason) = match saved {
         Some(saved) if saved.has_partition_state != spout.has_partition_state => {
-            (UpgradeEffect::RefusedAtTaskStart, "only one version has state per partition")
+            (UpgradeEffect::RefusedAtTaskStart, "only one of the two jobs has per-partition state")
         }
         Some(_) => (UpgradeEffect::Kept, ""),
         None if was_read => (UpgradeEffect::Replayed, "reads its topic again from the start"),

@@ -25,8 +25,10 @@ pub(crate) fn kept(
     checkpoint: CheckpointId,
     snapshot: CheckerSnapshot,
 ) -> Result<Arc<Savepoint>, Diagnostic> {
-    let mut all = cluster.metadata().flat_map(|it| it.savepoints().iter().chain(it.retained()));
-    let completed = all.find(|completed| completed.checkpoint == checkpoint);
+    let mut available = cluster
+        .metadata()
+        .flat_map(|metadata| metadata.savepoints().iter().chain(metadata.retained()));
+    let completed = available.find(|completed| completed.checkpoint == checkpoint);
     let completed = completed.ok_or_else(|| not_restorable(checkpoint, "it is gone"))?;
     let read = |file: &FileRef| cluster.intact_copy(file);
     let Setup { topology, log, .. } = &*cluster.setup;
@@ -46,21 +48,27 @@ pub(crate) fn at_offsets(
 ) -> Result<Arc<Savepoint>, Diagnostic> {
     let (mut parts, mut offsets) = (Vec::new(), Vec::new());
     // `VALUES` commits no offsets, so each job without state emits its rows.
-    let is_literal = |at| scenario.starts_literal_rows(&scenario.place_of(Partition(at)));
+    let is_literal =
+        |partition| scenario.starts_literal_rows(&scenario.place_of(Partition(partition)));
     for component in topology.components() {
+        // Only spouts, which have no inputs, have offsets.
         let partitions =
             0..if component.inputs.is_empty() { log.partitions.len() as u16 } else { 0 };
-        let next = |at: u16| match component.partitions.contains(&at) {
-            true if is_literal(at) => 0,
-            true => committed.get(component, at),
-            false => log.partitions[usize::from(at)].len(),
+        // A partition that the spout does not read counts as read to its end.
+        let next = |partition: u16| match component.partitions.contains(&partition) {
+            true if is_literal(partition) => 0,
+            true => committed.get(component, partition),
+            false => log.partitions[usize::from(partition)].len(),
         };
         offsets.push(Vec::from_iter(partitions.clone().map(next)));
+        // Each task gets a snapshot that holds only its offsets.
         for task in component.tasks() {
-            let own = partitions
+            let task_partitions = partitions
                 .clone()
-                .filter(|at| reader_task(component, usize::from(*at)) == Some(task));
-            let positions = own.map(|at| Root::new(Partition(at), next(at))).collect();
+                .filter(|partition| reader_task(component, usize::from(*partition)) == Some(task));
+            let positions = task_partitions
+                .map(|partition| Root::new(Partition(partition), next(partition)))
+                .collect();
             let inline = Some(Snapshot { positions, ..Snapshot::default() }.encode());
             let (pause, files) = (Span::ZERO, Vec::new());
             parts.push(Arc::new(SnapshotHandle { task, state_size: 0, pause, inline, files }));

@@ -13,15 +13,18 @@ const MIN_SKEW: f64 = 1.25;
 /// Load below which no task is hot.
 const MIN_LOAD: f64 = 0.1;
 
+/// A task with far more work than the others of its vertex, because of skewed keys or partitions.
 #[derive(Clone, Debug, Serialize)]
 pub struct HotTask {
+    /// Name of the vertex.
     pub vertex: String,
     /// Index of the task in the simulated vertex, if the job was measured.
     pub index: Option<usize>,
+    /// Parallelism of the vertex.
     pub tasks: u16,
     /// Share of the time for which the task has work.
     pub load: f64,
-    /// The same for all tasks of the vertex.
+    /// The mean of that share over all tasks of the vertex.
     pub mean_load: f64,
     /// Worst recovery time with even keys and partitions, if those remove the skew.
     pub even_recovery: Option<f64>,

@@ -1,4 +1,5 @@
-//! Describes any job by `topology.vertices`, so that it can run for any time at any scale.
+//! Converts any job into an abstract one of `topology.vertices`, with measured rates, skew and
+//! state sizes. The abstract job can run for any duration at any scale.
 
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -68,13 +69,15 @@ pub fn as_vertices(
     };
     // Four significant digits.
     let round = |value: f64| format!("{value:.3e}").parse().unwrap_or(value);
+    // Build the new scenario in `keys`: the cluster settings, a topic for each spout, and a vertex
+    // for each component.
     for key in CLUSTER_KEYS.split(' ') {
         if let Some(value) = job.origin.document().and_then(|tree| tree.find(key)) {
             let mut value = value.clone();
             if key == "cluster" {
                 let entries = value.entries().iter();
-                let own = entries.filter(|entry| entry.key != "writers");
-                value = TreeNode::table(own.cloned().collect());
+                let selected = entries.filter(|entry| entry.key != "writers");
+                value = TreeNode::table(selected.cloned().collect());
             }
             keys.set(key, value);
         }
@@ -101,6 +104,8 @@ pub fn as_vertices(
             snapshot_cpu: component.snapshot_cpu,
             ..Vertex::default()
         };
+        // `sent` is the rate at which the inputs emit for this component, and `intake` the share of
+        // that which it executes.
         let mut sent = 0.0;
         for input in component.inputs.iter().filter(|input| !topology.is_watermark_input(input)) {
             let sender = topology.component(input.from).name.to_string();
@@ -113,6 +118,7 @@ pub fn as_vertices(
         if sent > 0.0 {
             vertex.intake = round(rate(id) / sent);
         }
+        // The skew is the load of the busiest task relative to the mean.
         if vertex.inputs.values().any(|input| *input == Exchange::Hash) {
             let busiest = facts(id).by_task.iter().map(|task| task.executed).max().unwrap_or(0);
             let total = facts(id).all.executed.max(1);
@@ -123,8 +129,8 @@ pub fn as_vertices(
             ComponentKind::Bolt(_) => {
                 let sizes = completed.clone().map(|checkpoint| {
                     let parts = checkpoint.parts.iter();
-                    let own = parts.filter(|part| topology.component_of(part.task).id == id);
-                    own.map(|part| part.bytes).sum()
+                    let selected = parts.filter(|part| topology.component_of(part.task).id == id);
+                    selected.map(|part| part.bytes).sum()
                 });
                 vertex.state = Size(sizes.max().unwrap_or(0));
                 // At worst, each record changes another key.

@@ -59,12 +59,15 @@ fn tables_of_other_programs_are_read() {
 }
 
 #[test]
-fn mistakes_name_line_and_column() {
+fn errors_name_line_and_column() {
     let error_text = |table: &str| {
         MeasuredFailures::parse(table, "mine.csv", &scenario()).unwrap_err().to_string()
     };
     assert!(error_text("interval_ms,ckpt_age_ms\n").contains("no column `caught_up_ms`"));
-    assert!(error_text("ckpt_age_ms,caught_up_ms\n1\n").contains("line 2 has 1 values"));
+    assert!(
+        error_text("ckpt_age_ms,caught_up_ms\n1\n")
+            .contains("line 2 has the wrong number of values")
+    );
     assert!(error_text("ckpt_age_ms,caught_up_ms\n1,soon\n").contains("`caught_up_ms` is `soon`"));
     assert!(error_text("ckpt_age_ms,caught_up_ms\n").contains("no failure"));
 }

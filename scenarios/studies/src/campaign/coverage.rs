@@ -1,9 +1,10 @@
-//! Coverage: the rare events that a scenario can trigger at all.
+//! Coverage: the probes that a scenario can reach at all.
 //!
-//! A rare event that never occurred is worth reporting only if its mechanism is enabled. Every new
-//! probe must list its preconditions here.
+//! A probe is a counter on a notable code path of the simulated system. One that was never reached
+//! is worth reporting only if its mechanism is enabled. Every new probe must list its preconditions
+//! here.
 
-use stormglass_cluster::cluster::ReceiverSettings;
+use stormglass_cluster::cluster::SinkSystemSettings;
 use stormglass_cluster::cluster::control::Scheduler;
 use stormglass_cluster::probes::Probe;
 use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
@@ -19,7 +20,7 @@ mod tests;
 /// Number of seeds sampled to find the settings that a scenario can draw.
 const SAMPLED_SEEDS: u64 = 64;
 
-/// Returns the rare events that some seed of the scenario can trigger, in declaration order.
+/// Returns the probes that some seed of the scenario can reach, in declaration order.
 pub fn reachable_probes(scenario: &Scenario) -> Vec<Probe> {
     if scenario.generate.is_some() {
         return Probe::ALL.to_vec();
@@ -97,10 +98,10 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
         | Probe::BarrierWhileRefilled => unaligned,
         Probe::AlignmentTimedOut => unaligned && !scenario.checkpoint.aligned_timeout.is_zero(),
         Probe::TransactionExpired => {
-            scenario.sink.transaction_timeout < ReceiverSettings::default().transaction_timeout
+            scenario.sink.transaction_timeout < SinkSystemSettings::default().transaction_timeout
         }
         Probe::LogRewritten => {
-            scenario.sink.rewrite_after < ReceiverSettings::default().rewrite_after
+            scenario.sink.rewrite_after < SinkSystemSettings::default().rewrite_after
         }
         Probe::QueryOvertaken | Probe::QueryNotOwned => scenario.queries.is_some(),
         Probe::RequestTimedOut => {
@@ -116,12 +117,12 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
         Probe::FetchRewound | Probe::OldRecordsSkipped => {
             can_have_fault(scenario, |fault| fault.action.kind() == ActionKind::Rewind)
         }
-        Probe::PublishedAgain => cluster.kind_of("receiver") == "rabbitmq",
+        Probe::PublishedAgain => cluster.kind_of("sink-system") == "rabbitmq",
         Probe::PartitionsRevoked | Probe::PartitionsLost | Probe::OffsetCommitRefused => {
             cluster.services.values().any(|service| service.settings.0.get("group").is_some())
         }
         Probe::BlockFreed => cluster.settings_of::<GrowingFileSettings>(Role::Broker).rename,
-        // Trimmed input exceeds every fault budget, and only a slow receiver can stall a sink.
+        // Trimmed input exceeds every fault budget, and only a slow sink system can stall a sink.
         Probe::InputTrimmed | Probe::SinkStalled => false,
         Probe::TaskStateRefused
         | Probe::SnapshotRefused
@@ -133,7 +134,8 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
     }
 }
 
-/// Chaos can draw any fault for any process.
+/// Whether the scenario can inject a fault that satisfies `is_wanted`. A `chaos` table can draw any
+/// fault for any process.
 fn can_have_fault(scenario: &Scenario, is_wanted: impl Fn(&FaultSpec) -> bool) -> bool {
     !scenario.chaos.is_empty() || scenario.faults.iter().any(is_wanted)
 }

@@ -1,7 +1,8 @@
-//! Estimates the results of settings from the simulated results of others.
+//! Estimates the results of untried settings from the simulated results of similar ones.
 //!
-//! Formulas of bytes, bandwidths and loads give only the ratio between the two. In doubt an
-//! estimate is too good: a simulation refutes that, but nothing refutes a needless machine.
+//! Formulas over bytes, bandwidths and loads give only the ratio between the two results. Estimates
+//! err on the optimistic side: a simulation corrects an optimistic estimate, but nothing would
+//! reveal a needless machine.
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Alignment, Scenario, StateBackend};
@@ -14,16 +15,17 @@ use super::{
     TriedSettings, WorkerLoss, peak_load, recovers_locally,
 };
 
-/// Least time for which a checkpoint is taken to stop processing.
-pub(crate) const MIN_STANDSTILL: f64 = 0.01;
-/// Multiple of its formula that a checkpoint can take without any time for alignment.
+/// Minimum time for which a checkpoint is assumed to stop processing.
+pub(crate) const MIN_SYNC_TIME: f64 = 0.01;
+/// Factor by which a checkpoint may exceed its formula without any time being attributed to
+/// alignment.
 const OVERHEAD: f64 = 1.25;
 /// Share of a recovery by which the estimate for a moment may differ from its simulation.
 const TOLERANCE: f64 = 0.05;
 
-/// Returns the time for which a checkpoint stops processing.
-pub(crate) fn standstill(job: &Scenario) -> f64 {
-    longest_snapshot(job).as_secs_f64().max(MIN_STANDSTILL)
+/// Returns the synchronous snapshot time, in which a checkpoint stops processing, in seconds.
+pub(crate) fn sync_time(job: &Scenario) -> f64 {
+    longest_snapshot(job).as_secs_f64().max(MIN_SYNC_TIME)
 }
 
 /// Returns the time for which a snapshot blocks the tasks of a vertex.
@@ -35,6 +37,8 @@ pub fn snapshot_time(job: &Scenario, vertex: &str) -> Span {
     stated.unwrap_or(job.topology.vertices[vertex].snapshot_cpu)
 }
 
+/// Returns the longest time for which a snapshot blocks any vertex; zero if the job has no
+/// vertices.
 pub fn longest_snapshot(job: &Scenario) -> Span {
     job.topology.vertices.keys().map(|name| snapshot_time(job, name)).max().unwrap_or_default()
 }
@@ -54,6 +58,8 @@ fn working_machines(Scenario { cluster, .. }: &Scenario) -> f64 {
     cluster.workers.saturating_sub(cluster.spares / cluster.slots).max(1).into()
 }
 
+/// Returns the duration of a checkpoint by formula, in seconds: the synchronous snapshot time plus
+/// the upload of the state, or of its changes.
 pub(crate) fn checkpoint_time(scenario: &Scenario) -> f64 {
     let Scenario { state, checkpoint, topology, .. } = scenario;
     let is_incremental = state.incremental
@@ -64,11 +70,11 @@ pub(crate) fn checkpoint_time(scenario: &Scenario) -> f64 {
         let vertex = &topology.vertices[name];
         (vertex.state.0 as f64).min(if is_incremental { flow.changes * interval } else { f64::MAX })
     });
-    standstill(scenario) + store_time(scenario, bytes.sum(), working_machines(scenario))
+    sync_time(scenario) + store_time(scenario, bytes.sum(), working_machines(scenario))
 }
 
-/// Applies the change of a formula to a measured time. A time above the formula has a limit that
-/// the formula lacks, which need not grow with it.
+/// Adjusts a measured time when its formula changes from `old` to `new`. Time in excess of the
+/// formula comes from a limit that the formula ignores, and need not grow with it.
 fn rescaled(measured: f64, old: f64, new: f64) -> f64 {
     (measured * new / old).min(measured.max(new))
 }
@@ -77,12 +83,12 @@ impl SteadyState {
     /// Returns the time to work off a downtime and the replay, after a failure at a moment.
     pub(super) fn catch_up_time(&self, at: f64, downtime: f64) -> f64 {
         let replayed = self.checkpoint + (at - self.settled_at).rem_euclid(self.period);
-        MIN_STANDSTILL + (downtime + replayed) * peak_load(&self.scenario) / self.spare_capacity()
+        MIN_SYNC_TIME + (downtime + replayed) * peak_load(&self.scenario) / self.spare_capacity()
     }
 
-    /// Returns the share of the time that records and snapshots leave for a backlog.
+    /// Returns the share of time that is left for a backlog after new records and snapshots.
     pub(super) fn spare_capacity(&self) -> f64 {
-        let spare = 1.0 - peak_load(&self.scenario) - standstill(&self.scenario) / self.period;
+        let spare = 1.0 - peak_load(&self.scenario) - sync_time(&self.scenario) / self.period;
         spare.max(1.0 - MAX_LOAD)
     }
 
@@ -91,12 +97,15 @@ impl SteadyState {
         let formula = checkpoint_time(scenario);
         let mut checkpoint = rescaled(self.checkpoint, checkpoint_time(&self.scenario), formula);
         let is_aligned = |scenario: &Scenario| scenario.checkpoint.alignment == Alignment::Aligned;
+        // Time well above the formula is attributed to alignment, which unaligned checkpoints
+        // avoid.
         if is_aligned(&self.scenario) && !is_aligned(scenario) && checkpoint > OVERHEAD * formula {
             checkpoint = formula;
         }
         let period = (scenario.checkpoint.interval.as_secs_f64())
             .max(checkpoint + scenario.checkpoint.min_pause.as_secs_f64());
         let commit_wait = if is_transactional { period + checkpoint } else { 0.0 };
+        // The latency without the commit wait is assumed to fall in proportion to the load.
         let relief = (peak_load(scenario) / peak_load(&self.scenario)).min(1.0);
         let transit = match is_transactional == self.is_transactional {
             true => (self.latency - self.commit_wait) * relief,
@@ -118,19 +127,20 @@ impl SteadyState {
 }
 
 impl TriedSettings {
-    /// Returns a key that is lowest for the settings that tell most about a scenario.
-    fn distance(&self, other: &Scenario) -> impl Ord + use<> {
-        let own = &self.scenario;
+    /// Returns a sort key that is lowest for the settings that best predict a scenario.
+    fn distance(&self, target: &Scenario) -> impl Ord + use<> {
+        let simulated = &self.scenario;
         (
             // The cluster decides whether tasks return to their files, and whether a job recovers.
-            (recovers_locally(own) || self.worst.is_err()) && own.cluster != other.cluster,
-            own.state.incremental != other.state.incremental,
-            own.checkpoint.alignment != other.checkpoint.alignment,
-            recovers_locally(own) != recovers_locally(other),
-            (working_machines(own) - working_machines(other)).abs() as u64,
-            own.topology.sinks != other.topology.sinks,
-            SchedulingSettings::of(own) != SchedulingSettings::of(other),
-            own.checkpoint.interval.0.abs_diff(other.checkpoint.interval.0),
+            (recovers_locally(simulated) || self.worst.is_err())
+                && simulated.cluster != target.cluster,
+            simulated.state.incremental != target.state.incremental,
+            simulated.checkpoint.alignment != target.checkpoint.alignment,
+            recovers_locally(simulated) != recovers_locally(target),
+            (working_machines(simulated) - working_machines(target)).abs() as u64,
+            simulated.topology.sinks != target.topology.sinks,
+            SchedulingSettings::of(simulated) != SchedulingSettings::of(target),
+            simulated.checkpoint.interval.0.abs_diff(target.checkpoint.interval.0),
             self.worst.is_err(),
         )
     }
@@ -151,7 +161,7 @@ impl FailoverStudy<'_> {
             (true, WorkerLoss::Machine) => store_time(scenario, bytes / workers, 1.0),
             (false, _) => store_time(scenario, bytes, workers),
         };
-        let start = (cluster.deploy_time + cluster.init_time).as_secs_f64().max(MIN_STANDSTILL);
+        let start = (cluster.deploy_time + cluster.init_time).as_secs_f64().max(MIN_SYNC_TIME);
         let speed = cluster.restore_bandwidth.filter(|_| download > 0.0);
         start + download.max(transfer_time(per_task, speed))
     }
@@ -184,13 +194,15 @@ impl FailoverStudy<'_> {
         }
         let (Ok(old), Ok(known)) = (&nearest.steady, nearest.worst) else { return Ok(None) };
         let Some(times) = self.scheduling_times(scenario) else { return Ok(None) };
-        let is_same = SchedulingSettings::of(scenario) == SchedulingSettings::of(&old.scenario);
-        let scheduled = if is_same { known.scheduled } else { times.longest() };
+        let schedules_alike =
+            SchedulingSettings::of(scenario) == SchedulingSettings::of(&old.scenario);
+        let scheduled = if schedules_alike { known.scheduled } else { times.longest() };
         let steady = old.with_settings(scenario, !estimate.transactional_sinks().is_empty());
         let [before, after] = [&old.scenario, scenario].map(|job| self.restore_time(job));
         let resumed = scheduled + rescaled(known.resumed - known.scheduled, before, after);
         let at = steady.latest_at;
         let catch_up = known.catch_up_factor(old) * steady.catch_up_time(at, resumed);
+        // After catching up, outputs wait for the next trigger and for that checkpoint to complete.
         let until_trigger = (-catch_up).rem_euclid(steady.period);
         let commit_wait = (until_trigger + steady.checkpoint).min(steady.commit_wait);
         let recovery = resumed + catch_up + commit_wait;
@@ -210,9 +222,10 @@ impl FailoverStudy<'_> {
         };
         let estimates = |known: Outage| {
             let moments = (0..MOMENTS as u64).map(|moment| steady.moment(moment));
-            let mut all = Vec::from_iter(moments.map(|at| known.moved(at, times.at(at), steady)));
-            all.sort_by(|a, b| a.caught_up().total_cmp(&b.caught_up()));
-            all
+            let mut by_catch_up =
+                Vec::from_iter(moments.map(|at| known.moved(at, times.at(at), steady)));
+            by_catch_up.sort_by(|a, b| a.caught_up().total_cmp(&b.caught_up()));
+            by_catch_up
         };
         let expected = estimates(worst)[MOMENTS / 2];
         let agrees = |typical: &Outage| {
@@ -225,10 +238,11 @@ impl FailoverStudy<'_> {
         let Some(typical) = simulated.ok().filter(agrees) else {
             return self.complete(probed);
         };
-        let mut all = estimates(typical);
-        all[MOMENTS / 2] = typical;
+        let mut by_catch_up = estimates(typical);
+        by_catch_up[MOMENTS / 2] = typical;
         let worst = Outages::summarize(&[typical], worst, steady).worst;
-        let outages = Some(Outages { typical, worst, ..Outages::summarize(&all, worst, steady) });
+        let outages =
+            Some(Outages { typical, worst, ..Outages::summarize(&by_catch_up, worst, steady) });
         Ok(TriedSettings { worst: Ok(worst), outages, ..probed })
     }
 }
@@ -239,7 +253,8 @@ impl Outage {
         (self.caught_up() - self.resumed) / steady.catch_up_time(self.at, self.resumed)
     }
 
-    /// Estimates the failure at another moment. Commits keep their distance from the restart.
+    /// Estimates the same failure at another moment. Commits keep their time relative to the
+    /// restart.
     pub(super) fn moved(self, at: f64, scheduled: f64, steady: &SteadyState) -> Outage {
         let resumed = scheduled + self.resumed - self.scheduled;
         let catch_up = self.catch_up_factor(steady) * steady.catch_up_time(at, resumed);

@@ -1,14 +1,14 @@
 //! Measures the time from the loss of a worker until its tasks have workers again.
 //!
 //! Heartbeats, the restart strategy and free slots decide this time. So it is simulated once for
-//! all settings that share them, on a job without state and almost without records.
+//! all settings that agree in these, on a job without state and almost without records.
 
 use stormglass_cluster::cluster::control::RestartStrategy;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ClusterSettings, Override, Scenario};
 use stormglass_sim::time::Span;
 
-use super::{FailoverStudy, MOMENTS, lasting_restart, why_not_recovered};
+use super::{FailoverStudy, MOMENTS, successful_restart, why_not_recovered};
 
 /// Difference up to which two failures count as scheduled after the same time.
 const RESOLUTION: f64 = 0.02;
@@ -72,6 +72,8 @@ impl FailoverStudy<'_> {
         times
     }
 
+    /// Simulates a failure at each of `MOMENTS` points of a heartbeat interval, on the job without
+    /// state and records.
     fn measure_scheduling(&self, scenario: &Scenario) -> Option<SchedulingTimes> {
         let interval = scenario.checkpoint.interval.min(Span::secs(10));
         let mut settings = vec![Override::new("checkpoint.interval", interval)];
@@ -82,16 +84,18 @@ impl FailoverStudy<'_> {
         let (job, cluster) = (idle(scenario).ok()?.set_all(&settings).ok()?, &scenario.cluster);
         let heartbeat = cluster.heartbeat_interval.as_secs_f64();
         let running = cluster.deploy_time + cluster.load_time + cluster.init_time + Span::secs(5);
+        // Fail after a whole number of heartbeat intervals, once the job is running.
         let beats = libm::ceil(running.as_secs_f64() / heartbeat);
         let measure = |moment: usize| {
             let at = heartbeat * (beats + (moment as f64 + 0.5) / MOMENTS as f64);
             let outcome = self.setup(&self.scenario_of(&job, at, at + 10.0).ok()?).ok()?.run();
-            let restart = lasting_restart(&outcome.restarts)?;
+            let restart = successful_restart(&outcome.restarts)?;
             why_not_recovered(&outcome).is_none().then(|| restart.decided().as_secs_f64() - at)
         };
         let mut times = [measure(0)?; MOMENTS];
         times[MOMENTS - 1] = measure(MOMENTS - 1)?;
-        // The wait for a new worker can hide the phase of the heartbeats.
+        // The wait for a new worker can hide the phase of the heartbeats. If it does, the first and
+        // the last time agree, and the moments between them need no runs.
         let detected = (cluster.heartbeat_timeout + cluster.heartbeat_interval).as_secs_f64();
         if times[0] < detected || (times[0] - times[MOMENTS - 1]).abs() > RESOLUTION {
             for (moment, time) in times.iter_mut().enumerate().take(MOMENTS - 1).skip(1) {

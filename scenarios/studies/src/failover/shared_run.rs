@@ -1,6 +1,11 @@
-//! One run without faults for the steady state of a job and for all of its failures.
+//! Shares one fault-free run between the steady-state measurement of a job and all of its failures,
+//! which are forked from that run.
 //!
-//! A job that falls behind, restarts again or breaks an invariant gets whole runs instead.
+//! A job that falls behind, restarts again or violates an invariant gets complete runs instead.
+//!
+//! A *branch* is one such fork. The *scale* is the number of real records that one simulated record
+//! stands for. It depends on the length of the input, and a branch needs a shared run of the same
+//! scale. Times are in seconds.
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
@@ -26,7 +31,9 @@ fn instant(seconds: f64) -> Instant {
 }
 
 impl FailoverStudy<'_> {
-    /// Runs a job for some seconds. The scale of the scenario is that for an input of `planned`.
+    /// Runs a job without faults for `seconds`, and returns the shared run and its outcome. The
+    /// scale of `scenario` is that for an input of `planned` seconds. Returns `None` if the job
+    /// needs complete runs instead.
     pub(super) fn start_shared_run(
         &self,
         scenario: &Scenario,
@@ -152,6 +159,6 @@ mod tests {
         // The checkpoint completes, and the worker is lost before it commits.
         let at = steady.settled_at - 0.001;
         let outage = study.outage(&steady, at, &mut steady.shared.clone()).unwrap();
-        assert_eq!(outage.err(), Some(NoRecovery::Broken));
+        assert_eq!(outage.err(), Some(NoRecovery::InvariantViolated));
     }
 }

@@ -1,4 +1,5 @@
-//! Measures a job without faults, and chooses the checkpoint before which workers are lost.
+//! Measures the steady state of a job without faults, and chooses the checkpoint before which
+//! failures are injected.
 
 use std::ops::Range;
 
@@ -17,11 +18,12 @@ use super::{
 const MIN_CHECKPOINTS: usize = 4;
 /// Length of the first input, in checkpoint intervals.
 const INTERVALS: f64 = 6.0;
-/// The part of them that is run with full checkpoints, which are all alike.
+/// Number of intervals that are run if checkpoints are full ones, which are all alike.
 const FULL_INTERVALS: f64 = MIN_CHECKPOINTS as f64 + 0.2;
 /// Shortest input.
 const MIN_SECS: f64 = 120.0;
-/// Input from which the time to a sink is measured. It is short, as that time grows with the scale.
+/// Length of the input with which the latency to a sink is measured. It is short, because that
+/// latency grows with the scale.
 const TRANSIT_SECS: f64 = 60.0;
 /// Share of the interval below which the gap before a trigger shows that it was queued.
 const QUEUED_GAP: f64 = 0.9;
@@ -29,7 +31,8 @@ const QUEUED_GAP: f64 = 0.9;
 const SLOW_FACTOR: f64 = 1.25;
 /// Outputs count as on time if others within this time were as late without the failure.
 const NEIGHBOURHOOD: f64 = 10.0;
-/// Least lead of the latest failure, unless that is over half of the checkpoint.
+/// Minimum time by which the latest failure precedes the completion of a checkpoint, unless that is
+/// over half of the checkpoint's duration.
 const MIN_LEAD: f64 = 2.0;
 
 /// Trigger and completion of a checkpoint.
@@ -57,8 +60,8 @@ pub(crate) fn completed_checkpoints(outcome: &RunOutcome) -> Vec<CheckpointTimes
 /// Removes the checkpoints that have queued up behind the first, except the last of them.
 fn remove_queued(completed: &mut Vec<CheckpointTimes>, interval: f64) {
     let was_queued =
-        |at: usize| completed[at].start - completed[at - 1].start < QUEUED_GAP * interval;
-    let Some(mut last) = (1..completed.len()).find(|at| was_queued(*at)) else { return };
+        |index: usize| completed[index].start - completed[index - 1].start < QUEUED_GAP * interval;
+    let Some(mut last) = (1..completed.len()).find(|index| was_queued(*index)) else { return };
     while last + 1 < completed.len() && was_queued(last + 1) {
         last += 1;
     }
@@ -112,6 +115,7 @@ impl FailoverStudy<'_> {
         Ok((Err(NoRecovery::NoCheckpoints), shortfall))
     }
 
+    /// Derives the steady state from the completed checkpoints of a run without faults.
     fn summarize(
         &self,
         scenario: Scenario,
@@ -123,7 +127,8 @@ impl FailoverStudy<'_> {
         let checkpoint = median(later.iter().map(duration));
         let period = median(later.windows(2).map(|pair| pair[1].start - pair[0].start));
 
-        // Failures keep a checkpoint and a neighbourhood of distance from a slow first checkpoint.
+        // Choose the checkpoint before which failures are injected. It must be more than one
+        // checkpoint plus `NEIGHBOURHOOD` away from a slow first checkpoint.
         let mut next = 2;
         if duration(first) >= SLOW_FACTOR * checkpoint || period <= NEIGHBOURHOOD {
             while next + 1 < completed.len()

@@ -32,6 +32,7 @@ mod tests;
 #[settings(no_schema)]
 #[derive(Clone, PartialEq, Debug)]
 pub struct Case {
+    /// The format version, and the digest and verdict that a replay must reproduce.
     #[setting(skip)]
     pub header: CaseHeader,
     /// The scenario's TOML.
@@ -52,11 +53,12 @@ pub struct Case {
     pub shrunk: Option<Shrinkage>,
     /// Description of the failure, as a test reports it.
     #[setting(default)]
-    pub story: Option<String>,
-    /// The answers of child processes, with which the case replays without them.
+    pub description: Option<String>,
+    /// The recorded replies of subprocesses, with which the case replays without starting them.
     #[setting(default)]
     pub answers: Option<Vec<String>>,
-    /// The values of its stand-ins, with which a campaign shrinks it. They are never written.
+    /// The secret values behind the scenario's placeholders, which a campaign needs to shrink the
+    /// case. They are never written to the file.
     #[setting(skip)]
     pub secrets: Secrets,
 }
@@ -78,8 +80,8 @@ impl Case {
         if !scenario.drew.is_empty() {
             // `settings` already contains the values that the seed drew.
             settings.push("draw=[]".to_string());
-            if scenario.origin.has_key("unusual-settings") {
-                settings.push("unusual-settings=0%".to_string());
+            if scenario.origin.has_key("random-knobs") {
+                settings.push("random-knobs=0%".to_string());
             }
         }
         Ok(Case {
@@ -91,12 +93,13 @@ impl Case {
             plan: outcome.plan.clone(),
             input: outcome.input.digest.map(|digest| digest.to_string()),
             shrunk: None,
-            story: None,
-            answers: Some(outcome.children.answers()).filter(|answers| !answers.is_empty()),
+            description: None,
+            answers: Some(outcome.subprocesses.answers()).filter(|answers| !answers.is_empty()),
             secrets: scenario.origin.secrets(),
         })
     }
 
+    /// Returns the header that records the digest, verdict and first violated invariant of a run.
     pub fn header_of(outcome: &RunOutcome) -> CaseHeader {
         let invariant = outcome.violations().first().map(|violation| violation.invariant().name());
         CaseHeader::new("scenario", outcome.digest.to_string(), outcome.verdict.name(), invariant)
@@ -105,7 +108,7 @@ impl Case {
     /// Returns the setup that replays the case, with each fault at its recorded time.
     ///
     /// # Errors
-    /// If the case is not valid for this version of the program, or the input file has changed.
+    /// If the case is not valid for this version of Stormglass, or the input file has changed.
     pub fn setup(&self, registry: &Registry, loader: &Loader<'_>) -> Result<Setup, Diagnostic> {
         let scenario = Arc::new(self.scenario()?);
         self.plan.check(&scenario.try_drawn(self.plan.seed)?, &self.source)?;
@@ -148,13 +151,14 @@ impl Case {
     /// Parses the scenario and applies the setting overrides.
     ///
     /// # Errors
-    /// If the scenario is not valid for this version of the program.
+    /// If the scenario is not valid for this version of Stormglass.
     pub fn scenario(&self) -> Result<Scenario, Diagnostic> {
         let mut scenario = Scenario::parse_with(&self.scenario, &self.source, &self.settings)?;
         scenario.origin.add_secrets(&self.secrets);
         Ok(scenario)
     }
 
+    /// Returns the contents of the case file.
     pub fn to_json(&self) -> String {
         self.header.to_json(&json::to_pretty(self))
     }
@@ -165,10 +169,11 @@ impl Case {
     /// If `json` is not a case, or has another format version.
     pub fn from_json(json: &str, source_name: &str) -> Result<Case, Diagnostic> {
         let mut tree =
-            json::parse(json).map_err(|mistake| json::diagnostic(json, source_name, mistake))?;
+            json::parse(json).map_err(|error| json::diagnostic(json, source_name, error))?;
         let (header, input) =
             CaseHeader::from_json(json).map_err(|message| Diagnostic::new(source_name, message))?;
-        // The tree, unlike `input`, knows the place of each value.
+        // Remove the header's keys from the tree. The tree is read instead of `input`, because it
+        // knows the position of each value for error messages.
         if let SettingsTree::Table(entries) = &mut tree.tree {
             entries.retain(|entry| input.contains_key(&entry.key));
         }

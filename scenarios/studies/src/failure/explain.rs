@@ -1,7 +1,7 @@
 //! Explanation of why a run failed.
 //!
-//! In reading order: [`lives`] selects the records of a failure and all that happened to them;
-//! [`messages`] adds those between their sink and its service; [`waits`] explains a standstill;
+//! In reading order: [`record_lineage`] selects the records of a failure and all that happened to
+//! them; [`messages`] adds those between their sink and its service; [`waits`] explains a stall;
 //! [`chain`] lists the causes in the control plane; [`critical`] finds the faults whose removal or
 //! shift changes the verdict; [`likelihood`] estimates the failure probability along the run by
 //! forking the world; [`state`] shows the state of a process at a given time.
@@ -12,8 +12,8 @@
 pub mod chain;
 pub mod critical;
 pub mod likelihood;
-pub mod lives;
 pub mod messages;
+pub mod record_lineage;
 pub mod state;
 #[cfg(test)]
 mod tests;
@@ -27,11 +27,11 @@ use stormglass_verdict::finding::Invariant;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RerunResult {
-    /// No invariant was broken.
+    /// No invariant was violated.
     Passes,
-    /// The invariant of the original failure broke first.
+    /// The invariant of the original failure was violated first.
     Same,
-    /// A different invariant broke first.
+    /// A different invariant was violated first.
     Other(Invariant),
 }
 

@@ -1,14 +1,14 @@
 //! Pinned cases: regression tests for past failures.
 //!
 //! A pinned case is run by its triggers, because the recorded times and observation numbers are
-//! meaningless after the code has changed. A case with a planted bug runs twice: it must break the
-//! recorded invariant with the bug, and hold without it. A case of a real bug must hold.
+//! meaningless after the code has changed. A case with a planted bug runs twice: it must violate
+//! the recorded invariant with the bug, and pass without it. A case of a real bug must pass.
 
 use stormglass_format::budget::Name;
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::problem::Diagnostic;
 use stormglass_inputs::file::Loader;
-use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged};
+use stormglass_scenarios::outcome::{Cause, InconclusiveReason, RunOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Violation;
@@ -16,17 +16,21 @@ use stormglass_verdict::finding::Violation;
 use crate::failure::case::Case;
 use crate::planted_bugs;
 
+/// The result of running a pinned case.
 #[derive(Clone, Debug, PartialEq)]
 pub enum RegressionResult {
-    /// The case holds, and its planted bugs, if any, are still caught.
+    /// The case passes, and its planted bugs, if any, are still caught.
     Passed,
-    /// An invariant is broken without any planted bug: the bug is back or was never fixed.
-    Regressed { violation: Violation },
+    /// An invariant is violated without any planted bug: the bug is back or was never fixed.
+    Regressed {
+        /// First violation of the run without planted bugs.
+        violation: Violation,
+    },
     /// The planted bug was reached, but no checker detected it.
     Missed,
-    /// With the planted bug, a different invariant than the recorded one broke first.
+    /// With the planted bug, a different invariant than the recorded one was violated first.
     OtherInvariant {
-        /// Invariant that broke when the case was recorded.
+        /// Invariant that was violated when the case was recorded.
         recorded: Name,
         /// First violation of the current run.
         violation: Violation,
@@ -38,14 +42,17 @@ pub enum RegressionResult {
         /// Planted bugs whose code was never reached.
         bugs: Vec<Name>,
     },
-    /// The run ended with the verdict `could-not-judge`.
-    Inconclusive { reason: Unjudged },
+    /// The run ended with the verdict `inconclusive`.
+    Inconclusive {
+        /// The main reason.
+        reason: InconclusiveReason,
+    },
 }
 
 /// Runs a pinned case with its planted bugs, if it has any, and then without them.
 ///
 /// # Errors
-/// If the case is not valid for this version of the program.
+/// If the case is not valid for this version of Stormglass.
 pub fn check(
     case: &Case,
     registry: &Registry,
@@ -64,17 +71,17 @@ pub fn check(
         return Ok(RegressionResult::Regressed { violation: violation.clone() });
     }
     let missing = find_unreached(&clean);
-    Ok(match (clean.unjudged(), missing) {
+    Ok(match (clean.inconclusive_reason(), missing) {
         // If the case has planted bugs, the run with them has already shown that it is effective.
         (_, Some(missing)) if case.bugs.is_empty() => missing,
-        (Some(unjudged), _) if case.bugs.is_empty() || unjudged.cause != Cause::Vacuous => {
-            RegressionResult::Inconclusive { reason: unjudged.clone() }
+        (Some(reason), _) if case.bugs.is_empty() || reason.cause != Cause::Vacuous => {
+            RegressionResult::Inconclusive { reason: reason.clone() }
         }
         _ => RegressionResult::Passed,
     })
 }
 
-/// Checks the run with planted bugs. Returns `None` if it broke the recorded invariant, as
+/// Checks the run with planted bugs. Returns `None` if it violated the recorded invariant, as
 /// expected.
 fn check_planted_run(case: &Case, outcome: &RunOutcome) -> Option<RegressionResult> {
     let recorded = Name(case.header.invariant.clone().unwrap_or_default());

@@ -1,8 +1,13 @@
 //! Shrinking: finds the smallest run that fails for the same reason.
 //!
-//! A failing case is reduced step by step. A step is accepted if *the same component breaks the
+//! A *case* is a saved run: a scenario, a plan and the enabled planted bugs. The plan lists
+//! *faults*, such as crashes, and *operations*, which are requests to the cluster, such as a
+//! rebalance. It also lists *forks*, times from which the run makes different random choices. A
+//! *candidate* is a reduced version of the case that is yet to be tested.
+//!
+//! A failing case is reduced step by step. A step is accepted if *the same component violates the
 //! same invariant*. Faults are reduced first: by delta debugging and, if many remain, by dropping
-//! each in several forks of the run. Then come rare events, operations and planted bugs; then
+//! each in several forks of the run. Then come buggify points, operations and planted bugs; then
 //! records, machines, tasks and settings. Finally, triggers are simplified and durations and times
 //! are rounded. The passes repeat until none makes progress. Then they repeat with one more, which
 //! removes records from anywhere in the input.
@@ -60,11 +65,17 @@ use text::ScenarioKeys;
 #[settings(no_schema)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PlanSize {
+    /// Number of faults in the plan.
     pub faults: u64,
-    pub rare_events: u64,
+    /// Number of enabled buggify points.
+    pub buggify_points: u64,
+    /// Number of operations in the plan.
     pub operations: u64,
+    /// Number of enabled planted bugs.
     pub bugs: u64,
+    /// Number of input records.
     pub records: u64,
+    /// Number of machines in the cluster.
     pub machines: u64,
     /// Number of tasks in the topology.
     pub tasks: u64,
@@ -76,29 +87,36 @@ pub struct PlanSize {
 pub struct Shrinkage {
     /// Number of candidates that were run.
     pub runs: u64,
+    /// Size of the original run.
     pub before: PlanSize,
+    /// Size of the shrunk run.
     pub after: PlanSize,
     /// Whether the budget ran out before the case was minimal.
     pub ended_early: bool,
 }
 
+/// The smallest failing run that the shrinker found.
 #[derive(Clone, Debug)]
 pub struct ShrunkCase {
     /// The case to save, which includes `shrinkage`.
     pub case: Case,
     /// Sizes before and after shrinking, and the number of runs spent.
     pub shrinkage: Shrinkage,
+    /// The scenario of the shrunk run.
     pub scenario: Arc<Scenario>,
+    /// Its topology.
     pub topology: Arc<Topology>,
+    /// Its outcome.
     pub outcome: RunOutcome,
+    /// The signature of its failure.
     pub signature: Signature,
 }
 
 /// Shrinks a failing case. `progress` is called every few runs and can stop the search.
 ///
 /// # Errors
-/// If the case did not record a failure, no longer fails, or is not valid for this version of the
-/// program.
+/// If the case did not record a failure, no longer fails, or is not valid for this version of
+/// Stormglass.
 pub fn shrink(
     case: &Case,
     registry: &Registry,
@@ -107,6 +125,7 @@ pub fn shrink(
     progress: &mut dyn FnMut(ShrinkProgress) -> Next,
 ) -> Result<ShrunkCase, Diagnostic> {
     let (scenario, outcome) = reproduce(case, registry, loader)?;
+    // Shrink the concrete job and settings that this seed has chosen.
     let drawn = scenario.drawn(outcome.seed);
     let reason = FailureKey::of(&outcome.violations()[0]);
     let mut text = ScenarioKeys::from_source(&drawn.origin).expect("a case has a text");
@@ -119,6 +138,7 @@ pub fn shrink(
         text.set("cluster.coordinators", u64::from(drawn.cluster.coordinators.min));
     }
     let bugs = planted_bugs::find_engine_bugs(&case.bugs)?;
+    // `unresolved` drops the recorded times and targets, so that each fault fires on its trigger.
     let original = Candidate { text, plan: case.plan.unresolved(), bugs };
     let source = &case.source;
     let mut runner = CandidateRunner {
@@ -161,13 +181,13 @@ fn reproduce(
     let Some(invariant) = &case.header.invariant else {
         let verdict = &case.header.verdict;
         let message = format!("there is nothing to shrink: the case was recorded as `{verdict}`");
-        return no_failure(message, "shrink the case of a broken run");
+        return no_failure(message, "shrink the case of a failed run");
     };
     let scenario = Arc::new(case.scenario()?);
     let outcome = case.setup(registry, loader)?.run();
     if outcome.violations().is_empty() {
         let message = format!(
-            "the case broke `{invariant}` when it was recorded by {}, and now the run is judged \
+            "the case violated `{invariant}` when it was recorded by {}, and now the verdict is \
              `{}`",
             case.header.program,
             outcome.verdict.name()
@@ -194,7 +214,7 @@ impl Candidate {
 
     fn with_faults(&self, indices: &[usize]) -> Candidate {
         let mut next = self.clone();
-        next.plan.faults = indices.iter().map(|at| self.plan.faults[*at].clone()).collect();
+        next.plan.faults = indices.iter().map(|index| self.plan.faults[*index].clone()).collect();
         next
     }
 
@@ -240,17 +260,16 @@ impl CandidateRunner<'_> {
 
     fn passes_without_bugs(&self, candidate: &Candidate) -> bool {
         let clean = Candidate { bugs: Vec::new(), ..candidate.clone() };
-        // Without the bug, the faults may have nothing to hit.
-        self.run(&clean).is_some_and(|outcome| outcome.holds_or_is_vacuous())
+        // Without the bug, possibly no fault takes effect. Such a vacuous run counts as passing.
+        self.run(&clean).is_some_and(|outcome| outcome.passes_or_is_vacuous())
     }
 
     fn first_violation(&self, setup: Setup) -> Option<Violation> {
         // A plan that does not fit a smaller cluster may make the run panic.
         let violation = catch_unwind(AssertUnwindSafe(|| match self.reason.invariant {
             Invariant::NoPanic => setup.run().violations().first().cloned(),
-            _ => {
-                Run::new(setup.recording(|record| record.trusts_children = true)).first_violation()
-            }
+            _ => Run::new(setup.recording(|record| record.trusts_subprocesses = true))
+                .first_violation(),
         }));
         violation.ok().flatten()
     }
@@ -289,15 +308,18 @@ struct Shrinker<'a> {
     search: Search<'a, CandidateRunner<'a>>,
 }
 
+/// One kind of reduction, with its name for progress reports.
 type Pass<'a> = (&'static str, fn(&mut Shrinker<'a>));
 
 impl<'a> Shrinker<'a> {
     fn run_passes(&mut self, scenario: &Scenario, outcome: &RunOutcome) {
         let mut passes: Vec<Pass<'_>> = vec![
             ("faults", Shrinker::shrink_faults),
-            ("other futures", Shrinker::replace_faults_with_forks),
+            ("faults (by forking)", Shrinker::replace_faults_with_forks),
             ("forks", |shrinker| shrinker.shrink_field(|next| &mut next.plan.forks)),
-            ("rare events", |shrinker| shrinker.shrink_field(|next| &mut next.plan.rare_events)),
+            ("buggify points", |shrinker| {
+                shrinker.shrink_field(|next| &mut next.plan.buggify_points)
+            }),
             ("operations", Shrinker::shrink_operations),
             ("planted bugs", |shrinker| shrinker.shrink_field(|next| &mut next.bugs)),
         ];
@@ -305,12 +327,16 @@ impl<'a> Shrinker<'a> {
         let records: Pass<'_> = ("records", Shrinker::shrink_records);
         // A smaller input, a smaller cluster or other settings change the metrics, so the run would
         // miss a threshold for another reason. A smaller input also changes the expected rows.
-        // But a limit on failures also holds for any part of a job.
+        // Only an upper limit on failures also applies to any part of the job.
         let limits_failures = scenario.thresholds.iter().all(|limit| limit.limits_failures());
         match self.search.failure.reason.invariant {
-            Invariant::Threshold => passes.extend(limits_failures.then_some(job)),
+            Invariant::Threshold => {
+                if limits_failures {
+                    passes.push(job);
+                }
+            }
             Invariant::ExpectedRows => passes.push(("job", Shrinker::shrink_job_with_same_rows)),
-            // Each attempt starts processes.
+            // Each candidate starts subprocesses, which is slow, so the other passes are skipped.
             Invariant::SameRows => passes.extend([job, records]),
             _ => passes.extend_from_slice(&[
                 job,
@@ -361,7 +387,8 @@ impl<'a> Shrinker<'a> {
         let shrinkage = Shrinkage { runs, before, after, ended_early };
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let outcome = setup.run();
-        // Only this run checks that child processes repeat.
+        // Candidates skip the check that subprocesses are deterministic, so this run can still end
+        // without a failure.
         let signature = signature(&outcome).ok_or_else(|| {
             let message = format!("the shrunk run does not fail again: {}", outcome.summary());
             Diagnostic::new("", message).help("use the case as it is")
@@ -378,8 +405,9 @@ impl PlanSize {
     /// Whether no count exceeds the corresponding count of `max`.
     pub fn fits(self, max: PlanSize) -> bool {
         let numbers = |size| {
-            let PlanSize { faults, rare_events, operations, bugs, records, machines, tasks } = size;
-            [faults, rare_events, operations, bugs, records, machines, tasks]
+            let PlanSize { faults, buggify_points, operations, bugs, records, machines, tasks } =
+                size;
+            [faults, buggify_points, operations, bugs, records, machines, tasks]
         };
         numbers(self).into_iter().zip(numbers(max)).all(|(number, max)| number <= max)
     }
@@ -388,7 +416,7 @@ impl PlanSize {
         let count = |n: usize| n as u64;
         PlanSize {
             faults: count(setup.plan.faults.len()),
-            rare_events: count(setup.plan.rare_events.len()),
+            buggify_points: count(setup.plan.buggify_points.len()),
             operations: count(setup.plan.operations.len()),
             bugs: count(setup.bugs.len()),
             records: setup.read_input().len(),

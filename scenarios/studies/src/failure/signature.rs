@@ -1,8 +1,8 @@
-//! Failure signatures, by which failures are grouped: the first broken invariant, the component
-//! that broke it, and the phase of the run.
+//! Failure signatures, by which failures are grouped: the first violated invariant, the component
+//! that violated it, and the phase of the run.
 
 use stormglass_runner::signature::Signature;
-use stormglass_scenarios::outcome::{RunOutcome, Unjudged, Why};
+use stormglass_scenarios::outcome::{InconclusiveReason, RunOutcome, Why};
 use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation};
 use stormglass_verdict::pending::Obstacle;
 
@@ -40,7 +40,7 @@ impl FailureKey {
             Finding::HazardOccurred { hazard, .. } => Some(hazard.0.clone()),
             Finding::OperatorDiverged { operator, .. } => Some(operator.0.clone()),
             Finding::UpgradeHarmed { effect, .. } => Some(effect.0.clone()),
-            // Without `activate`, for example, any job stands still.
+            // Any job stalls if, for example, its `activate` operation is removed.
             Finding::Unfinished { what } => match what.obstacle {
                 Some(Obstacle::Inactive) => Some("inactive".into()),
                 Some(Obstacle::Alignment { .. }) => Some("alignment".into()),
@@ -52,13 +52,15 @@ impl FailureKey {
     }
 }
 
-/// Returns the phase of the run in which the violation occurred: `calm` before the first fault;
-/// the phase of a restart; `lull` after the last fault and all restarts; otherwise `storm`. For
-/// thresholds and expected rows, which cover the whole run, it is `run`; for an operator that
+/// Returns the phase of the run in which the violation occurred: `warm-up` before the first fault;
+/// the phase of a restart; `recovery` after the last fault and all restarts; otherwise `faults`.
+/// For thresholds and expected rows, which cover the whole run, it is `run`; for an operator that
 /// throws after each restore, `restore`.
 fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
-    let throws = |doubt: &Unjudged| matches!(doubt.why, Why::CodeFails { .. });
-    if violation.invariant() == Invariant::SameRows && outcome.findings.doubts.iter().any(throws) {
+    let throws = |reason: &InconclusiveReason| matches!(reason.why, Why::CodeFails { .. });
+    if violation.invariant() == Invariant::SameRows
+        && outcome.findings.inconclusive_reasons.iter().any(throws)
+    {
         return "restore";
     }
     if matches!(
@@ -70,13 +72,13 @@ fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
     let at = violation.at;
     let fault_times = outcome.faults.iter().filter(|fault| fault.took_effect).filter_map(|f| f.at);
     if fault_times.clone().all(|fault| fault > at) {
-        return "calm";
+        return "warm-up";
     }
     for restart in &outcome.restarts {
         let mut end = restart.began;
         for (name, length) in [
             ("detection", restart.detection),
-            ("decision", restart.decision),
+            ("rescheduling", restart.rescheduling),
             ("restore", restart.restore),
             ("replay", restart.replay),
         ] {
@@ -87,7 +89,7 @@ fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
         }
     }
     match fault_times.max() > Some(at) {
-        true => "storm",
-        false => "lull",
+        true => "faults",
+        false => "recovery",
     }
 }

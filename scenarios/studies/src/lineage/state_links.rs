@@ -3,6 +3,9 @@
 //! The links are exact if the bolt names the timers that a tuple feeds, as windows do. A result of
 //! a join is linked to the tuples of each input that share the most values with it. Any other
 //! result counts as coming from all tuples that have changed the state since it was last empty.
+//!
+//! Steps, the actions of tasks, are referred to by their indices in the trace. A tuple feeds a
+//! timer if it contributes to the result that the timer emits.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +54,9 @@ fn look_up<'a>(
     trace: &'a Trace,
     indices: impl Iterator<Item = &'a usize>,
 ) -> impl Iterator<Item = (usize, &'a TaskStep)> {
-    indices.take(MAX_SEARCHED).filter_map(|at| Some((*at, trace.step(*at)?)))
+    indices
+        .take(MAX_SEARCHED)
+        .filter_map(|step_index| Some((*step_index, trace.step(*step_index)?)))
 }
 
 fn input_of(trace: &Trace, step: &TaskStep) -> Option<(ComponentId, StreamId)> {
@@ -113,16 +118,17 @@ impl KeyHistory {
         if !step.changes_state() || !is_join && !step.emitted.is_empty() {
             return Vec::new();
         }
-        let later = &self.steps[self.steps.partition_point(|at| *at <= index)..];
+        let later = &self.steps[self.steps.partition_point(|step_index| *step_index <= index)..];
         let mut results = Vec::new();
-        for (at, other) in look_up(trace, later.iter()) {
-            if !has_state(trace, other, &other.before) {
+        for (step_index, later_step) in look_up(trace, later.iter()) {
+            if !has_state(trace, later_step, &later_step.before) {
                 break;
             }
-            let has_result = !other.emitted.is_empty() || !has_state(trace, other, &other.after);
+            let has_result =
+                !later_step.emitted.is_empty() || !has_state(trace, later_step, &later_step.after);
             // A join matches a tuple only with those of the other inputs.
-            if has_result && !(is_join && input_of(trace, other) == Some(input)) {
-                results.push(at);
+            if has_result && !(is_join && input_of(trace, later_step) == Some(input)) {
+                results.push(step_index);
             }
             if results.len() == if is_join { MAX_LATER_MATCHES } else { MAX_LATER_RESULTS } {
                 break;
@@ -134,13 +140,16 @@ impl KeyHistory {
     /// Returns the steps after `index` in which timers of these times fire. A range without an end
     /// stands for its first timer.
     fn timers_fed(&self, trace: &Trace, times: &RangeInclusive<i64>, index: usize) -> Vec<usize> {
-        let later =
-            self.times(trace).timers.range((*times.start(), 0)..).filter(|(_, at)| *at > index);
+        let later = self
+            .times(trace)
+            .timers
+            .range((*times.start(), 0)..)
+            .filter(|(_, step_index)| *step_index > index);
         let last = match *times.end() {
             END => later.clone().next().map_or(END, |(time, _)| *time),
             end => end,
         };
-        later.take_while(|(time, _)| *time <= last).map(|(_, at)| *at).collect()
+        later.take_while(|(time, _)| *time <= last).map(|(_, step_index)| *step_index).collect()
     }
 
     /// Whether the tuple of the step `stored` is in `result`, which executes a tuple of the later
@@ -183,11 +192,13 @@ impl KeyHistory {
         // Go back to the step that found the state empty.
         let earlier = &self.steps[..self.steps.partition_point(|at| *at < index)];
         let mut stored = Vec::new();
-        for (at, other) in look_up(trace, earlier.iter().rev()) {
-            if let Some(input) = input_of(trace, other).filter(|_| other.changes_state()) {
+        for (at, earlier_step) in look_up(trace, earlier.iter().rev()) {
+            if let Some(input) = input_of(trace, earlier_step)
+                && earlier_step.changes_state()
+            {
                 stored.push((at, input));
             }
-            if !has_state(trace, other, &other.before) {
+            if !has_state(trace, earlier_step, &earlier_step.before) {
                 break;
             }
         }
@@ -209,6 +220,8 @@ impl KeyHistory {
     fn feeders_of(&self, trace: &Trace, time: i64, index: usize, limit: usize) -> Vec<usize> {
         let StepsByTime { timers, feeders, max_span } = self.times(trace);
         let previous_timer = timers.range(..(time, 0)).next_back().map(|(time, _)| *time);
+        // A range without an end feeds only the first timer after its start. Any other range that
+        // includes `time` starts at most `max_span` before it.
         let is_in_reach = |(first, _, last): &&(i64, usize, i64)| {
             if *last == END {
                 Some(*first) > previous_timer
@@ -217,9 +230,9 @@ impl KeyHistory {
             }
         };
         let started = &feeders[..feeders.partition_point(|(first, ..)| *first <= time)];
-        let earlier = started.iter().rev().filter(|(_, at, _)| *at < index);
+        let earlier = started.iter().rev().filter(|(_, step_index, _)| *step_index < index);
         // The last timers are not sorted: a late tuple feeds fewer windows than its neighbours.
         let feeding = earlier.take_while(is_in_reach).filter(|(.., last)| *last >= time);
-        feeding.take(limit).map(|(_, at, _)| *at).collect()
+        feeding.take(limit).map(|(_, step_index, _)| *step_index).collect()
     }
 }

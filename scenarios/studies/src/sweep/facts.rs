@@ -21,18 +21,22 @@ mod tests;
 /// Metrics of one run of a sweep. Times are in nanoseconds of virtual time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SweepFacts {
+    /// The verdict of the run.
     pub verdict: Verdict,
     /// Whether data was harmed, or a part of the job was not tested.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_caveats: bool,
+    /// The scenario's delivery guarantee, such as `exactly-once`.
     pub guarantee: String,
+    /// The digest of the run, as text.
     pub digest: String,
     /// Duration of the run.
     pub ended_ns: u64,
+    /// Number of faults in the plan.
     pub planned_faults: u64,
     /// Number of faults that took effect.
     pub faults: u64,
-    /// Length of the period that the account of time covers.
+    /// Length of the period that the time account covers.
     pub accounted_ns: u64,
     /// Millionths of the time of the component with the highest overhead, by [`TimeUse`].
     pub time_ppm: [u64; 6],
@@ -42,10 +46,11 @@ pub struct SweepFacts {
     /// of the run. The model takes a checkpoint at the end of each period and loses all work since
     /// the last one. `None` if the interval is not fixed or the formula does not apply.
     pub model_ppm: Option<u64>,
+    /// Number of restarts, planned or after a failure.
     pub restarts: u64,
     /// The number of restarts after a failure, and the sum of their downtimes.
     pub downtime: (u64, u64),
-    /// Durations of the phases of the longest recovery: detection, decision, restore, replay,
+    /// Durations of the phases of the longest recovery: detection, rescheduling, restore, replay,
     /// catch-up, commit wait. Their sum is the recovery time. `None` if there were no faults, or
     /// the recovery time is unknown or was not measured.
     pub recovery: Option<[u64; 6]>,
@@ -129,14 +134,14 @@ macro_rules! measures {
 measures! {
     /// Share of new work in the time of the busiest component.
     UsefulWork = "useful work" in Share,
-    /// Share of snapshots, repeated work and time down, in the component where it is highest.
+    /// Share of snapshots, repeated work and downtime, in the component where it is highest.
     Overhead = "overhead" in Share,
     /// Part of the overhead: the synchronous phase of snapshots.
-    Snapshots = "snapshots" in Share,
+    Snapshots = "snapshot time" in Share,
     /// Part of the overhead: work that makes up for lost work.
     RepeatedWork = "repeated work" in Share,
     /// Part of the overhead: from failures until the tasks run again.
-    DownShare = "time down" in Share,
+    DownShare = "downtime share" in Share,
     /// Share of the time in which the component with the highest overhead waits.
     Waiting = "time waiting" in Share,
     /// Share of the time in which the component with the highest overhead has no input.
@@ -147,7 +152,7 @@ measures! {
     /// Phase of the longest recovery: until a coordinator noticed the failure.
     Detection = "detection" in Seconds,
     /// Phase of the longest recovery: until the new generation was applied.
-    Decision = "decision" in Seconds,
+    Rescheduling = "rescheduling" in Seconds,
     /// Phase of the longest recovery: until the last task ran with restored state.
     Restore = "restore" in Seconds,
     /// Phase of the longest recovery: until the records since the checkpoint were processed again.
@@ -156,7 +161,7 @@ measures! {
     CatchUp = "catch-up" in Seconds,
     /// Phase of the longest recovery: until the last late output was committed.
     CommitWait = "commit wait" in Seconds,
-    /// Detection, decision and restore of the longest recovery together.
+    /// Detection, rescheduling and restore of the longest recovery together.
     Down = "downtime" in Seconds,
     /// Replay and catch-up of the longest recovery together.
     Arrears = "replay and catch-up" in Seconds,
@@ -212,6 +217,7 @@ measures! {
 }
 
 impl SweepFacts {
+    /// Extracts the metrics from the outcome of a run of `scenario`.
     pub fn of(outcome: &RunOutcome, scenario: &Scenario) -> SweepFacts {
         let RunOutcome { checkpoints, detection, flow, resources, .. } = outcome;
         let nanos = Span::as_nanos;
@@ -224,7 +230,8 @@ impl SweepFacts {
         let time = outcome.time.costliest().map(|costliest| costliest.all).unwrap_or_default();
         SweepFacts {
             verdict: outcome.verdict,
-            has_caveats: !outcome.assumptions.is_empty() || outcome.fates.harms().next().is_some(),
+            has_caveats: !outcome.assumptions.is_empty()
+                || outcome.record_outcomes.harms().next().is_some(),
             guarantee: scenario.guarantee.to_string(),
             digest: outcome.digest.to_string(),
             ended_ns: outcome.ended.nanos(),
@@ -272,7 +279,7 @@ impl Measure {
         Some(match self {
             Measure::RecoveryTime => 0..6,
             Measure::Detection => 0..1,
-            Measure::Decision => 1..2,
+            Measure::Rescheduling => 1..2,
             Measure::Restore => 2..3,
             Measure::Replay => 3..4,
             Measure::CatchUp => 4..5,
@@ -326,7 +333,7 @@ impl Measure {
             Measure::Idle => time(TimeUse::Idle),
             Measure::RecoveryTime
             | Measure::Detection
-            | Measure::Decision
+            | Measure::Rescheduling
             | Measure::Restore
             | Measure::Replay
             | Measure::CatchUp

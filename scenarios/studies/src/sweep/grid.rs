@@ -62,6 +62,7 @@ pub struct GridAxis {
     pub points: Vec<GridPoint>,
 }
 
+/// One value on an axis.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GridPoint {
@@ -69,6 +70,7 @@ pub struct GridPoint {
     pub label: String,
     /// The value in the unit of the axis, if it is numeric.
     pub number: Option<f64>,
+    /// The overrides that apply this value to a scenario.
     #[serde(default, alias = "set")]
     pub settings: Vec<Override>,
 }
@@ -102,6 +104,7 @@ impl Grid {
         self.cell(cell).into_iter().map(|point| point.label.clone()).collect()
     }
 
+    /// Returns the overrides of a cell, in the order of the axes.
     pub fn settings(&self, cell: usize) -> Vec<Override> {
         self.cell(cell).into_iter().flat_map(|point| point.settings.clone()).collect()
     }
@@ -121,6 +124,9 @@ impl GridAxis {
     }
 
     /// As [`GridAxis::parse`], for the two sides of the `=`.
+    ///
+    /// # Errors
+    /// If a key or value is malformed, or a value occurs twice.
     pub fn new(keys: &str, values: &str) -> Result<GridAxis, Diagnostic> {
         GridAxis::expand(keys, values).map_err(|UnitError { message, help }| {
             Diagnostic::new("--vary", format!("`{keys}={values}`: {message}")).help(help)
@@ -135,11 +141,12 @@ impl GridAxis {
         let values = parse_values(values.trim())?;
         let dimension = |value: &String| Quantity::parse(value).map(|quantity| quantity.kind);
         let first = dimension(&values[0]);
+        // The axis is numeric only if all its values have the same unit.
         let common = first.filter(|_| values.iter().all(|value| dimension(value) == first));
         let mut points: Vec<GridPoint> = Vec::new();
         for label in values {
             if points.iter().any(|point| point.label == label) {
-                let message = format!("`{label}` is there twice");
+                let message = format!("`{label}` is listed twice");
                 return Err(UnitError::new(message, "write each value once"));
             }
             let number = common.and(Quantity::parse(&label)).map(Quantity::number);
@@ -169,11 +176,8 @@ fn parse_values(text: &str) -> Result<Vec<String>, UnitError> {
             return range_values(ends, spacing);
         }
         if parse_range(only).is_some() {
-            let help = format!("write {only}:log12 for twelve in even ratios, or {only}:lin12");
-            return Err(UnitError::new(
-                "how many values of this range are meant is not said",
-                help,
-            ));
+            let help = format!("write {only}:log12 for twelve log-spaced values, or {only}:lin12");
+            return Err(UnitError::new("the range needs a spacing and a number of values", help));
         }
     }
     Ok(list)
@@ -186,11 +190,11 @@ fn range_values(ends: &str, spacing: &str) -> Result<Vec<String>, UnitError> {
         let help = format!(
             "write log or lin and a number from 2 to {MAX_RANGE_VALUES}, such as {ends}:log12"
         );
-        return error(format!("`{spacing}` says not how values are spaced"), &help);
+        return error(format!("`{spacing}` is not a valid spacing"), &help);
     };
     let Some((from, to)) = parse_range(ends) else {
         let help = "write both ends with units of the same kind, such as 500ms..60s";
-        return error(format!("`{ends}` is not a range of one unit"), help);
+        return error(format!("the ends of `{ends}` need matching units"), help);
     };
     if to.base <= from.base {
         let help = "write the smaller value first";
@@ -199,7 +203,7 @@ fn range_values(ends: &str, spacing: &str) -> Result<Vec<String>, UnitError> {
     let is_log = spacing.starts_with("log");
     if is_log && from.base == 0 {
         let help = format!("begin above zero, or write {ends}:lin{count}");
-        return error("no ratio leads away from zero".to_string(), &help);
+        return error("a logarithmic range cannot start at zero".to_string(), &help);
     }
     let values = spaced_values(from, to, count, is_log);
     if (values.len() as u64) < count {

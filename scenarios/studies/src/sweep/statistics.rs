@@ -1,6 +1,7 @@
-//! Summary statistics.
+//! Summary statistics of samples.
 //!
-//! `statrs` uses the platform's transcendental functions; these results are equal on all machines.
+//! Unlike those of `statrs`, which uses the platform's transcendental functions, these results are
+//! equal on all machines.
 
 use serde::Serialize;
 
@@ -10,14 +11,21 @@ mod tests;
 /// Summary statistics of samples. All fields are zero if there are no samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Summary {
+    /// Number of samples.
     pub samples: u64,
+    /// The arithmetic mean.
     pub mean: f64,
     /// Standard error of the mean; 0 for fewer than two samples.
     pub error: f64,
+    /// The smallest sample.
     pub min: f64,
+    /// The 5th percentile.
     pub p5: f64,
+    /// The median.
     pub p50: f64,
+    /// The 95th percentile.
     pub p95: f64,
+    /// The largest sample.
     pub max: f64,
 }
 
@@ -57,7 +65,9 @@ pub(crate) fn quantile(sorted: &[f64], fraction: f64) -> f64 {
 /// Median difference between paired measurements, with a confidence interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct PairedDifference {
+    /// Number of pairs.
     pub pairs: u64,
+    /// Median of the differences.
     pub median: f64,
     /// 95 % confidence interval of the median, from the sign test, which assumes nothing about the
     /// distribution. `None` for fewer than six pairs.
@@ -109,10 +119,12 @@ fn sign_test_cutoff(n: usize) -> Option<usize> {
     unlikely.count().checked_sub(1)
 }
 
+/// A measured point of a curve.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct DataPoint {
-    /// Invariant: greater than 0.
+    /// The value of the varied setting. Invariant: greater than 0.
     pub x: f64,
+    /// The measured value.
     pub y: f64,
     /// Standard error of `y`; 0 if unknown.
     pub error: f64,

@@ -34,7 +34,7 @@ fn runs_are_numbered_cell_by_cell() {
     assert_eq!((row.cell, row.seed), (4, 4));
     assert_eq!(row.at, ["20s", "2s"]);
     assert_eq!(sweep.run_number(4, 4), 9);
-    assert_eq!(row.facts.verdict, Verdict::Holds);
+    assert_eq!(row.facts.verdict, Verdict::Passed);
 }
 
 #[test]

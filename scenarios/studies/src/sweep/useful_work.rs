@@ -81,6 +81,7 @@ pub(super) fn model_ppm(outcome: &RunOutcome, scenario: &Scenario) -> Option<u64
     let available = outcome.time.length().as_secs_f64();
     let (mut resumed, mut useful) = (0.0, 0.0);
     let fault_times = outcome.faults.iter().filter_map(|fault| fault.at).map(Instant::as_secs_f64);
+    // Between a restart and the next failure, only whole checkpoint periods count.
     for at in fault_times.filter(|at| *at <= available) {
         if at >= resumed {
             useful += libm::floor((at - resumed) / interval) * (interval - cost);
@@ -160,6 +161,8 @@ pub fn compare(
     points.iter().map(compare_point).collect()
 }
 
+/// Estimates the losses that the formula ignores, from the checkpoint durations and downtimes of
+/// the runs.
 fn estimate_gap(
     assumptions: FormulaParameters,
     interval: f64,

@@ -1,8 +1,9 @@
-//! The scenario of one cell: other settings, another recovery mechanism, or another job.
+//! The scenario of one sweep cell, which can have different settings, a different recovery
+//! mechanism or a different job.
 
 use std::sync::Arc;
 
-use stormglass_format::allowance::FateRule;
+use stormglass_format::allowance::OutcomeRule;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Guarantee, Override, RecoveryMechanism, Scenario};
 use stormglass_sim::settings::SettingsTree;
@@ -11,9 +12,12 @@ use stormglass_topologies::Registry;
 #[cfg(test)]
 mod tests;
 
+/// A labelled scenario that a sweep compares with others.
 #[derive(Clone, Debug)]
 pub struct Variant {
+    /// Name of the variant in tables and figures.
     pub label: String,
+    /// The scenario, with the variant's settings applied.
     pub scenario: Arc<Scenario>,
     /// Whether this variant replays the faults of the sweep's reference, if that has one.
     pub shares_faults: bool,
@@ -27,7 +31,7 @@ impl Variant {
         let workload = |scenario: &Scenario| {
             let Scenario { input, topics, faults, chaos, operations, phases, .. } =
                 scenario.clone();
-            (input, topics, faults, chaos, operations, phases.storm)
+            (input, topics, faults, chaos, operations, phases.faults)
         };
         let shares_faults = workload(&scenario) == workload(first);
         Variant { label: label.to_string(), scenario: Arc::new(scenario), shares_faults }
@@ -51,6 +55,8 @@ impl Variant {
         if (scenario.recovery, scenario.guarantee) == (mechanism, strongest) {
             return Ok(Variant::new(&label, scenario.clone(), scenario));
         }
+        // Reset to their defaults the keys that the scenario sets and that belong only to other
+        // mechanisms.
         let written = scenario.origin.document();
         let defaults = Scenario::defaults();
         let others = RecoveryMechanism::ALL.iter().flat_map(|other| other.keys());
@@ -61,7 +67,7 @@ impl Variant {
         settings.push(Override::new("recovery", label.as_str()));
         if matches!(mechanism, RecoveryMechanism::Acking | RecoveryMechanism::Replay) {
             // The comparison measures the state that these lose by design.
-            let lost = vec![FateRule::LostState.name().into()];
+            let lost = vec![OutcomeRule::LostState.name().into()];
             settings.push(Override::new("allow-hazards", SettingsTree::List(lost)));
         }
         settings.extend(
@@ -71,9 +77,9 @@ impl Variant {
         let origin = format!("{} with the mechanism {label}", scenario.name);
         let with_guarantee = |guarantee: &Guarantee| {
             let guarantee = Override::new("guarantee", guarantee.name());
-            let all = settings.iter().cloned().chain([guarantee]);
-            let all = Vec::from_iter(all.map(|setting| setting.with_origin(&origin)));
-            let scenario = scenario.set_all(&all)?;
+            let overrides = settings.iter().cloned().chain([guarantee]);
+            let overrides = Vec::from_iter(overrides.map(|setting| setting.with_origin(&origin)));
+            let scenario = scenario.set_all(&overrides)?;
             scenario.topology(registry)?;
             let (label, scenario) = (label.clone(), Arc::new(scenario));
             Ok(Variant { label, scenario, shares_faults: true })
@@ -82,7 +88,7 @@ impl Variant {
         let weaker = Guarantee::ALL.iter().filter(|guarantee| **guarantee > strongest);
         // If all fail, the error is that of a guarantee that such sinks allow.
         let mut results = [&strongest].into_iter().chain(weaker).map(with_guarantee);
-        let found = results.find_map(Result::ok);
-        found.map_or_else(|| with_guarantee(&strongest.max(Guarantee::AtLeastOnce)), Ok)
+        let first_valid = results.find_map(Result::ok);
+        first_valid.map_or_else(|| with_guarantee(&strongest.max(Guarantee::AtLeastOnce)), Ok)
     }
 }

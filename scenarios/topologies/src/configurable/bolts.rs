@@ -18,6 +18,7 @@ use stormglass_sim::time::Span;
 use super::records::{self, FIELDS, ODD, event};
 use super::specifications::{self, alarm_time, definition};
 
+/// The spout of generated topologies, which parses each record into an event: key, value and time.
 #[derive(Clone, Debug)]
 pub(super) enum Events {
     Plain,
@@ -35,7 +36,7 @@ impl Spout for Events {
         match self {
             Events::Plain => declarer,
             Events::Counted | Events::Numbered => declarer.partition_state(),
-            Events::Refused(mistake) => declarer.refuse(mistake),
+            Events::Refused(error) => declarer.refuse(error),
         };
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
@@ -57,7 +58,7 @@ const BEST: ListState = ListState::new(0, "best");
 const BUFFER: OperatorListState = OperatorListState::new(0, "buffer");
 const LAST: ValueState = ValueState::new(0, "last");
 
-/// Adds each value but 0 to its key's counter in the table of this name, and emits the sum.
+/// Adds each non-zero value to its key's counter in the table with this name, and emits the sum.
 #[derive(Clone, Debug)]
 pub(super) struct RemoteCounter(pub(super) String);
 
@@ -114,7 +115,7 @@ impl Bolt for CustomBolt {
             CustomBolt::Rank => definition::<specifications::Rank>(),
             CustomBolt::Silence => definition::<specifications::Silence>(),
             CustomBolt::Reminder => definition::<specifications::Reminder>(),
-            // A rescale deals its list out to other tasks, which the audit cannot follow.
+            // A rescale redistributes its list state to other tasks, which the audit cannot follow.
             CustomBolt::Buffer => return None,
         })
     }
@@ -135,16 +136,16 @@ impl Bolt for CustomBolt {
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let [key, value, time] = event(tuple);
-        let with = |value: i64| [key, value, time].map(Value::Int);
+        let event_with = |value: i64| [key, value, time].map(Value::Int);
         match self {
-            CustomBolt::Split if value % 2 == 0 => cx.emit(&with(value)),
-            CustomBolt::Split => cx.emit_to(ODD, &with(value)),
+            CustomBolt::Split if value % 2 == 0 => cx.emit(&event_with(value)),
+            CustomBolt::Split => cx.emit_to(ODD, &event_with(value)),
             CustomBolt::Route => {
-                cx.emit_direct(TaskId(1 + (value & 1) as u16), DEFAULT_STREAM, &with(value));
+                cx.emit_direct(TaskId(1 + (value & 1) as u16), DEFAULT_STREAM, &event_with(value));
             }
             CustomBolt::Sample => {
                 if !cx.random().is_multiple_of(3) {
-                    cx.emit(&with(value));
+                    cx.emit(&event_with(value));
                 }
             }
             CustomBolt::Buffer => {
@@ -152,19 +153,19 @@ impl Bolt for CustomBolt {
                 if BUFFER.get(cx).len() >= 3 {
                     let sum: i64 = BUFFER.get(cx).filter_map(Value::as_int).sum();
                     BUFFER.clear(cx);
-                    cx.emit(&with(sum % 10));
+                    cx.emit(&event_with(sum % 10));
                 }
             }
             CustomBolt::Deduplicate => {
                 if SEEN.get(cx, &value.into()).is_none() {
                     SEEN.put(cx, value.into(), Value::Bool(true));
-                    cx.emit(&with(value));
+                    cx.emit(&event_with(value));
                 }
             }
             CustomBolt::Throttle => {
                 if RECENT.get(cx).is_none() {
                     RECENT.put(cx, Value::Bool(true));
-                    cx.emit(&with(value));
+                    cx.emit(&event_with(value));
                 }
             }
             CustomBolt::Rank => {
@@ -174,7 +175,7 @@ impl Bolt for CustomBolt {
                 best.truncate(3);
                 if best != before {
                     BEST.put(cx, best.iter().copied().map(Value::Int));
-                    best.into_iter().for_each(|value| cx.emit(&with(value)));
+                    best.into_iter().for_each(|value| cx.emit(&event_with(value)));
                 }
             }
             CustomBolt::Silence => {
@@ -202,8 +203,8 @@ impl Bolt for CustomBolt {
     }
 }
 
-/// Sets and deletes timers of both domains for one key. Those in event time emit. The others clear
-/// the key's state, which must keep its timers.
+/// Sets and deletes event-time and processing-time timers for one key. Event-time timers emit.
+/// Processing-time timers clear the key's state, which must not delete its timers.
 #[derive(Clone, Debug)]
 pub(super) struct MixedTimers;
 
@@ -252,6 +253,6 @@ impl CustomStreamGrouping for Neighbours {
         let first = values[0].as_int().unwrap_or(0) as u32 as usize;
         let tasks =
             if values.get(1).and_then(Value::as_int) < Some(3) { self.0.len().min(2) } else { 1 };
-        (first..first + tasks).map(|at| self.0[at % self.0.len()]).collect()
+        (first..first + tasks).map(|index| self.0[index % self.0.len()]).collect()
     }
 }

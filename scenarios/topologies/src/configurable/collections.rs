@@ -1,6 +1,10 @@
-//! A bolt that uses each kind of keyed state in each way, and its specification.
+//! A bolt that exercises every operation on every kind of keyed state, and its specification.
 //!
-//! The oracle executes the same methods of states, so only this specification checks them.
+//! The oracle runs the same state implementation as the job, so only this specification can check
+//! it.
+//!
+//! The specification is the second half of the file. It is an independent model, which keeps the
+//! numbers written to each state and predicts what the bolt reads.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -23,17 +27,17 @@ use super::draws::{DrawnOption, drawn};
 use super::records::{FIELDS, event};
 
 pub(super) const EXPIRY: DrawnOption = drawn! { "time to live of a state":
-    "none", 1, 0 => "";
-    "since a write", 2, 0 => "expiry = 'after-write'";
-    "since a read", 2, 0 => "expiry = 'after-read'";
+    "none", 1, [] => "";
+    "since a write", 2, [] => "expiry = 'after-write'";
+    "since a read", 2, [] => "expiry = 'after-read'";
 };
 
 pub(super) const VERSION: DrawnOption = drawn! { "version of a state":
-    "raised by an upgrade", 1, 0 => "version = 1";
+    "raised by an upgrade", 1, [] => "version = 1";
 };
 
 const TTL: Span = Span::millis(400);
-/// The stream of all that the bolt has read from its states.
+/// The stream on which the bolt emits everything that it reads from its state.
 const READINGS: &str = "readings";
 const MIGRATIONS: &[Migration] = &[Migration {
     from: 1,
@@ -59,7 +63,8 @@ impl Expiry {
     }
 }
 
-/// The use that an event makes of the states. A write reads nothing, so it meets expired contents.
+/// The state operation that an event performs. A write does not read first, so it can encounter
+/// expired contents.
 #[derive(Clone, Copy)]
 enum Access {
     ReadAll,
@@ -71,6 +76,7 @@ enum Access {
 }
 
 impl Access {
+    /// Chooses the operation by a hash of the tuple, so that the bolt and its specification agree.
     fn new(tuple: &Tuple<'_>) -> Access {
         let number = event(tuple)[1].rem_euclid(100);
         match fingerprint(tuple.values) % 23 {
@@ -134,7 +140,8 @@ impl StateFactory for Balance {
 #[derive(Clone, Debug)]
 pub(super) struct Collections {
     expiry: Expiry,
-    /// Whether it migrates the states of version 1, and has another one before them.
+    /// Whether this is the upgraded bolt, which migrates the states of version 1 and declares
+    /// another state before them.
     is_upgraded: bool,
     latest: ValueState,
     mixed: ReducingState,
@@ -153,6 +160,7 @@ impl Collections {
             }};
         }
         let is_upgraded = version > 1;
+        // The upgraded bolt declares another state in slot 0, which moves these by one.
         let slot = u16::from(is_upgraded);
         let reduce = |old: &Value, new: &Value| Value::Int(mix(integer(old), integer(new)));
         Collections {
@@ -218,7 +226,8 @@ impl Collections {
 impl Bolt for Collections {
     fn definition(&self) -> Option<&dyn Any> {
         let definition: &'static OwnSpecification = match self.expiry {
-            // No inputs explain a migrated state. The oracle migrates it with code of its own.
+            // Migrated state cannot be derived from the inputs. The oracle migrates it with its own
+            // code.
             _ if self.is_upgraded => return None,
             Expiry::Never => &const { OwnSpecification(|| specify(Expiry::Never)) },
             Expiry::AfterWrite => &const { OwnSpecification(|| specify(Expiry::AfterWrite)) },
@@ -245,15 +254,16 @@ impl Bolt for Collections {
     }
 }
 
+/// A number in the specification's model of a state.
 #[derive(Clone, PartialEq, Debug)]
 struct Written {
     number: i64,
-    /// The wall clock at which its time to live began, in nanoseconds.
+    /// Wall-clock time at which the value's time to live began, in nanoseconds.
     since: i64,
 }
 
-/// The rules of the time to live at one moment. Only an access deletes what has expired, which
-/// shows if the clock goes back.
+/// Applies the time to live at one point in time. Expired values are deleted only on access, which
+/// matters if the clock goes back.
 #[derive(Clone, Copy)]
 struct Moment {
     expiry: Expiry,
@@ -280,7 +290,7 @@ impl Moment {
     }
 }
 
-/// The numbers that each state of a key has got.
+/// The numbers that were written to each state of a key.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct WrittenNumbers {
     latest: Vec<Written>,
@@ -364,7 +374,7 @@ mod tests {
 
     use super::{Collections, Expiry, FIELDS};
 
-    /// The clock meets the time to live exactly, and goes back.
+    /// The clock hits the time to live exactly, and also goes back.
     #[test]
     fn states_agree_with_their_specification() {
         for expiry in [Expiry::Never, Expiry::AfterWrite, Expiry::AfterRead] {

@@ -1,64 +1,69 @@
-//! The options of joins.
+//! The join options of the topology `generated`, and the values to draw for them.
+//!
+//! To *draw* a value is to choose it at random for a generated job. The module `draws` explains the
+//! rows of `drawn!`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass_api::operators::join::{IntervalJoin, Join, JoinInput, JoinKind};
 use stormglass_sim::time::Span;
 
-use super::draws::{DrawnOption, ORDERED, SELF_JOIN, drawn};
+use super::draws::{DrawnOption, drawn};
 
 pub(super) const SIDES: DrawnOption = drawn! { "sides of a join":
-    "two inputs", 5, 0 => "";
-    "one input", 1, SELF_JOIN => "join.with-itself = true";
+    "two inputs", 5, [] => "";
+    "one input", 1, [SelfJoin] => "join.with-itself = true";
 };
 
 pub(super) const OUTER: DrawnOption = drawn! { "outer sides of a join":
-    "none", 1, 0 => "join.outer = 'none'";
-    "left", 1, 0 => "join.outer = 'left'";
-    "right", 1, 0 => "join.outer = 'right'";
-    "both", 2, 0 => "join.outer = 'both'";
+    "none", 1, [] => "join.outer = 'none'";
+    "left", 1, [] => "join.outer = 'left'";
+    "right", 1, [] => "join.outer = 'right'";
+    "both", 2, [] => "join.outer = 'both'";
 };
 
 pub(super) const OUTER_LEFT: DrawnOption = drawn! { "outer side of a join with a table":
-    "none", 1, 0 => "join.outer = 'none'";
-    "left", 1, 0 => "join.outer = 'left'";
+    "none", 1, [] => "join.outer = 'none'";
+    "left", 1, [] => "join.outer = 'left'";
 };
 
 pub(super) const INTERVAL: DrawnOption = drawn! { "interval of a join":
-    "around", 2, 0 => "join.from = <<-100|0>>, join.to = <<0|100|200>>";
-    "later", 1, 0 => "join.from = 100, join.to = <<100|300>>";
-    "earlier", 1, 0 => "join.from = <<-300|-100>>, join.to = -100";
+    "around", 2, [] => "join.from = <<-100|0>>, join.to = <<0|100|200>>";
+    "later", 1, [] => "join.from = 100, join.to = <<100|300>>";
+    "earlier", 1, [] => "join.from = <<-300|-100>>, join.to = -100";
 };
 
-/// Without retention, a tuple at the watermark finds only the partners that were not dropped yet.
+/// Without retention, a tuple at the watermark matches only the partners that have not been dropped
+/// yet, so the result depends on the order.
 pub(super) const RETENTION: DrawnOption = drawn! { "retention of a join":
-    "none", 2, ORDERED => "";
-    "some", 1, 0 => "join.retention = '<<1|100>>ms'";
+    "none", 2, [Ordered] => "";
+    "some", 1, [] => "join.retention = '<<1|100>>ms'";
 };
 
 pub(super) const PAIRED_WINDOW: DrawnOption = drawn! { "window of a join":
-    "tumbling", 3, 0 => "window.size = '<<100|200|300>>ms'";
-    "sliding", 1, 0 => "window.size = '200ms', window.slide = '<<100|300>>ms'";
+    "tumbling", 3, [] => "window.size = '<<100|200|300>>ms'";
+    "sliding", 1, [] => "window.size = '200ms', window.slide = '<<100|300>>ms'";
 };
 
 pub(super) const GROUPED_WINDOW: DrawnOption = drawn! { "window of a co-group":
-    "sliding", 1, 0 => "window.size = '400ms', window.slide = '<<300|400|500>>ms'";
-    "session", 1, 0 => "window.gap = '100ms'";
+    "sliding", 1, [] => "window.size = '400ms', window.slide = '<<300|400|500>>ms'";
+    "session", 1, [] => "window.gap = '100ms'";
 };
 
 /// Options of joins.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
 pub(super) struct JoinOptions {
-    /// The sides whose tuples are also emitted without a partner. It depends on the kind if unset.
+    /// The sides whose tuples are also emitted without a match. If unset, it depends on the
+    /// operator's kind.
     outer: Option<OuterSides>,
     /// Whether the only input is on both sides.
     with_itself: bool,
     /// Lower bound of an interval join, in milliseconds.
     from: i64,
-    /// Its upper bound.
+    /// Upper bound of an interval join, in milliseconds.
     to: i64,
-    /// Additional time for which it keeps tuples.
+    /// Additional time for which an interval join keeps tuples.
     retention: Span,
 }
 
@@ -78,12 +83,12 @@ impl Default for JoinOptions {
 }
 
 impl JoinOptions {
-    pub(super) fn build(self, input: JoinInput, usual: JoinKind) -> Join {
+    pub(super) fn build(self, input: JoinInput, default_kind: JoinKind) -> Join {
         let join = match self.with_itself {
             true => Join::with_itself(input),
             false => Join::new(input.clone(), input),
         };
-        join.kind(self.outer.map_or(usual, |outer| match outer {
+        join.kind(self.outer.map_or(default_kind, |outer| match outer {
             OuterSides::None => JoinKind::Inner,
             OuterSides::Left => JoinKind::Left,
             OuterSides::Right => JoinKind::Right,

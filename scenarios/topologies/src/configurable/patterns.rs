@@ -1,24 +1,27 @@
-//! Patterns that a scenario lists stage by stage.
+//! CEP patterns for the topology `generated`, which a scenario lists stage by stage.
+//!
+//! The `drawn!` tables list the values from which the job generator chooses at random. The module
+//! `draws` explains their rows.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass_api::operators::pattern::{Candidate, Pattern, Skip};
 use stormglass_sim::time::Span;
 
-use super::draws::{DrawnOption, SHAPED, drawn};
+use super::draws::{DrawnOption, drawn};
 
 pub(super) const SKIP: DrawnOption = drawn! { "skip after a match":
-    "none", 3, 0 => "";
-    "to next", 1, 0 => "pattern.skip = 'to-next'";
-    "past last", 1, 0 => "pattern.skip = 'past-last'";
-    "to first", 1, 0 => "pattern.skip = 'to-first', pattern.skips-to = <<0|1|1>>";
-    "to last", 1, 0 => "pattern.skip = 'to-last', pattern.skips-to = <<0|1|1>>";
+    "none", 3, [] => "";
+    "to next", 1, [] => "pattern.skip = 'to-next'";
+    "past last", 1, [] => "pattern.skip = 'past-last'";
+    "to first", 1, [] => "pattern.skip = 'to-first', pattern.skips-to = <<0|1|1>>";
+    "to last", 1, [] => "pattern.skip = 'to-last', pattern.skips-to = <<0|1|1>>";
 };
 
 pub(super) const EVENTS: DrawnOption = drawn! { "events of a pattern":
-    "sorted", 3, 0 => "";
-    "by arrival", 3, 0 => "pattern.by-arrival = true";
-    "with two columns", 1, SHAPED => "columns = 'two'";
+    "sorted", 3, [] => "";
+    "by arrival", 3, [] => "pattern.by-arrival = true";
+    "with two columns", 1, [Shaped] => "columns = 'two'";
 };
 
 const WITHIN: Span = Span::millis(700);
@@ -30,7 +33,7 @@ const UNLIMITED_REPEATS: u8 = 9;
 pub(super) struct PatternOptions {
     /// A match takes less than this time; 700 ms if unset.
     within: Option<Span>,
-    /// The other matches that a match drops.
+    /// After-match skip strategy: which other partial matches a match discards.
     skip: Option<SkipName>,
     /// Index of the stage for "to-first" and "to-last".
     skips_to: usize,
@@ -53,13 +56,13 @@ enum SkipName {
 pub(super) struct PatternStage {
     /// The stage takes events whose value, divided by 3, does not leave this remainder.
     except: i64,
-    /// Relation to the event before: "next", "first", "any", "not-next" or "not-between".
+    /// Contiguity with the previous event: "next", "first", "any", "not-next" or "not-between".
     after: Succession,
     /// Minimum number of events; 1 if unset.
     least: Option<u8>,
     /// Maximum number of further events; 9 is no limit.
     repeats: u8,
-    /// Relation between these events: "next", "first" or "any".
+    /// Contiguity between the repeated events: "next", "first" or "any".
     between: Succession,
     /// Whether the stage can be left out.
     optional: bool,
@@ -69,7 +72,7 @@ pub(super) struct PatternStage {
     until: bool,
     /// Whether it takes at most two events, and none with the last value of the first stage.
     iterative: bool,
-    /// Its event comes less than this time after the one before.
+    /// The stage's event must come less than this time after the previous one.
     step: Option<Span>,
     /// A further limit for the whole match, unless this is the last stage.
     within: Option<Span>,
@@ -91,7 +94,8 @@ impl PatternStage {
         matches!(self.after, Succession::NotNext | Succession::NotBetween)
     }
 
-    /// A negation forbids the other third of the values.
+    /// Whether the stage matches an event. A negated stage matches the values that a normal stage
+    /// excludes.
     fn takes(self, name: &str, event: &Candidate<'_>) -> bool {
         let fits_history = || {
             let first = event.taken("stage-0", "value").last();
@@ -101,19 +105,21 @@ impl PatternStage {
             && (!self.iterative || fits_history())
     }
 
+    /// Adds this stage to the pattern `before`, or begins a pattern with it.
     fn append(self, before: Option<Pattern>, name: &str) -> Pattern {
         let own_name = name.to_string();
-        let test = move |event: &Candidate<'_>| self.takes(&own_name, event);
+        let condition = move |event: &Candidate<'_>| self.takes(&own_name, event);
         match (before, self.after) {
-            (None, _) => Pattern::begin(name, test),
-            (Some(before), Succession::Next) => before.next(name, test),
-            (Some(before), Succession::First) => before.followed_by(name, test),
-            (Some(before), Succession::Any) => before.followed_by_any(name, test),
-            (Some(before), Succession::NotNext) => before.not_next(name, test),
-            (Some(before), Succession::NotBetween) => before.not_followed_by(name, test),
+            (None, _) => Pattern::begin(name, condition),
+            (Some(before), Succession::Next) => before.next(name, condition),
+            (Some(before), Succession::First) => before.followed_by(name, condition),
+            (Some(before), Succession::Any) => before.followed_by_any(name, condition),
+            (Some(before), Succession::NotNext) => before.not_next(name, condition),
+            (Some(before), Succession::NotBetween) => before.not_followed_by(name, condition),
         }
     }
 
+    /// Applies this stage's repetitions and time limits to the last stage of `pattern`.
     fn quantify(self, mut pattern: Pattern) -> Pattern {
         pattern = match (self.least.map_or(1, usize::from), self.repeats) {
             (1, 0) => pattern,

@@ -1,4 +1,7 @@
 //! The input of generated topologies and queries: events with a key, a value and a time.
+//!
+//! Each generator is a pure function of the seed and a `Root`, the partition and offset of a
+//! record.
 
 use stormglass_api::ids::Root;
 use stormglass_api::tuple::Tuple;
@@ -16,7 +19,7 @@ pub(crate) type Generator = fn(u64, Root) -> Option<String>;
 /// Milliseconds of event time from one record of a partition to the next.
 const STEP: u64 = 100;
 const HOUR: i64 = 3_600_000;
-/// The disorder that watermarks allow, in milliseconds.
+/// The out-of-orderness that watermarks allow, in milliseconds.
 pub const DISORDER: u64 = 500;
 
 /// The fields of an event, all of them integers. The key and the value can be null.
@@ -29,7 +32,8 @@ pub(super) fn event(tuple: &Tuple<'_>) -> [i64; 3] {
     FIELDS.map(|field| tuple.get(field).and_then(Value::as_int).unwrap_or(0))
 }
 
-/// Saved jobs name these generators, so the output of a name never changes.
+/// The record generators by name. Saved jobs refer to them, so a generator's output must never
+/// change.
 pub(crate) const GENERATORS: &[(&str, Generator)] = &[
     ("grid", |seed, at| Some(Grid::Ties.csv(seed, at))),
     ("grid-sequence", |seed, at| Some(Grid::Sequence.csv(seed, at))),
@@ -56,20 +60,21 @@ pub(crate) const GENERATORS: &[(&str, Generator)] = &[
 ];
 
 /// Puts the name of one of two tables before a row.
-fn with_table(at: Root, row: &str) -> String {
-    format!("{},{row}", ["a", "b", "a"][(at.offset() % 3) as usize])
+fn with_table(position: Root, row: &str) -> String {
+    format!("{},{row}", ["a", "b", "a"][(position.offset() % 3) as usize])
 }
 
-fn line(text: &str, at: Root) -> Option<String> {
-    text.lines().nth(at.offset() as usize).map(String::from)
+/// Returns the line of `text` whose index is the record's offset.
+fn line(text: &str, position: Root) -> Option<String> {
+    text.lines().nth(position.offset() as usize).map(String::from)
 }
 
 /// Returns a record `key,value,time`. A quarter of the records are delayed by less than `delay`
 /// milliseconds.
-fn delayed_event(seed: u64, at: Root, delay: u64) -> String {
-    let mut random = RandomStream::new(seed, &[fingerprint(b"event"), at.0, delay]);
+fn delayed_event(seed: u64, position: Root, delay: u64) -> String {
+    let mut random = RandomStream::new(seed, &[fingerprint(b"event"), position.0, delay]);
     let delayed = if random.below(4) == 0 { random.below(delay.max(1)) } else { 0 };
-    let ms = 10_000 + at.offset() * STEP - delayed;
+    let ms = 10_000 + position.offset() * STEP - delayed;
     let (key, value) = (random.below(4) * random.below(4), random.below(10));
     format_event(key as i64, value as i64, ms)
 }
@@ -84,40 +89,43 @@ fn timestamp(ms: i64) -> String {
     format!("{hour}:{:02}:{:02}.{:03}", ms / 60_000, ms / 1_000 % 60, ms % 1_000)
 }
 
-/// Returns an event with the limits of `INT`, at or next to a border of windows and watermarks. The
-/// keys `n` and `-n - 1` have the same hash code as Java's `Long`.
-fn edge_event(seed: u64, at: Root) -> String {
-    let mut random = RandomStream::new(seed, &[fingerprint(b"edges"), at.0]);
-    let mut pick = |all: &[i32]| i64::from(all[random.below(all.len() as u64) as usize]);
+/// Returns an event with the extreme values of `INT`, at or next to a window or watermark boundary.
+/// The keys `n` and `-n - 1` have the same hash code as a Java `Long`.
+fn edge_event(seed: u64, position: Root) -> String {
+    let mut random = RandomStream::new(seed, &[fingerprint(b"edges"), position.0]);
+    let mut pick =
+        |choices: &[i32]| i64::from(choices[random.below(choices.len() as u64) as usize]);
     let key = pick(&[0, 0, 0, -1, -1, 1, i32::MAX, i32::MIN]);
     let value = pick(&[0, 0, 1, -1, 3, 7, 7, 9, i32::MAX, i32::MIN]);
     let delay = pick(&[0, 0, 0, 100, 400, DISORDER as i32 - 2]) + pick(&[-1, 0, 0, 1]);
-    format_event(key, value, (10_000 - delay) as u64 + at.offset() / 2 * 2 * STEP)
+    format_event(key, value, (10_000 - delay) as u64 + position.offset() / 2 * 2 * STEP)
 }
 
-/// Returns an event of which few have the same key, value or time. Half of them share one key.
-fn spread_event(seed: u64, at: Root) -> String {
-    let mut random = RandomStream::new(seed, &[fingerprint(b"many keys"), at.0]);
+/// Returns an event whose key, value and time rarely repeat, except that half of all events share
+/// one key.
+fn spread_event(seed: u64, position: Root) -> String {
+    let mut random = RandomStream::new(seed, &[fingerprint(b"many keys"), position.0]);
     let (key, value) = (random.below(2) * random.below(90), random.below(200));
     // The XOR reverses the times within each four records.
-    let ms = 10_000 + (at.offset() ^ 3) * STEP + u64::from(at.partition().0);
+    let ms = 10_000 + (position.offset() ^ 3) * STEP + u64::from(position.partition().0);
     format_event(key as i64, value as i64, ms)
 }
 
 /// Returns an event as an object. Some have a number in a string, or a field that no table has.
-fn json_event(seed: u64, at: Root) -> String {
-    let event = delayed_event(seed, at, DISORDER);
+fn json_event(seed: u64, position: Root) -> String {
+    let event = delayed_event(seed, position, DISORDER);
     let [k, v, ts] = event.split(',').collect::<Vec<_>>()[..] else { unreachable!() };
-    match at.offset() % 3 {
+    match position.offset() % 3 {
         0 => format!(r#"{{"ts": "{ts}", "more": [{{"k": 1}}], "k": "{k}", "v": {v}}}"#),
         _ => format!(r#"{{"k":{k},"v":{v},"ts":"{ts}"}}"#),
     }
 }
 
-/// Returns a change event of Debezium. A row is created and updated, and every second is deleted.
-fn change_event(seed: u64, at: Root) -> String {
-    let row = |back| json_event(seed, Root::new(at.partition(), at.offset() - back));
-    match at.offset() % 6 {
+/// Returns a Debezium change event. Each row is created and updated, and every second row is
+/// deleted.
+fn change_event(seed: u64, position: Root) -> String {
+    let row = |back| json_event(seed, Root::new(position.partition(), position.offset() - back));
+    match position.offset() % 6 {
         0 | 2 => format!(r#"{{"before":null,"after":{},"op":"c"}}"#, row(0)),
         1 | 3 => format!(r#"{{"before":{},"after":{},"op":"u"}}"#, row(1), row(0)),
         4 => format!(r#"{{"before":{},"after":null,"op":"d"}}"#, row(1)),
@@ -125,10 +133,10 @@ fn change_event(seed: u64, at: Root) -> String {
     }
 }
 
-/// Returns a statement for a table with a key and an event. A row is inserted, updated and given
-/// another key, and every second is deleted.
-fn statement(at: Root, row: &str) -> String {
-    let offset = at.offset();
+/// Returns a database change for a table whose rows are a key and an event. Each row is inserted,
+/// updated and given another key, and every second row is deleted.
+fn statement(position: Root, row: &str) -> String {
+    let offset = position.offset();
     let (transaction, id) = (offset / 3, offset / 4 * 2);
     match offset % 8 {
         0 | 4 => format!("{transaction},insert,,{id},{row}"),
@@ -141,6 +149,7 @@ fn statement(at: Root, row: &str) -> String {
 
 /// Parses the key, value and time in milliseconds of a record.
 pub(super) fn parse(text: &str) -> Option<[Value; 3]> {
+    // Read `key,value,date hour:minute:second.milli` from the end. Hour 23 is the last one of 1969.
     let mut parts = text.rsplit([',', ' ', ':', '.']);
     let mut number = || parts.next()?.parse::<i64>().ok();
     let (milli, second, minute) = (number()?, number()?, number()?);

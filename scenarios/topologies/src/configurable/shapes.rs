@@ -1,4 +1,7 @@
-//! The bolt `shape`, which turns events into the tuples that are hard for the next operator.
+//! The bolt `shape`, which turns events into edge cases for the next operator.
+//!
+//! The `drawn!` tables list the values from which the job generator chooses at random. The module
+//! `draws` explains their rows.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,44 +9,45 @@ use stormglass_api::operators::basic::Transform;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::{Value, fingerprint};
 
-use super::draws::{ANY_TYPE, DrawnOption, SHAPED, drawn};
+use super::draws::{DrawnOption, drawn};
 use super::records::event;
 
 pub(super) const KEYS: DrawnOption = drawn! { "keys of an operator":
-    "as they are", 12, 0 => "";
-    "of any type", 2, SHAPED => "", "shape.keys = 'any-type'";
-    "many", 1, SHAPED => "", "shape.keys = 'many'";
-    "of two fields", 2, SHAPED => "composite-key = true";
+    "as they are", 12, [] => "";
+    "of any type", 2, [Shaped] => "", "shape.keys = 'any-type'";
+    "many", 1, [Shaped] => "", "shape.keys = 'many'";
+    "of two fields", 2, [Shaped] => "composite-key = true";
 };
 
 pub(super) const NUMBERS: DrawnOption = drawn! { "numbers":
-    "integers", 8, 0 => "";
-    "floats", 2, SHAPED | ANY_TYPE => "", "shape.values = 'floats'";
-    "limits of integers", 1, SHAPED | ANY_TYPE => "", "shape.values = 'integer-limits'";
-    "limits of floats", 1, SHAPED | ANY_TYPE => "", "shape.values = 'float-limits'";
+    "integers", 8, [] => "";
+    "floats", 2, [Shaped, AnyType] => "", "shape.values = 'floats'";
+    "limits of integers", 1, [Shaped, AnyType] => "", "shape.values = 'integer-limits'";
+    "limits of floats", 1, [Shaped, AnyType] => "", "shape.values = 'float-limits'";
 };
 
 pub(super) const ROWS: DrawnOption = drawn! { "rows of an operator":
-    "as they are", 5, 0 => "columns = 'one'";
-    "with two columns", 1, SHAPED => "columns = 'two'", "shape.values = 'few'";
-    "with only a key", 1, ANY_TYPE => "columns = 'none'";
+    "as they are", 5, [] => "columns = 'one'";
+    "with two columns", 1, [Shaped] => "columns = 'two'", "shape.values = 'few'";
+    "with only a key", 1, [AnyType] => "columns = 'none'";
 };
 
 pub(super) const TABLE_ROWS: DrawnOption = drawn! { "rows of a table":
-    "as they are", 2, 0 => "";
-    "often deleted", 3, SHAPED => "", "shape.values = 'few'";
-    "partly null", 2, SHAPED => "columns = 'two'", "shape.values = 'few'";
-    "with only a key", 1, ANY_TYPE => "columns = 'none'";
+    "as they are", 2, [] => "";
+    "often deleted", 3, [Shaped] => "", "shape.values = 'few'";
+    "partly null", 2, [Shaped] => "columns = 'two'", "shape.values = 'few'";
+    "with only a key", 1, [AnyType] => "columns = 'none'";
 };
 
 pub(super) const CHANGES: DrawnOption = drawn! { "rows of a retract stream":
-    "in any order", 1, SHAPED => "columns = '<<one|one|two>>'", "shape.values = 'few'";
+    "in any order", 1, [Shaped] => "columns = '<<one|one|two>>'", "shape.values = 'few'";
 };
 
-/// `part` is 1, 2 or 3. `other` is 1 or null. `change` is any kind of change.
+/// The fields that `shape` emits. `part` is 1, 2 or 3. `other` is 1 or null. `change` is any kind
+/// of change.
 const FIELDS: [&str; 6] = ["part", "time", "change", "other", "value", "key"];
 
-/// A sum of these cancels, and has ties that only the smallest of them breaks.
+/// Values whose sum cancels out, with rounding ties that only the smallest value breaks.
 const FLOATS: [f64; 8] =
     [0.1, -0.3, 1.0, 1.0, 1e-30, (1_u64 << 53) as f64, -((1_u64 << 53) as f64), -2.5];
 const FLOAT_LIMITS: [f64; 9] = [
@@ -111,7 +115,8 @@ impl ShapeOptions {
         [part, field(tuple, "time"), change.into(), other, self.value(tuple), self.key(tuple)]
     }
 
-    /// Events that are close in time get the same key, so that they still meet.
+    /// Returns the key to emit. Events with equal keys that are close in time mostly still get
+    /// equal keys, so that they meet in windows and joins.
     fn key(self, tuple: &Tuple<'_>) -> Value {
         let [key, _, time] = event(tuple);
         match self.keys {
@@ -121,6 +126,8 @@ impl ShapeOptions {
         }
     }
 
+    /// Returns the value to emit. The last decimal digit of the input's value selects the edge
+    /// case.
     fn value(self, tuple: &Tuple<'_>) -> Value {
         let value = field(tuple, "value");
         let Some(digit) = value.as_int().map(|number| number.rem_euclid(10) as usize) else {

@@ -1,4 +1,9 @@
 //! The specifications of the custom bolts that a scenario can list.
+//!
+//! A specification is an independent model that predicts what a bolt emits for each tuple and
+//! timer. Each type here models a bolt in `bolts.rs`, usually the one with the same name, and
+//! repeats its constants, such as the 700 ms of `Throttle`. `Inputs` is what the model remembers
+//! for one key.
 
 use std::collections::BTreeSet;
 
@@ -30,6 +35,7 @@ fn unchanged(tuple: &Tuple<'_>) -> Vec<Value> {
     with_value(tuple, value(tuple))
 }
 
+/// The model of `CustomBolt::Route`, which emits each event unchanged.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Forward;
 
@@ -66,6 +72,7 @@ impl BoltModel for Sample {
     }
 }
 
+/// The model of `RemoteCounter`, which emits the last digit of the sum that the table returns.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RemoteSum;
 
@@ -192,7 +199,8 @@ impl BoltModel for Reminder {
     }
 }
 
-/// Returns the end of the period of 200 ms after that of `time`. Events share these timers.
+/// Returns the end of the 200 ms period that follows the one containing `time`. Events in one
+/// period share a timer.
 pub(super) fn alarm_time(time: i64) -> i64 {
     (time.min(1 << 50).div_euclid(200) + 2) * 200 - 1
 }

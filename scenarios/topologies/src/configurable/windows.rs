@@ -1,4 +1,7 @@
-//! The options of windows and aggregates.
+//! The window and aggregate options of the topology `generated`, and the values to draw for them.
+//!
+//! To *draw* a value is to choose it at random for a generated job. The module `draws` explains the
+//! rows of `drawn!`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,64 +13,64 @@ use stormglass_api::time::TimeDomain;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use super::draws::{ANY_TYPE, COSTLY, DrawnOption, ORDERED, SHAPED, drawn};
+use super::draws::{DrawnOption, drawn};
 
 pub(super) const SIZE: DrawnOption = drawn! { "tumbling window":
-    "short", 1, 0 => "window.size = '<<100|200|300>>ms'";
-    "long", 2, 0 => "window.size = '<<400|600|1000>>ms'";
+    "short", 1, [] => "window.size = '<<100|200|300>>ms'";
+    "long", 2, [] => "window.size = '<<400|600|1000>>ms'";
 };
 
 pub(super) const SLIDE: DrawnOption = drawn! { "sliding window":
-    "whole slides", 2, 0 => "window.size = '600ms', window.slide = '<<200|300>>ms'";
-    "a part of a slide", 2, 0 => "window.size = '500ms', window.slide = '<<200|300|400>>ms'";
-    "with gaps", 1, 0 => "window.size = '<<200|300>>ms', window.slide = '500ms'";
+    "whole slides", 2, [] => "window.size = '600ms', window.slide = '<<200|300>>ms'";
+    "a part of a slide", 2, [] => "window.size = '500ms', window.slide = '<<200|300|400>>ms'";
+    "with gaps", 1, [] => "window.size = '<<200|300>>ms', window.slide = '500ms'";
 };
 
 pub(super) const GAP: DrawnOption = drawn! { "gap of a session":
-    "fixed", 3, 0 => "window.gap = '<<100|100|200|200|300>>ms'";
-    "from a field", 1, SHAPED => "window.gap = '100ms', window.gap-by-field = true";
+    "fixed", 3, [] => "window.gap = '<<100|100|200|200|300>>ms'";
+    "from a field", 1, [Shaped] => "window.gap = '100ms', window.gap-by-field = true";
 };
 
 pub(super) const COUNTS: DrawnOption = drawn! { "sliding count":
-    "any", 1, 0 => "window.keeps-last = <<1|2|4>>, window.fires-after = <<1|2|3>>";
+    "any", 1, [] => "window.keeps-last = <<1|2|4>>, window.fires-after = <<1|2|3>>";
 };
 
 pub(super) const OFFSET: DrawnOption = drawn! { "offset of a window":
-    "none", 2, 0 => "";
-    "some", 1, 0 => "window.offset = <<100|-100|1|3600100>>";
+    "none", 2, [] => "";
+    "some", 1, [] => "window.offset = <<100|-100|1|3600100>>";
 };
 
 pub(super) const TRIGGER: DrawnOption = drawn! { "trigger of a window":
-    "event time", 4, 0 => "window.purging = <<false|false|true>>";
-    "count", 3, ORDERED => "window.fires-after = <<1|2|3|4>>, window.purging = <<false|true>>";
-    "continuous", 3, ORDERED =>
+    "event time", 4, [] => "window.purging = <<false|false|true>>";
+    "count", 3, [Ordered] => "window.fires-after = <<1|2|3|4>>, window.purging = <<false|true>>";
+    "continuous", 3, [Ordered] =>
         "window.fires-every = '<<100|200|300>>ms', window.purging = <<false|true>>";
-    "end of stream", 1, 0 => "window.fires-once = true";
+    "end of stream", 1, [] => "window.fires-once = true";
 };
 
 pub(super) const EVICTOR: DrawnOption = drawn! { "evictor":
-    "none", 4, 0 => "";
-    "count", 1, ORDERED => "window.keeps-last = <<1|2|3>>";
-    "time", 1, 0 => "window.keeps-within = '<<100|200>>ms'";
+    "none", 4, [] => "";
+    "count", 1, [Ordered] => "window.keeps-last = <<1|2|3>>";
+    "time", 1, [] => "window.keeps-within = '<<100|200>>ms'";
 };
 
 pub(super) const LATENESS: DrawnOption = drawn! { "lateness of a window":
-    "none", 6, 0 => "";
-    "allowed", 6, ORDERED => "window.lateness = '<<100|200|600>>ms'";
-    "retained", 2, ORDERED => "window.lateness = '<<0|200>>ms', window.retention = '600ms'";
-    "processing time", 1, ORDERED => "window.processing-time = true";
+    "none", 6, [] => "";
+    "allowed", 6, [Ordered] => "window.lateness = '<<100|200|600>>ms'";
+    "retained", 2, [Ordered] => "window.lateness = '<<0|200>>ms', window.retention = '600ms'";
+    "processing time", 1, [Ordered] => "window.processing-time = true";
 };
 
 pub(super) const AGGREGATE: DrawnOption = drawn! { "aggregate of an operator":
-    "sum", 4, 0 => "aggregate = 'sum'";
-    "count", 1, 0 => "aggregate = 'count'";
-    "average", 3, ANY_TYPE => "aggregate = 'average'";
-    "distinct", 2, 0 => "aggregate = 'distinct'";
-    "collect", 2, ANY_TYPE | ORDERED | COSTLY => "aggregate = 'collect'";
-    "of a user", 1, 0 => "aggregate = 'highest'";
+    "sum", 4, [] => "aggregate = 'sum'";
+    "count", 1, [] => "aggregate = 'count'";
+    "average", 3, [AnyType] => "aggregate = 'average'";
+    "distinct", 2, [] => "aggregate = 'distinct'";
+    "collect", 2, [AnyType, Ordered, Costly] => "aggregate = 'collect'";
+    "of a user", 1, [] => "aggregate = 'highest'";
 };
 
-/// Options of windows. Each replaces that of the operator's kind.
+/// Window options. Each overrides the default of the operator's kind.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
 pub(super) struct WindowOptions {
@@ -75,7 +78,7 @@ pub(super) struct WindowOptions {
     size: Option<Span>,
     /// Time between the starts of windows with a `size`.
     slide: Option<Span>,
-    /// Shift of their starts, in milliseconds.
+    /// Offset of the window starts, in milliseconds.
     offset: Option<i64>,
     /// Gap of a session.
     gap: Option<Span>,
@@ -85,7 +88,7 @@ pub(super) struct WindowOptions {
     fires_after: Option<i64>,
     /// Interval of a continuous trigger.
     fires_every: Option<Span>,
-    /// Whether only the end fires a window, and no late tuple.
+    /// Whether a window fires only at its end, and not again for late tuples.
     fires_once: bool,
     /// Whether a firing clears the window.
     purging: bool,
@@ -97,11 +100,12 @@ pub(super) struct WindowOptions {
     lateness: Option<Span>,
     /// Time for which a closed window is retained.
     retention: Option<Span>,
-    /// Whether windows follow the clock.
+    /// Whether windows use processing time instead of event time.
     processing_time: bool,
 }
 
 impl WindowOptions {
+    /// Returns `usual`, the default window of the operator's kind, with these options applied.
     pub(super) fn apply(self, usual: Window) -> Window {
         let mut window = Window { assigner: self.assigner().unwrap_or(usual.assigner), ..usual };
         let intended = self.intended(window.clone());
@@ -116,7 +120,8 @@ impl WindowOptions {
         window
     }
 
-    /// Sets the options without the methods of [`Window`], whose results the audit trusts.
+    /// Sets the options directly, to cross-check the builder methods of [`Window`], which the audit
+    /// trusts.
     fn intended(self, mut usual: Window) -> Window {
         if let Assigner::Sliding { offset, .. } = &mut usual.assigner {
             *offset = self.offset.unwrap_or(*offset);

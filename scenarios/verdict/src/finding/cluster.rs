@@ -20,13 +20,13 @@ findings! {
     [LocalRecovery]
     /// A task downloaded the last snapshot that it had taken on the same machine.
     LocalStateUnused { checkpoint: CheckpointId, task: TaskId }:
-        "downloads checkpoint {checkpoint:#} for {task}, which took it on this machine, though no \
-        fault has harmed the disk",
+        "downloads checkpoint {checkpoint:#} for {task}, though this machine has an intact local \
+         copy",
 
     [DurableFiles]
     /// A task acknowledged a checkpoint before a file of it was durable.
     FileNotDurable { checkpoint: CheckpointId, task: TaskId }:
-        "would lose a file of checkpoint {checkpoint:#} with its power, though {task} has \
+        "would lose a file of checkpoint {checkpoint:#} in a power failure, though {task} has \
         acknowledged it",
     /// A completed checkpoint counts a replica that was never written.
     ReplicaMissing { checkpoint: CheckpointId, task: TaskId }:
@@ -36,11 +36,11 @@ findings! {
     FileGone { checkpoint: CheckpointId, file: Name }:
         "should have {file}, which checkpoint {checkpoint:#} needs; no store has it, and no fault \
         destroyed it",
-    /// A replica that was reported as damaged was not replaced.
+    /// A replica that was reported as corrupt was not replaced.
     ReplicaNotReplaced { checkpoint: CheckpointId, task: TaskId, waited: Span }:
         "was reported to have no intact copy of a file of {task} in checkpoint {checkpoint:#}, \
         which got no new replica within {waited:=}",
-    /// A lost or damaged replica was not replaced, whether or not it was reported.
+    /// A lost or corrupt replica was not replaced, whether or not it was reported.
     TooFewReplicas { checkpoint: CheckpointId, task: TaskId, waited: Span }:
         "has left a file of {task} in checkpoint {checkpoint:#} with too few intact replicas for \
         {waited}, though all stores are up",
@@ -48,7 +48,7 @@ findings! {
     [Available]
     /// A coordinator does not catch up with the committed entries.
     CoordinatorLags { entries: u64, waited: Span }:
-        "is {entries} behind the committed index and has not advanced for {waited}, though all \
+        "is {entries} behind the commit index and has not advanced for {waited}, though all \
         coordinators are up and connected",
     /// A leader stepped down without a fault, load or request.
     SteppedDownInVain { term: Term }:
@@ -59,14 +59,14 @@ findings! {
         coordinators are up and connected",
     /// Coordinators committed nothing, though a majority of them could.
     NothingCommitted { waited: Span }:
-        "has waited {waited} for an answer, in which nothing was committed, though a majority of \
-        coordinators is up and connected",
+        "has waited {waited} for an answer, and nothing was committed in that time, though a \
+         majority of coordinators is up and connected",
 
     [FairSuspicion]
     /// A worker was suspected during a restore, though it had reported progress.
     SuspectedWhileRestoring { silence: Span, timeout: Span }:
-        "was suspected of not deploying its tasks {silence} after it had reported that it reads \
-        state, before the timeout of {timeout:=}",
+        "was suspected of a stalled deployment {silence} after it had reported restore progress, \
+         before the timeout of {timeout:=}",
 
     [Detection]
     /// A worker with tasks stopped sending heartbeats and was not suspected.
@@ -79,7 +79,7 @@ findings! {
     RestartedInVain { generation: Generation }:
         "restarted the job as generation {generation:#}, though nothing had failed, nobody had \
         asked for it, and no tasks could spread to more workers",
-    /// A worker took the newest generation for obsolete.
+    /// A worker treated the newest generation as obsolete.
     ExitedInVain { generation: Generation }:
         "gave up its tasks of generation {generation:#}, though no newer generation was granted",
     /// The job exhausted its restart strategy by a failure that nothing explains.
@@ -107,7 +107,7 @@ findings! {
     /// A checkpoint that was due did not begin.
     NotTriggered { waited: Span, interval: Span }:
         "has triggered no checkpoint for {waited}, though the interval is at most {interval:=} and \
-        nothing is in the way",
+        nothing blocks it",
     /// A checkpoint outlived its timeout.
     NotExpired { checkpoint: CheckpointId, timeout: Span }:
         "still waits for checkpoint {checkpoint:#} after `checkpoint.timeout`, which is \
@@ -123,7 +123,7 @@ findings! {
     /// An assignment has more workers than a rebalance allows.
     TooManyWorkers { generation: Generation, found: u64, requested: u64 }:
         "assigned generation {generation:#} to {found:worker} after a rebalance to {requested}",
-    /// A component has another number of executors than a rebalance has requested.
+    /// A component does not have the number of executors that a rebalance requested.
     OtherExecutors { component: ComponentId, found: u64, requested: u64 }:
         "gave {component} {found:executor} after a rebalance to {requested}",
     /// A generation continues though its workers or executors were changed.
@@ -133,36 +133,36 @@ findings! {
     [Operations]
     /// A leader ignores a request of the operator. Requests are numbered from 1.
     NotServed { request: u64, waited: Span }:
-        "has repeated its request {request} for {waited}, though the leader was free to serve it",
+        "has retried request {request} for {waited}, though the leader was free to serve it",
     /// A request was confirmed without its effect.
     ConfirmedInVain { request: u64 }:
-        "got its request {request} confirmed, though it has not taken effect",
+        "received a confirmation for request {request}, which has not taken effect",
     /// A request was refused without a reason.
     RefusedInVain { request: u64 }:
-        "got its request {request} refused without an attempt, though the job has not ended",
+        "had request {request} refused without an attempt, though the job has not ended",
 
     [ReadOnce]
     /// A source read a record again that had not failed.
     ReadAgain { task: TaskId, root: Root, generation: Generation }:
-        "read {root} a second time as {task} in generation {generation:#}, though its tree had not \
-        failed",
+        "read {root} a second time as {task} in generation {generation:#}, though its tuple tree \
+         had not failed",
 
     [NoStall]
     /// A runnable task executed nothing.
     TaskIdle { task: TaskId, waited: Span }:
-        "has input for {task}, room for its output and nothing else to do, but {task} has executed \
+        "has input for {task}, free output buffers and nothing else to do, but {task} has executed \
         nothing for {waited}",
     /// A due processing-time timer has not fired.
     TimerOverdue { task: TaskId, waited: Span }:
         "has not fired a timer of {task} that has been due for {waited}",
-    /// A partition outlasts its idle timeout.
+    /// A partition was not marked as idle after its idle timeout.
     IdleTooLate { task: TaskId, waited: Span }:
         "lets a partition of {task} hold the watermark back after {waited} without a record",
 
     [LegalOrder]
-    /// A partition is idle before its timeout.
+    /// A partition was marked as idle before its idle timeout.
     IdleTooEarly { task: TaskId, waited: Span }:
-        "takes a partition of {task} for idle, though it had a record within {waited}",
+        "marked a partition of {task} as idle, though it had a record within {waited}",
 
     [OnlyMembers]
     /// A worker has tasks though its supervisor has left the cluster.
@@ -172,11 +172,11 @@ findings! {
     [CommittedRecords]
     /// A broker that became the leader of a partition lacks committed records.
     CommittedMissing { partition: Partition, end: u64, committed: u64 }:
-        "leads {partition} with {end:record}, though {committed:record} were committed",
+        "leads {partition} with {end:record}, fewer than the {committed:,} committed",
     /// An in-sync replica of a partition lacks committed records.
     ReplicaBehind { partition: Partition, kept: u64, committed: u64 }:
-        "counts as in sync for {partition} with {kept:record}, though {committed:record} were \
-        committed",
+        "counts as in sync for {partition} with {kept:record}, fewer than the {committed:,} \
+         committed",
     /// Two brokers lead a partition in the same epoch.
     TwoBrokersLead { partition: Partition, epoch: u32 }:
         "leads {partition} in epoch {epoch}, in which another broker leads it",
@@ -211,11 +211,12 @@ findings! {
     [AcknowledgedRows]
     /// A look-up missed a write that was acknowledged before it began.
     StaleRow { table: ComponentId, key: u64 }:
-        "received an old row {key:of key @|} of the table of {table}: a later write had been \
+        "read a stale row {key:of key @|} from the table of {table}: a later write had been \
         acknowledged",
     /// A look-up returned a row that was never written.
     UnwrittenRow { table: ComponentId, key: u64 }:
-        "received a row {key:of key @|} of the table of {table} that nobody wrote with this time",
+        "read a row {key:of key @|} from the table of {table} that was never written with this \
+         timestamp",
 
     /// A counter has fewer increments than were acknowledged, or more than were sent.
     CounterOff { table: ComponentId, key: u64, found: i64, least: i64, most: i64 }:
@@ -225,8 +226,8 @@ findings! {
     [Linearizable]
     /// A conditional write did not see the one before it.
     ConditionIgnored { table: ComponentId, key: u64 }:
-        "answered a conditional write of {key:the row @|a row} of {table} with a value that \
-        another one had replaced, or that nobody wrote",
+        "answered a conditional write of {key:the row @|a row} of {table} with a value that was \
+         already replaced or never written",
 
     [ReplicasAgree]
     /// A replica has some rows of a batch, and lacks others.
@@ -242,7 +243,8 @@ findings! {
         {needed:disk}",
     /// A replica has a row that was never written.
     RowInvented { table: ComponentId, key: u64 }:
-        "has a row {key:of key @|} in the table of {table} that nobody wrote with this time",
+        "has a row {key:of key @|} in the table of {table} that was never written with this \
+         timestamp",
     [SingleWriter]
     /// A file accepted a block from a writer whose lease had expired.
     AppendedWithoutLease { folder: Partition, lease: u32, newest: u32 }:
@@ -250,7 +252,7 @@ findings! {
         granted",
     /// A block does not continue where the last one ended.
     AppendedElsewhere { folder: Partition, from: u64, end: u64 }:
-        "appended the records of {folder} from @{from} on, though those before @{end} were there",
+        "appended the records of {folder} at offset {from}, though the file ended at offset {end}",
 
     [FlushedData]
     /// Appended records are missing after a restart.
@@ -258,8 +260,8 @@ findings! {
         "has {end:record} of {folder} after its restart; there were {before} before",
     /// A reader was offered records that had not been appended.
     ReadTooEarly { task: TaskId, folder: Partition, to: u64, end: u64 }:
-        "told {task} of the records of {folder} before @{to}, when those before @{end} were \
-        appended",
+        "offered {task} the records of {folder} up to offset {to}, though the file ended at offset \
+         {end}",
     /// Completed files have their temporary names again after a restart.
     RenameLost { folder: Partition, end: u64, before: u64 }:
         "has {end:record} of {folder} in complete files after its restart; there were {before} \
@@ -272,7 +274,7 @@ findings! {
         without faults and commits",
     /// A growing file has more records than `records` allows.
     FileTooLong { folder: Partition, end: u64 }:
-        "appended to the file of {folder} beyond @{end}, where the next file must begin",
+        "appended to the file of {folder} beyond offset {end}, where the next file must begin",
     /// A restored sink has neither committed nor aborted an older transaction.
     TransactionLeft { task: TaskId, generation: Generation }:
         "still has a transaction of {task} of generation {generation:#} after the task's restore",
@@ -284,7 +286,7 @@ findings! {
         "reported an output for {key:the row @|a row} of {table} without a matching write",
     /// A conditional write has found the value that it expected, and has not replaced it.
     ConditionMetInVain { table: ComponentId, key: u64 }:
-        "got a conditional write of {key:the row @|a row} of {table} refused, though its condition \
+        "had a conditional write of {key:the row @|a row} of {table} refused, though its condition \
         held",
 
     [Inactive]
@@ -296,18 +298,18 @@ findings! {
     [ViewEqualsTables]
     /// A copy of a database's tables has wrong rows.
     ViewDiffers { rows: u64, all: u64 }:
-        "has a copy of the tables in which {rows:row} of {all} differ from those of the database",
+        "has a copy of the tables that differs from the database in {rows} of {all:row}",
 
     [OutputEqualsOracle]
-    /// The topic that another job reads has other records than its sink has published.
+    /// The topic that another job reads differs from what the sink published.
     TopicDiffers { sink: ComponentId, records: u64 }:
         "gives the next job a topic that differs in {records:record} from what {sink} published",
 
     [UniqueNonces]
     /// A worker encrypted two messages with the same nonce.
-    NonceAgain { life: u32, count: u64 }:
-        "encrypted a message with a nonce that it had used before: number {count} of its life \
-        {life}",
+    NonceAgain { incarnation: u32, count: u64 }:
+        "encrypted a message with a nonce that it had used before: number {count} of its \
+         incarnation {incarnation}",
 
     [MemoryReleased]
     /// A key has state and no timer, in a bolt whose timers clear its state.
@@ -325,8 +327,8 @@ findings! {
     /// An object store kept an upload that its writer had abandoned.
     UploadKept { parts: u64, checkpoint: CheckpointId, task: TaskId, waited: Span }:
         "still has {parts:part} of a file of {task} for checkpoint {checkpoint:#}, whose upload \
-        nobody has continued for {waited}",
+         has been abandoned for {waited}",
     /// An acker still tracks trees that should have expired.
     TreesKept { task: TaskId, trees: u64, lifetime: Span }:
-        "remembers {trees:tree} of {task} that are older than three message timeouts ({lifetime})",
+        "still tracks {trees:tuple tree} of {task} older than three message timeouts ({lifetime})",
 }

@@ -15,7 +15,9 @@ use super::UserText;
 /// Identity of a tuple: its root record, and its position among the record's descendants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TupleId {
+    /// The input record from which the tuple derives.
     pub root: Root,
+    /// Identifies the tuple among the record's descendants; `Child::ROOT` for the record itself.
     pub child: Child,
 }
 
@@ -23,16 +25,20 @@ pub struct TupleId {
 /// is only a position in the input, at which there may be no record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StreamElement {
+    /// The id under which the element travels.
     pub id: TupleId,
+    /// Whether it is a tuple, a watermark or another signal.
     pub kind: ElementKind,
 }
 
+/// The kind of a [`StreamElement`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ElementKind {
     /// A record or a firing of processing-time timers, or a tuple that stems from it.
     Tuple,
     /// A tuple that stems from the timer for this event time.
     TimerResult(i64),
+    /// A watermark with this event time, in milliseconds.
     Watermark(i64),
     /// A signal that the sender is idle, or active again.
     Idleness,
@@ -48,8 +54,10 @@ impl From<TupleId> for StreamElement {
     }
 }
 
+/// Identifies an entry of the Raft log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogEntry {
+    /// Its position in the log.
     pub index: Index,
     /// The term of the leader that appended it.
     pub term: Term,
@@ -58,7 +66,9 @@ pub struct LogEntry {
 /// An output that a non-transactional sink wrote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SinkWrite {
+    /// The tuple that was written.
     pub tuple: TupleId,
+    /// Fingerprint of its values.
     pub fingerprint: u64,
     /// Fingerprint of the key; 0 if the sink is not keyed.
     pub key: u64,
@@ -145,8 +155,8 @@ impl fmt::Display for MissingStep {
 
 /// Implements `IsFact` through `Display`.
 macro_rules! texts {
-    ($($of:ty)*) => {$(
-        impl IsFact for $of {
+    ($($ty:ty)*) => {$(
+        impl IsFact for $ty {
             const FORM: &'static str = "text";
             fn fact(&self) -> Fact {
                 Fact::Text(self.to_string())
@@ -156,9 +166,12 @@ macro_rules! texts {
 }
 texts!(LogEntry StateRow OutputRow MissingStep UserText);
 
+/// The state of one key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StateRow {
+    /// The values of the key.
     pub key: Vec<Value>,
+    /// The value of each state cell, in slot order.
     pub cells: Vec<Value>,
 }
 
@@ -166,13 +179,15 @@ pub struct StateRow {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OutputRow(pub Vec<Value>);
 
-/// The first rows in which a table differs, with their surplus (above 0) or missing copies.
+/// The first rows in which a table differs, each with its number of extra (positive) or missing
+/// (negative) copies.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct WrongRows(pub Vec<(Vec<Value>, i64)>);
 
 impl WrongRows {
     const MAX_ROWS: usize = 1_000;
 
+    /// Keeps the first 1,000 of the differing rows.
     pub fn new<'a>(rows: impl IntoIterator<Item = (&'a Vec<Value>, &'a i64)>) -> WrongRows {
         let first = rows.into_iter().take(Self::MAX_ROWS);
         WrongRows(first.map(|(row, copies)| (row.clone(), *copies)).collect())
@@ -190,11 +205,15 @@ impl IsFact for WrongRows {
 /// An operation on a register of the metadata, as its client saw it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RegisterCall {
+    /// The client, and its number for the operation.
     pub operation: OperationId,
+    /// The requested read or write.
     pub call: RegisterOp,
     /// The returned value; `None` if there was no reply.
     pub answer: Option<u64>,
+    /// Time at which the client sent the request.
     pub invoked_at: Instant,
+    /// Time of the reply; `None` if there was none.
     pub replied_at: Option<Instant>,
 }
 
@@ -216,6 +235,8 @@ pub enum OrderViolation {
 /// The step that a task omitted for a completed checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MissingStep {
+    /// The task took no snapshot.
     Snapshot,
+    /// The task did not acknowledge its snapshot.
     Acknowledgement,
 }

@@ -19,15 +19,16 @@ pub enum Invariant {
     OperatorEqualsSpecification,
     /// a bolt gives the same results for the same input and state, also after a restart
     Repeatable,
-    /// an operation or a shortcut of the simulator has the effect of the plainer run that it names
-    EqualsTwin,
-    /// a task gets all tuples and watermarks that are due, in order, and no more
+    /// a drain, or a simulator shortcut such as skipping quiet time, gives the same result as its
+    /// reference run
+    EqualsReference,
+    /// a task receives exactly the tuples and watermarks that were sent to it, in order
     LegalOrder,
     /// a completed checkpoint contains exactly what was sent before it
     ConsistentCut,
     /// an output becomes visible only after its checkpoint has completed
     VisibleOnlyWhenComplete,
-    /// once a generation or a leader is replaced, nobody obeys the older one
+    /// once a generation or a leader is replaced, no process accepts its requests
     Fencing,
     /// every task restores the newest completed checkpoint, once
     RestoreLatest,
@@ -55,13 +56,13 @@ pub enum Invariant {
     /// while a majority of coordinators is up and connected, requests are committed; a leader steps
     /// down only for a reason
     Available,
-    /// no worker is suspected while it reports in time
+    /// no worker is suspected while its heartbeats arrive in time
     FairSuspicion,
     /// a worker that falls silent is suspected in time
     Detection,
     /// the job restarts only after a failure, or for a better assignment
     NoNeedlessRestart,
-    /// a job that has failed restarts as often and as late as its restart strategy says
+    /// a job that has failed restarts with the attempts and delays of its restart strategy
     RestartStrategy,
     /// a worker that lost its tasks soon stops claiming them
     SingleOwner,
@@ -73,63 +74,63 @@ pub enum Invariant {
     CheckpointSchedule,
     /// a change of workers or executors takes effect as it was requested
     Rebalance,
-    /// an operator's request is served unless a fault is in the way, and its answer is true
+    /// an operator's request is served unless a fault prevents it, and the reply is correct
     Operations,
     /// a query result that claims to be current comes from the task that owns the key
     CurrentAnswers,
     /// a record is read again only after a failure
     ReadOnce,
-    /// tasks work while there is work and nothing is in their way
+    /// a task that has input and is not blocked makes progress
     NoStall,
-    /// a partition has one leader per epoch, and replicas in sync have all committed records
+    /// a partition has one leader per epoch, and in-sync replicas have all committed records
     CommittedRecords,
     /// a queue delivers records in its order, and only to its active reader
     QueueOrder,
     /// a queue never delivers a record again whose acknowledgement is durable
     AcknowledgedForGood,
-    /// a queue that sinks publish to keeps their messages, has no others, and has each once if it
-    /// removes duplicates
+    /// an output queue has exactly the messages that sinks published, each once if it deduplicates
     PublishedMessages,
     /// a look-up in a table finds the last acknowledged write of a row, or a later one, and nothing
     /// else
     AcknowledgedRows,
     /// when faults are over, each replica of a distributed table soon has all acknowledged writes
     ReplicasAgree,
-    /// a growing file takes each record once, from the writer that has its lease
+    /// each record is appended to a file once, by the writer that holds its lease
     SingleWriter,
     /// what was appended to a file stays, and readers see nothing else
     FlushedData,
     /// an inactive topology reads nothing, and a killed one does not run
     Inactive,
-    /// a copy of a database's tables has their rows when all changes are applied
+    /// a copy of a database's tables equals them once all changes are applied
     ViewEqualsTables,
     /// each service keeps the rules that its connector checks
     ServiceRules,
     /// no message between workers is encrypted with the nonce of an earlier one
     UniqueNonces,
     /// stores and workers hold no memory without data, stores remove obsolete files and abandoned
-    /// uploads, ackers forget old trees, and closed windows leave no state
+    /// uploads, ackers drop expired tuple trees, and closed windows leave no state
     MemoryReleased,
-    /// a source has no more records under way than `acking.max-pending`
+    /// a source has no more pending records than `acking.max-pending`
     PendingLimit,
-    /// no record is given up before its message timeout is over
-    PatientSpout,
+    /// no record times out before its message timeout
+    NoEarlyTimeout,
     /// once faults stop, the job finishes in bounded time, unless the faults made that impossible
     Progress,
     /// neither the engine nor user code panics
     NoPanic,
     /// in the end, the table of a sink has the rows that its scenario expects
     ExpectedRows,
-    /// a jar or a program must end with the rows that it has without faults
+    /// a jar or a job with subprocesses must end with the rows that it has without faults
     SameRows,
-    /// the design of the job loses, alters or repeats no data unless that is allowed; this job's
-    /// does, although the engine works as specified
+    /// even on a correct engine, the job's design must not lose, alter or repeat data unless that
+    /// is allowed
     Hazard,
     /// the metrics of the run meet the thresholds of its scenario
     Threshold,
 }
 
 impl Invariant {
+    /// Returns the invariant as a sentence in lower case, without a full stop.
     pub const fn statement(self) -> &'static str {
         Self::DOCS[self as usize]
     }

@@ -1,4 +1,5 @@
-//! Findings of the Raft checker.
+//! Findings of the Raft checker. The safety properties are those of figure 3 in "In Search of an
+//! Understandable Consensus Algorithm" (Ongaro and Ousterhout, 2014).
 
 use stormglass_cluster::raft::{Index, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
@@ -12,7 +13,7 @@ findings! {
     [ElectionSafety]
     /// Two leaders were elected in one term.
     TwoLeaders { term: Term, rival: NodeId }:
-        "was elected in term {term}, as {rival} had been",
+        "was elected in term {term}, which already had the leader {rival}",
     /// A leader was elected by less than a quorum.
     ElectedWithoutQuorum { term: Term, votes: u64, voters: u16 }:
         "was elected in term {term} with {votes} of {voters} votes",
@@ -27,7 +28,7 @@ findings! {
     /// A replica voted for two candidates in one term.
     VotedTwice { term: Term, first: ReplicaId, second: ReplicaId,
         restarted: bool }:
-        "voted for {first} and{restarted:, after a restart,|} for {second} in term {term}",
+        "voted twice in term {term}: for {first} and{restarted:, after a restart,|} for {second}",
 
     [LogMatching]
     /// A replica restarted with a log that is longer than any log that it had before.
@@ -41,10 +42,10 @@ findings! {
         "appended {entry} after an entry of term {newer}",
     /// Another log has an entry with the same index and term but different contents.
     EntriesDiffer { entry: LogEntry }:
-        "appended {entry} with other contents than another log has",
+        "appended {entry}, whose contents differ in another log",
     /// Another log has the same entry but different preceding entries.
     HistoriesDiffer { entry: LogEntry }:
-        "appended {entry} after other entries than another log has",
+        "appended {entry}, whose preceding entries differ in another log",
 
     [LeaderCompleteness]
     /// A leader lacks an entry that was committed in an earlier term.
@@ -75,12 +76,12 @@ findings! {
         "applied {entry}, which no leader has committed",
     /// A replica applied contents that differ from those of the log entry.
     AppliedAltered { entry: LogEntry }:
-        "applied {entry} with other contents than its log has",
+        "applied {entry} with contents that differ from its log",
     /// A replica skipped or repeated an entry; `after` is the last that it had applied since it
     /// started.
     AppliedOutOfOrder { entry: LogEntry, after: Option<Index> }:
-        "applied {entry} {after:right after entry #|first after a restart, without a snapshot up \
-        to it}",
+        "applied {entry} {after:right after entry #|as the first after a restart, without a \
+         snapshot before it}",
     /// Replicas applied different entries at one index.
     AppliedDifferently { entry: LogEntry, first: Term }:
         "applied {entry}, unlike another replica, which applied one of term {first}",
@@ -103,9 +104,9 @@ findings! {
         {expected_joint:joint |}membership of {expected:voter}",
     /// A leader began a membership change before the previous one was committed.
     OverlappingChange { index: Index, pending: Index }:
-        "changed the membership by entry {index} before the change by entry {pending} was \
+        "changed the membership in entry {index} before the change in entry {pending} was \
         committed",
     /// A leader changed the membership before it had committed an entry of its term.
     EarlyChange { index: Index, term: Term }:
-        "changed the membership by entry {index} before committing an entry of its term {term}",
+        "changed the membership in entry {index} before committing an entry of its term {term}",
 }

@@ -1,4 +1,4 @@
-//! Runs a case twice, to find randomness that does not come from the seed.
+//! Determinism check: runs a case twice, to find randomness that does not come from the seed.
 
 use crate::case::ProtocolCase;
 use crate::outcome::ProtocolOutcome;
@@ -8,12 +8,15 @@ use crate::trace::{EntryKind, JOURNAL_EVENTS, JournalEntry};
 /// The first difference between two runs of one case.
 #[derive(Clone, Debug)]
 pub struct RunDifference {
+    /// The two traced runs.
     pub runs: [ProtocolOutcome; 2],
     /// Index of the first entry in which the journals differ, or their length.
     pub index: usize,
+    /// A guess at the source of the nondeterminism.
     pub cause: LikelyCause,
 }
 
+/// The likely source of nondeterminism, guessed from the first difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LikelyCause {
     /// A handler does the same things in another order.
@@ -31,26 +34,28 @@ pub enum LikelyCause {
 pub fn run_twice(runner: &Runner, case: &ProtocolCase) -> Result<Option<RunDifference>, String> {
     let run = || runner.run_as(case, RunMode { traced: 0..JOURNAL_EVENTS, branch: None });
     let runs = [run()?, run()?];
-    let [one, other] = runs.each_ref().map(|run| &run.journal.entries);
-    if one == other
+    let [first, second] = runs.each_ref().map(|run| &run.journal.entries);
+    if first == second
         && runs[0].digest == runs[1].digest
         && runs[0].signature() == runs[1].signature()
     {
         return Ok(None);
     }
-    let index = one.iter().zip(other).take_while(|(one, other)| one == other).count();
-    let differing = || [one, other].into_iter().filter_map(|entries| entries.get(index));
+    let index = first.iter().zip(second).take_while(|(first, second)| first == second).count();
+    let differing = || [first, second].into_iter().filter_map(|entries| entries.get(index));
+    // Compare the entries of the first differing event in both runs, ignoring their order.
     let event = differing().map(|entry| entry.event).min();
-    let [mine, theirs] = [one, other].map(|entries| {
+    let [first_entries, second_entries] = [first, second].map(|entries| {
         let of_event = entries.iter().filter(|entry| Some(entry.event) == event);
         let mut sorted = Vec::from_iter(of_event.map(unordered));
         sorted.sort();
         sorted
     });
     let is_timeout = differing().all(|entry| entry.kind == EntryKind::SetsTimer)
-        || mine.len() != theirs.len() && mine.iter().any(|(kind, ..)| *kind == EntryKind::Timer);
+        || first_entries.len() != second_entries.len()
+            && first_entries.iter().any(|(kind, ..)| *kind == EntryKind::Timer);
     let cause = match event {
-        Some(_) if mine == theirs => LikelyCause::Order,
+        Some(_) if first_entries == second_entries => LikelyCause::Order,
         Some(_) if is_timeout => LikelyCause::Timeout,
         _ => LikelyCause::Value,
     };

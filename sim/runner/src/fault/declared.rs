@@ -1,4 +1,5 @@
-//! The commands and faults that a system asks for. Each must take effect in some run of a campaign.
+//! The commands and faults that a system declares. Each must take effect in at least one run, or
+//! the campaign is inconclusive.
 
 use std::fmt;
 
@@ -10,18 +11,21 @@ pub(crate) enum DeclaredFault {
         target: &'static str,
         command: &'static str,
     },
-    /// A fault that is written out. Its times can differ by seed.
+    /// An explicit fault. Its times can differ by seed.
     Written {
         kind: FaultKind,
         target: String,
     },
-    /// A kind that the system has added to the default budget.
+    /// A kind that the system has added to the default fault budget, from which random faults are
+    /// chosen.
     Kind(FaultKind),
     /// Any fault of a budget that is not empty.
     Any,
 }
 
 impl DeclaredFault {
+    /// Lists the explicit faults in `written`, the commands in `roster`, and the entries for the
+    /// budget.
     pub(crate) fn all(
         roster: &Roster,
         budget: &FaultBudget,

@@ -9,7 +9,8 @@ use stormglass_sim::units::SignedSpan;
 use crate::fault::roster::address;
 use crate::fault::{FaultKind, ProtocolFault, Ways, clock_step};
 
-/// Returns the faults with which `fault` begins.
+/// Returns the simulator faults to inject when `fault` begins. `targets` and `peers` are process
+/// indices; a network fault affects the links between the two groups.
 pub(crate) fn beginning(fault: &ProtocolFault, targets: &[usize], peers: &[usize]) -> Vec<Fault> {
     let ProtocolFault { kind, duration, ways, late, share, .. } = *fault;
     if !kind.has_peers() {
@@ -49,6 +50,7 @@ pub(crate) fn beginning(fault: &ProtocolFault, targets: &[usize], peers: &[usize
     vec![Fault::Impair { links, impairment, duration }]
 }
 
+/// Returns the simulator faults for one target of a fault that does not affect links.
 fn at_process(fault: &ProtocolFault, process: usize) -> Vec<Fault> {
     let (node, machine, duration) = (address(process), address(process).machine, fault.duration);
     let fail = |kind| Fault::FailDisk {
@@ -74,6 +76,7 @@ fn at_process(fault: &ProtocolFault, process: usize) -> Vec<Fault> {
         }
         FaultKind::DiskError => vec![fail(DiskFailure::Writes), fail(DiskFailure::Syncs)],
         FaultKind::Rot => {
+            // Derive the file and the bit from the time of the fault.
             let place = fingerprint(&fault.at.0.to_le_bytes());
             vec![Fault::RotFile { machine, prefix: "".into(), file: place >> 48, bit: place }]
         }

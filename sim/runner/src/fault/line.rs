@@ -1,13 +1,13 @@
-//! The one-line form of a `[[fault]]` table, for every kind of job.
+//! The one-line syntax of a `[[fault]]` table, for every job kind.
 //!
-//! A line is an action, its target, and pairs of a key and a value. These are the same fault:
+//! A line consists of an action, its target, and key-value pairs. These are the same fault:
 //!
 //! ```text
 //! pause leader at 2s on cut nth 3 for 1s
 //! { on = { event = "cut", nth = "3", since = "2s" }, pause = { who = "leader", for = "1s" } }
 //! ```
 //!
-//! This module only builds the table. Each kind of job reads and validates it.
+//! This module only builds the table. Each job kind reads and validates it.
 
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeEntry, TreeNode, nearest};
 
@@ -26,10 +26,10 @@ const RENAMED: [(&str, &str); 11] = [
     ("bit-rot", "rot"),
 ];
 
-/// Returns the lines that `--fault` options give: none for `none`.
+/// Returns the values of the `--fault` options, or an empty list for `--fault none`.
 ///
 /// # Errors
-/// If `none` is combined with other lines.
+/// If `none` is combined with other faults.
 pub fn without_none(lines: &[String]) -> Result<&[String], String> {
     match lines {
         [line] if line == "none" => Ok(&[]),
@@ -82,7 +82,8 @@ pub fn to_table(
     let names = Vec::from_iter(paths.iter().map(|path| short_name(path)));
 
     table.child(action);
-    // Without a target, the first key follows the action.
+    // The word after the action is its target, unless it is a key that starts a series of key-value
+    // pairs.
     if let [target, pairs @ ..] = rest
         && (pairs.len() % 2 == 0 || !names.contains(target))
     {
@@ -109,6 +110,7 @@ pub fn to_table(
         table.set(path, to_value(value));
     }
 
+    // With a trigger, `at` is the time from which the trigger counts, so move it to `on.since`.
     if table.get("on").is_some()
         && table.find("on.since").is_none()
         && let SettingsTree::Table(entries) = &mut table.tree
@@ -120,13 +122,14 @@ pub fn to_table(
     Ok(table)
 }
 
-/// Returns the word by which a line names the key at `path`.
+/// Returns the word that names the key at `path` in the one-line syntax.
 fn short_name(path: &str) -> &str {
     let path = path.trim_end_matches(".event");
     path.rsplit_once('.').map_or(path, |(_, key)| key)
 }
 
-/// Commas make a list. Numbers stay text, from which the settings read them too.
+/// Converts a word to a value. Commas make a list. Numbers stay strings, which the settings parser
+/// also accepts.
 fn to_value(word: &str) -> TreeNode {
     if word.contains(',') {
         return SettingsTree::List(word.split(',').map(TreeNode::from).collect()).into();
@@ -134,7 +137,7 @@ fn to_value(word: &str) -> TreeNode {
     word.parse::<bool>().map_or(word.into(), TreeNode::from)
 }
 
-/// Returns a value as a line has it.
+/// Formats a value as a word of the one-line syntax.
 pub(super) fn to_word(value: &TreeNode) -> String {
     match &value.tree {
         SettingsTree::Text(text) => text.clone(),

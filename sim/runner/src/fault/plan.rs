@@ -1,7 +1,8 @@
-//! Draws the faults of a seed.
+//! Generates the random fault plan of a seed.
 //!
-//! Each seed first draws which kinds it uses at all (Groce et al., Swarm Testing, 2012). Faults
-//! tend to follow each other closely, because a system is weakest while it recovers.
+//! Each seed first chooses the subset of fault kinds that it uses (Groce et al., Swarm Testing,
+//! 2012). Faults tend to follow each other closely, because a system is most vulnerable while it
+//! recovers.
 
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
@@ -15,7 +16,7 @@ struct Planner<'a> {
     random: RandomStream,
     roster: &'a Roster,
     budget: &'a FaultBudget,
-    /// Length of the phase with faults, in milliseconds.
+    /// Length of the fault phase, in milliseconds.
     length: u64,
 }
 
@@ -26,12 +27,16 @@ pub(crate) fn draw(
     budget: &FaultBudget,
     duration: Span,
 ) -> Vec<ProtocolFault> {
-    // Each kind with a sign: the two directions of a clock's step are drawn as two kinds.
+    // Pair each kind with a sign, so that forward and backward clock steps count as two kinds.
     let mut allowed = Vec::new();
     for &kind in &budget.kinds {
         if kind == FaultKind::StepClock {
-            allowed.extend(budget.forward_steps.then_some((kind, 1)));
-            allowed.extend(budget.backward_steps.then_some((kind, -1)));
+            if budget.forward_steps {
+                allowed.push((kind, 1));
+            }
+            if budget.backward_steps {
+                allowed.push((kind, -1));
+            }
         } else if kind != FaultKind::Command || !roster.commands.is_empty() {
             allowed.push((kind, 1));
         }
@@ -42,6 +47,7 @@ pub(crate) fn draw(
     let random = RandomStream::new(seed, &[fingerprint(b"faults")]);
     let mut planner =
         Planner { random, roster, budget, length: duration.as_millis().max(10) as u64 };
+    // Background faults impair the network for a long time. The other kinds are single events.
     let (background, events): (Vec<_>, Vec<_>) =
         allowed.into_iter().partition(|(kind, _)| weight(*kind) == 0);
     let mut faults = Vec::new();
@@ -50,6 +56,7 @@ pub(crate) fn draw(
             faults.extend(planner.fault(kind, sign, None));
         }
     }
+    // Choose this seed's subset of the event kinds, and list each as often as its weight.
     let mut kinds = Vec::new();
     while kinds.is_empty() && !events.is_empty() {
         let used = events.iter().filter(|_| planner.percent(50));
@@ -57,13 +64,15 @@ pub(crate) fn draw(
     }
     let count = planner.random.between(budget.faults.div_ceil(2), budget.faults) as usize;
     let replays = budget.kinds.contains(&FaultKind::DuplicatePackets) && planner.percent(50);
-    for _ in (faults.len()..count).filter(|_| !kinds.is_empty()) {
-        let (kind, sign) = planner.pick(&kinds);
-        let Some(fault) = planner.fault(kind, sign, faults.last()) else { continue };
-        if replays && weight(kind) > 1 && planner.percent(50) {
-            faults.extend(planner.replay_into(&fault));
+    if !kinds.is_empty() {
+        for _ in faults.len()..count {
+            let (kind, sign) = planner.pick(&kinds);
+            let Some(fault) = planner.fault(kind, sign, faults.last()) else { continue };
+            if replays && weight(kind) > 1 && planner.percent(50) {
+                faults.extend(planner.replay_into(&fault));
+            }
+            faults.push(fault);
         }
-        faults.push(fault);
     }
     faults.truncate(count);
     faults.sort_by_key(|fault| fault.at);
@@ -83,6 +92,7 @@ const fn weight(kind: FaultKind) -> usize {
 }
 
 impl Planner<'_> {
+    /// Returns true with a probability of `chance` percent.
     fn percent(&mut self, chance: u64) -> bool {
         self.random.below(100) < chance
     }
@@ -98,7 +108,8 @@ impl Planner<'_> {
         Span::millis(self.random.between(1, max.max(1)))
     }
 
-    /// Returns `None` if the kind has no possible target. `sign` is that of a clock's step.
+    /// Generates one fault. Returns `None` if the kind has no possible target. `sign` is the
+    /// direction of a clock step.
     fn fault(
         &mut self,
         kind: FaultKind,
@@ -111,14 +122,18 @@ impl Planner<'_> {
         let is_client = strikes_clients && self.percent(35);
         let is_target =
             |member: &Member| kind.reaches_spared() || !self.budget.spared.contains(&member.group);
-        // The processes of the drawn side, and a fallback in case there are none.
+        // The chosen candidates (clients or servers), and the other side as a fallback if there are
+        // none.
         let candidates = [is_client, !is_client && strikes_clients].map(|is_client| {
             roster.select(|member| member.is_client == is_client && is_target(member))
         });
         let member = &roster.members[self.pick(candidates.iter().find(|list| !list.is_empty())?)];
         let mut fault = ProtocolFault::new(kind, &member.name);
         fault.at = Instant::ZERO + Span::millis(self.random.below(length * 4 / 5));
-        if let Some(previous) = previous.filter(|_| self.percent(40)) {
+        // Often start shortly after the beginning or the end of the previous fault.
+        if let Some(previous) = previous
+            && self.percent(40)
+        {
             let after = self.pick(&[Span::ZERO, previous.duration]) + self.span(length / 20);
             if previous.at.0 + after.0 < Span::millis(length * 9 / 10).0 {
                 fault.at = previous.at + after;
@@ -151,6 +166,7 @@ impl Planner<'_> {
             }
             _ => {}
         }
+        // Let some crashes and pauses wait for a point in the code, such as a send or a sync.
         if (kind.kills() || kind == Pause) && (is_at_start || self.percent(50)) {
             let mut points = roster.all_points();
             points.retain(|point| !member.is_client || ![WRITE, SYNC].contains(point));
@@ -172,8 +188,9 @@ impl Planner<'_> {
         Some(fault)
     }
 
-    /// Copies the last messages to the target of a fault, to arrive during the fault or soon after.
-    /// An old message does most harm to a process that has missed a change or lost its memory.
+    /// Duplicates the last messages to a fault's target, so that they arrive again during the fault
+    /// or soon after. A stale message does most harm to a process that has missed a change or lost
+    /// its memory.
     fn replay_into(&mut self, fault: &ProtocolFault) -> Option<ProtocolFault> {
         let duration = Span::millis(self.random.between(1, self.length / 10));
         let end = fault.duration.as_millis() as u64;
@@ -197,10 +214,11 @@ impl Planner<'_> {
         if !servers.is_empty() {
             let other = self.pick(&servers);
             fault.peers = self.pick(&[ALL, other.group, other.group, &other.name]).to_string();
-            for server in servers.iter().filter(|_| servers.len() > 2 && fault.peers != other.name)
-            {
-                if self.percent(20) {
-                    fault.target += &format!(",{}", server.name);
+            if servers.len() > 2 && fault.peers != other.name {
+                for server in servers.iter() {
+                    if self.percent(20) {
+                        fault.target += &format!(",{}", server.name);
+                    }
                 }
             }
         }

@@ -1,15 +1,19 @@
-//! The names of a system: processes, groups, roles and points.
+//! Registry of a system's processes, groups, roles and fault points. Resolves the targets of faults
+//! by name.
+//!
+//! A role, such as `leader`, is one that processes take and leave during a run. A point is a place
+//! in the code at which a fault can strike. `ProtocolFault` describes the syntax of targets.
 
 use stormglass_sim::node::NodeId;
 use stormglass_sim::settings::suggest;
 
 use crate::fault::{ALL, ProtocolFault};
 
-/// Passed when a message or bytes have left.
+/// Built-in point, reached after a message or stream data has been sent.
 pub(crate) const SEND: &str = "send";
-/// Passed when a change to a file is in the page cache.
+/// Built-in point, reached after a file change has entered the page cache.
 pub(crate) const WRITE: &str = "write";
-/// Passed just before a sync completes.
+/// Built-in point, reached just before a sync completes.
 pub(crate) const SYNC: &str = "sync";
 
 #[derive(Clone, Debug)]
@@ -19,7 +23,8 @@ pub(crate) struct Member {
     pub(crate) is_client: bool,
 }
 
-/// A process is known by its index in `members`, which is also the number of its machine.
+/// The names that a system declares. A process is identified by its index in `members`, which is
+/// also its machine number.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Roster {
     pub(crate) members: Vec<Member>,
@@ -50,11 +55,12 @@ impl Roster {
         [&[SEND, WRITE, SYNC], &self.points[..]].concat()
     }
 
-    pub(crate) fn select(&self, test: impl Fn(&Member) -> bool) -> Vec<usize> {
-        (0..self.members.len()).filter(|at| test(&self.members[*at])).collect()
+    /// Returns the indices of the processes that satisfy `predicate`.
+    pub(crate) fn select(&self, predicate: impl Fn(&Member) -> bool) -> Vec<usize> {
+        (0..self.members.len()).filter(|index| predicate(&self.members[*index])).collect()
     }
 
-    /// Returns the processes that a target means now.
+    /// Returns the processes that a target expression currently selects.
     pub(crate) fn resolve(&self, target: &str) -> Result<Vec<usize>, String> {
         let mut processes = Vec::new();
         for item in target.split(',') {
@@ -65,6 +71,7 @@ impl Roster {
         Ok(processes)
     }
 
+    /// Resolves one item of a target list: `NAME#N`, `!NAME`, a role, a group or a process.
     fn resolve_item(&self, item: &str) -> Result<Vec<usize>, String> {
         let holders =
             |name: &str| self.roles.iter().find(|(role, _)| *role == name).map(|(_, list)| list);
@@ -74,15 +81,16 @@ impl Roster {
             let list = holders(name)
                 .map_or_else(|| self.resolve_item(name), |holders| Ok(holders.clone()))?;
             if index >= list.len() && self.groups.contains(&name) {
-                return Err(format!("`{item}` does not exist: the group has {}", list.len()));
+                return Err(format!("`{item}` does not exist: the group's size is {}", list.len()));
             }
             return Ok(Vec::from_iter(list.get(index).copied()));
         }
         if let Some(name) = item.strip_prefix('!') {
-            let own = self.resolve_item(name)?;
-            let mut rest =
-                self.select(|member| own.iter().any(|at| self.members[*at].group == member.group));
-            rest.retain(|index| !own.contains(index));
+            let excluded = self.resolve_item(name)?;
+            let mut rest = self.select(|member| {
+                excluded.iter().any(|process| self.members[*process].group == member.group)
+            });
+            rest.retain(|index| !excluded.contains(index));
             return Ok(rest);
         }
         holders(item)
@@ -96,7 +104,9 @@ impl Roster {
             return Ok(named);
         }
         Err(match self.names().contains(&name) {
-            true => format!("`{name}` is a role, whose holder a process must find out itself"),
+            true => format!(
+                "`{name}` is a role, which processes cannot look up; name a group or a process"
+            ),
             false => format!("`{name}` does not exist; {}", suggest(name, self.names(), "targets")),
         })
     }
@@ -123,7 +133,9 @@ impl Roster {
             let index = word
                 .strip_prefix('m')
                 .and_then(|rest| rest.strip_suffix(":0")?.parse::<usize>().ok());
-            out += index.and_then(|at| self.members.get(at)).map_or(word, |member| &member.name);
+            out += index
+                .and_then(|process| self.members.get(process))
+                .map_or(word, |member| &member.name);
             out += &piece[word.len()..];
         }
         out

@@ -1,3 +1,5 @@
+//! Tests of parsing and formatting protocol faults.
+
 use serde_json::json;
 
 use super::*;

@@ -1,4 +1,7 @@
-//! The simulator's messages and watcher for a user's protocol.
+//! The message type and the watcher through which a user's protocol runs on the simulator.
+//!
+//! A *host* is the interface through which a user's process acts, and the *driver* is the loop that
+//! steps the world and injects faults.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -11,21 +14,25 @@ use stormglass_sim::watch::{Stamp, Watch, Watcher};
 
 use crate::host::recorder::Reporter;
 
-/// Size of a user's message for a network card, in bytes.
+/// Assumed size of a user's message on the wire, in bytes.
 const MESSAGE_BYTES: u64 = 100;
 
-/// Any type of plain data with `#[derive(Clone, Debug)]`. Reports show its debug text.
+/// A protocol's message type: any plain data with `#[derive(Clone, Debug)]`. Reports show its
+/// `Debug` output.
 pub trait UserMessage: Clone + Debug + Send + Sync + 'static {}
 
 impl<M: Clone + Debug + Send + Sync + 'static> UserMessage for M {}
 
+/// A message of the simulator: a user's datagram, stream data, a command, or a host's signal to
+/// itself.
 #[derive(Clone)]
 pub(crate) enum Wire<M> {
     /// A message with its number in the run.
     User(u64, M),
     Bytes(Box<[u8]>),
     Command(Box<str>),
-    /// The reports that the handler of this event has left on a lane are due.
+    /// Signals that the checks and journal entries of the event with this number are due. They were
+    /// delayed until its handler's blocking disk operations had finished.
     Due(u64),
 }
 
@@ -57,12 +64,12 @@ impl<M: UserMessage> Protocol for Wire<M> {
     type Observation = Yield;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = NoName;
     type Image = Infallible;
 }
 
-/// Returns control to the run after the handler.
+/// An observation that returns control to the driver after the handler.
 #[derive(Clone, Debug)]
 pub(crate) struct Yield;
 
@@ -79,6 +86,7 @@ impl<P: Process> Watcher<P> for HostWatcher {
     }
 
     fn on_detail(&mut self, at: Stamp, detail: &dyn Any) {
+        // A host asks for the true time by passing a cell, which is filled in here.
         if let Some(answer) = detail.downcast_ref::<Cell<Reporter>>() {
             answer.set(Reporter {
                 at: at.time,

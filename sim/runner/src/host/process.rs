@@ -1,4 +1,9 @@
-//! A user's handler as a process of the simulator.
+//! Adapts a user's handler to the simulator's process interface, and splits and coalesces stream
+//! data as TCP does.
+//!
+//! A *lane* is a simulated thread. All handlers run on the lane `MAIN`. A *report* is a check or a
+//! journal entry. If it follows a blocking disk operation, it waits on another lane until that
+//! operation has finished.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -19,7 +24,8 @@ const MAX_READ_DELAY: Span = Span::micros(200);
 
 pub(crate) type Start<M> = Rc<dyn Fn(&mut Host<M>) -> Result<Box<dyn Handler<M>>, String>>;
 
-/// Not `Clone`, so that its world cannot be cloned either.
+/// A user's handler as a process of the simulator. Not `Clone`, so that its world cannot be cloned
+/// either.
 pub(crate) struct Hosted<M: UserMessage> {
     /// `None` until the process has started.
     pub(crate) handler: Option<Box<dyn Handler<M>>>,
@@ -33,6 +39,7 @@ impl<M: UserMessage> Hosted<M> {
         Hosted { handler: None, state: HostState::default(), shared, start }
     }
 
+    /// Returns a fresh process for the next incarnation.
     pub(crate) fn incarnate(&self) -> Self {
         Hosted::new(self.start.clone(), self.shared.clone())
     }
@@ -41,7 +48,9 @@ impl<M: UserMessage> Hosted<M> {
 /// A real crash runs no destructor, so one must neither reach the disk nor fail the run.
 impl<M: UserMessage> Drop for Hosted<M> {
     fn drop(&mut self) {
-        self.state.disk.iter().for_each(|handle| handle.slot().disk = None);
+        if let Some(handle) = &self.state.disk {
+            handle.slot().disk = None;
+        }
         panics::drop_quietly(self.handler.take());
     }
 }
@@ -65,6 +74,8 @@ impl<M: UserMessage> Process for Hosted<M> {
     fn on_event(&mut self, lane: Lane, event: Event<Wire<M>>, cx: &mut dyn Context<Wire<M>>) {
         let (shared, state) = (&self.shared, &mut self.state);
         match (event, self.handler.as_deref_mut()) {
+            // Fast path: a message, with no journal to write, no disk to lend and no waiting
+            // report.
             (Event::Datagram { from, message: Wire::User(_, message) }, Some(handler))
                 if state.is_plain(shared) && state.reports.is_empty() =>
             {
@@ -115,9 +126,10 @@ impl<M: UserMessage> Host<'_, M> {
     fn dispatch(&mut self, event: Event<Wire<M>>, handler: &mut dyn Handler<M>) {
         match event {
             Event::Timer { timer, token } => match self.state.unread.get(&ConnId(token)) {
-                // A timer of `read_later` has its stream as its token.
-                Some((bytes, _, own)) if *own == timer => {
+                // A timer set by `read_later` uses the stream id as its token.
+                Some((bytes, _, read_timer)) if *read_timer == timer => {
                     let total = bytes.len() as u64;
+                    // One read in three returns a random prefix of the bytes.
                     let len = if self.below(3) == 0 { 1 + self.below(total) } else { total };
                     self.read(ConnId(token), len as usize, handler);
                 }
@@ -137,7 +149,7 @@ impl<M: UserMessage> Host<'_, M> {
                 handler.on_stream(conn, StreamEvent::Opened(peer), self);
             }
             Event::Accepted { conn, peer } => {
-                self.log(EntryKind::Stream, format_args!("accepts a stream of {peer}"));
+                self.log(EntryKind::Stream, format_args!("accepts a stream from {peer}"));
                 handler.on_stream(conn, StreamEvent::Accepted(peer), self);
             }
             Event::Writable { conn } => handler.on_stream(conn, StreamEvent::Writable, self),
@@ -167,6 +179,7 @@ impl<M: UserMessage> Host<'_, M> {
         }
     }
 
+    /// Buffers `bytes`, and sets a timer that passes them to the handler after a random delay.
     fn read_later(&mut self, stream: ConnId, peer: NodeId, bytes: Vec<u8>) {
         if !bytes.is_empty() {
             let delay = Span(self.below(MAX_READ_DELAY.0));

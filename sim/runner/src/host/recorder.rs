@@ -1,4 +1,8 @@
-//! The state that a run shares with its processes: checks, the journal, and faults that wait.
+//! The state that the driver of a run shares with its processes: checks, the journal, and pending
+//! faults.
+//!
+//! The driver advances the simulation and injects faults. A point is a place in a process's code,
+//! and an armed fault waits until a target reaches its point.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -17,7 +21,7 @@ use crate::trace::{EntryKind, JournalEntry};
 /// Maximum length of a text in the journal, in bytes.
 const MAX_TEXT: usize = 2_000;
 
-/// The process and the instant of an observation.
+/// The process that reported an observation, and the time of the report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reporter {
     /// True time, which no process can read.
@@ -27,22 +31,24 @@ pub struct Reporter {
 }
 
 impl Reporter {
-    /// Returns the address of the process. Reports show an address in a text as a name.
+    /// Returns the address of the process. Reports replace addresses in messages with process
+    /// names.
     pub const fn node(self) -> NodeId {
         address(self.process)
     }
 }
 
-/// Returns `None` for an observation of another type.
+/// A check of observations. Returns `None` for an observation of a type that it does not handle.
 pub(crate) type Monitor = Box<dyn FnMut(&dyn Any, Reporter) -> Option<Result<(), String>>>;
 
-/// A step of the run between two events. The first three have the index of a fault; `Exit` and
-/// `Restart` have that of a process.
+/// A step that the driver performs between two events. `Begin`, `Inject` and `End` carry the index
+/// of a fault; `Exit` and `Restart` that of a process.
 #[derive(Debug)]
 pub(crate) enum Action {
     /// Looks up the targets, and injects the fault or lets it wait for its point.
     Begin(usize),
-    /// Injects a fault into these targets. Its point was passed in this event.
+    /// Injects a fault into these targets. The last field is the event in which its point was
+    /// reached.
     Inject(usize, Vec<usize>, u64),
     End(usize),
     Exit(usize),
@@ -59,17 +65,18 @@ pub(crate) struct ArmedFault {
     pub(crate) kills: bool,
 }
 
-/// The progress of a process that makes load.
+/// The progress of a client that generates load.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Load {
-    /// Whether the last answer to `has_load` was yes, and no operation has completed since the
-    /// faults ended.
+    /// Whether `has_load` last returned true, and no operation has completed since the faults
+    /// ended.
     pub(crate) is_awaited: bool,
     pub(crate) has_asked: bool,
     pub(crate) last_completion: Option<Instant>,
 }
 
-/// State that the run and its hosts share. The cells are apart because every message reads them.
+/// State that the driver and the hosts share. The cells are outside the recorder because every
+/// message reads them.
 #[derive(Default)]
 pub(crate) struct Shared {
     pub(crate) is_traced: bool,
@@ -78,14 +85,16 @@ pub(crate) struct Shared {
     pub(crate) recorder: RefCell<Recorder>,
 }
 
+/// Collects what the processes report, evaluates the checks, and holds the driver's pending
+/// actions.
 #[derive(Default)]
 pub(crate) struct Recorder {
     pub(crate) roster: Roster,
     pub(crate) monitors: Vec<(&'static str, Monitor)>,
     pub(crate) counts: CheckCounts,
     pub(crate) failure: Option<CheckFailure>,
-    /// The first wrong use of the API.
-    pub(crate) mistake: Option<String>,
+    /// The first misuse of the API.
+    pub(crate) error: Option<String>,
     pub(crate) digest: Mixer,
     /// The events of which all entries are kept; empty unless the run is traced.
     pub(crate) traced: Range<u64>,
@@ -106,7 +115,7 @@ pub(crate) struct Recorder {
 
 impl Recorder {
     pub(crate) fn is_over(&self) -> bool {
-        self.failure.is_some() || self.mistake.is_some()
+        self.failure.is_some() || self.error.is_some()
     }
 
     pub(crate) fn schedule(&mut self, at: Instant, action: Action) {
@@ -114,119 +123,132 @@ impl Recorder {
         self.agenda.insert((at, self.scheduled), action);
     }
 
-    pub(crate) fn refuse(&mut self, mistake: String) {
-        self.mistake.get_or_insert(mistake);
+    /// Records a misuse of the API, which ends the run with an error.
+    pub(crate) fn refuse(&mut self, error: String) {
+        self.error.get_or_insert(error);
     }
 
     pub(crate) fn refuse_undeclared(&mut self, method: &str, name: &str) {
         self.refuse(format!("`{name}` is not declared; call `system.{method}(\"{name}\")`"));
     }
 
+    /// Adds an entry to the journal of a traced run. Outside the traced events, only landmarks such
+    /// as faults and restarts are kept.
     pub(crate) fn log(
         &mut self,
-        by: Reporter,
+        reporter: Reporter,
         kind: EntryKind,
         text: &str,
     ) -> Option<&mut JournalEntry> {
-        if self.traced.is_empty() || !kind.is_landmark() && !self.traced.contains(&by.event) {
+        if self.traced.is_empty() || !kind.is_landmark() && !self.traced.contains(&reporter.event) {
             return None;
         }
-        let Reporter { at, process, event } = by;
+        let Reporter { at, process, event } = reporter;
         let text = self.roster.with_names(&text[..text.floor_char_boundary(MAX_TEXT)]);
         self.entries.push(JournalEntry { at, process, event, kind, text, peer: None, number: 0 });
         self.entries.last_mut()
     }
 
     /// Adds a text to the journal and to the digest.
-    pub(crate) fn record(&mut self, by: Reporter, kind: EntryKind, text: &str) {
+    pub(crate) fn record(&mut self, reporter: Reporter, kind: EntryKind, text: &str) {
         self.digest.contents(text.as_bytes());
-        self.log(by, kind, text);
+        self.log(reporter, kind, text);
     }
 
-    /// Counts a check, which has failed if there is evidence.
+    /// Counts one evaluation of a check. `evidence` is set if it failed.
     pub(crate) fn check(
         &mut self,
         check: &'static str,
-        by: Reporter,
+        reporter: Reporter,
         evidence: Option<FailureEvidence>,
     ) {
         *self.counts.checks.entry(check).or_default() += 1;
         if let (Some(evidence), None) = (evidence, &self.failure) {
-            let Reporter { at, process, event } = by;
+            let Reporter { at, process, event } = reporter;
             self.failure =
                 Some(CheckFailure { check, at, process: Some(process), event, evidence });
         }
     }
 
-    pub(crate) fn on_observation(&mut self, by: Reporter, observation: &dyn Any) {
+    pub(crate) fn on_observation(&mut self, reporter: Reporter, observation: &dyn Any) {
         for index in 0..self.monitors.len() {
             let (name, ref mut monitor) = self.monitors[index];
-            if let Some(result) = monitor(observation, by) {
+            if let Some(result) = monitor(observation, reporter) {
                 let error = result.err().map(|text| self.roster.with_names(&text));
-                self.check(name, by, error.map(FailureEvidence::Rejected));
+                self.check(name, reporter, error.map(FailureEvidence::Rejected));
             }
         }
     }
 
-    pub(crate) fn on_completion(&mut self, by: Reporter, text: &str) {
-        self.record(by, EntryKind::Completes, text);
+    pub(crate) fn on_completion(&mut self, reporter: Reporter, text: &str) {
+        self.record(reporter, EntryKind::Completes, text);
         self.counts.operations += 1;
-        let load = self.loads.entry(by.process).or_default();
-        load.last_completion = Some(by.at);
+        let load = self.loads.entry(reporter.process).or_default();
+        load.last_completion = Some(reporter.at);
         load.is_awaited &= self.faults_ended.is_none();
     }
 
-    pub(crate) fn has_load(&mut self, by: Reporter) -> bool {
+    /// Whether a client should start another operation: until the load stops, or until it has
+    /// completed one after the faults have ended. A client without any completion always should.
+    pub(crate) fn has_load(&mut self, reporter: Reporter) -> bool {
         self.counts.checks.insert(crate::outcome::PROGRESS, 1);
-        let load = self.loads.entry(by.process).or_default();
+        let load = self.loads.entry(reporter.process).or_default();
         load.has_asked = true;
         load.is_awaited = load.last_completion.is_none_or(|last| {
-            self.load_stops.is_none_or(|stop| by.at < stop)
+            self.load_stops.is_none_or(|stop| reporter.at < stop)
                 && self.faults_ended.is_none_or(|end| last < end)
         });
         load.is_awaited
     }
 
-    /// Returns a process that owes an operation. So does a client that has done nothing at all,
-    /// although others of its group ask for load.
+    /// Returns a client that still has to complete an operation. That includes a client that has
+    /// done nothing at all while others of its group call `has_load`.
     pub(crate) fn awaited_client(&self) -> Option<usize> {
         let members = &self.roster.members;
         let asks = |group| {
             self.loads.iter().any(|(index, load)| load.has_asked && members[*index].group == group)
         };
-        (0..members.len()).find(|at| match self.loads.get(at) {
+        (0..members.len()).find(|process| match self.loads.get(process) {
             Some(load) => load.is_awaited,
-            None => members[*at].is_client && asks(members[*at].group),
+            None => members[*process].is_client && asks(members[*process].group),
         })
     }
 
-    pub(crate) fn set_role(&mut self, by: Reporter, name: &'static str, holds: bool) {
+    pub(crate) fn set_role(&mut self, reporter: Reporter, name: &'static str, holds: bool) {
         let Some((_, holders)) = self.roster.roles.iter_mut().find(|role| role.0 == name) else {
             return self.refuse_undeclared("role", name);
         };
-        if holders.contains(&by.process) != holds {
-            holders.retain(|holder| *holder != by.process);
-            holders.extend(holds.then_some(by.process));
+        if holders.contains(&reporter.process) != holds {
+            holders.retain(|holder| *holder != reporter.process);
+            if holds {
+                holders.push(reporter.process);
+            }
             *self.counts.sometimes.entry(name).or_default() += u64::from(holds);
-            self.log(by, if holds { EntryKind::TakesRole } else { EntryKind::LeavesRole }, name);
+            self.log(
+                reporter,
+                if holds { EntryKind::TakesRole } else { EntryKind::LeavesRole },
+                name,
+            );
         }
     }
 
-    /// Counts a point for the faults that wait for it. If one is due, returns whether it kills.
-    pub(crate) fn on_point(&mut self, by: Reporter, point: &str) -> Option<bool> {
+    /// Counts a reached point for the faults that wait for it. If one is now due, returns whether
+    /// it kills the process.
+    pub(crate) fn on_point(&mut self, reporter: Reporter, point: &str) -> Option<bool> {
         let due = Vec::from_iter(self.armed.extract_if(.., |armed| {
             armed.remaining -=
-                u64::from(armed.point == point && armed.targets.contains(&by.process));
+                u64::from(armed.point == point && armed.targets.contains(&reporter.process));
             armed.remaining == 0
         }));
         let kills = due.iter().map(|armed| armed.kills).max();
         for armed in due {
-            self.schedule(by.at, Action::Inject(armed.index, armed.targets, by.event));
+            self.schedule(reporter.at, Action::Inject(armed.index, armed.targets, reporter.event));
         }
         kills
     }
 
-    /// Takes the roles of a process away, and the entries that its last handler has not reached.
+    /// Removes the roles of a dead process, and the journal entries of its last handler that lie in
+    /// the future.
     pub(crate) fn on_death(&mut self, process: usize, now: Instant) {
         for (_, holders) in &mut self.roster.roles {
             holders.retain(|holder| *holder != process);
@@ -243,7 +265,7 @@ impl Recorder {
         });
     }
 
-    /// Delays the entries that the last handler of a process has not reached.
+    /// Delays the journal entries of a paused process that lie in the future.
     pub(crate) fn on_pause(&mut self, process: usize, now: Instant, delay: Span) {
         let later =
             self.entries.iter_mut().filter(|entry| entry.process == process && entry.at > now);

@@ -1,4 +1,5 @@
-//! Ready clients for a service that must be linearizable.
+//! Ready-made clients that generate load for a service, and record a history for the
+//! linearizability check.
 
 use std::rc::Rc;
 
@@ -15,18 +16,20 @@ type Answer<S> = (u64, <S as Model>::Reply);
 
 /// Clients that send one call at a time to a random server.
 ///
-/// After a timeout a client asks the next server. It repeats a call that changes the state under
-/// the same id, so servers must apply each id once and answer it again. It replaces a read by a new
-/// operation, but still checks a late reply.
+/// After a timeout, a client tries the next server. It retries a call that changes the state under
+/// the same id, so servers must apply each id once and reply to every retry. A read that times out
+/// is replaced by a new operation, but a late reply to it is still checked.
 pub struct ModelClients<M, S: Model> {
     /// The initial state.
     pub model: S,
+    /// The servers that accept requests; at least one.
     pub servers: Vec<NodeId>,
     /// Makes a call from its id, which is unique in the run, and from a random number.
     pub draw: fn(u64, u64) -> S::Call,
     /// Makes a request from an id and a call.
     pub request: fn(u64, S::Call) -> M,
-    /// Takes a reply apart. `None` is for other messages, which clients ignore.
+    /// Extracts the operation id and the reply from a message. Returns `None` for other messages,
+    /// which clients ignore.
     pub reply: fn(M) -> Option<Answer<S>>,
 }
 
@@ -42,8 +45,11 @@ struct Client<M, S: Model> {
 }
 
 impl<M: UserMessage, S: Model> ModelClients<M, S> {
-    /// Adds the group `client`, and the settings `clients`, `client-timeout` and `client-pause`,
-    /// whose times scale with the duration that the system has now.
+    /// Adds the group `client`, and the settings `clients`, `client-timeout` and `client-pause`.
+    /// The two times are scaled to the system's current `duration`.
+    ///
+    /// # Panics
+    /// If `servers` is empty.
     pub fn add_to(self, system: &mut System<M>) {
         assert!(!self.servers.is_empty(), "clients need a server");
         let duration = system.duration;
@@ -63,6 +69,7 @@ impl<M: UserMessage, S: Model> ModelClients<M, S> {
 impl<M: UserMessage, S: Model> Handler<M> for Client<M, S> {
     fn on_timer(&mut self, _: u64, host: &mut Host<M>) {
         let servers = &self.service.servers;
+        // After a timeout try the next server; for a new operation, a random one.
         self.server +=
             if self.open.is_some() { 1 } else { host.below(servers.len() as u64) as usize };
         let (id, call) = match self.open.take() {

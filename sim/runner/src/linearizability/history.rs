@@ -1,4 +1,4 @@
-//! The operations of clients, which are checked for linearizability at the end of the run.
+//! Records the operations of clients, and checks them for linearizability at the end of the run.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -10,13 +10,13 @@ use crate::linearizability::{self, Invocation, Linearizability, Model};
 use crate::outcome::{FailureEvidence, LINEARIZABLE, ShownOperation};
 use crate::trace::EntryKind;
 
-/// Maximum number of operations that a failure shows from before the wrong one, and from during it.
+/// Maximum number of earlier operations, and of concurrent ones, that a failure report shows.
 const RELATED: usize = 3;
 
 /// Checks a history, and returns false if that is undecided.
 pub(crate) type FinalCheck = Box<dyn FnOnce(&mut Recorder) -> bool>;
 
-/// A handle of a history. Clones share it.
+/// A handle to the recorded operations on one object. Clones share the history.
 #[derive(Clone)]
 pub struct History<S: Model>(Rc<RefCell<Operations<S>>>);
 
@@ -43,11 +43,11 @@ impl<S: Model> History<S> {
     pub fn invoke<M: UserMessage>(&self, call: S::Call, host: &mut Host<M>) -> u64 {
         let (log, id) = (self.0.clone(), self.next_id());
         log.borrow_mut().last_id = id;
-        host.report(move |recorder, by| {
+        host.report(move |recorder, reporter| {
             let log = &mut *log.borrow_mut();
-            recorder.record(by, EntryKind::Invokes, &format!("{call:?} as operation {id}"));
+            recorder.record(reporter, EntryKind::Invokes, &format!("{call:?} as operation {id}"));
             log.by_id.insert(id, Invocation { call, invoked: log.times.len() as u64, reply: None });
-            log.times.push(by);
+            log.times.push(reporter);
         });
         id
     }
@@ -56,18 +56,20 @@ impl<S: Model> History<S> {
     pub fn reply<M: UserMessage>(&self, id: u64, reply: S::Reply, host: &mut Host<M>) {
         let log = self.0.clone();
         host.always("reply-has-a-request", (1..self.next_id()).contains(&id));
-        host.report(move |recorder, by| {
+        host.report(move |recorder, reporter| {
             let log = &mut *log.borrow_mut();
             if let Some(open) = log.by_id.get_mut(&id).filter(|call| call.reply.is_none()) {
-                recorder
-                    .on_completion(by, &format!("operation {id}, {:?}, with {reply:?}", open.call));
+                recorder.on_completion(
+                    reporter,
+                    &format!("operation {id}, {:?}, with {reply:?}", open.call),
+                );
                 open.reply = Some((log.times.len() as u64, reply));
-                log.times.push(by);
+                log.times.push(reporter);
             }
         });
     }
 
-    /// Removes an open operation that is known to have had no effect, and never to have any.
+    /// Removes an open operation that is known to have failed and can never take effect.
     pub fn cancel<M: UserMessage>(&self, id: u64, host: &mut Host<M>) {
         let log = self.0.clone();
         host.report(move |_, _| {
@@ -80,6 +82,7 @@ impl<S: Model> History<S> {
 }
 
 impl<S: Model> Operations<S> {
+    /// Checks the history of each key. Returns false if any is undecided.
     fn check(&self, model: &S, recorder: &mut Recorder) -> bool {
         let mut by_key = BTreeMap::<u64, Vec<_>>::new();
         self.by_id
@@ -90,17 +93,19 @@ impl<S: Model> Operations<S> {
             match linearizability::check(model, history) {
                 Linearizability::Holds => recorder.check(LINEARIZABLE, Reporter::default(), None),
                 Linearizability::Undecided => is_decided = false,
-                Linearizability::Broken(index, possible) => {
-                    let (by, evidence) = self.evidence(history, &history[index], &possible);
+                Linearizability::Violated(index, possible) => {
+                    let (reporter, evidence) = self.evidence(history, &history[index], &possible);
                     // The run continued, and may have failed later as a result.
-                    recorder.failure.take_if(|later| later.at > by.at);
-                    recorder.check(LINEARIZABLE, by, Some(evidence));
+                    recorder.failure.take_if(|later| later.at > reporter.at);
+                    recorder.check(LINEARIZABLE, reporter, Some(evidence));
                 }
             }
         }
         is_decided
     }
 
+    /// Describes the operation `wrong`, whose reply no order explains. Also returns who received
+    /// that reply, and when.
     fn evidence(
         &self,
         history: &[Invocation<S>],
@@ -115,7 +120,8 @@ impl<S: Model> Operations<S> {
         others.sort_by_key(|call| end(call).min(*replied));
         let latest = || others.iter().rev().copied();
         let writes = || latest().filter(|call| !S::is_read(&call.call));
-        // The last operation and writes before it, concurrent writes, and the source of its reply.
+        // Show the last operation and writes before the wrong one, concurrent writes, and the write
+        // that its reply came from.
         let related = latest()
             .filter(|call| end(call) < wrong.invoked)
             .take(1)

@@ -1,3 +1,5 @@
+//! Tests of the linearizability checker, including a comparison with a brute-force search.
+
 use proptest::prelude::*;
 
 use super::{Invocation, Linearizability, Model, Register, RegisterAccess, check};
@@ -19,7 +21,7 @@ impl Model for Stack {
     }
 }
 
-/// The definition: tries every order.
+/// Checks linearizability by its definition: tries every order.
 fn has_order<S: Model>(state: &S, rest: &[Invocation<S>]) -> bool {
     let Some(first_reply) =
         rest.iter().filter_map(|invocation| Some(invocation.reply.as_ref()?.0)).min()

@@ -1,7 +1,7 @@
 //! Tests of each kind of disk failure.
 
 use super::*;
-use crate::fault::{DamageKind, PowerLoss};
+use crate::fault::{DataLossKind, PowerLoss};
 
 /// A disk and the completion time of its last operation.
 struct Fixture {
@@ -62,15 +62,15 @@ impl Fixture {
         self.disk.on_power_loss(self.now)
     }
 
-    fn damage(&self) -> Vec<(String, DamageKind)> {
-        let damage = self.disk.files_at(self.now).damage();
-        damage.iter().map(|d| (d.file.as_ref().into(), d.kind)).collect()
+    fn data_losses(&self) -> Vec<(String, DataLossKind)> {
+        let losses = self.disk.files_at(self.now).data_losses();
+        losses.iter().map(|d| (d.file.as_ref().into(), d.kind)).collect()
     }
 }
 
 const DONE: DiskResult = Ok(DiskReply::Done);
 
-fn damaged(file: &str, kind: DamageKind) -> (String, DamageKind) {
+fn data_loss(file: &str, kind: DataLossKind) -> (String, DataLossKind) {
     (file.into(), kind)
 }
 
@@ -81,7 +81,7 @@ fn a_phantom_write_leaves_what_was_there_and_zeros_where_nothing_was() {
     bench.arm(DiskFailure::PhantomWrites, "", 0);
     assert_eq!(bench.put("log", b"twofold"), DONE);
     assert_eq!(bench.read("log").unwrap(), b"one\0\0\0\0");
-    assert_eq!(bench.damage(), [], "nobody was told that it is durable");
+    assert_eq!(bench.data_losses(), [], "nobody was told that it is durable");
     bench.arm(DiskFailure::PhantomWrites, "", 1);
     let data = Payload::new(*b"xy");
     let op = DiskOp::Append { file: "log".into(), data: data.clone() };
@@ -93,7 +93,7 @@ fn a_phantom_write_leaves_what_was_there_and_zeros_where_nothing_was() {
     assert_eq!((outcome, bench.read("log").unwrap()), (DONE, b"one\0\0\0\0\0\0".to_vec()));
     assert_eq!(bench.disk.hits, [ArmedId(0), ArmedId(1), ArmedId(2)]);
     assert_eq!(bench.sync("log"), DONE);
-    assert_eq!(bench.damage(), [damaged("log", DamageKind::NeverWritten)]);
+    assert_eq!(bench.data_losses(), [data_loss("log", DataLossKind::NeverWritten)]);
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn what_is_written_again_before_the_sync_was_written() {
     bench.put_durable("log", b"one");
     bench.arm(DiskFailure::PhantomWrites, "", 0);
     assert_eq!((bench.put("log", b"two"), bench.put("log", b"two")), (DONE, DONE));
-    assert_eq!((bench.sync("log"), bench.damage()), (DONE, vec![]));
+    assert_eq!((bench.sync("log"), bench.data_losses()), (DONE, vec![]));
 }
 
 #[test]
@@ -184,15 +184,15 @@ fn a_misdirected_write_strikes_another_file_or_another_sector() {
         assert_eq!(a[5..8], *b"ooo");
         if b == old {
             assert_eq!(a[SECTOR..SECTOR + 3], *b"new");
-            assert_eq!(bench.damage(), [damaged("db/a", DamageKind::Overwritten)]);
+            assert_eq!(bench.data_losses(), [data_loss("db/a", DataLossKind::Overwritten)]);
             same += 1;
         } else {
             assert_eq!((&a, &b[5..8]), (&old.to_vec(), &b"new"[..]));
-            assert_eq!(bench.damage(), [damaged("db/b", DamageKind::Overwritten)]);
+            assert_eq!(bench.data_losses(), [data_loss("db/b", DataLossKind::Overwritten)]);
             others += 1;
         }
         assert_eq!(bench.sync("db/a"), DONE);
-        assert!(bench.damage().contains(&damaged("db/a", DamageKind::NeverWritten)));
+        assert!(bench.data_losses().contains(&data_loss("db/a", DataLossKind::NeverWritten)));
     }
     assert!(others > 8 && same > 8, "{others} and {same}");
 }
@@ -228,8 +228,8 @@ fn a_corrupt_read_is_right_the_next_time_and_a_rotten_one_is_not() {
             assert_eq!(flipped_bits(read(&mut bench).unwrap()), u32::from(rots));
             bench.lose_power(PowerLoss::Nothing);
             assert_eq!(flipped_bits(bench.read("f").unwrap()), u32::from(rots));
-            let damage = if rots { vec![damaged("f", DamageKind::Rotted)] } else { vec![] };
-            assert_eq!(bench.damage(), damage);
+            let losses = if rots { vec![data_loss("f", DataLossKind::Rotted)] } else { vec![] };
+            assert_eq!(bench.data_losses(), losses);
             assert_eq!(bench.disk.hits_at(bench.now, ArmedId(id)), 1);
         }
     }
@@ -247,7 +247,7 @@ fn a_misdirected_read_gives_what_is_elsewhere() {
     bench.arm(DiskFailure::MisdirectedReads, "", 1);
     assert_eq!(bench.read_at("f", 1, 3).unwrap(), b"the");
     assert_eq!(bench.read_at("f", 1, 3).unwrap(), b"ont");
-    assert_eq!((bench.disk.hits.len(), bench.damage()), (2, vec![]));
+    assert_eq!((bench.disk.hits.len(), bench.data_losses()), (2, vec![]));
 }
 
 #[test]
@@ -273,8 +273,8 @@ fn a_forgetful_sync_fails_and_the_next_one_succeeds_without_the_data() {
     let append = DiskOp::Append { file: "log".into(), data };
     bench.arm(DiskFailure::ForgetfulSyncs, "", 0);
     assert_eq!((bench.run(append), bench.sync("log")), (DONE, Err(DiskError::Io)));
-    assert_eq!((bench.damage(), bench.sync("log")), (vec![], DONE));
-    assert_eq!(bench.damage(), [damaged("log", DamageKind::NeverWritten)]);
+    assert_eq!((bench.data_losses(), bench.sync("log")), (vec![], DONE));
+    assert_eq!(bench.data_losses(), [data_loss("log", DataLossKind::NeverWritten)]);
     bench.lose_power(PowerLoss::Everything);
     assert_eq!(bench.read("log").unwrap(), b"one\0\0\0");
     // Repeat with a paged file.
@@ -295,29 +295,29 @@ fn a_forgetful_sync_fails_and_the_next_one_succeeds_without_the_data() {
 }
 
 #[test]
-fn a_lying_sync_does_damage_at_the_power_loss_unless_an_honest_one_comes_before() {
+fn a_lying_sync_loses_data_at_the_power_loss_unless_an_honest_one_comes_before() {
     for honest in [false, true] {
         let mut bench = Fixture::new(1);
         bench.put_durable("f", b"one");
         bench.arm(DiskFailure::LyingSyncs, "", 0);
         assert_eq!((bench.put("f", b"two"), bench.sync("f")), (DONE, DONE));
-        assert_eq!((bench.read("f").unwrap(), bench.damage()), (b"two".to_vec(), vec![]));
+        assert_eq!((bench.read("f").unwrap(), bench.data_losses()), (b"two".to_vec(), vec![]));
         if honest {
             bench.sync("f").unwrap();
         }
         assert_eq!(bench.put("f", b"six"), DONE);
         bench.lose_power(PowerLoss::Nothing);
-        let damage = if honest { vec![] } else { vec![damaged("f", DamageKind::NeverSynced)] };
-        assert_eq!(bench.damage(), damage);
+        let losses = if honest { vec![] } else { vec![data_loss("f", DataLossKind::NeverSynced)] };
+        assert_eq!(bench.data_losses(), losses);
     }
-    // No damage is reported if newer contents survive instead.
+    // No data loss is reported if newer contents survive instead.
     let mut bench = Fixture::new(1);
     bench.put_durable("f", b"one");
     bench.arm(DiskFailure::LyingSyncs, "", 0);
     assert_eq!((bench.put("f", b"two"), bench.sync("f")), (DONE, DONE));
     assert_eq!(bench.put("f", b"six"), DONE);
     bench.lose_power(PowerLoss::Everything);
-    assert_eq!(bench.damage(), []);
+    assert_eq!(bench.data_losses(), []);
 }
 
 #[test]
@@ -333,8 +333,8 @@ fn a_lying_sync_of_the_directory_lies_about_the_names_it_is_aimed_at() {
     bench.lose_power(PowerLoss::Nothing);
     assert_eq!(bench.read("other").unwrap(), b"x");
     assert_eq!(bench.read("raft/log"), Err(DiskError::NotFound));
-    let lost = |file| damaged(file, DamageKind::NeverSynced);
-    assert!(bench.damage().contains(&lost("raft/log")), "{:?}", bench.damage());
+    let lost = |file| data_loss(file, DataLossKind::NeverSynced);
+    assert!(bench.data_losses().contains(&lost("raft/log")), "{:?}", bench.data_losses());
 }
 
 #[test]
@@ -418,7 +418,7 @@ fn a_lost_disk_fails_everything_until_an_empty_one_is_there() {
     bench.now = back;
     assert_eq!(bench.run(list()), Ok(DiskReply::Names(vec![])));
     bench.put_durable("a", b"two");
-    assert_eq!(bench.damage(), [damaged("a", DamageKind::Wiped)]);
+    assert_eq!(bench.data_losses(), [data_loss("a", DataLossKind::Wiped)]);
 }
 
 #[test]
@@ -465,29 +465,29 @@ fn a_failure_is_aimed_at_names_and_ends_with_its_time() {
 }
 
 #[test]
-fn damage_goes_by_the_name_that_the_file_has_now() {
+fn a_data_loss_has_the_current_name_of_its_file() {
     let mut bench = Fixture::new(1);
     bench.arm(DiskFailure::PhantomWrites, "", 0);
     assert_eq!((bench.put("new", b"x"), bench.sync("new")), (DONE, DONE));
-    assert_eq!(bench.damage(), [damaged("new", DamageKind::NeverWritten)]);
+    assert_eq!(bench.data_losses(), [data_loss("new", DataLossKind::NeverWritten)]);
     let rename = DiskOp::Rename { from: "new".into(), to: "file".into() };
     assert_eq!((bench.run(rename), bench.run(DiskOp::SyncDir)), (DONE, DONE));
-    assert_eq!(bench.damage(), [damaged("file", DamageKind::NeverWritten)]);
+    assert_eq!(bench.data_losses(), [data_loss("file", DataLossKind::NeverWritten)]);
     assert!(bench.disk.rot(bench.now, "fi", 0, 3));
     bench.now += Span(1);
-    assert_eq!(bench.damage().len(), 2);
+    assert_eq!(bench.data_losses().len(), 2);
 }
 
 #[test]
-fn rot_of_what_is_only_cached_is_no_damage() {
+fn rot_of_what_is_only_cached_loses_no_data() {
     let mut bench = Fixture::new(1);
     bench.put_durable("log", b"one");
     let data = Payload::new(*b"two");
     bench.run(DiskOp::Append { file: "log".into(), data }).unwrap();
     assert!(bench.disk.rot(bench.now, "log", 0, 8 * 4));
-    assert_eq!(bench.damage(), []);
+    assert_eq!(bench.data_losses(), []);
     assert!(bench.disk.rot(bench.now, "log", 0, 8 * 2));
-    assert_eq!(bench.damage(), [damaged("log", DamageKind::Rotted)]);
+    assert_eq!(bench.data_losses(), [data_loss("log", DataLossKind::Rotted)]);
     bench.lose_power(PowerLoss::Nothing);
     assert_eq!(bench.read("log").unwrap(), b"ond");
 }

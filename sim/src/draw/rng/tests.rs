@@ -1,3 +1,5 @@
+//! Tests of the counter-based random numbers.
+
 use super::*;
 
 #[test]

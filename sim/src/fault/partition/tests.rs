@@ -1,3 +1,5 @@
+//! Tests of the partition shapes.
+
 use alloc::collections::BTreeSet;
 
 use super::*;

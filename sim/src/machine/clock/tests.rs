@@ -1,3 +1,5 @@
+//! Tests of the monotonic and wall clocks under clock faults.
+
 use super::*;
 
 const SECOND: u64 = 1_000_000_000;
@@ -119,9 +121,9 @@ proptest::proptest! {
         let fastest = 3;
         let mut before = Instant::ZERO;
         for now in 0..150u64 {
-            for (_, ppm, lasting) in drifts.iter().filter(|(at, ..)| *at == now) {
+            for (_, ppm, duration) in drifts.iter().filter(|(at, ..)| *at == now) {
                 let shows = clock.monotonic(Instant(now));
-                clock.drift(Instant(now), *ppm, Span(*lasting));
+                clock.drift(Instant(now), *ppm, Span(*duration));
                 assert_eq!(clock.monotonic(Instant(now)), shows, "it does not jump");
             }
             let shows = clock.monotonic(Instant(now));

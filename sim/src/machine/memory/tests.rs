@@ -1,3 +1,5 @@
+//! Tests of memory reservations, limits and refusals.
+
 use super::*;
 
 const ID: ArmedId = ArmedId(0);
@@ -26,7 +28,11 @@ fn a_refusal_meets_requests_for_more_at_its_site_only() {
     assert_eq!(memory.reserve(NOW, 1, 0, 10), ReserveResult::Refused(ID));
     assert_eq!((memory.total(), memory.reserve(NOW, 1, 0, 0)), (10, ReserveResult::Granted));
     memory.release_all();
-    assert_eq!(memory.reserve(NOW, 1, 3, 1), ReserveResult::Refused(ID), "in the next life, too");
+    assert_eq!(
+        memory.reserve(NOW, 1, 3, 1),
+        ReserveResult::Refused(ID),
+        "in the next incarnation, too"
+    );
     assert_eq!(memory.reserve(NOW, 1, 3, 1), ReserveResult::Granted, "it was the last");
     memory.add_refusal(Refusal { site: 1, remaining: 1, id: OTHER });
     assert_eq!(memory.reserve(NOW, 1, 3, 1), ReserveResult::Granted, "as much as before");

@@ -1,3 +1,5 @@
+//! Tests of the latency distributions.
+
 use alloc::vec::Vec;
 
 use super::*;

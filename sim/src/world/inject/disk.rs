@@ -1,4 +1,4 @@
-//! Disk faults.
+//! Injection of disk faults.
 
 use super::effect_if;
 use crate::disk::failure::ArmedFailure;

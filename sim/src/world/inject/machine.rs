@@ -1,4 +1,8 @@
-//! Faults of processes, machines, failure domains, clocks and memory.
+//! Injection of process, machine, failure-domain, clock and memory faults.
+//!
+//! Each fault returns an `Effect` that says what it changed. A fault that acts later is armed: it
+//! gets an id under which its hits are counted. A slot is the index of a process's address in the
+//! kernel.
 
 use alloc::vec::Vec;
 
@@ -86,12 +90,13 @@ impl<P: Process> Kernel<P> {
         let slot = owner.slot;
         self.end_process(slot, Exit::Crashed, false);
         self.armed_hits[id.0 as usize] += 1;
-        let at = self.crash_loops.iter().position(|active| active.id == id).expect("active loop");
-        let crash_loop = &mut self.crash_loops[at];
+        let index =
+            self.crash_loops.iter().position(|active| active.id == id).expect("active loop");
+        let crash_loop = &mut self.crash_loops[index];
         crash_loop.remaining -= 1;
         let restart_at = self.now + crash_loop.restart_delay;
         if crash_loop.remaining == 0 {
-            self.crash_loops.remove(at);
+            self.crash_loops.remove(index);
         }
         if self.nodes[slot as usize].image.is_some() {
             self.boot_at(slot, restart_at);
@@ -134,9 +139,9 @@ impl<P: Process> Kernel<P> {
                 departs,
                 ..
             } => *from == node && *delayed_sender == owner.incarnation && *departs > now,
-            Envelope::Launch { parent: by, .. }
-            | Envelope::Kill { by, .. }
-            | Envelope::Exit { owner: by } => *by == owner,
+            Envelope::Launch { parent: sender, .. }
+            | Envelope::Kill { by: sender, .. }
+            | Envelope::Exit { owner: sender } => *sender == owner,
             _ => false,
         };
         for (at, handle) in self.queue.find(unsent) {
@@ -331,6 +336,7 @@ impl<P: Process> Kernel<P> {
         let clock = &mut self.machines[usize::from(id.0)].clock;
         let before = clock.clone();
         clock.drift(now, ppm, duration);
+        // Each timer keeps the time that remains on the machine's own clock.
         for (at, handle) in timers {
             let remaining = before.monotonic(at).since(before.monotonic(now));
             let at = clock.deadline(now, remaining);

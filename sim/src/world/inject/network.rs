@@ -1,11 +1,14 @@
-//! Network faults.
+//! Injection of network faults.
+//!
+//! A cut blocks links for a time, and an impairment degrades them. Most faults are armed: they get
+//! an id under which the packets that they affect are counted.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::fault::{Effect, Fault, FaultError, Impairment, Links, Party};
-use crate::net::card::Throttle;
 use crate::net::impairment::ActiveImpairment;
+use crate::net::nic::Throttle;
 use crate::node::Process;
 use crate::time::{Instant, Span};
 use crate::world::datagrams::MessageFault;
@@ -20,11 +23,11 @@ impl<P: Process> Kernel<P> {
                 self.impair_links(links, impairment, *duration)
             }
             Fault::Heal { links } => self.heal_now(links),
-            Fault::SlowCard { machine, speed, duration } => {
+            Fault::SlowNic { machine, speed, duration } => {
                 self.check_machine(*machine)?;
                 let (now, id, until) = (self.now, self.arm(1)?, self.end_time(*duration));
                 let throttle = Throttle { until, speed: *speed, id };
-                let is_slower = self.machine(*machine).card.slow_down(now, throttle);
+                let is_slower = self.machine(*machine).nic.slow_down(now, throttle);
                 Ok(Effect { armed: Some(id), ..effect_if(is_slower) })
             }
             Fault::Break { one, other, how } => {
@@ -83,6 +86,8 @@ impl<P: Process> Kernel<P> {
         Ok(Effect { armed: Some(id), ..effect_if(took_effect) })
     }
 
+    /// Cuts links, and schedules their healing. Connection messages in flight go back into their
+    /// send buffers.
     fn cut(&mut self, links: &Links, duration: Span) -> Result<Effect, FaultError> {
         self.check_links(links)?;
         let pairs = links.pairs(self.machines.len() as u16);
@@ -116,18 +121,19 @@ impl<P: Process> Kernel<P> {
         }
     }
 
+    /// Ends all cuts and impairments of these links early.
     fn heal_now(&mut self, links: &Links) -> Result<Effect, FaultError> {
         self.check_links(links)?;
         let (now, machines) = (self.now, self.machines.len() as u16);
         let pairs = links.pairs(machines);
-        let mut any = self.net.clear_impairments(now, &pairs, machines);
+        let mut has_healed = self.net.clear_impairments(now, &pairs, machines);
         for (from, to) in pairs {
             let Some(link) = self.net.find_link(from, to) else { continue };
             if self.net.heal_early(link, now) {
-                any = true;
+                has_healed = true;
                 self.on_links_changed(from, to);
             }
         }
-        Ok(effect_if(any))
+        Ok(effect_if(has_healed))
     }
 }

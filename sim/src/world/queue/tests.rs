@@ -1,3 +1,5 @@
+//! Tests of the event queue.
+
 use alloc::collections::BTreeMap;
 
 use proptest::prelude::*;
@@ -86,7 +88,9 @@ proptest! {
                     let (time, id, handle) = handles[pick % handles.len()];
                     let waiting = parked.iter().position(|p| p.0 == handle);
                     let alive = model.remove(&(time, id)).is_some() || waiting.is_some();
-                    waiting.map(|at| parked.remove(at));
+                    if let Some(at) = waiting {
+                        parked.remove(at);
+                    }
                     prop_assert_eq!(queue.cancel(handle), alive.then_some(id));
                     prop_assert_eq!(queue.get(handle), None);
                 }

@@ -104,7 +104,7 @@ fn a_half_open_connection_is_found_out_by_writing() {
 }
 
 #[test]
-fn a_silent_connection_ends_by_patience_at_the_writer_and_never_at_the_reader() {
+fn a_silent_connection_ends_by_the_tcp_timeout_at_the_writer_and_never_at_the_reader() {
     let (lab, effect) = run_with_break(Party::Node(A), Party::Node(B), Break::Silent);
     assert_eq!((effect.took_effect, effect.messages_lost), (true, 1));
     assert_eq!(

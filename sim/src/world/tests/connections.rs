@@ -249,7 +249,7 @@ fn closing_in_good_order_delivers_everything_first() {
 }
 
 #[test]
-fn a_crash_resets_after_what_was_sent_and_the_next_life_hears_nothing_old() {
+fn a_crash_resets_after_what_was_sent_and_the_next_incarnation_gets_no_old_data() {
     let mut lab = lab(caller, |_, _, event, cx| match event {
         Event::Accepted { conn, .. } if cx.incarnation() == 1 => {
             (0..3).for_each(|n| assert!(cx.write(conn, numbered(n)).is_ok()));

@@ -78,7 +78,7 @@ fn a_machine_that_starts_boots_its_services_and_no_children() {
 }
 
 #[test]
-fn every_life_begins_with_the_pristine_image() {
+fn every_incarnation_begins_with_the_pristine_image() {
     let mut lab = lab(
         |me, _, event, cx| {
             me.memory.push(1);
@@ -101,7 +101,7 @@ fn every_life_begins_with_the_pristine_image() {
 }
 
 #[test]
-fn timers_of_a_dead_life_never_fire_in_the_next() {
+fn timers_of_one_incarnation_never_fire_in_the_next() {
     let mut lab = lab(
         |_, _, event, cx| {
             if let Event::Start = event {

@@ -3,7 +3,7 @@
 use alloc::vec;
 
 use super::*;
-use crate::fault::{ArmedId, DamageKind, DiskFailure, FaultError, PowerLoss};
+use crate::fault::{ArmedId, DataLossKind, DiskFailure, FaultError, PowerLoss};
 use crate::machine::{Device, DiskSpec};
 use crate::node::{DiskError, DiskOp};
 use crate::payload::Payload;
@@ -58,7 +58,7 @@ fn a_sync_counts_from_its_completion() {
 }
 
 #[test]
-fn completions_of_a_dead_life_are_not_seen() {
+fn completions_of_an_earlier_incarnation_are_not_seen() {
     let mut lab = lab(writer, quiet);
     lab.run_until(Instant(30_000));
     lab.apply_fault(Fault::Crash { node: A });
@@ -146,7 +146,9 @@ fn disk_faults_hit_slow_down_and_stall() {
 fn a_disk_that_a_fault_slows_down_is_not_overloaded() {
     let busy = |fault: Option<Fault>, after| {
         let mut lab = lab(writer, quiet);
-        fault.map(|fault| lab.apply_fault(fault));
+        if let Some(fault) = fault {
+            lab.apply_fault(fault);
+        }
         lab.run_until(Instant(after));
         lab.is_busy(MA, Device::Disk)
     };
@@ -186,14 +188,14 @@ fn the_world_tells_what_was_destroyed() {
     assert_eq!(lab.durable_file(MA, "f"), None, "its name is not durable yet");
     lab.run_until(ms(10));
     assert_eq!(lab.durable_file(MA, "f").expect("it is there").bytes(), [0, 0, 0]);
-    let synced = lab.damage(MA);
-    assert_eq!(synced[0].kind, DamageKind::NeverWritten);
+    let synced = lab.data_losses(MA);
+    assert_eq!(synced[0].kind, DataLossKind::NeverWritten);
     // The write takes 20 us and the sync 500 us.
     assert_eq!((synced.len(), synced[0].at.0 / 1_000, &*synced[0].file), (1, 520, "f"));
-    assert_eq!(lab.damage(MB), []);
+    assert_eq!(lab.data_losses(MB), []);
     let lost = lab.apply_fault(Fault::LoseDisk { machine: MA, duration: Span::secs(1) });
-    assert_eq!((lost.bytes_lost, lab.damage(MA).len()), (3, 2));
-    assert_eq!(lab.damage(MA)[1].at, ms(10));
+    assert_eq!((lost.bytes_lost, lab.data_losses(MA).len()), (3, 2));
+    assert_eq!(lab.data_losses(MA)[1].at, ms(10));
     lab.apply_fault(Fault::Crash { node: A });
     lab.apply_fault(Fault::Start { node: A });
     lab.run_until(ms(20));

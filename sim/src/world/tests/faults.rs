@@ -139,7 +139,7 @@ fn clogs_and_slow_links_add_their_latency_for_their_time() {
 }
 
 #[test]
-fn network_cards_queue() {
+fn nics_queue() {
     let mut lab = World::new(1, reliable_network(), Log::default());
     let slow = MachineSpec { nic: Some(100_000), ..MachineSpec::default() };
     lab.add_machine(slow);

@@ -1,4 +1,4 @@
-//! Tests of link impairments and slow network cards: their effects and their hit counts.
+//! Tests of link impairments and slow NICs: their effects and their hit counts.
 
 use super::*;
 use crate::fault::{FaultError, Impairment, Links};
@@ -278,10 +278,10 @@ fn an_impairment_shifts_no_random_draws() {
 }
 
 #[test]
-fn a_narrow_card_serves_all_its_links_and_recovers() {
+fn a_throttled_nic_serves_all_its_links_and_recovers() {
     let mut lab = three_nodes(reliable_network(), send_hundred, quiet);
     // A sends 200 bytes per ms, and 100 pass, for 40 ms.
-    let slow = Fault::SlowCard { machine: MA, speed: 100_000, duration: Span::millis(40) };
+    let slow = Fault::SlowNic { machine: MA, speed: 100_000, duration: Span::millis(40) };
     let effect = lab.apply_fault(slow);
     assert!(effect.took_effect);
     lab.run_until(ms(500));

@@ -1,4 +1,4 @@
-//! Crash loops, failure domains, wiped disks, wall clocks and memory.
+//! Tests of crash loops, failure domains, wiped disks, wall clocks and memory limits.
 
 use super::*;
 use crate::fault::{ArmedId, ClockStep, FaultError, Thaw};
@@ -274,7 +274,7 @@ fn a_process_over_its_memory_limit_is_killed_at_once() {
     assert_eq!((effect.took_effect, effect.processes_lost), (true, 1));
     assert_eq!((lab.armed_hits(ArmedId(0)), lab.armed_hits(ArmedId(1))), (0, 1));
     lab.run_until(Instant(4_900_000));
-    assert_eq!((lab.incarnation(CHILD), lab.memory_held(CHILD)), (2, 700), "a life of its own");
+    assert_eq!((lab.incarnation(CHILD), lab.memory_held(CHILD)), (2, 700), "a new incarnation");
     lab.run_until(ms(20));
     assert_eq!(lab.incarnation(CHILD), 2, "the limit is over");
     assert_eq!(lab.memory_held(CHILD), 1_000);

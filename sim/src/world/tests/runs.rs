@@ -203,23 +203,23 @@ fn planted_bugs_act_only_where_they_are_enabled_and_probes_count() {
 }
 
 #[test]
-fn rare_events_are_drawn_by_name_process_and_number() {
+fn buggify_points_are_drawn_by_name_process_and_number() {
     let fired = |seed, ppm, nodes: &[NodeId]| {
         let script: Script = |_, _, event, cx| {
             if let Event::Start = event {
-                let answers: Vec<bool> = (0..64).map(|_| cx.rare(TestName::Odd)).collect();
+                let answers: Vec<bool> = (0..64).map(|_| cx.buggify(TestName::Odd)).collect();
                 note(cx, answers);
             }
         };
         let mut lab: TestWorld = World::new(seed, reliable_network(), Log::default());
         lab.add_machine(MachineSpec::default());
         lab.add_machine(MachineSpec::default());
-        lab.enable_rare_event(TestName::Odd, ppm);
+        lab.enable_buggify_point(TestName::Odd, ppm);
         nodes.iter().for_each(|node| lab.boot(*node, actor(script)));
         lab.run_until(ms(1));
         let results: Vec<String> =
             nodes.iter().map(|node| lab.seen(*node)[1].to_string()).collect();
-        (results, lab.rare_event_fired(TestName::Odd))
+        (results, lab.buggify_point_fired(TestName::Odd))
     };
     let (results, times) = fired(1, 250_000, &[A, B]);
     assert!((10..=60).contains(&times), "{times} of 128");

@@ -1,4 +1,7 @@
 //! Effects of faults on connections: crashed ends, cut links and silent drops.
+//!
+//! A connection has two ends, and `pipes[side]` carries the segments that end `side` writes. End 0
+//! has opened the connection.
 
 use alloc::vec::Vec;
 
@@ -13,8 +16,8 @@ use crate::world::kernel::{Envelope, Kernel};
 impl<P: Process> Kernel<P> {
     /// Resets both ends of a connection and drops everything in flight.
     pub(super) fn abort_connection(&mut self, id: u64, departs: Instant) {
-        let (one, other) = self.route(id, 0);
-        let at = departs.max(self.now) + self.net.min_latency(one, other);
+        let (initiator, acceptor) = self.route(id, 0);
+        let at = departs.max(self.now) + self.net.min_latency(initiator, acceptor);
         let ends = self.conn(id).ends;
         for (end, peer) in [(ends[0], ends[1].node), (ends[1], ends[0].node)] {
             if end.is_open() && end.owner.slot != NO_SLOT {
@@ -75,6 +78,9 @@ impl<P: Process> Kernel<P> {
         }
     }
 
+    /// Drops one end of a connection, with the segments that it has not sent yet. The peer gets a
+    /// reset, unless `silent` is set, it never heard of the connection, or a graceful close is
+    /// already under way.
     fn drop_end(&mut self, id: u64, side: usize, silent: bool) {
         let now = self.now;
         let finished = self.conn(id).ends[side].phase == Phase::Finished;
@@ -83,8 +89,8 @@ impl<P: Process> Kernel<P> {
         // Segments that have not departed are lost.
         let state = &self.conn(id).pipes[side];
         let unsent = state.departed(now)..state.in_flight.len();
-        for at in unsent.rev() {
-            let segment = self.conn(id).pipes[side].in_flight[at];
+        for index in unsent.rev() {
+            let segment = self.conn(id).pipes[side].in_flight[index];
             let lost = self.queue.remove_queued(segment.handle);
             if let Some(Envelope::Segment { body, .. }) = lost {
                 unsent_finish |= matches!(body, SegmentBody::Finish);
@@ -138,8 +144,8 @@ impl<P: Process> Kernel<P> {
     /// messages among them.
     fn recall_in_flight(&mut self, id: u64, pipe: usize) -> u64 {
         let (now, mut recalled) = (self.now, 0);
-        for at in (0..self.conn(id).pipes[pipe].in_flight.len()).rev() {
-            let segment = self.conn(id).pipes[pipe].in_flight[at];
+        for index in (0..self.conn(id).pipes[pipe].in_flight.len()).rev() {
+            let segment = self.conn(id).pipes[pipe].in_flight[index];
             let Some(Envelope::Segment { body, .. }) = self.queue.remove_queued(segment.handle)
             else {
                 break; // This segment and all earlier ones have arrived.
@@ -174,6 +180,7 @@ impl<P: Process> Kernel<P> {
         }
     }
 
+    /// Sends what a connection has held back, if it can, and updates its timers.
     fn refresh_conn(&mut self, id: u64) {
         for pipe in 0..2 {
             self.flush(id, pipe);

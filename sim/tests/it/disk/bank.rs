@@ -156,7 +156,7 @@ impl Protocol for Bank {
     type Observation = ErrorReport;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = NoName;
     type Image = Self;
 }

@@ -35,13 +35,13 @@ impl Actor {
                 cx.set_timer(MAIN, Span::millis(1), 0);
             }
             (
-                Actor::Collector { per_incarnation: by_life, incarnation: life, sum },
+                Actor::Collector { per_incarnation, incarnation, sum },
                 Event::Datagram { message: TestMessage::Do(number, sender), .. },
             ) => {
-                if *by_life && sender > *life {
-                    (*life, *sum) = (sender, 0);
+                if *per_incarnation && sender > *incarnation {
+                    (*incarnation, *sum) = (sender, 0);
                 }
-                if !*by_life || sender == *life {
+                if !*per_incarnation || sender == *incarnation {
                     *sum += number;
                 }
                 if number + 1 == NUMBERS {

@@ -104,7 +104,7 @@ impl Protocol for Courier {
     type Observation = NoObservation;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = NoName;
     type Image = Self;
 }

@@ -72,7 +72,7 @@ impl Protocol for Feed {
     type Observation = NoObservation;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = NoName;
     type Image = Self;
 }

@@ -80,7 +80,7 @@ impl Protocol for Member {
     type Observation = HeldUntil;
     type Probe = NoName;
     type PlantedBug = NoName;
-    type RareEvent = NoName;
+    type BuggifyPoint = NoName;
     type Site = NoName;
     type Image = Self;
 }

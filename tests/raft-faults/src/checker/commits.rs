@@ -125,7 +125,11 @@ impl RaftChecker {
         let disk = &mut self.replica(id).disk;
         let kept = first.index.0 as usize - 1;
         if kept > disk.len() {
-            let text = format!("{id} writes {} behind {}", first.index.0, disk.len());
+            let text = format!(
+                "{id} writes entry {} to a durable log of length {}",
+                first.index.0,
+                disk.len()
+            );
             return violated(RaftInvariant::Recovery, text);
         }
         let overwritten = disk.split_off(kept);
@@ -144,7 +148,8 @@ impl RaftChecker {
         let changed = hard.0 == term && hard.1.is_some() && hard.1 != vote;
         if changed || term < hard.0 {
             let text = format!(
-                "{id} had term {} and vote {:?} on its disk, and makes it {} and {vote:?}",
+                "{id} had term {} and vote {:?} on its disk, and overwrites them with {} and \
+                 {vote:?}",
                 hard.0.0, hard.1, term.0
             );
             self.violated(RaftInvariant::OneVote, text)?;

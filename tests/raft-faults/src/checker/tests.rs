@@ -69,12 +69,12 @@ impl TestHistory {
     fn begin() -> Self {
         let mut history =
             TestHistory(RaftChecker::new(3, membership_of(&[0, 1, 2], &[]), CheckScope::All));
-        let begin = |story: &mut TestHistory| {
-            story.elect(0, 1, &[0, 1])?;
-            story.store(&[0, 1], &entry(1, 1, ""))?;
-            story.commit(0, 1, 1)?;
-            story.commit(1, 1, 1)?;
-            story.apply(0, &entry(1, 1, ""))
+        let begin = |history: &mut TestHistory| {
+            history.elect(0, 1, &[0, 1])?;
+            history.store(&[0, 1], &entry(1, 1, ""))?;
+            history.commit(0, 1, 1)?;
+            history.commit(1, 1, 1)?;
+            history.apply(0, &entry(1, 1, ""))
         };
         begin(&mut history).expect("a good beginning");
         history

@@ -1,4 +1,5 @@
-//! The scenes and their weights in each profile.
+//! Scenes, the short sequences of related faults and requests that plans are built from, and their
+//! weights in each profile.
 
 use stormglass_sim::time::Span;
 
@@ -26,7 +27,7 @@ impl Profile {
             Profile::Isolation => &[(10, isolate), (3, crash_at), (1, crash), (2, cut_link)],
             Profile::Membership => &[
                 (8, change),
-                (5, change_and_hand_over),
+                (5, change_and_transfer),
                 (5, change_at_once),
                 (3, change_twice),
                 (4, isolate_changing),
@@ -85,7 +86,7 @@ const SWARM: &[(u64, Scene)] = &[
     (4, change),
     (3, change_at_once),
     (2, change_twice),
-    (3, change_and_hand_over),
+    (3, change_and_transfer),
     (3, isolate_changing),
     (3, transfer),
     (5, compact),
@@ -484,7 +485,7 @@ fn change(draft: &mut Draft) {
 }
 
 /// Changes the membership while some replicas lag, and transfers leadership.
-fn change_and_hand_over(draft: &mut Draft) {
+fn change_and_transfer(draft: &mut Draft) {
     let to = ReplicaTarget::Other(draft.replica());
     if draft.rng.percent(60) {
         let during = draft.rng.millis(5, 300);
@@ -568,8 +569,9 @@ fn compact(draft: &mut Draft) {
     draft.wait(1, 60);
 }
 
-/// Replica 1 is sent a snapshot that its log covers, because its answers are lost. A copy arrives
-/// after it has helped a bare quorum to commit more, and has forgotten the commit index in a crash.
+/// Replica 1 is sent a snapshot that its log already covers, because its replies are lost. A
+/// duplicate of the snapshot arrives after the replica has helped a bare quorum to commit more, and
+/// has lost its commit index in a crash.
 fn late_snapshot(draft: &mut Draft) {
     let (leader, follower) = (ReplicaTarget::Replica(0), ReplicaTarget::Replica(1));
     draft.act(Action::Transfer { at: ReplicaTarget::Leader, to: leader });

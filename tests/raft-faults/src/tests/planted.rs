@@ -53,8 +53,8 @@ const PLANTED: &[Planted] = &[
     row(bugs::RAFT_PREVIOUS_TERM_UNCHECKED, &[LogMatching], &[Points, Isolation]),
 ];
 
-/// Asserts that each bug breaks one of its invariants within `seeds` runs, and that the same seed
-/// holds without it.
+/// Asserts that each bug violates one of its invariants within `seeds` runs, and that the same seed
+/// passes without it.
 fn assert_caught(all: &[Planted], scope: CheckScope, seeds: u64) {
     let is_caught = |Planted { bug, invariants, profiles }: &Planted| {
         profiles.iter().any(|profile| {
@@ -69,7 +69,7 @@ fn assert_caught(all: &[Planted], scope: CheckScope, seeds: u64) {
             });
             caught.is_some_and(|(check, seed)| {
                 println!("{:<30} {check} in seed {seed} of {profile:?}", bug.name());
-                sound.run(seed).holds()
+                sound.run(seed).has_passed()
             })
         })
     };
@@ -81,7 +81,7 @@ fn assert_caught(all: &[Planted], scope: CheckScope, seeds: u64) {
 
 #[test]
 #[ignore = "slow: many or long runs"]
-fn every_planted_bug_breaks_its_invariant() {
+fn every_planted_bug_violates_its_invariant() {
     assert_caught(PLANTED, CheckScope::All, 1500);
 }
 

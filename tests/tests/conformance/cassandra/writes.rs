@@ -1,4 +1,4 @@
-//! Execution of `INSERT`, `UPDATE`, `DELETE` and `BATCH_SIZE` statements.
+//! Execution of `INSERT`, `UPDATE`, `DELETE` and `BATCH` statements.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

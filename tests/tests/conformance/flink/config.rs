@@ -1,5 +1,5 @@
-//! Configuration files, as Flink 2.3.0 and 1.20.3 have read them. The texts of errors are not
-//! compared.
+//! Compares how Flink configuration files are read with recordings from Flink 2.3.0 and 1.20.3.
+//! Error messages are not compared.
 
 use serde_json::{Value, json};
 use stormglass_cluster::cluster::control::RestartStrategy;
@@ -76,7 +76,8 @@ fn read(files: &Value, version: FlinkVersion) -> Value {
     })
 }
 
-/// Returns the retention, which no scenario has, by its name in the job graph.
+/// Returns the checkpoint retention policy by its name in the job graph. Scenarios have no such
+/// key.
 fn retention(config: &FlinkConfig) -> Result<&'static str, Value> {
     let key = config.written_key("execution.checkpointing.externalized-checkpoint-retention");
     let value = config.loaded().find(|(written, _)| Some(*written) == key);
@@ -95,7 +96,7 @@ fn checkpoints_json(options: FlinkOptions, retention: &str) -> Option<Value> {
     let get = |key: &str| keys.find(&format!("checkpoint.{key}"));
     let millis = |key| Some(Span::parse(get(key)?.as_text()?).ok()?.as_millis());
     let count = |key| get(key)?.to_string().parse::<u64>().ok();
-    // A scenario has this one only for unaligned checkpoints.
+    // A scenario has this key only for unaligned checkpoints.
     let aligned_timeout = options.value(table::ALIGNED_TIMEOUT).positive_span();
     Some(json!({
         "interval_ms": millis("interval")?,

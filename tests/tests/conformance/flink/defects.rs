@@ -1,9 +1,11 @@
-//! Defects of Flink that Stormglass does not imitate. Each rule looks at the script and its input.
+//! Explains recorded cases that differ because of a Flink defect, which Stormglass does not
+//! imitate. Each rule inspects the script and its input.
 //!
-//! A case needs the warning that `run` gives, and the right result. The rules for records and calls
-//! run two variants of the case, which both avoid the defect. The first spells out Flink's reading
-//! and must give the recording. The second spells out the right reading and must give our result.
-//! For the defects of operators and of the planner, the meaning of the query judges our plan.
+//! Such a case must get a warning from `run`, and our result must be correct. The rules for records
+//! and calls run two variants of the case, which both avoid the defect. The first spells out
+//! Flink's interpretation and must reproduce the recording. The second spells out the correct
+//! interpretation and must reproduce our result. For defects of operators and of the planner, our
+//! plan is checked against the query's batch result.
 
 use std::collections::BTreeMap;
 
@@ -23,9 +25,11 @@ use stormglass_tests::differential::comparison::{Agreement, CaseComparison, pred
 use super::jobs::{JobResult, difference, lines, list, parse, parsed, run_script, step_of};
 
 type Rule = fn(&Json, &Script, &JobResult) -> bool;
-/// Returns Flink's reading and the right reading of a record, if it triggers a defect.
+/// Returns Flink's interpretation and the correct interpretation of a record, if it triggers a
+/// defect.
 type RecordReadings = fn(&TableDescription, &Json) -> Option<[Vec<Json>; 2]>;
-/// Returns Flink's reading and the right reading of a call with these arguments, in SQL.
+/// Returns Flink's interpretation and the correct interpretation of a call with these arguments, in
+/// SQL.
 type CallReadings = fn(&[&str]) -> Option<[String; 2]>;
 
 const RECORD_DEFECTS: [(RecordReadings, &str); 2] =
@@ -144,7 +148,7 @@ fn coalesce(args: &[&str]) -> Option<[String; 2]> {
     (args.len() > 1).then_some([eager, lazy])
 }
 
-/// Flink takes a column that any entry of `old` names to be null in the other entries.
+/// If any entry of `old` names a column, Flink treats that column as null in the other entries.
 fn canal_update(_: &TableDescription, record: &Json) -> Option<[Vec<Json>; 2]> {
     let event = parsed(&record["value"]);
     let olds = event["old"].as_array()?;
@@ -176,7 +180,9 @@ fn repair_shape(value: &mut Json, ty: SqlType) {
         }
         (SqlType::Row(row), Json::Object(all)) => {
             for (name, ty) in &row.fields {
-                all.get_mut(name).into_iter().for_each(|value| repair_shape(value, *ty));
+                if let Some(value) = all.get_mut(name) {
+                    repair_shape(value, *ty);
+                }
             }
         }
         (_, Json::Array(_) | Json::Object(_)) => {
@@ -189,13 +195,16 @@ fn repair_shape(value: &mut Json, ty: SqlType) {
 fn wrong_shape(table: &TableDescription, record: &Json) -> Option<[Vec<Json>; 2]> {
     let mut row = parsed(&record["value"]);
     for column in &table.columns {
-        row.get_mut(&column.name).into_iter().for_each(|value| repair_shape(value, column.ty));
+        if let Some(value) = row.get_mut(&column.name) {
+            repair_shape(value, column.ty);
+        }
     }
     (row != parsed(&record["value"]))
         .then(|| [Vec::new(), vec![with(record, "value", row.to_string())]])
 }
 
-/// Flink spoils or drops the row of such a record. The rows of all other records must be equal.
+/// Flink corrupts or drops the row of a record with a misplaced object or array. The rows of all
+/// other records must be equal.
 fn shape_spoils_the_row(case: &Json, script: &Script, result: &JobResult) -> bool {
     let [(others, _), right] =
         with_records(case, script, wrong_shape).map(|changed| run_script(&changed));
@@ -233,7 +242,8 @@ fn required_value_is_invented(case: &Json, script: &Script, (outputs, error): &J
     })
 }
 
-/// Flink fails at the first tombstone, or drops all. Ours must be those of nullable columns.
+/// Flink fails at the first tombstone, or drops all of them. Our tombstones must equal those of the
+/// same script with nullable columns.
 fn tombstone_is_refused(case: &Json, script: &Script, result: &JobResult) -> bool {
     let requires_values = |sink: &TableDescription| {
         sink.columns.iter().filter(|column| column.is_not_null).count() > sink.key.len()
@@ -257,7 +267,7 @@ fn tombstone_is_refused(case: &Json, script: &Script, result: &JobResult) -> boo
         && difference(case, &only(false, result), failed.unwrap_or(u64::MAX)).is_none()
 }
 
-/// Our result must be the recording, with null in each sum from the overflow of its key on.
+/// Our result must equal the recording, except that each sum is null once its key has overflowed.
 fn sum_starts_again(case: &Json, script: &Script, result: &JobResult) -> bool {
     let is_right = |table: &TableDescription| {
         let change =
@@ -287,9 +297,10 @@ fn sum_starts_again(case: &Json, script: &Script, result: &JobResult) -> bool {
         && script.outputs().iter().all(|output| output.target.is_some_and(is_right))
 }
 
-/// Whether the result is that of audited operators, in a plan that gives the meaning of the query
-/// for these records. The meaning has no late rows or open windows, so a control run shows it.
-fn is_meaning(case: &Json, script: &Script, result: &JobResult) -> bool {
+/// Whether the result comes from audited operators, in a plan that gives the query's batch result
+/// for these records. The batch result has no late rows or open windows, so a control run checks
+/// it.
+fn is_batch_result(case: &Json, script: &Script, result: &JobResult) -> bool {
     let topology = with_reference(script.plan("case").unwrap()).build().unwrap();
     let steps = steps(case, script);
     let input = script.job.tables.iter().map(|table| {
@@ -299,10 +310,11 @@ fn is_meaning(case: &Json, script: &Script, result: &JobResult) -> bool {
     });
     let oracle = JobOracle::of(&topology).unwrap();
     let whole = InputComparison::new(oracle, &topology, input.collect(), ReadOrder::ByPartition);
-    let mut checks = oracle.sinks.iter().map(|sink| whole.check_plan(sink, &whole.meaning(sink)?));
+    let mut checks =
+        oracle.sinks.iter().map(|sink| whole.check_plan(sink, &whole.batch_result(sink)?));
     result.1.is_null()
         && *result == run_script(case)
-        && checks.all(|check| check.is_ok_and(|check| check.holds()))
+        && checks.all(|check| check.is_ok_and(|check| check.has_passed()))
 }
 
 fn explains(defect: &DefectKind, case: &Json, script: &Script, result: &JobResult) -> bool {
@@ -332,7 +344,7 @@ fn explains(defect: &DefectKind, case: &Json, script: &Script, result: &JobResul
             predicts(defect, agreement, &case)
                 || defect.effect == DefectEffect::Rows && agreement == Agreement::FlinkFailsFirst
         };
-        until.any(shows_defect) && is_meaning(case, script, result)
+        until.any(shows_defect) && is_batch_result(case, script, result)
     }
 }
 
@@ -343,16 +355,18 @@ fn up_to(case: &Json, last: u64) -> Json {
         && case["bounded"] != true
         && case["database"].is_null()
         && case["crash_after_step"].as_u64().is_none_or(|step| step < last);
-    for side in ["inputs", "outputs"].into_iter().filter(|_| has_steps) {
-        let places = case[side].as_object_mut().into_iter().flat_map(|all| all.values_mut());
-        for records in places.filter_map(Json::as_array_mut) {
-            records.retain(|record| step_of(record) <= last);
+    if has_steps {
+        for side in ["inputs", "outputs"] {
+            let places = case[side].as_object_mut().into_iter().flat_map(|all| all.values_mut());
+            for records in places.filter_map(Json::as_array_mut) {
+                records.retain(|record| step_of(record) <= last);
+            }
         }
     }
     case
 }
 
-/// Returns the defect of which `run` warns, and by which the result differs from Flink's.
+/// Returns the defect that `run` warns about, and that explains the difference from Flink's result.
 pub(super) fn rule_for(case: &Json, result: &JobResult) -> Option<&'static str> {
     let script = parse(case).ok().filter(|script| !script.outputs().is_empty())?;
     let mut warned = defects_on(&script, &steps(case, &script)).into_iter().map(|found| found.kind);

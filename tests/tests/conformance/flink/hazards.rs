@@ -1,4 +1,5 @@
-//! Given only a recorded script, the search of `check` finds the hazard that Flink has shown.
+//! Tests that the hazard search of `check`, given only a recorded script, finds the hazard that the
+//! Flink recording shows.
 
 use std::fs;
 
@@ -19,7 +20,8 @@ fn cases() -> impl Iterator<Item = (String, Json)> {
     })
 }
 
-/// Returns the kind of each finding; `None` for one without a cause, and for an unjudged sink.
+/// Returns the kind of each finding; `None` for a finding without a cause, and for an unchecked
+/// sink.
 fn found(case: &Json, asked: &[HazardKind]) -> Vec<Option<HazardKind>> {
     let (script, text) = (parse(case).unwrap(), case["script"].as_str().unwrap());
     let sinks =
@@ -28,8 +30,8 @@ fn found(case: &Json, asked: &[HazardKind]) -> Vec<Option<HazardKind>> {
         .iter()
         .flat_map(|sink| &sink.findings)
         .map(|finding| Some(finding.cause.as_ref()?.kind));
-    let unjudged = sinks.iter().filter(|sink| sink.tried.iter().all(|(_, cases)| *cases == 0));
-    found.chain(unjudged.map(|_| None)).collect()
+    let inconclusive = sinks.iter().filter(|sink| sink.tried.iter().all(|(_, cases)| *cases == 0));
+    found.chain(inconclusive.map(|_| None)).collect()
 }
 
 #[test]
@@ -41,7 +43,9 @@ fn recorded_hazards_are_found() {
         let Some(kind) = kind.copied() else { continue };
         let found = found(&case, &[kind]);
         all += 1;
-        missed.extend((!found.contains(&Some(kind)) || found.contains(&None)).then_some(name));
+        if !found.contains(&Some(kind)) || found.contains(&None) {
+            missed.push(name);
+        }
     }
     println!("hazards: found {} of {all}", all - missed.len());
     assert!(missed.is_empty(), "{missed:?}");

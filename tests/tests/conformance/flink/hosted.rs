@@ -1,4 +1,5 @@
-//! Runs scripts on a hosted Flink. It must write what a real cluster has written, also its defects.
+//! Runs scripts on a hosted Flink. It must reproduce the outputs of a real cluster, including
+//! Flink's defects.
 
 use std::io::Write;
 use std::path::Path;
@@ -22,7 +23,7 @@ use stormglass_tests::runs::map_in_parallel;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/hosts/flink/tests/sql");
 
-/// Returns `None` without Flink, and says that the test is skipped.
+/// Returns `None` if Flink is not installed, and prints that the test is skipped.
 fn installed(release: &str) -> Option<Arc<FlinkInstallation>> {
     let Some(all) = env::var_os("STORMGLASS_TEST_FLINKS") else {
         assert!(env::var_os("STORMGLASS_SKIP_NOTHING").is_none(), "see .ci/flink");

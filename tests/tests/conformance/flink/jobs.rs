@@ -11,7 +11,8 @@ use crate::Outcome;
 pub(crate) fn run(case: &Json) -> Outcome {
     let result = run_script(case);
     let ((outputs, error), recorded) = (&result, &case["error"]);
-    // A refusal for a feature that we lack is not Flink's refusal, even at the same statement.
+    // Rejecting a feature that we do not support does not match Flink's rejection, even at the same
+    // statement.
     let is_lacking = error["message"].as_str().is_some_and(|why| why.contains(" supported"));
     let is_same_error =
         ["phase", "statement", "step"].iter().all(|field| error[field] == recorded[field]);

@@ -1,4 +1,5 @@
-//! Imports the recorded answers of real clusters, and compares each twin with what was true.
+//! Imports recorded REST responses of real Flink clusters, and compares each imported model with
+//! the true figures.
 
 use std::fs;
 use std::path::Path;
@@ -17,7 +18,7 @@ pub(crate) fn run(case: &Value) -> Outcome {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("flink-rest").join(name);
     let _ = fs::remove_dir_all(&folder);
     fs::create_dir_all(&folder).unwrap();
-    let (file, out) = (folder.join("answers.json"), folder.join("twin"));
+    let (file, out) = (folder.join("answers.json"), folder.join("model"));
     fs::write(&file, case.to_string()).unwrap();
     let args = ImportArgs {
         from: file.display().to_string(),
@@ -33,7 +34,7 @@ pub(crate) fn run(case: &Value) -> Outcome {
     let report =
         import(&args, &Registry::default()).unwrap_or_else(|error| panic!("{}", error.problem));
     let report: Value = serde_json::from_str(&report.text).unwrap();
-    let twin =
+    let model =
         Scenario::parse(&fs::read_to_string(out.join("scenario.toml")).unwrap(), name).unwrap();
 
     let list = |json: &Value| json.as_array().cloned().unwrap_or_default();
@@ -42,9 +43,9 @@ pub(crate) fn run(case: &Value) -> Outcome {
         let at = list(&job["vertices"]).iter().position(|vertex| vertex["id"] == *id).unwrap();
         report["vertices"][at]["name"].as_str().unwrap()
     };
-    assert_eq!(twin.topology.vertices.len(), list(&job["plan"]["nodes"]).len());
+    assert_eq!(model.topology.vertices.len(), list(&job["plan"]["nodes"]).len());
     for node in list(&job["plan"]["nodes"]) {
-        let vertex = &twin.topology.vertices[name_of(&node["id"])];
+        let vertex = &model.topology.vertices[name_of(&node["id"])];
         assert_eq!(
             (node["parallelism"].clone(), list(&node["inputs"]).len()),
             (vertex.tasks.into(), vertex.inputs.len())
@@ -59,7 +60,7 @@ pub(crate) fn run(case: &Value) -> Outcome {
     assert_eq!(report["bottleneck"]["real"], report["bottleneck"]["simulated"]);
 
     // Each figure with the range in which it must lie.
-    let (truth, flows, mut figures) = (&case["truth"], twin.vertex_flows(), Vec::new());
+    let (truth, flows, mut figures) = (&case["truth"], model.vertex_flows(), Vec::new());
     for (source, rate) in truth["input_records_per_s"].as_object().unwrap() {
         let (_, flow) = flows
             .iter()

@@ -163,11 +163,11 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         });
     }
     script += &query;
-    let plan = SqlPlan::read(&script).map_err(|mistake| {
-        format!("{} ({}) at `{}`", mistake.message, mistake.help, &script[mistake.span])
+    let plan = SqlPlan::read(&script).map_err(|error| {
+        format!("{} ({}) at `{}`", error.message, error.help, &script[error.span])
     })?;
     let delay = |name: &str| plan.watermark(name).unwrap_or(0);
-    let topology = plan.plan("case").map(with_reference).map_err(|mistake| mistake.message)?;
+    let topology = plan.plan("case").map(with_reference).map_err(|error| error.message)?;
     let topology = topology.build().map_err(|error| error.to_string())?;
     let mut harness = TopologyHarness::new(&topology);
     let auditor = SharedAuditor::attach(&mut harness, stormglass_audit_sql::specification);
@@ -226,11 +226,12 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     let rules = topology.components().iter().flat_map(|bolt| auditor.get().rules(bolt.id).to_vec());
     if rules.count() == 0 && harness.late().is_empty() {
         let query = &JobOracle::of(&topology).expect("it has a reference").sinks[0].query;
-        let meaning = query.meaning_of_run(&Vec::from_iter(input), ReadOrder::ByPartition);
+        let batch_result =
+            query.batch_result_of_run(&Vec::from_iter(input), ReadOrder::ByPartition);
         let wrong =
-            meaning.map_err(|why| why.to_string())?.difference(&visible_table(&outputs, None));
+            batch_result.map_err(|why| why.to_string())?.difference(&visible_table(&outputs, None));
         if !wrong.is_empty() {
-            return Err(format!("the table differs from the meaning by {wrong:?}"));
+            return Err(format!("the table differs from the batch result by {wrong:?}"));
         }
     }
     let columns = columns.iter().map(|(name, ty)| format!("{name} {ty}"));

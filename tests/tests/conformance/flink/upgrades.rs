@@ -1,6 +1,8 @@
-//! Starts changed scripts from the state of old ones, and compares refusals and rows with Flink's.
+//! Restores changed scripts from the state of old ones, and compares rejections and rows with
+//! Flink's.
 //!
-//! The recorded `operators` are not read. The `effect` of a case only checks our findings.
+//! The recorded `operators` are not read. The `effect` of a case is used only to check our
+//! findings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +26,7 @@ fn text(json: &Json) -> String {
 fn parse(job: &Json) -> Script {
     let settings = job["settings"].as_object().into_iter().flatten();
     let settings = settings.map(|(key, value)| format!("SET '{key}' = '{}'", text(value)));
-    // The recorder's source has values by position, and only inserts even with a primary key.
+    // The recorder's source has positional values, and emits only inserts even with a primary key.
     let statements = list(&job["script"]).iter().map(text).map(|statement| {
         let connector =
             if statement.contains("PRIMARY KEY") { "'changelog-mode' = 'insert'" } else { LOG };
@@ -122,7 +124,8 @@ pub(crate) fn run(case: &Json) -> Outcome {
     if phase != recorded.as_str() {
         return differs(format!("  refusal: got {phase:?}, recorded {recorded}"));
     }
-    // The order is open between subtasks, between the keys of a mini-batch, and on a real broker.
+    // The order is undefined between subtasks, between the keys of a mini-batch, and on a real
+    // broker.
     let is_ordered = |script: &Script| {
         script.settings().parallelism.unwrap_or(1) == 1
             && script.settings().mini_batch().is_none()

@@ -1,6 +1,6 @@
 //! Replays traces of Debezium: statements, starts and crashes of the connector, and its events.
 //!
-//! Compared are topic, key, kind, rows, headers and order. Of a value that Debezium encodes, such
+//! Topic, key, kind, rows, headers and order are compared. For a value that Debezium encodes, such
 //! as a decimal or a time, only its presence is compared.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -64,7 +64,7 @@ fn configure(config: &mut DebeziumConfig, settings: &Value) -> Result<(), Failur
                 let listed = all.iter().filter(|(op, _)| list.clone().any(|given| given == *op));
                 config.skipped = listed.map(|(_, kind)| *kind).collect();
             }
-            // The recordings show that the slot wins in any case.
+            // The recordings show that the replication slot's position wins either way.
             "offset.mismatch.strategy" if value == "trust_offset" => {}
             // Sizes of buffers do not change the events.
             "max.queue.size" | "max.batch.size" | "snapshot.fetch.size" => {}

@@ -165,7 +165,9 @@ impl Replayer<'_> {
     /// Reads a batch, and returns the rows of each partition. A transactional spout is offered the
     /// next batch, too.
     fn read(&mut self, base: Option<CheckpointId>, checkpoint: CheckpointId) -> Vec<Vec<Row>> {
-        self.ends.iter_mut().for_each(|ends| ends.begin(base, &self.positions));
+        if let Some(ends) = &mut self.ends {
+            ends.begin(base, &self.positions);
+        }
         let mut parts = Vec::new();
         for at in 0..self.log.len() {
             let (from, end) = (self.positions[at].offset(), self.log[at].len() as u64);
@@ -178,7 +180,9 @@ impl Replayer<'_> {
             self.positions[at] = Root::new(Partition(at as u16), to);
             parts.push(self.log[at][from as usize..to as usize].concat());
         }
-        self.ends.iter_mut().for_each(|ends| ends.on_checkpoint(checkpoint));
+        if let Some(ends) = &mut self.ends {
+            ends.on_checkpoint(checkpoint);
+        }
         parts
     }
 
@@ -190,11 +194,13 @@ impl Replayer<'_> {
     fn process(&mut self, parts: &[Vec<Row>]) -> Option<()> {
         let (fields, rows, keys) = (output_fields(self.case), parts.concat(), self.keys.clone());
         let named = |(key, number): Row| json!([keys[key as usize], number]);
-        for (at, part) in parts.iter().enumerate().filter(|_| fields.contains("emits")) {
-            let emits: Vec<Json> = part.iter().copied().map(named).collect();
-            match self.case["parameters"].get("partitions") {
-                Some(_) => self.output(json!({"partition": at, "emits": emits})),
-                None => self.output(json!({"emits": emits})),
+        if fields.contains("emits") {
+            for (at, part) in parts.iter().enumerate() {
+                let emits: Vec<Json> = part.iter().copied().map(named).collect();
+                match self.case["parameters"].get("partitions") {
+                    Some(_) => self.output(json!({"partition": at, "emits": emits})),
+                    None => self.output(json!({"emits": emits})),
+                }
             }
         }
         if !rows.is_empty() {

@@ -17,7 +17,7 @@ use stormglass_cluster::micro_batches::batch_table::{BatchTable, TableKind};
 use stormglass_cluster::micro_batches::spouts::SpoutKind;
 use stormglass_cluster::observation::step::StepKind;
 use stormglass_format::scenario::Scenario;
-use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_tests::runs::{assert_passes, setup_with};
 
 /// Fields of the output that only the cases of this module have.
 const FIELDS: [&str; 5] = ["joined", "max", "spoutEmits", "update", "window"];
@@ -269,7 +269,7 @@ fn run(case: &Json) -> Run<'_> {
         Registry::default().with("recorded", topology).with_connector::<NotedState>("noted-state");
     let setup = setup_with(&Arc::new(scenario), &registry, 0);
     let outcome = setup.recording(|record| record.trace = true).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     let trace = outcome.trace.as_ref().expect("it was recorded");
     let steps_of = |name: &str| {
         let all = (0..trace.entries.len()).filter_map(|index| trace.step(index));
@@ -319,7 +319,7 @@ impl Run<'_> {
         })
     }
 
-    /// Returns the output of a case, with those of all possible fields that it has recorded.
+    /// Returns the output of a case, restricted to the fields that it has recorded.
     fn output(&self) -> Json {
         let is_recorded = |field: &str| first_output(self.case, field).is_some();
         let mut output = Vec::new();

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_cluster::observation::Observation;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 /// Number of seeds, limited by the running time of the test.
 const SEEDS: u64 = 30;
@@ -16,7 +16,7 @@ fn medium_metadata_stays_consistent_across_leader_changes() {
     let (mut changes, mut effective) = (Vec::new(), BTreeMap::<String, u64>::new());
     for seed in 0..SEEDS {
         let outcome = setup(&storm, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.effective_faults() > 0, "seed {seed} was never disturbed");
         assert!(outcome.leaders.answered > 0, "seed {seed} asked for nothing");
         changes.push(outcome.leaders.changes);
@@ -34,14 +34,14 @@ fn medium_metadata_stays_consistent_across_leader_changes() {
 #[test]
 fn every_point_of_raft_is_survived() {
     let consensus = scenario("consensus", &[]);
-    (0..SEEDS).for_each(|seed| assert_holds(&setup(&consensus, seed).run()));
+    (0..SEEDS).for_each(|seed| assert_passes(&setup(&consensus, seed).run()));
 }
 
 #[test]
 fn every_node_is_restarted_once() {
     let rolling = scenario("rolling-restart", &[]);
     let outcome = setup(&rolling, 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     let targets: Vec<&str> = outcome.faults.iter().map(|fault| fault.target.0.as_str()).collect();
     let nodes = [
         "coordinator-1",
@@ -49,7 +49,7 @@ fn every_node_is_restarted_once() {
         "coordinator-3",
         "broker",
         "store",
-        "receiver",
+        "sink-system",
         "supervisor-1",
         "supervisor-2",
         "supervisor-3",
@@ -63,7 +63,7 @@ fn workers_double_and_halve() {
     let elastic = scenario("elastic", &[]);
     for seed in 0..3 {
         let outcome = setup(&elastic, seed).recording(|record| record.control_events = true).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let granted =
             outcome.control_events.iter().filter_map(|(_, observation)| match observation {
                 Observation::Granted { workers, .. } => Some(*workers),

@@ -2,7 +2,7 @@
 
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 /// An input of 12 s.
 const SHORT: &str = "input.words.count=12000";
@@ -17,7 +17,7 @@ const INACTIVE: &[&str] = &[
 #[test]
 fn an_inactive_topology_reads_nothing_and_continues_later() {
     let outcome = setup(&scenario("reference", INACTIVE), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!((outcome.published["publish"], outcome.failovers().len()), (12_000, 1));
     assert!(outcome.flow.max_lag > 5_000, "it has read all the time: {}", outcome.flow.max_lag);
 }
@@ -27,7 +27,7 @@ fn an_inactive_topology_reads_nothing_and_continues_later() {
 fn a_killed_topology_ends_and_releases_what_it_had() {
     let killed = ["operation=[{ at = '50%', kill = {} }]", "fault=[]", SHORT];
     let outcome = setup(&scenario("reference", &killed), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     let published = outcome.published["publish"];
     assert!((1_000..6_000).contains(&published), "{published}");
 }
@@ -36,7 +36,7 @@ fn a_killed_topology_ends_and_releases_what_it_had() {
 #[test]
 fn submitted_topologies_keep_their_guarantees_on_shared_machines() {
     let outcome = setup(&scenario("shared-cluster", &[]), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     let [views, killed] = &outcome.submitted[..] else { panic!("{:?}", outcome.submitted) };
     assert_eq!((views.records, views.killed), (10_000, None));
     assert!(killed.killed.is_some() && killed.records < 30_000, "{killed:?}");
@@ -49,9 +49,9 @@ fn a_crash_of_a_shared_service_strikes_all_topologies() {
     let input = "input={ rate = '100/s', words.count = 600 }";
     let submit =
         format!("submit=[{{ scenario = 'word-count', at = '5%', settings = [\"{input}\"] }}]");
-    let fault = "fault=[{ at = '60%', crash = { who = 'receiver', down = '2s' } }]";
+    let fault = "fault=[{ at = '60%', crash = { who = 'sink-system', down = '2s' } }]";
     let outcome = setup(&scenario("shared-cluster", &[input, &submit, fault]), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(!outcome.restarts.is_empty() && outcome.submitted[0].restarts > 0);
 }
 
@@ -74,11 +74,11 @@ fn two_writers(service: &str, write_time: &str, rate: u32, faults: &str) -> RunO
         faults,
     ];
     let outcome = setup(&scenario("word-count", &settings), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     outcome
 }
 
-/// The sink hangs between its checkpoint and its commit.
+/// The sink stalls between its checkpoint and its commit.
 #[test]
 fn a_prepared_transaction_holds_up_the_writes_of_another_job() {
     let pause = "fault=[{ on = { event = 'checkpoint-completed', since = '20%' }, \
@@ -102,7 +102,7 @@ fn the_load_of_one_job_delays_the_other() {
 fn medium_a_deadlock_of_two_jobs_is_named_and_ends_with_a_restart() {
     let job = [
         "topology.upserts=['publish']",
-        "services.receiver={ kind = 'postgres', write-time = '20ms' }",
+        "services.sink-system={ kind = 'postgres', write-time = '20ms' }",
         "input={ rate = '40/s', words.count = 240 }",
     ];
     let submit = format!("submit=[{{ scenario = 'word-count', at = '0s', settings = {job:?} }}]");
@@ -110,7 +110,7 @@ fn medium_a_deadlock_of_two_jobs_is_named_and_ends_with_a_restart() {
     let stuck = setup(&scenario("word-count", &settings), 1).run();
     assert!(format!("{:?}", stuck.warnings).contains("LockNotReleased"));
     settings.push("checkpoint.tolerated-failures=0");
-    assert_holds(&setup(&scenario("word-count", &settings), 1).run());
+    assert_passes(&setup(&scenario("word-count", &settings), 1).run());
 }
 
 /// Runs a job with frequent checkpoints that writes to `out`, and one with rare ones that writes to
@@ -131,7 +131,7 @@ fn two_producers(service: &str, nodes: u16, operations: &str, faults: &str) -> R
     settings.push(format!("fault=[{faults}]"));
     let settings = Vec::from_iter(settings.iter().map(String::as_str));
     let outcome = setup(&scenario("word-count", &settings), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.published["publish"], 160);
     assert_eq!(format!("{:?}", outcome.warnings).contains("HeldBack"), service == "out");
     outcome

@@ -47,11 +47,11 @@ fn four_times_the_input_takes_no_more_events_and_connections() {
 
 #[test]
 fn a_clone_costs_no_more_later_in_a_run() {
-    // A clone shares immutable data and copies the pending events, so their number stands in for
+    // A clone shares immutable data and copies the pending events, so their number approximates
     // the cost of a clone.
     let scenario = scenario("word-count", &["input.words.count=20_000"]);
-    let calm = Scenario { faults: vec![], ..(*scenario).clone() };
-    let mut run = Run::new(setup(&calm.into(), 1));
+    let fault_free = Scenario { faults: vec![], ..(*scenario).clone() };
+    let mut run = Run::new(setup(&fault_free.into(), 1));
     let mut pending = Vec::new();
     for second in [2, 5, 10, 15, 19] {
         assert!(run.advance(Instant(second * 1_000_000_000 + 500_000_000)));

@@ -18,10 +18,10 @@ fn scenario_numbers(default: Range<u64>) -> Range<u64> {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_jobs_that_keep_up_hold() {
+fn medium_jobs_that_keep_up_pass() {
     let check = |number| {
         let outcome = setup(&scenario(number, (5, 90), ""), number).run();
-        (outcome.verdict.name() != "holds").then(|| format!("{number}: {:?}", outcome.findings))
+        (outcome.verdict.name() != "passed").then(|| format!("{number}: {:?}", outcome.findings))
     };
     let failures: Vec<String> = scenario_numbers(1..4).filter_map(check).collect();
     assert!(failures.is_empty(), "{}: {failures:#?}", failures.len());
@@ -51,7 +51,7 @@ fn overload_is_named_with_its_component() {
 #[test]
 fn a_planted_bug_is_found_after_a_crash() {
     let crash = "[[fault]]\nat = \"30%..80%\"\ncrash = { who = \"worker-of:words\" }";
-    let (mut restored, mut broken) = (0, 0);
+    let (mut restored, mut failing) = (0, 0);
     for number in scenario_numbers(2..4) {
         let mut setup = setup(&scenario(number, (5, 90), crash), number);
         setup.bugs =
@@ -59,9 +59,9 @@ fn a_planted_bug_is_found_after_a_crash() {
         let outcome = setup.run();
         if outcome.restored_checkpoints() > 0 {
             restored += 1;
-            broken += u64::from(outcome.verdict.is_failure());
+            failing += u64::from(outcome.verdict.is_failure());
         }
     }
-    println!("{broken} of {restored} that restored a checkpoint are broken");
-    assert!(broken * 10 >= restored * 9, "{broken} of {restored}");
+    println!("{failing} of {restored} that restored a checkpoint fail");
+    assert!(failing * 10 >= restored * 9, "{failing} of {restored}");
 }

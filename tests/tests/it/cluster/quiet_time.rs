@@ -1,5 +1,5 @@
-//! A run that skips quiet time has the results of one that simulates it. `QUIET_JOBS=30..200`
-//! compares the generated jobs of other seeds.
+//! Tests that skipping quiet time does not change a run's results. `QUIET_JOBS=30..200` compares
+//! the generated jobs of other seeds.
 
 use std::sync::Arc;
 
@@ -9,7 +9,9 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_clones_share_its_future, assert_holds, range_from_env, setup};
+use stormglass_tests::runs::{
+    assert_clones_share_its_future, assert_passes, range_from_env, setup,
+};
 
 /// Eight words in 27 minutes, at changing phases of the checkpoints.
 const WORDS: &str = "name = 'quiet'
@@ -21,8 +23,8 @@ const CRASH: &str = "fault = [{ at = '1000s', crash = { who = 'worker-1' } }]";
 
 fn setup_of(text: &str, seed: u64, skips: bool) -> Setup {
     let mut scenario = Scenario::parse(text, "job.toml").unwrap_or_else(|why| panic!("{why}"));
-    // These tests run the twin themselves.
-    (scenario.phases.skip_quiet, scenario.twins) = (skips, false);
+    // These tests perform the reference run themselves.
+    (scenario.phases.skip_quiet, scenario.reference_runs) = (skips, false);
     setup(&Arc::new(scenario), seed).recording(|record| record.rows = RowRecording::All)
 }
 
@@ -36,8 +38,8 @@ fn skipped_percent(outcome: &RunOutcome) -> u64 {
     outcome.quiet.skipped.as_nanos() / (outcome.ended.nanos() / 100).max(1)
 }
 
-/// Asserts that a job skips much time, and has the same results, faults and checkpoints. Rows may
-/// move by two intervals of checkpoints, whose phase depends on random delays.
+/// Asserts that a job skips much time, yet has the same results, faults and checkpoints. Rows may
+/// shift by two checkpoint intervals, because the checkpoints' phase depends on random delays.
 fn assert_skips_nothing_else(text: &str) -> RunOutcome {
     let [fast, full] = [true, false].map(|skips| setup_of(text, 1, skips).run());
     assert_eq!(results(&fast), results(&full), "{text}\n{:?}", fast.findings);
@@ -82,7 +84,7 @@ fn each_mechanism_and_poller_skips() {
         "input.retention = '1min'",
         "sink.transaction-timeout = '1min'",
     ] {
-        assert_holds(&assert_skips_nothing_else(&format!("{WORDS}{settings}\n{CRASH}")));
+        assert_passes(&assert_skips_nothing_else(&format!("{WORDS}{settings}\n{CRASH}")));
     }
 }
 
@@ -102,14 +104,14 @@ fn a_long_run_simulates_no_empty_checkpoints_next_to_records() {
         let [short, long] =
             ["= 300", "= 500"].map(|count| setup_of(&(words(count) + settings), 1, true).run());
         assert!(expected(limit).contains(&(simulated(&long) - simulated(&short))), "{settings}");
-        assert_holds(&assert_skips_nothing_else(&(words("= 500") + settings)));
+        assert_passes(&assert_skips_nothing_else(&(words("= 500") + settings)));
     }
 }
 
 #[test]
 fn a_wait_of_two_seconds_is_skipped_to_its_end() {
     let words = |rate| WORDS.replace("17/h", rate).replace("= 8", "= 200");
-    assert_holds(&assert_skips_nothing_else(&words("733/h")));
+    assert_passes(&assert_skips_nothing_else(&words("733/h")));
     let [slower, faster] = ["1450/h", "1801/h"].map(|rate| setup_of(&words(rate), 1, true).run());
     assert!(!slower.quiet.is_empty() && faster.quiet.is_empty());
 }
@@ -123,7 +125,7 @@ fn medium_records_that_are_seconds_apart_take_one_checkpoint_each_far_from_fault
     };
     let simulated = |run: &RunOutcome| run.checkpoints.completed - run.quiet.checkpoints;
     let short = assert_skips_nothing_else(&words("= 600"));
-    assert_holds(&short);
+    assert_passes(&short);
     let more = simulated(&setup_of(&words("= 800"), 1, true).run()) - simulated(&short);
     // Without skips, these 200 records take 491.
     assert!((200..240).contains(&more), "{more}");
@@ -131,7 +133,7 @@ fn medium_records_that_are_seconds_apart_take_one_checkpoint_each_far_from_fault
 
 #[test]
 fn timers_and_expiries_keep_their_times() {
-    assert_holds(&assert_skips_nothing_else(include_str!("../../../cases/quiet-time.toml")));
+    assert_passes(&assert_skips_nothing_else(include_str!("../../../cases/quiet-time.toml")));
 }
 
 #[test]
@@ -155,7 +157,7 @@ fn a_pause_within_a_skip_changes_nothing() {
 fn the_cost_of_a_record_does_not_depend_on_the_time_until_the_next() {
     let [short, long] =
         ["4/h", "1/h"].map(|rate| setup_of(&WORDS.replace("17/h", rate), 1, true).run());
-    assert_holds(&long);
+    assert_passes(&long);
     assert!(long.flow.kernel_events * 10 < short.flow.kernel_events * 11);
     assert!(long.checkpoints.completed > 3 * short.checkpoints.completed);
 }
@@ -205,8 +207,9 @@ fn stretched(job: &GeneratedJob) -> String {
     Vec::from_iter(job.text().replace(", for = '6s' }\n", " }\n").lines().map(stretch)).join("\n")
 }
 
-/// Asserts for each sink what all full runs agree on: its table, else its distinct rows. Else a run
-/// can lack rows that all others have, but the fast one lacks no more of them than a full one does.
+/// Asserts that each sink of the `fast` run matches whatever all `full` runs agree on: the table,
+/// or else its distinct rows. If they agree on neither, any run may lack rows that all others have,
+/// but the fast run must not lack more of them than some full run does.
 fn assert_only_random_rows_differ(fast: &RunOutcome, full: &[RunOutcome]) {
     for (index, sink) in fast.rows.iter().enumerate() {
         let tables = Vec::from_iter(full.iter().map(|run| run.rows[index].counts()));
@@ -221,7 +224,7 @@ fn assert_only_random_rows_differ(fast: &RunOutcome, full: &[RunOutcome]) {
                 let rows = all[(run + 1) % all.len()].keys();
                 let missing = rows.filter(|row| !all[run].contains_key(*row));
                 let lacking =
-                    missing.map(|row| all.iter().filter(|it| !it.contains_key(row)).count());
+                    missing.map(|row| all.iter().filter(|table| !table.contains_key(row)).count());
                 lacking.filter(|runs| *runs == 1).count()
             };
             (0..tables.len()).any(|run| lacks_alone(tables.len()) <= lacks_alone(run))

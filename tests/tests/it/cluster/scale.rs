@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 
 const CLUSTER: &str = "name = 'scaled'
 guarantee = 'at-least-once'
@@ -32,7 +32,7 @@ fn medium_results_do_not_depend_on_the_scale() {
                 Scenario::parse_with(&format!("{CLUSTER}{job}"), "scaled", &[scale]).unwrap(),
             );
             let outcome = setup(&scenario, 1).recording(|record| record.recovery_time = true).run();
-            assert_holds(&outcome);
+            assert_passes(&outcome);
             let records = outcome.input.records * outcome.input.scale.unwrap_or(1);
             let busy = outcome.components.iter().map(|facts| facts.all.busy);
             busy.chain([

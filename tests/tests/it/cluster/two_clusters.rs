@@ -104,12 +104,12 @@ fn assert_same(one: &ObservationDigest, other: &ObservationDigest, what: &str) {
 fn faults(places: &ClusterLayout) -> Vec<(Instant, Fault)> {
     let node = |role, number| places.node(role, number).expect("the scenario has it");
     let leader = node(Role::Coordinator, 1);
-    let [worker, other, broker, store, receiver] = [
+    let [worker, other, broker, store, sink_system] = [
         node(Role::Worker, 1),
         node(Role::Worker, 2),
         node(Role::Broker, 1),
         node(Role::Store, 1),
-        node(Role::Receiver, 1),
+        node(Role::SinkSystem, 1),
     ];
     let machine = |node: NodeId| node.machine;
     let second = Span::secs(1);
@@ -130,7 +130,7 @@ fn faults(places: &ClusterLayout) -> Vec<(Instant, Fault)> {
         degrade(Links::one(machine(worker), machine(other)), Impairment::slow(Span::millis(20))),
         degrade(Links::Of(machine(broker)), lossy),
         degrade(Links::From(machine(other)), Impairment::clog()),
-        Fault::SlowCard { machine: machine(store), speed: 50_000, duration: second },
+        Fault::SlowNic { machine: machine(store), speed: 50_000, duration: second },
         broken(Break::Reset),
         broken(Break::Silent),
         Fault::Crash { node: worker },
@@ -152,8 +152,8 @@ fn faults(places: &ClusterLayout) -> Vec<(Instant, Fault)> {
         Fault::SlowCpu { machine: machine(other), factor_percent: 400, duration: second },
         Fault::StepClock { machine: machine(worker), step: ClockStep::Back(second) },
         Fault::DriftClock { machine: machine(other), ppm: 100_000, duration: second },
-        Fault::CrashMachine { machine: machine(receiver) },
-        Fault::StartMachine { machine: machine(receiver) },
+        Fault::CrashMachine { machine: machine(sink_system) },
+        Fault::StartMachine { machine: machine(sink_system) },
         Fault::CrashMachine { machine: machine(leader) },
         Fault::StartMachine { machine: machine(leader) },
     ];
@@ -166,18 +166,18 @@ fn faults(places: &ClusterLayout) -> Vec<(Instant, Fault)> {
 fn faults_in_one_cluster_do_not_affect_the_other() {
     let setups = setups();
     let places = world(&setups).1;
-    let calm = run_with_faults(&setups, &[]);
-    assert!(calm.iter().all(|stream| stream.count > 20_000), "{calm:?}");
+    let baseline = run_with_faults(&setups, &[]);
+    assert!(baseline.iter().all(|stream| stream.count > 20_000), "{baseline:?}");
     for (faulty, healthy) in [(0, 1), (1, 0)] {
         let faults = faults(&places[faulty]);
         let all = run_with_faults(&setups, &faults);
-        assert_same(&all[healthy], &calm[healthy], "with all faults");
-        assert!(all[faulty] != calm[faulty], "the faults do nothing");
+        assert_same(&all[healthy], &baseline[healthy], "with all faults");
+        assert!(all[faulty] != baseline[faulty], "the faults do nothing");
         // Omitting a fault changes the history of the faulty cluster only.
         for (number, fault) in faults.iter().enumerate() {
             let fewer = [&faults[..number], &faults[number + 1..]].concat();
             let fewer = run_with_faults(&setups, &fewer);
-            assert_same(&fewer[healthy], &calm[healthy], &format!("without {fault:?}"));
+            assert_same(&fewer[healthy], &baseline[healthy], &format!("without {fault:?}"));
         }
     }
 }
@@ -187,17 +187,17 @@ fn faults_in_one_cluster_do_not_affect_the_other() {
 fn a_fault_changes_only_its_own_cluster() {
     let setups = setups();
     let places = world(&setups).1;
-    let calm = run_with_faults(&setups, &[]);
+    let baseline = run_with_faults(&setups, &[]);
     for (faulty, places) in places.iter().enumerate() {
         let node = places.node(Role::Worker, 1).expect("there is one");
         let crash = run_with_faults(&setups, &[(Instant(2_000_000_000), Fault::Crash { node })]);
-        assert!(crash[faulty] != calm[faulty]);
-        assert_same(&crash[1 - faulty], &calm[1 - faulty], "the other is spared");
+        assert!(crash[faulty] != baseline[faulty]);
+        assert_same(&crash[1 - faulty], &baseline[1 - faulty], "the other is spared");
     }
     // Cutting the unused links between the clusters affects neither.
     let [one, other] = places.map(|places| places.machines().collect::<Vec<_>>());
     let links = partition::symmetric(&one, &other);
     let cut = Fault::Cut { links, duration: Span::secs(8) };
     let apart = run_with_faults(&setups, &[(Instant(2_000_000_000), cut)]);
-    assert!(apart == calm);
+    assert!(apart == baseline);
 }

@@ -1,11 +1,12 @@
-//! Vertices that wait for calls, buffers in bytes, and a backlog at the start.
+//! Tests of vertices that wait for external calls, of network buffers sized in bytes, and of an
+//! initial backlog.
 
 use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 
 /// Four tasks on two cores manage 80 records/s, so the backlog takes 30 s.
 const JOB: &str = "name = 'enrich'
@@ -30,7 +31,7 @@ fn run(job: &str, settings: &[&str]) -> RunOutcome {
     let settings = Vec::from_iter(settings.iter().map(String::as_str));
     let scenario = Arc::new(Scenario::parse_with(job, "enrich", &settings).unwrap());
     let outcome = setup(&scenario, 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     outcome
 }
 
@@ -83,7 +84,7 @@ fn a_crash_loses_no_result_of_a_call() {
 #[test]
 #[ignore = "slow: 48,000 records in 20 minutes"]
 fn a_job_that_lacks_cores_keeps_up_if_it_only_waits() {
-    let job = include_str!("../../../cases/combinations/not-judged/backlog-in-the-channels.toml");
+    let job = include_str!("../../../cases/combinations/inconclusive/backlog-in-the-channels.toml");
     let outcome = run(job, &["fetch.cpu=1ms", "fetch.wait=500ms..15s", "fetch.mean-wait=750ms"]);
     assert!(outcome.warnings.is_empty(), "{:?}", outcome.warnings);
 }

@@ -2,7 +2,7 @@
 //! detected.
 
 use stormglass_format::scenario::Scenario;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 /// Returns the sorted records that `word-count` publishes despite its faults.
 fn published(wire: &str, seed: u64) -> Vec<String> {
@@ -41,7 +41,7 @@ fn results_are_the_same_however_messages_are_written() {
 }
 
 #[test]
-fn damaged_messages_are_refused_and_sent_again() {
+fn corrupt_messages_are_refused_and_sent_again() {
     let tamper = |at: &str, how: &str| {
         let ends = "from = 'worker-of:words', to = 'worker-of:count'";
         format!("{{ at = '{at}', tamper = {{ {ends}, how = '{how}', position = 500 }} }}")
@@ -50,7 +50,7 @@ fn damaged_messages_are_refused_and_sent_again() {
     let faults = format!("fault=[{}]", faults.join(", "));
     for wire in ["wire={ thrift = 'compact' }", "wire={ thrift = 'binary', encryption = true }"] {
         let outcome = setup(&scenario("word-count", &[wire, &faults]), 1).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let refused: Vec<(&str, u64)> = outcome.refused.into_iter().collect();
         assert_eq!(refused, [("corrupt", 1), ("replayed", 1), ("truncated", 1)], "{wire}");
     }

@@ -1,9 +1,10 @@
-//! Several brokers replicate the input and the committed offsets, and sinks publish to a named one.
+//! Tests with several brokers, which replicate the input and the committed offsets, and with sinks
+//! that publish to a named Kafka service.
 
 use stormglass_connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 /// With two partitions, the third broker leads the request log. It crashes, so its successor
 /// must know the offsets when a worker is replaced.
@@ -20,7 +21,7 @@ fn committed_offsets_outlive_the_group_coordinator() {
         let input = ["input.partitions=2", "input.rate=20/s", "input.words.count=400"];
         let settings = [&input[..], &[recovery, guarantee, faults]].concat();
         let outcome = setup(&scenario("brokers", &settings), 0).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(outcome.effective_faults(), 2);
         assert!(outcome.flow.replayed < 240, "{recovery}: the source began at offset 0 again");
     }
@@ -43,7 +44,7 @@ fn sinks_publish_to_a_named_kafka_that_crashes() {
         ["topology.sinks.publish=plain", "guarantee=at-least-once"],
     ] {
         let outcome = publishing(&[more[0], more[1], faults]).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(outcome.effective_faults(), 2);
     }
 }
@@ -58,7 +59,7 @@ fn medium_outputs_and_changelogs_outlive_each_of_three_brokers() {
     for recovery in ["recovery=checkpoints", "recovery=changelog"] {
         let service = ["services.out.nodes=3", "sink.rewrite-after=4KiB", "input.rate=25/s"];
         let outcome = publishing(&[&service[..], &[recovery, &faults]].concat()).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(outcome.effective_faults(), 3);
     }
 }
@@ -67,7 +68,7 @@ fn medium_outputs_and_changelogs_outlive_each_of_three_brokers() {
 fn a_named_kafka_can_be_rewound() {
     let fault = "fault=[{ at = '30%', rewind = { who = 'out', records = 5, for = '2s' } }]";
     let outcome = publishing(&["input.service=out", fault]).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.effective_faults(), 1);
 }
 
@@ -95,7 +96,7 @@ fn run_on_three_brokers(settings: &[&str]) -> RunOutcome {
         "input={ rate='10/s', words={ count=200, vocabulary=20 } }",
     ];
     let outcome = publishing(&[&job, settings].concat()).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.effective_faults() > 0, "{settings:?}");
     assert_eq!(outcome.restarts.len(), 0, "{settings:?}");
     outcome

@@ -1,4 +1,5 @@
-//! Debezium in a run: SQL reads its events, and the checker names each of its losses.
+//! Change data capture with Debezium: SQL reads its events, and the checker names each kind of lost
+//! change.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::runs::assert_holds;
+use stormglass_tests::runs::assert_passes;
 use stormglass_topologies::Registry;
 
 const SCENARIO: &str = r#"
@@ -52,7 +53,7 @@ fn sql_reads_a_snapshot_and_then_the_changes() {
     );
     assert_eq!(first.key(), Some(&br#"{"id":1}"#[..]));
     let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(table(&outcome), [r#"["open", 110]"#, r#"["paid", 55]"#]);
 }
 
@@ -61,7 +62,7 @@ fn table(outcome: &RunOutcome) -> Vec<String> {
     rows.iter().map(|row| format!("{:?}", row.values)).collect()
 }
 
-/// Runs a scenario that must hold, and returns the result of its query.
+/// Runs a scenario that must pass, and returns the result of its query.
 fn result(text: &str, settings: &[&str]) -> Vec<String> {
     let scenario = Arc::new(Scenario::parse_with(text, "orders.toml", settings).unwrap());
     let payments = "id,paid\n1,10\n2,20\n3,30\n4,35";
@@ -73,7 +74,7 @@ fn result(text: &str, settings: &[&str]) -> Vec<String> {
         1,
     );
     let outcome = setup.unwrap().recording(|record| record.rows = RowRecording::All).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     table(&outcome)
 }
 
@@ -133,12 +134,16 @@ fn a_fault_that_would_lose_no_change_has_no_effect() {
 }
 
 #[test]
-fn mistakes_are_refused_before_the_run() {
+fn invalid_settings_are_refused_before_the_run() {
     for (settings, statements, expected) in [
         (&[][..], "record\n1,delete,7", "`1,delete,7` finds no row"),
         (&[], "record\n1,insert,,7,open", "write one for each of id, status, amount"),
-        (&[], "record\n7,open,10", "`7,open,10` is no statement"),
-        (&["fault=[{ at = '20%', cut-key-change.who = 'broker' }]"], STATEMENTS, "is no database"),
+        (&[], "record\n7,open,10", "`7,open,10` is not a statement"),
+        (
+            &["fault=[{ at = '20%', cut-key-change.who = 'broker' }]"],
+            STATEMENTS,
+            "is not a database",
+        ),
         (&["input.partitions=2"], STATEMENTS, "one table"),
     ] {
         let refusal = setup(settings, statements).unwrap_err().to_string();

@@ -8,7 +8,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::runs::assert_holds;
+use stormglass_tests::runs::assert_passes;
 use stormglass_topologies::Registry;
 
 const RECORDS: u64 = 600;
@@ -38,10 +38,10 @@ fn prepare(settings: &[&str]) -> Result<Setup, String> {
     setup.map_err(|error| error.to_string())
 }
 
-/// Runs the job, which must hold and publish each record.
+/// Runs the job, which must pass and publish each record.
 fn run(settings: &[&str]) -> RunOutcome {
     let outcome = prepare(&[&["acking.message-timeout=5s"], settings].concat()).unwrap().run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.published["publish"] >= RECORDS, "{settings:?}");
     outcome
 }
@@ -82,7 +82,7 @@ fn a_paused_member_loses_its_partitions() {
 fn at_most_once_a_rebalance_repeats_no_record() {
     for protocol in PROTOCOLS {
         let outcome = prepare(&[protocol, PAUSE, "guarantee=at-most-once"]).unwrap().run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(hits(&outcome, Probe::PartitionsLost) > 0, "{protocol}");
         assert!(outcome.published["publish"] <= RECORDS, "{protocol}");
     }
@@ -102,7 +102,7 @@ fn no_commit_is_accepted_if_acks_take_longer_than_the_poll_interval() {
     let slow = ["recovery=stateful-bolts", "checkpoint.interval=4s", "acking.max-pending=20"];
     let outcome = prepare(&slow).unwrap().run();
     assert!(hits(&outcome, Probe::OffsetCommitRefused) > 0);
-    assert_ne!(outcome.verdict.name(), "holds");
+    assert_ne!(outcome.verdict.name(), "passed");
 }
 
 #[test]
@@ -141,7 +141,7 @@ const SLOW_RECORDS: &str = r#"
     [topology]
     name = "slow-records"
     vertices.read.tasks = 2
-    vertices.judge = { tasks = 2, inputs.read = "forward", wait = "1s" }
+    vertices.label = { tasks = 2, inputs.read = "forward", wait = "1s" }
 "#;
 
 fn run_slow_records(settings: &[&str]) -> RunOutcome {
@@ -152,7 +152,7 @@ fn run_slow_records(settings: &[&str]) -> RunOutcome {
 #[test]
 fn with_changelogs_a_thread_leaves_only_if_its_records_outlast_the_poll_interval() {
     let cases: [(&[&str], bool); 6] = [
-        (&["flow.fetch=4", "changelog.hand-over=6s", "rescaled-from.read=1"], false),
+        (&["flow.fetch=4", "changelog.rebalance-pause=6s", "rescaled-from.read=1"], false),
         (&[], true),
         (&["changelog.commit-interval=0s"], true),
         (&["flow.fetch=4"], false),
@@ -161,7 +161,7 @@ fn with_changelogs_a_thread_leaves_only_if_its_records_outlast_the_poll_interval
     ];
     for (settings, leaves) in cases {
         let outcome = run_slow_records(settings);
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let is_warned = outcome.warnings.iter().any(|warning| warning.name() == "group-left");
         assert_eq!(is_warned, leaves, "{settings:?}");
     }
@@ -171,7 +171,7 @@ fn with_changelogs_a_thread_leaves_only_if_its_records_outlast_the_poll_interval
 fn with_changelogs_a_record_that_outlasts_the_poll_interval_is_never_committed() {
     let outcome = run_slow_records(&["services.events.group.max-poll-interval=900ms"]);
     assert_eq!(outcome.published.values().sum::<u64>(), 0);
-    let reason = format!("{:?}", outcome.unjudged());
+    let reason = format!("{:?}", outcome.inconclusive_reason());
     assert!(reason.contains("services.events.group.max-poll-interval="), "{reason}");
 }
 
@@ -182,7 +182,7 @@ fn with_changelogs_the_tasks_of_a_crashed_member_wait_for_the_end_of_its_session
         let session = format!("services.events.group.session-timeout={seconds}s");
         let settings = ["recovery=changelog", "guarantee=exactly-once", crash, &session];
         let outcome = prepare(&settings).unwrap().run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let downtime = outcome.restarts[0].downtime().as_secs_f64();
         assert!((downtime - f64::from(seconds)).abs() < 1.5, "{downtime}");
     }
@@ -196,7 +196,7 @@ fn with_changelogs_any_task_may_leave_in_the_middle_of_a_poll() {
     for standbys in ["changelog.standby-replicas=0", "changelog.standby-replicas=1"] {
         let settings = ["recovery=changelog", "guarantee=exactly-once", session, standbys, pauses];
         let outcome = prepare(&settings).unwrap().run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(hits(&outcome, Probe::PartitionsLost) > 3, "{standbys}");
     }
 }

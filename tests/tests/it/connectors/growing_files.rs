@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 /// Each record counts once, although writers lose their leases and the name node and a store crash.
 #[test]
@@ -16,7 +16,7 @@ fn another_writer_continues_a_file() {
     ];
     for (seed, settings) in [(0, &[][..]), (2, &renamed)] {
         let outcome = setup(&scenario("growing-files", settings), seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.effective_faults() >= 5, "{settings:?}");
         assert_eq!(outcome.flow.records, 10_000);
         let freed = outcome.probes.iter().find(|(name, _)| *name == "block-freed");
@@ -44,7 +44,7 @@ fn growing_files_work_with_acking_and_in_an_object_store() {
     for settings in kinds {
         let scenario = Arc::new(Scenario::parse_with(text, "", settings).unwrap());
         let outcome = setup(&scenario, 1).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.published["publish"] >= 180, "{settings:?}");
     }
 }
@@ -52,9 +52,9 @@ fn growing_files_work_with_acking_and_in_an_object_store() {
 #[test]
 fn growing_files_need_writers_and_files() {
     for (settings, message) in [
-        (&["cluster.writers=0"][..], "need each other"),
-        (&["services.broker.lease=1s"], "would lose them"),
-        (&["input.medium=spout"], "no topic lies in `broker`"),
+        (&["cluster.writers=0"][..], "require each other"),
+        (&["services.broker.lease=1s"], "leases would expire"),
+        (&["input.medium=spout"], "no topic is stored in `broker`"),
     ] {
         let scenario = catalog::load("growing-files", settings);
         let topology = scenario.and_then(|scenario| scenario.topology(&Default::default()));

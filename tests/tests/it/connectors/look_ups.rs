@@ -5,12 +5,12 @@ use std::sync::Arc;
 use stormglass_api::test_driver::BoltHarness;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 use stormglass_topologies::Registry;
 use stormglass_topologies::rows::KnownRows;
 use stormglass_verdict::checks::{CheckKind, Warning};
 
-/// Two distributed tables with different promises. Each loses a node, and then a worker crashes.
+/// Two distributed tables with different guarantees. Each loses a node, and then a worker crashes.
 const TWO_TABLES: &str = r#"
     name = "two-tables"
     input = { rate = "50/s", words = { count = 200, vocabulary = 20 } }
@@ -39,7 +39,7 @@ fn two_tables(settings: &[&str]) -> Arc<Scenario> {
 fn assert_exactly_once(cases: &[&[&str]]) {
     for settings in cases {
         let outcome = setup(&two_tables(settings), 1).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         for check in [CheckKind::NoLoss, CheckKind::NoDuplicate, CheckKind::Outputs] {
             assert!(outcome.checked(check), "{settings:?}: {:?}", outcome.checks);
         }
@@ -88,7 +88,7 @@ fn look_ups_and_settings_without_effect_are_warned_of() {
     };
     assert!(warnings(&[WRITTEN, "sink.rewrite-after=1KiB"]).is_empty());
     assert_eq!(warnings(&[]), ["nothing-to-look-up"]);
-    let database = [WRITTEN, "services.receiver.kind=postgres", "sink.rewrite-after=1KiB"];
+    let database = [WRITTEN, "services.sink-system.kind=postgres", "sink.rewrite-after=1KiB"];
     assert_eq!(warnings(&database), ["setting-unused"]);
 }
 

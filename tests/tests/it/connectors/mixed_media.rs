@@ -1,11 +1,11 @@
-//! Jobs whose topics lie in different systems.
+//! Jobs whose topics are stored in different systems.
 
 use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::runs::assert_holds;
+use stormglass_tests::runs::assert_passes;
 use stormglass_topologies::Registry;
 
 const JOIN: &str = r#"
@@ -44,7 +44,7 @@ fn a_join_has_the_same_result_wherever_its_topics_lie() {
         let scenario = Arc::new(Scenario::parse_with(JOIN, "", settings).unwrap());
         let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1);
         let outcome = setup.unwrap().run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(outcome.published.values().sum::<u64>(), 100, "{settings:?}");
     }
 }
@@ -54,7 +54,7 @@ fn a_role_takes_only_its_own_kinds() {
     for (setting, message) in [
         ("services.broker.kind=postgres", "`broker` cannot be of the kind"),
         ("services.files.kind=hdfs", "only `broker`"),
-        ("services.receiver={ kind='kafka', nodes=2 }", "there is one receiver"),
+        ("services.sink-system={ kind='kafka', nodes=2 }", "there is one sink system"),
     ] {
         let wrong = Scenario::parse_with(JOIN, "", &[setting]).unwrap_err();
         assert!(wrong.to_string().contains(message), "{wrong}");

@@ -3,7 +3,7 @@
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::Cause;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 /// Throttled requests are retried until the checkpoint completes.
 #[test]
@@ -13,7 +13,7 @@ fn a_limit_of_requests_delays_checkpoints() {
         let limit = format!("store.objects.requests={limit}");
         let settings = [&settings[..], &[&limit]].concat();
         let outcome = setup(&scenario("objects", &settings), 1).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         outcome.checkpoints.duration.max
     };
     let (free, limited) = (duration("3500/s"), duration("10/s"));
@@ -25,7 +25,7 @@ fn a_limit_of_requests_delays_checkpoints() {
 fn too_few_requests_are_no_bug() {
     let settings = ["fault=[]", "input.words.count=4000", "store.objects.requests=5/s"];
     let outcome = setup(&scenario("objects", &settings), 1).run();
-    let Some(why) = outcome.unjudged() else { panic!("{:?}", outcome.findings) };
+    let Some(why) = outcome.inconclusive_reason() else { panic!("{:?}", outcome.findings) };
     assert_eq!(why.cause, Cause::Overloaded, "{why:?}");
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_topologies::Registry;
 
 /// Records are redelivered after readers or the broker crash: none is lost, and some count twice.
@@ -16,19 +16,19 @@ fn a_queue_delivers_each_record_until_it_is_acknowledged() {
         &["services.broker.queue.kind=quorum"],
         &[
             "services.broker.queue.single-active-consumer=true",
-            "services.receiver.remove-duplicates=true",
+            "services.sink-system.remove-duplicates=true",
         ],
         &["recovery=stateful-bolts", "checkpoint.interval=1s"],
     ];
     let mut repeated = 0;
     for (seed, settings) in (0..).zip(kinds) {
         let outcome = setup(&scenario("queue", settings), seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.effective_faults() >= 3, "{settings:?}");
         let published = outcome.published["publish"];
         let deduplicates = settings
             .iter()
-            .any(|setting| setting.starts_with("services.receiver.remove-duplicates"));
+            .any(|setting| setting.starts_with("services.sink-system.remove-duplicates"));
         assert!(!deduplicates || published <= 10_000, "{published}");
         repeated += published.saturating_sub(10_000);
     }
@@ -52,11 +52,11 @@ const AT_LEAST_ONCE: &str = "guarantee=at-least-once";
 const PUBLISHES: [&str; 3] =
     [AT_LEAST_ONCE, "topology.sinks.publish=plain", "topology.services.publish=queues"];
 
-/// Runs the short job, which must hold. Returns the number of its outputs.
+/// Runs the short job, which must pass. Returns the number of its outputs.
 fn outputs(settings: &[&str]) -> u64 {
     let scenario = Arc::new(Scenario::parse_with(SHORT, "", settings).unwrap());
     let outcome = setup(&scenario, 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.effective_faults(), 2, "{settings:?}");
     outcome.published["publish"]
 }
@@ -112,14 +112,14 @@ fn queues_refuse_what_real_ones_cannot_do() {
     for (settings, message) in [
         (&["recovery=changelog"][..], "this recovery mechanism needs a log"),
         (&["recovery=replay", AT_LEAST_ONCE], "this recovery mechanism needs a log"),
-        (&["topology.services.publish=queues"], "it takes plain sinks"),
-        (&["services.receiver.kind=rabbitmq"], "it takes plain sinks"),
+        (&["topology.services.publish=queues"], "it supports plain sinks"),
+        (&["services.sink-system.kind=rabbitmq"], "it supports plain sinks"),
         (
-            &["services.receiver.kind=rabbitmq", "recovery=acking", "guarantee=at-most-once"],
+            &["services.sink-system.kind=rabbitmq", "recovery=acking", "guarantee=at-most-once"],
             "a message again",
         ),
         (&["input.repeats=5%"], "does not recognise records that are published again"),
-        (&["input.medium=topic"], "not in both"),
+        (&["input.medium=topic"], "`medium`, not both"),
         (&["input.service=queus"], "did you mean `queues`?"),
     ] {
         let scenario = Scenario::parse_with(SHORT, "", settings);
@@ -150,6 +150,6 @@ fn a_sink_fills_the_queue_of_another_topology() {
     let setup = setup(&scenario, 1);
     let records = setup.log.len();
     let outcome = setup.run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(records > 0 && outcome.published["publish"] >= records);
 }

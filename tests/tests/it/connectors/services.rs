@@ -6,7 +6,7 @@ use stormglass_format::budget::LossProof;
 use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_tests::generated;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_verdict::checks::{CheckKind, Skipped};
 use stormglass_verdict::finding::Invariant;
 
@@ -31,24 +31,24 @@ fn run(service: &str, more: &[&str], bugs: &[PlantedBug], seed: u64) -> RunOutco
 
 fn assert_exactly_once(service: &str, more: &[&str]) {
     let outcome = run(service, more, &[], 1);
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!((outcome.published["publish"], outcome.effective_faults()), (400, 3));
 }
 
 fn assert_found(service: &str, bug: PlantedBug, invariant: Invariant) {
-    let breaks = |seed| {
+    let fails = |seed| {
         let outcome = run(service, &[], &[bug], seed);
         outcome.violations().iter().any(|violation| violation.invariant() == invariant)
     };
-    assert!((0..10).any(breaks), "{bug:?}");
+    assert!((0..10).any(fails), "{bug:?}");
 }
 
 #[test]
 fn a_named_database_takes_each_kind_of_sink() {
     let database = "{ kind = 'postgres' }";
     assert_exactly_once(database, &[]);
-    assert_holds(&run(database, &["topology.sinks.publish=idempotent"], &[], 1));
-    assert_holds(&run(database, &PLAIN, &[], 1));
+    assert_passes(&run(database, &["topology.sinks.publish=idempotent"], &[], 1));
+    assert_passes(&run(database, &PLAIN, &[], 1));
 }
 
 const ROLLING: &str = "{ kind = 'file-sink', roll-size = '1kB', roll-interval = '2s' }";
@@ -57,11 +57,11 @@ const ROLLING: &str = "{ kind = 'file-sink', roll-size = '1kB', roll-interval = 
 fn part_files_have_each_record_once() {
     assert_exactly_once("{ kind = 'file-sink' }", &[]);
     assert_exactly_once(ROLLING, &[]);
-    assert_holds(&run(ROLLING, &PLAIN, &[], 1));
+    assert_passes(&run(ROLLING, &PLAIN, &[], 1));
 }
 
 #[test]
-fn mistakes_in_restoring_an_open_part_file_are_found() {
+fn bugs_in_restoring_an_open_part_file_are_found() {
     use part_files::bugs::{OPEN_PART_FORGOTTEN, PART_NOT_TRUNCATED};
     assert_found(ROLLING, PART_NOT_TRUNCATED, Invariant::VisibleOnlyWhenComplete);
     assert_found(ROLLING, OPEN_PART_FORGOTTEN, Invariant::NoLoss);
@@ -95,14 +95,14 @@ const UPSERTS: &str = "topology.upserts=['publish']";
 fn a_topology_upserts_in_transactions_or_idempotently() {
     assert_exactly_once(TABLE, &[UPSERTS]);
     assert_exactly_once("{ kind = 'postgres' }", &[UPSERTS]);
-    assert_holds(&run(TABLE, &["topology.sinks.publish=idempotent"], &[], 1));
+    assert_passes(&run(TABLE, &["topology.sinks.publish=idempotent"], &[], 1));
 }
 
 #[test]
 fn a_changelog_deletes_rows_of_a_table() {
     for sink in [UPSERTS, "topology.sinks.publish=idempotent"] {
         let outcome = odd_words(TABLE, &[sink], &[]);
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.checked(CheckKind::FinalRows));
         let bug = table_format::bugs::DELETES_NOT_MERGED;
         let outcome = odd_words(TABLE, &[sink, "fault=[]"], &[bug]);
@@ -115,7 +115,7 @@ fn upserts_keep_their_order_across_a_rescale() {
     let upgrade = "operation=[{ at = '40%', upgrade.parallelism.publish = 3 }]";
     for service in [TABLE, "{ kind = 'postgres' }"] {
         let outcome = odd_words(service, &[UPSERTS, upgrade], &[]);
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.checked(CheckKind::FinalRows));
     }
 }
@@ -124,7 +124,7 @@ fn upserts_keep_their_order_across_a_rescale() {
 fn table_rows_after(operations: &str) -> u64 {
     let operations = format!("operation=[{operations}]");
     let outcome = run(TABLE, &["checkpoint.interval=1min", "fault=[]", &operations], &[], 1);
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     outcome.published.values().sum()
 }
 
@@ -147,7 +147,7 @@ fn a_restore_commits_pending_files_once_however_often_it_is_repeated() {
     ]";
     let savepoint = "operation=[{ at = '30%', savepoint = {} }]";
     let outcome = run(TABLE, &["checkpoint.interval=1min", savepoint, faults], &[], 1);
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.restored_checkpoints() >= 2);
     assert_eq!(outcome.published["publish"], 400);
 }
@@ -157,12 +157,12 @@ fn a_writer_keeps_its_identity_on_another_worker() {
     let rebalance =
         "operation=[{ at = '40%', rebalance = { workers = 1, executors.publish = 1 } }]";
     let outcome = run(TABLE, &["fault=[]", rebalance], &[], 1);
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!((outcome.published["publish"], outcome.restored_checkpoints()), (400, 1));
 }
 
 #[test]
-fn mistakes_in_committing_to_a_table_are_found() {
+fn bugs_in_committing_to_a_table_are_found() {
     use table_format::bugs::{LAST_COMMIT_UNCHECKED, LOST_RACE_IGNORED};
     assert_found(TABLE, LAST_COMMIT_UNCHECKED, Invariant::ServiceRules);
     assert_found(TABLE, LOST_RACE_IGNORED, Invariant::NoLoss);
@@ -176,10 +176,10 @@ fn final_rows_are_compared_or_named_as_not_checked() {
 }
 
 #[test]
-fn a_damaged_disk_excuses_only_rows_from_before_a_crash() {
+fn data_loss_on_a_disk_excuses_only_rows_from_before_a_crash() {
     let wipe = "{ at = '30%', wipe.who = 'out' }";
     let crash = "{ at = '30%', crash = { who = 'out', down = '1s' } }";
-    for (more, skipped) in [("", None), (crash, Some(&Skipped::DiskDamaged))] {
+    for (more, skipped) in [("", None), (crash, Some(&Skipped::DiskDataLost))] {
         let outcome = run("{ kind = 'postgres' }", &[&format!("fault=[{wipe}, {more}]")], &[], 1);
         assert!(outcome.violations().is_empty());
         assert_eq!(outcome.skipped(CheckKind::FinalRows), skipped);
@@ -196,23 +196,23 @@ fn the_log_of_a_service_is_proved_to_be_gone() {
     ]";
     let outcome = run("{ kind = 'postgres' }", &[faults], &[], 1);
     assert_eq!(outcome.verdict.name(), "hazard", "{:?}", outcome.findings);
-    let loss = outcome.fates.harms().next().expect("outputs are lost");
+    let loss = outcome.record_outcomes.harms().next().expect("outputs are lost");
     let [LossProof::Outputs { log }] = &loss.proofs[..] else { panic!("{loss:?}") };
     assert_eq!((log.file.0.as_str(), log.fault), ("out/transactions.log", Some(1)));
 }
 
-/// Asserts that no generated job breaks that has one of these features.
+/// Asserts that no generated job fails that has one of these features.
 fn assert_generated(sink: &str, services: &[&str], wanted: &[Feature]) {
     const JOBS: usize = 25;
     let is_allowed = |(dimension, name): Feature| match dimension {
-        "run" => name != "long and calm",
+        "run" => name != "long and fault-free",
         "sink" => [sink, "as it is"].contains(&name),
-        "sink service" => name == "receiver" || services.contains(&name),
+        "sink service" => name == "sink system" || services.contains(&name),
         _ => true,
     };
     let jobs = (1_000..2_000).map(|seed| GeneratedJob::draw_among(seed, &is_allowed));
     let fitting = jobs.filter(|job| wanted.iter().any(|feature| job.features.contains(feature)));
-    let (mut compared, mut broken) = (0, Vec::new());
+    let (mut compared, mut failing) = (0, Vec::new());
     for job in fitting.take(JOBS) {
         let outcome = generated::setup_of(&job, &[]).unwrap().run();
         println!(
@@ -223,10 +223,10 @@ fn assert_generated(sink: &str, services: &[&str], wanted: &[Feature]) {
         );
         compared += usize::from(outcome.checked(CheckKind::FinalRows));
         if !outcome.violations().is_empty() {
-            broken.push(format!("# seed {}\n{}", job.seed, job.text()));
+            failing.push(format!("# seed {}\n{}", job.seed, job.text()));
         }
     }
-    assert!(broken.is_empty(), "{}", broken.concat());
+    assert!(failing.is_empty(), "{}", failing.concat());
     assert!(compared * 4 >= JOBS, "{compared} of {JOBS}");
 }
 
@@ -246,8 +246,8 @@ fn generated_jobs_merge_and_share_tables() {
 
 #[test]
 fn look_ups_of_upserts_in_transactions_are_refused() {
-    let database = "services.receiver.kind=postgres";
+    let database = "services.sink-system.kind=postgres";
     let settings = ["submit=[]", "topology.name=known-words", database, UPSERTS];
     let refusal = scenario("shared-cluster", &settings).topology(&Default::default()).err();
-    assert!(refusal.unwrap().to_string().contains("upserts there in transactions"));
+    assert!(refusal.unwrap().to_string().contains("upserts into this database"));
 }

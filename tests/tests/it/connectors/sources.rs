@@ -13,7 +13,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_topologies::Registry;
 
 /// Numbers the records of each partition.
@@ -100,7 +100,7 @@ fn a_topology_reads_two_topics_and_its_spouts_remember() {
         let lengths: Vec<u64> = setup.log.partitions.iter().map(|log| log.len()).collect();
         assert_eq!(lengths, [4_800, 1_200, 0, 900, 900]);
         let outcome = setup.run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(outcome.published["z-publish"], 6_000);
         assert_eq!(outcome.flow.records, 7_800);
         restores += outcome.checkpoints.restored;
@@ -112,10 +112,10 @@ fn a_topology_reads_two_topics_and_its_spouts_remember() {
 #[test]
 fn a_spout_that_forgets_is_noticed() {
     let bugs = vec![SOURCE_TIME_FORGOTTEN];
-    let broken = |seed| {
-        Setup { bugs: bugs.clone(), ..orders_setup(&[], seed) }.run().verdict.name() == "broken"
+    let fails = |seed| {
+        Setup { bugs: bugs.clone(), ..orders_setup(&[], seed) }.run().verdict.name() == "failed"
     };
-    assert!((0..4).any(broken));
+    assert!((0..4).any(fails));
 }
 
 /// Spouts that generate their records need no broker.
@@ -131,7 +131,7 @@ fn without_a_broker_nobody_waits_for_one() {
         ]
     "#;
     let outcome = setup(&Arc::new(Scenario::parse(text, "").unwrap()), 3).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     let [restart] = outcome.failovers()[..] else { panic!("{:?}", outcome.restarts) };
     assert!(restart.restore < Span::secs(5), "{restart:?}");
 }
@@ -162,7 +162,7 @@ fn input_is_read_from_files() {
     for seed in 0..4 {
         for medium in ["local-files", "stored-files"] {
             let outcome = outcome(medium, seed);
-            assert_holds(&outcome);
+            assert_passes(&outcome);
             assert_eq!(outcome.flow.records, 20_500);
             assert_eq!(outcome.restarts.len(), 1, "{medium} {seed}: {:?}", outcome.restarts);
         }
@@ -176,7 +176,7 @@ fn input_is_read_from_files() {
     let wiped = "fault = [{ at = '50%', wipe = { who = 'worker' } }]";
     let text = text.split("fault").next().unwrap().to_string() + wiped;
     let wrong = Scenario::parse_with(&text, "", &["input.medium=local-files"]).unwrap_err();
-    assert!(wrong.to_string().contains("the input lies in files on that disk"), "{wrong}");
+    assert!(wrong.to_string().contains("the input files on that disk"), "{wrong}");
 }
 
 /// The end of the input closes all windows. With endless input, windows that event time has not
@@ -186,7 +186,7 @@ fn input_is_read_from_files() {
 fn medium_windows_stay_open_where_more_could_come() {
     let published = |settings: &[&str]| {
         let outcome = setup(&scenario("page-views", settings), 1).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         outcome.published.values().sum::<u64>()
     };
     let (ended, endless) = (published(&[]), published(&["input.endless=true"]));

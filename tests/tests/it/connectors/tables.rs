@@ -1,6 +1,6 @@
 //! Sinks write to a distributed table, and bolts read and update its rows.
 
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 /// Whichever node is down or isolated, each lookup sees all acknowledged writes, and the replicas
 /// converge soon.
@@ -8,7 +8,7 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 #[ignore = "slow: many or long runs"]
 fn a_quorum_sees_what_a_quorum_wrote() {
     let outcome = setup(&scenario("table", &["input.words.count=2000"]), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.effective_faults() >= 3);
     for sink in ["publish", "seen", "tallied"] {
         assert!(outcome.published[sink] >= 2_000, "{sink}");
@@ -28,7 +28,7 @@ fn writes_that_are_repeated_after_a_restart_leave_the_same_rows() {
         "acking.max-pending=10000",
         "input.words.count=2000",
     ];
-    assert_holds(&setup(&scenario("table", &settings), 2).run());
+    assert_passes(&setup(&scenario("table", &settings), 2).run());
 }
 
 /// The network duplicates requests, and the duplicate arrives after the worker's timeout.
@@ -41,7 +41,7 @@ fn medium_a_copy_that_comes_late_adds_nothing_to_a_counter() {
          share = '50%', late = '2s', for = '4s' } }]",
     ];
     let outcome = setup(&scenario("table", &settings), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.effective_faults(), 1);
 }
 
@@ -54,6 +54,6 @@ fn a_local_table_is_rebuilt_when_its_disk_is_lost() {
         "fault=[{ at = '50%', wipe-and-rejoin = { who = 'worker-of:costs', down = '1s' } }]",
     ];
     let outcome = setup(&scenario("ad-clicks", &settings), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.effective_faults(), 1);
 }

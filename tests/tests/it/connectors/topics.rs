@@ -10,7 +10,7 @@ use stormglass_scenarios::outcome::{RunOutcome, TopicFacts};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_studies::failure::case::Case;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_topologies::Registry;
 
 /// Sets up a run that reads the topic published by scenario `from` with the given settings.
@@ -38,10 +38,10 @@ fn facts(outcome: &RunOutcome) -> &TopicFacts {
 
 #[test]
 #[ignore = "slow: many or long runs"]
-fn both_jobs_of_a_pipeline_hold() {
+fn both_jobs_of_a_pipeline_pass() {
     let setup = setup(&scenario("pipeline", &[]), 0);
     let outcome = setup.clone().run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.own_faults().filter(|fault| fault.took_effect).count(), 2);
     assert!(outcome.faults[2].target.0.starts_with("page-views/"), "{:?}", outcome.faults);
     let case = Case::new(&setup.scenario, &outcome).unwrap();
@@ -57,7 +57,7 @@ fn a_view_is_built_from_what_compaction_has_left() {
                     'input.words.vocabulary=1000','fault=[]']";
     let setup = setup(&scenario("accounts", &[settings, "chaos=[]"]), 1);
     let outcome = setup.clone().run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     let compacted = outcome.topic.as_ref().map_or(0, |topic| topic.compacted);
     assert!(compacted > 500 && outcome.input.records > 500, "{compacted} records are gone");
     let case = Case::new(&setup.scenario, &outcome).unwrap();
@@ -76,7 +76,7 @@ fn isolation_levels_differ_by_what_was_aborted() {
                  'worker-of:count' }, { at = '70%', crash.who = 'worker-of:count' }]\"";
     let read = |isolation: &str| {
         let outcome = copy_words(crash, &[&format!("input.topic.isolation={isolation}")]).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         (outcome.input.records, facts(&outcome).aborted)
     };
     let (committed, (uncommitted, aborted)) = (read("read-committed").0, read("read-uncommitted"));
@@ -103,18 +103,18 @@ fn a_plain_sink_repeats_itself_to_its_readers() {
     let settings = "'topology.sinks.publish=plain', 'guarantee=at-least-once', \
                     \"fault=[{ at = '55%', crash.who = 'worker-of:count' }]\"";
     let outcome = copy_words(settings, &[]).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(facts(&outcome).repeated > 0 && outcome.input.records > WORDS);
 }
 
-/// Readers never see transactions that timed out. The loss breaks the run.
+/// Readers never see transactions that timed out. The loss fails the run.
 #[test]
-fn a_broken_job_breaks_the_run_of_its_reader() {
+fn a_failed_job_fails_the_run_of_its_reader() {
     let outcome =
         downstream_setup("outage", "'fault.1.isolate.for=10s', 'assume=[]'", &[], 0).run();
-    assert_eq!(outcome.summary(), "broken (no-loss)");
+    assert_eq!(outcome.summary(), "failed (no-loss)");
     let TopicFacts { held, verdict, lost, .. } = facts(&outcome);
-    assert!(!held && verdict == "broken (no-loss)" && *lost > 0, "{:?}", outcome.topic);
+    assert!(!held && verdict == "failed (no-loss)" && *lost > 0, "{:?}", outcome.topic);
 }
 
 #[test]
@@ -125,30 +125,30 @@ fn the_reader_publishes_while_the_writer_still_reads() {
     run.advance(middle);
     assert!(!run.rows()[0].changes.is_empty());
     let outcome = run.finish();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(!facts(&outcome).is_copy);
 }
 
 /// The reader's fault crashes the broker that has the topic, and the writer repeats records.
 #[test]
 fn one_fault_strikes_both_jobs() {
-    let fault = "fault=[{ at = '55%', crash = { who = 'receiver', down = '1s' } }]";
+    let fault = "fault=[{ at = '55%', crash = { who = 'sink-system', down = '1s' } }]";
     let outcome = copy_words(
         "'fault=[]', 'topology.sinks.publish=plain', 'guarantee=at-least-once'",
         &[fault],
     )
     .run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(!outcome.restarts.is_empty() && facts(&outcome).repeated > 0, "{:?}", outcome.topic);
 }
 
 /// A fork changes the records of the topic, and the checkers follow.
 #[test]
-fn a_fork_of_joined_jobs_holds() {
+fn a_fork_of_joined_jobs_passes() {
     let mut run = Run::new(copy_words("'fault=[]'", &[]));
     run.advance(Instant::ZERO + Span::secs(2));
     let (fork, original) = (run.fork(1).finish(), run.finish());
-    assert_holds(&fork);
+    assert_passes(&fork);
     assert_ne!(fork.digest, original.digest);
 }
 
@@ -166,7 +166,7 @@ fn three_jobs_form_a_chain() {
         ]
     "#;
     let outcome = setup(&Arc::new(Scenario::parse(text, "").unwrap()), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.input.records > 0 && !facts(&outcome).is_copy);
 }
 
@@ -174,7 +174,7 @@ fn three_jobs_form_a_chain() {
 fn a_named_kafka_service_is_readable() {
     let settings = "'fault=[]', 'services.bus.kind=kafka', 'topology.services.publish=bus'";
     let outcome = copy_words(settings, &["input.topic.limit=100"]).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.input.records, 100);
 }
 
@@ -212,7 +212,7 @@ fn medium_a_topic_is_read_from_partitions_whose_leaders_change() {
         "'topology.sinks.publish=plain', 'guarantee=at-least-once'",
     ] {
         let outcome = copy_words(&format!("{brokers}, {writer}"), &[]).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(outcome.published["publish"], WORDS, "{writer}");
     }
 }

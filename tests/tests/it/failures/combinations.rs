@@ -12,7 +12,7 @@ use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::generated::{JobFailure, run_and_check};
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::CheckKind;
 
@@ -38,7 +38,7 @@ fn case(file: &str, settings: &[&str]) -> Setup {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_every_case_holds() {
+fn medium_every_case_passes() {
     let files = std::fs::read_dir(CASES).unwrap().map(|file| file.unwrap().file_name());
     let files: Vec<String> = files.filter_map(|name| name.into_string().ok()).collect();
     let cases = files.iter().filter(|name| name.ends_with(".toml"));
@@ -50,10 +50,10 @@ fn medium_every_case_holds() {
 #[test]
 fn a_transactional_state_is_wrong_if_a_replay_has_other_results() {
     let settings = ["micro-batches.state=transactional"];
-    let broken = run_and_check(case("running-totals-in-a-replayed-batch.toml", &settings));
+    let failing = run_and_check(case("running-totals-in-a-replayed-batch.toml", &settings));
     assert!(
-        matches!(&broken, Err(JobFailure::Broken(text)) if text.contains(" has the sum ")),
-        "{broken:?}"
+        matches!(&failing, Err(JobFailure::Failed(text)) if text.contains(" has the sum ")),
+        "{failing:?}"
     );
 }
 
@@ -65,10 +65,10 @@ fn a_partition_is_named_with_its_table() {
         "fault=[{ at = '70%', crash = { who = 'worker' } }]",
     ];
     let bugs = vec![RESTORE_ONE_TOO_FAR];
-    let broken = run_and_check(Setup { bugs, ..case("two-topics.toml", &settings) });
+    let failing = run_and_check(Setup { bugs, ..case("two-topics.toml", &settings) });
     assert!(
-        matches!(&broken, Err(JobFailure::Broken(text)) if text.contains(" of orders/p0 ")),
-        "{broken:?}"
+        matches!(&failing, Err(JobFailure::Failed(text)) if text.contains(" of orders/p0 ")),
+        "{failing:?}"
     );
 }
 
@@ -77,7 +77,7 @@ fn every_mechanism_keeps_the_auctions() {
     for recovery in ["stateful-bolts", "acking", "replay"] {
         let recovery = format!("recovery={recovery}");
         let settings = [&recovery, AT_LEAST_ONCE, "input.generator.limit=1500"];
-        assert_holds(&setup(&scenario("auctions", &settings), 0).run());
+        assert_passes(&setup(&scenario("auctions", &settings), 0).run());
     }
 }
 
@@ -99,7 +99,7 @@ fn a_row_that_was_rolled_back_is_a_duplicate() {
     let (exactly, at_least) = (run("guarantee=exactly-once"), run(AT_LEAST_ONCE));
     assert!(at_least.iter().any(|outcome| outcome.duplicates.outputs > 0));
     for (exactly, at_least) in exactly.iter().zip(&at_least) {
-        assert_holds(at_least);
+        assert_passes(at_least);
         let found = exactly.violations().first().map(|violation| violation.finding.name());
         assert_eq!(found, (at_least.duplicates.outputs > 0).then_some("row-rolled-back"));
     }
@@ -119,7 +119,7 @@ fn a_new_copy_of_a_spout_stays_inactive() {
         "operation=[{ at = '20%', deactivate = {} }, { at = '90%', activate = {} }]",
         CRASH,
     ];
-    assert_holds(&setup(&scenario("word-count", &settings), 0).run());
+    assert_passes(&setup(&scenario("word-count", &settings), 0).run());
 }
 
 /// A watermark without a record must not join a tuple tree, or the next record's tree never
@@ -134,16 +134,16 @@ fn an_idle_partition_causes_no_replay() {
         "fault=[]",
     ];
     let outcome = setup(&scenario("page-views", &settings), 0).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.flow.replayed, 0);
 }
 
 #[test]
-fn a_partition_that_waits_for_a_silent_one_breaks_progress() {
+fn a_partition_that_waits_for_a_silent_one_violates_progress() {
     let settings = ["input.endless=true"];
     let unheld = run_and_check(case("aligned-watermarks.toml", &settings));
     let is_named = |text: &str| text.starts_with("unfinished") && text.contains("waits for p1");
-    assert!(matches!(&unheld, Err(JobFailure::Broken(text)) if is_named(text)), "{unheld:?}");
+    assert!(matches!(&unheld, Err(JobFailure::Failed(text)) if is_named(text)), "{unheld:?}");
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn an_input_that_is_idle_at_a_savepoint_holds_no_window_back() {
     for rescaled in ["rescaled-from={ m = 2 }", "rescaled-from={ s2 = 2 }"] {
         let setup = case("idle-input-at-a-rescale.toml", &[rescaled]);
         let outcome = setup.recording(|record| record.rows = RowRecording::First).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         // The first topic ends after 20 s, and the idle one after 30 s.
         let first = outcome.rows[0].changes[0].at;
         assert!(first < Instant::ZERO + Span::secs(20), "{rescaled}: the first row at {first}");
@@ -181,22 +181,22 @@ fn an_input_that_is_idle_at_a_savepoint_holds_no_window_back() {
 #[test]
 #[ignore = "slow: many or long runs"]
 fn deployments_on_saturated_disks_need_a_longer_timeout() {
-    let verdict = run_and_check(case("not-judged/saturated-disks-in-deployments.toml", &[]));
+    let verdict = run_and_check(case("inconclusive/saturated-disks-in-deployments.toml", &[]));
     let is_named = |why: &str| why.contains("--set cluster.deploy-timeout");
-    assert!(matches!(&verdict, Err(JobFailure::NotJudged(why)) if is_named(why)), "{verdict:?}");
+    assert!(matches!(&verdict, Err(JobFailure::Inconclusive(why)) if is_named(why)), "{verdict:?}");
 }
 
 #[test]
 #[ignore = "slow: half an hour of virtual time"]
 fn a_backlog_in_the_channels_is_overload() {
-    let verdict = run_and_check(case("not-judged/backlog-in-the-channels.toml", &[]));
+    let verdict = run_and_check(case("inconclusive/backlog-in-the-channels.toml", &[]));
     let is_named = |why: &str| why.contains("about 26.") && why.contains("`cluster.cores`");
-    assert!(matches!(&verdict, Err(JobFailure::NotJudged(why)) if is_named(why)), "{verdict:?}");
+    assert!(matches!(&verdict, Err(JobFailure::Inconclusive(why)) if is_named(why)), "{verdict:?}");
 }
 
 #[test]
 fn an_error_on_a_legal_replay_is_a_failure_of_the_job() {
-    let outcome = case("not-judged/replayed-key-of-a-json-object.toml", &[]).run();
+    let outcome = case("inconclusive/replayed-key-of-a-json-object.toml", &[]).run();
     assert!(
         outcome.code_failure().is_some_and(|failure| failure.needs_replay),
         "{:?}",
@@ -206,21 +206,21 @@ fn an_error_on_a_legal_replay_is_a_failure_of_the_job() {
 
 #[test]
 fn few_records_that_cause_many_changes_are_overload() {
-    let outcome = case("not-judged/stacked-limits.toml", &[]).run();
-    let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
+    let outcome = case("inconclusive/stacked-limits.toml", &[]).run();
+    let why = outcome.inconclusive_reason().map(|reason| reason.why.name());
     assert_eq!(why, Some("overloaded"), "{:?}", outcome.findings);
 }
 
 #[test]
 fn a_replay_that_the_store_cannot_take_in_time_is_overload() {
-    let outcome = case("not-judged/replays-and-a-throttled-store.toml", &[]).run();
-    let why = outcome.unjudged().map(|unjudged| unjudged.why.name());
+    let outcome = case("inconclusive/replays-and-a-throttled-store.toml", &[]).run();
+    let why = outcome.inconclusive_reason().map(|reason| reason.why.name());
     assert_eq!(why, Some("overloaded"), "{:?}", outcome.findings);
 }
 
 #[test]
 fn late_ticks_of_an_overloaded_acker_are_no_leak() {
-    let outcome = case("not-judged/late-ticks-of-an-acker.toml", &[]).run();
+    let outcome = case("inconclusive/late-ticks-of-an-acker.toml", &[]).run();
     assert!(outcome.violations().is_empty(), "{:?}", outcome.findings);
 }
 

@@ -72,7 +72,7 @@ fn a_fork_shares_the_past_and_has_a_future_of_its_own() {
     assert_ne!(one.digest, two.digest);
     assert_eq!(one, again, "a fork is a function of the run and its number");
     for outcome in [one, two] {
-        assert_eq!(outcome.verdict.name(), "holds", "{:#?}", outcome.findings);
+        assert_eq!(outcome.verdict.name(), "passed", "{:#?}", outcome.findings);
         assert_eq!(outcome.input, run.input);
     }
 }

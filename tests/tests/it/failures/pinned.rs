@@ -1,5 +1,5 @@
 //! Pinned cases of this repository: planted bugs that a run caught, after shrinking. Each case must
-//! break its recorded invariant with the bug planted, and hold without it.
+//! violate its recorded invariant with the bug planted, and pass without it.
 //!
 //! `stormglass pin CASE` adds a case.
 

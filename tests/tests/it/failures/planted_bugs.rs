@@ -9,7 +9,7 @@ use stormglass_studies::failure::case::Case;
 use stormglass_studies::planted_bugs::{self, Bug};
 use stormglass_tests::pins::{Pins, harmful_bugs};
 use stormglass_tests::runs::{map_in_parallel, scenario, setup};
-use stormglass_tests::self_test::{BugSearch, Catch, SEEDS, first_broken, setup_with_bug};
+use stormglass_tests::self_test::{BugSearch, Catch, SEEDS, first_violated, setup_with_bug};
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
 
@@ -18,14 +18,14 @@ const REPLAY_STEP: usize = 32;
 
 #[test]
 #[ignore = "slow: one run for each bug"]
-fn each_planted_bug_breaks_its_pinned_seed() {
+fn each_planted_bug_fails_its_pinned_seed() {
     let pins = Pins::read().unwrap();
     let results = map_in_parallel(&harmful_bugs(), |bug| pins.check(bug));
     let problems = Vec::from_iter(results.into_iter().filter_map(Result::err));
     assert!(problems.is_empty(), "{}\nSearch again: cargo xtask refresh pins", problems.join("\n"));
 }
 
-/// Each search begins at the pin. Harmless bugs must be reached, and break nothing.
+/// Each search begins at the pinned seed. Harmless bugs must be reached and violate nothing.
 #[test]
 #[ignore = "slow: many seeds"]
 fn every_planted_bug_is_caught_by_the_checker_that_should() {
@@ -52,13 +52,13 @@ fn assert_replays(bug: &Bug, Catch { seed, invariant }: Catch) {
     let read = Case::from_json(&case.to_json(), "case.json").unwrap();
     let again = read.setup(&Registry::default(), &catalog::file).unwrap().run();
     assert_eq!(again.digest.to_string(), case.header.digest, "{bug:?}");
-    assert_eq!(first_broken(&again), Some(invariant), "{bug:?}");
+    assert_eq!(first_violated(&again), Some(invariant), "{bug:?}");
 }
 
 #[test]
 fn another_invariant_or_an_unreached_bug_is_no_catch() {
     let bug = *planted_bugs::find("visible-before-complete").unwrap();
-    let other_invariant = Bug { invariants: &[Invariant::PatientSpout], ..bug };
+    let other_invariant = Bug { invariants: &[Invariant::NoEarlyTimeout], ..bug };
     let bug = *planted_bugs::find("lease-unchecked").unwrap();
     let unreached = Bug { scenario: "owners", settings: &[], ..bug };
     for (bug, words) in [(other_invariant, "is not expected"), (unreached, " 0 seeds reach")] {
@@ -78,8 +78,8 @@ fn a_run_that_ends_at_a_violation_has_an_outcome() {
     BugSearch::default().run(&bug, 0..20).unwrap();
 }
 
-/// Generated jobs use the occasions of bugs as probes. That must be sound for every bug, including
-/// those in Raft, which has no access to a context.
+/// Generated jobs use the trigger conditions (occasions) of planted bugs as probes. That must be
+/// sound for every bug, including those in Raft, which has no access to a context.
 #[test]
 fn a_bug_without_an_occasion_changes_nothing_and_one_with_an_occasion_acts() {
     let is_reached = |outcome: &RunOutcome, bug: PlantedBug| {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::fates::FateRule;
+use stormglass_scenarios::outcome::record_outcomes::OutcomeRule;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
@@ -29,7 +29,7 @@ fn run(faults: &str) -> RunOutcome {
     outcome
 }
 
-/// The receiver crashed, and the workers reported to the coordinator that they needed a new
+/// The sink system crashed, and the workers reported to the coordinator that they needed a new
 /// generation. The coordinator waits one check before acting on such a report, and crashed during
 /// that wait. Its next incarnation adopted the generation of workers that claimed to be running,
 /// and all later checkpoints expired. A worker now reports its failure when it registers.
@@ -38,12 +38,12 @@ fn a_report_that_is_lost_with_the_coordinator_is_made_again() {
     let outcome = run(r#"
         [[fault]]
         at = "8.078s"
-        crash = { who = "receiver", down = "1.4s" }
+        crash = { who = "sink-system", down = "1.4s" }
         [[fault]]
         at = "8.212s"
         crash = { who = "coordinator", down = "1.8s" }
     "#);
-    assert_eq!(outcome.verdict, Verdict::Holds);
+    assert_eq!(outcome.verdict, Verdict::Passed);
 }
 
 /// Tasks that had lost their remote state waited for the leader's monitor tick, which `no-stall`
@@ -62,17 +62,17 @@ fn destroyed_remote_state_is_reported_as_lost() {
             state = {{ backend = "remote", cache = 2 }}
             checkpoint.interval = "{interval}"
             flow = {{ batch = 1, credits = 2 }}
-            network.patience = "3s"
+            network.tcp-timeout = "3s"
             fault = [{{ at = "3s..4s", wipe-and-rejoin = {{ who = "store-1", down = "100ms" }} }}]
             "#
         );
         let scenario = Arc::new(Scenario::parse(&text, "regression.toml").expect("a scenario"));
         let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1).expect("a run");
         let outcome = setup.run();
-        let Some(unjudged) = outcome.unjudged() else {
+        let Some(reason) = outcome.inconclusive_reason() else {
             panic!("{interval}: {:?}", outcome.findings)
         };
-        assert!(matches!(unjudged.why, Why::Unfinished { .. }) && !unjudged.proofs.is_empty());
+        assert!(matches!(reason.why, Why::Unfinished { .. }) && !reason.proofs.is_empty());
     }
 }
 
@@ -86,24 +86,24 @@ fn an_acknowledgement_waits_for_room_in_its_connection() {
         state.backend = "memory"
         network.send-buffer = "4KiB"
     "#);
-    assert_eq!(outcome.verdict, Verdict::Holds);
+    assert_eq!(outcome.verdict, Verdict::Passed);
 }
 
-/// The receiver reported a commit record by record and was crashed at the 2,000th report. Its next
-/// incarnation found the commit in its log and reported all of it again. Nothing was published
+/// The sink system reported a commit record by record and was crashed at the 2,000th report. Its
+/// next incarnation found the commit in its log and reported all of it again. Nothing was published
 /// twice, but the observations suggested so. A transaction now becomes visible in a single
 /// observation.
 #[test]
-fn a_commit_is_reported_once_across_a_receiver_crash() {
+fn a_commit_is_reported_once_across_a_sink_system_crash() {
     for nth in [1, 2, 5, 8] {
         let outcome = run(&format!(
             r#"
             [[fault]]
             on = {{ event = "published", nth = {nth} }}
-            crash = {{ who = "receiver", down = "1s" }}
+            crash = {{ who = "sink-system", down = "1s" }}
             "#
         ));
-        assert_eq!(outcome.verdict, Verdict::Holds, "crashed by publication {nth}");
+        assert_eq!(outcome.verdict, Verdict::Passed, "crashed by publication {nth}");
     }
 }
 
@@ -115,7 +115,7 @@ fn a_commit_is_reported_once_across_a_receiver_crash() {
 fn a_new_coordinator_reports_completed_checkpoints() {
     let scenario = Arc::new(catalog::load("storm", &[] as &[&str]).expect("in the catalog"));
     let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1871).expect("a run");
-    assert_eq!(setup.run().verdict, Verdict::Holds);
+    assert_eq!(setup.run().verdict, Verdict::Passed);
 }
 
 /// A supervisor crashed. Its next incarnation killed the leftover workers and immediately launched
@@ -133,7 +133,7 @@ fn a_supervisor_that_restarts_gets_its_workers_back() {
         at = "12s"
         crash = { who = "supervisor-1", down = "100ms" }
     "#);
-    assert_eq!(outcome.verdict, Verdict::Holds);
+    assert_eq!(outcome.verdict, Verdict::Passed);
 }
 
 /// The leader's connections became half-open: the leader had dropped them, but the workers, which
@@ -148,7 +148,7 @@ fn a_leader_that_has_forgotten_its_connections_is_found_again() {
         at = "8.1s"
         break-connections = { who = "leader", how = "half-open" }
     "#);
-    assert_eq!(outcome.verdict, Verdict::Holds);
+    assert_eq!(outcome.verdict, Verdict::Passed);
 }
 
 /// Both stores had a transient read error while a new leader searched for an intact copy. They
@@ -170,7 +170,7 @@ fn a_transient_read_error_does_not_lose_a_checkpoint() {
         at = "8.3s"
         crash = { who = "worker-of:count" }
     "#);
-    assert_eq!(outcome.verdict, Verdict::Holds);
+    assert_eq!(outcome.verdict, Verdict::Passed);
     assert!(outcome.restored_checkpoints() > 0);
 }
 
@@ -195,7 +195,7 @@ fn keepalive_detects_a_dead_connection() {
         let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 0).expect("a run");
         setup.run()
     };
-    assert_eq!(run("30s").verdict, Verdict::Holds);
+    assert_eq!(run("30s").verdict, Verdict::Passed);
     let without = run("1000s");
     assert_eq!(without.violations().first().map(|v| v.invariant()), Some(Invariant::Progress));
 }
@@ -219,13 +219,13 @@ fn an_executor_that_has_much_to_do_does_not_stand_still() {
     let scenario = Arc::new(Scenario::parse(text, "slow.toml").expect("a scenario"));
     let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1).expect("a run");
     let outcome = setup.run();
-    assert_eq!(outcome.verdict, Verdict::Holds);
+    assert_eq!(outcome.verdict, Verdict::Passed);
     assert_eq!((outcome.failovers().len(), outcome.detection.suspicions), (1, 1));
 }
 
 /// While the broker was unreachable, sources counted as idle and did not hold back the watermark.
 /// Windows that completed later were late for the downstream bolt. That is the cost of idleness and
-/// breaks no invariant, although the results differ from a fault-free run.
+/// violates no invariant, although the results differ from a fault-free run.
 #[test]
 fn late_records_of_idle_sources_break_no_invariant() {
     let text = r#"
@@ -242,7 +242,7 @@ fn late_records_of_idle_sources_break_no_invariant() {
     "#;
     let scenario = Arc::new(Scenario::parse(text, "idle.toml").expect("a scenario"));
     let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 149).expect("a run");
-    assert_eq!(setup.run().verdict, Verdict::Holds);
+    assert_eq!(setup.run().verdict, Verdict::Passed);
 }
 
 /// With `scheduler = "load"`, a worker tracked the load of its own tasks only, and panicked when a
@@ -253,16 +253,16 @@ fn copies_of_tasks_count_for_the_load_of_their_worker() {
         recovery = "active-replication"
         cluster.scheduler = "load"
     "#);
-    assert_eq!(outcome.verdict, Verdict::Holds);
+    assert_eq!(outcome.verdict, Verdict::Passed);
 }
 
 /// Faults destroyed the newest savepoint, and the job fell back to the preceding checkpoint. The
-/// checkers had discarded that checkpoint and reported duplicates. These now have a named fate.
+/// checkers had discarded that checkpoint and reported duplicates. These now have a named outcome.
 #[test]
 fn a_job_goes_back_from_an_unreadable_savepoint() {
     let scenario = Arc::new(catalog::load("replicated", &[] as &[&str]).expect("in the catalog"));
     let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 30_245).expect("a run");
     let outcome = setup.run();
     assert!(outcome.violations().is_empty(), "{outcome:#?}");
-    assert!(outcome.fates.count(FateRule::DestroyedCheckpoint) > 0);
+    assert!(outcome.record_outcomes.count(OutcomeRule::DestroyedCheckpoint) > 0);
 }

@@ -1,4 +1,5 @@
-//! Failing runs with many faults shrink to a few faults that reproducibly break the same invariant.
+//! Failing runs with many faults shrink to a few faults that reproducibly violate the same
+//! invariant.
 
 use std::sync::Arc;
 
@@ -59,7 +60,7 @@ fn many_faults_shrink_to_the_relevant_ones() {
         ("storm", "visible-before-complete", 0),
     ] {
         let (signature, case) = failure(name, bug);
-        assert!(case.plan.faults.len() >= 20, "that is a storm");
+        assert!(case.plan.faults.len() >= 20, "the case has many faults");
         let small = shrunk(&case, 1_000, 1);
         let size = small.shrinkage.after;
         assert!(size.faults <= max_faults, "{bug} needs {} faults", size.faults);
@@ -148,7 +149,7 @@ fn medium_a_stale_pinned_case_reports_why() {
     };
     assert_eq!(check(&small), RegressionResult::Passed);
     let fixed = Case { bugs: Vec::new(), ..small.clone() };
-    assert_eq!(check(&fixed), RegressionResult::Passed, "the clean engine holds");
+    assert_eq!(check(&fixed), RegressionResult::Passed, "the clean engine passes");
 
     let mut other = small.clone();
     other.header.invariant = Some("fencing".to_string());
@@ -158,12 +159,12 @@ fn medium_a_stale_pinned_case_reports_why() {
     assert_eq!(violation.invariant(), Invariant::LegalOrder);
     let unplanted = Case { bugs: vec!["ttl-ignored".to_string()], ..small.clone() };
     assert!(matches!(check(&unplanted), RegressionResult::NotReached { .. }));
-    let mut calm = fixed;
-    calm.plan.faults.iter_mut().for_each(|fault| {
+    let mut fault_free = fixed;
+    fault_free.plan.faults.iter_mut().for_each(|fault| {
         fault.trigger =
             Trigger::On(EventTrigger::new(TriggerEvent::Observed(EventKind::Published), 1_000_000));
     });
-    match check(&calm) {
+    match check(&fault_free) {
         RegressionResult::NotReached { faults, .. } => assert_eq!(faults[0].0, 1),
         other => panic!("{other:?}"),
     }
@@ -195,11 +196,11 @@ fn a_script_keeps_only_the_statements_of_its_wrong_sink() {
 
 #[test]
 fn a_stalled_run_names_the_failing_service() {
-    // A corrupt receiver log is out of budget. The receiver, and only the receiver, exits
+    // A corrupt sink system log is out of budget. The sink system, and only the sink system, exits
     // repeatedly.
     let text = r#"
-        name = "rotten-receiver"
-        summary = "a receiver that cannot read its log"
+        name = "rotten-sink-system"
+        summary = "a sink system that cannot read its log"
         guarantee = "exactly-once"
         input.rate = "500/s"
         input.words = { count = 5_000, vocabulary = 100, skew = 1.0 }
@@ -208,17 +209,18 @@ fn a_stalled_run_names_the_failing_service() {
         checkpoint.interval = "1s"
         [[fault]]
         at = "5s"
-        rot = { who = "receiver" }
+        rot = { who = "sink-system" }
         [[fault]]
         at = "6s"
-        crash = { who = "receiver", down = "2s" }
+        crash = { who = "sink-system", down = "2s" }
     "#;
-    let scenario = Scenario::parse(text, "rotten-receiver.toml");
+    let scenario = Scenario::parse(text, "rotten-sink-system.toml");
     let scenario = Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")));
     let setup = setup(&scenario, 1);
     let outcome = setup.run();
-    let Some(Why::Unfinished { what }) = outcome.unjudged().map(|unjudged| &unjudged.why) else {
+    let Some(Why::Unfinished { what }) = outcome.inconclusive_reason().map(|reason| &reason.why)
+    else {
         panic!("{:?}", outcome.findings)
     };
-    assert_eq!(what.crash_loop.map(|failing| failing.role), Some(Role::Receiver));
+    assert_eq!(what.crash_loop.map(|failing| failing.role), Some(Role::SinkSystem));
 }

@@ -15,7 +15,7 @@ fn examples(kind: ActionKind) -> &'static [&'static str] {
         ActionKind::Crash => &[
             "{ who = 'worker-of:count' }",
             "{ who = 'leader', down = '1s..2s' }",
-            "{ who = 'receiver', down = '1s' }",
+            "{ who = 'sink-system', down = '1s' }",
         ],
         ActionKind::CrashLoop => &[
             "{ who = 'worker-of:count', times = 3, after = '500ms' }",
@@ -26,7 +26,7 @@ fn examples(kind: ActionKind) -> &'static [&'static str] {
         ActionKind::CrashMachine => &[
             "{ who = 'store-2', down = '2s' }",
             "{ who = 'leader', down = '1s', leaves = 'torn' }",
-            "{ who = 'receiver', down = '1s', leaves = 'nothing' }",
+            "{ who = 'sink-system', down = '1s', leaves = 'nothing' }",
         ],
         ActionKind::WipeAndRejoin => {
             &["{ who = 'store-2', down = '2s' }", "{ who = 'worker-1', down = '1s' }"]
@@ -62,7 +62,7 @@ fn examples(kind: ActionKind) -> &'static [&'static str] {
             "{ who = 'worker', to = 'broker', ways = 'in', for = '1s' }",
         ],
         ActionKind::ThrottleLink => &["{ who = 'worker', speed = '10kB/s', for = '2s' }"],
-        ActionKind::ThrottleCard => &["{ who = 'store', speed = '50kB/s', for = '2s' }"],
+        ActionKind::ThrottleNic => &["{ who = 'store', speed = '50kB/s', for = '2s' }"],
         ActionKind::LosePackets => &[
             "{ who = 'leader', share = '30%', for = '2s' }",
             "{ who = 'worker-of:words', to = 'broker', ways = 'out', share = '50%', for = '2s' }",
@@ -181,8 +181,8 @@ fn check_action(kind: ActionKind, action: &str) -> Result<(), String> {
     let outcome = setup(&scenario(kind, action), 1).run();
     let fault = &outcome.faults[0];
     match &outcome.verdict {
-        Verdict::Holds if fault.took_effect => Ok(()),
-        Verdict::Holds => Err(format!("{kind} = {action} did nothing: {fault:?}")),
+        Verdict::Passed if fault.took_effect => Ok(()),
+        Verdict::Passed => Err(format!("{kind} = {action} did nothing: {fault:?}")),
         _ => Err(format!("{kind} = {action} on {}: {:#?}", fault.target, outcome.findings)),
     }
 }

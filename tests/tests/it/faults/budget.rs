@@ -9,12 +9,12 @@ use stormglass_format::scenario::{
     EventKind, PlannedEventTrigger, Role, Scenario, Target, TriggerEvent,
 };
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::fates::FateRule;
-use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Why};
+use stormglass_scenarios::outcome::record_outcomes::OutcomeRule;
+use stormglass_scenarios::outcome::{Cause, InconclusiveReason, RunOutcome, Why};
 use stormglass_scenarios::run::Setup;
-use stormglass_sim::fault::DamageKind;
+use stormglass_sim::fault::DataLossKind;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_tests::runs::assert_holds;
+use stormglass_tests::runs::assert_passes;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
 
@@ -25,7 +25,7 @@ fn scenario(cluster: &str) -> Arc<Scenario> {
         topology = {{ name = "word-count", parallelism = {{ words = 1, count = 2, publish = 1 }} }}
         input = {{ rate = "200/s", words = {{ count = 2000, vocabulary = 100 }} }}
         checkpoint.interval = "1s"
-        phases = {{ storm = "1%..95%", lull = "30s" }}
+        phases = {{ faults = "1%..95%", recovery = "30s" }}
         {cluster}
         "#
     );
@@ -43,7 +43,7 @@ fn setup(scenario: &Arc<Scenario>, faults: &[PlannedFault]) -> Setup {
         scenario: scenario.name.clone(),
         seed: 7,
         operations: Vec::new(),
-        rare_events: Vec::new(),
+        buggify_points: Vec::new(),
         faults: faults.to_vec(),
         forks: Vec::new(),
     };
@@ -56,10 +56,10 @@ fn run(scenario: &Arc<Scenario>, faults: &[PlannedFault]) -> RunOutcome {
     setup(scenario, faults).run()
 }
 
-fn out_of_budget(outcome: &RunOutcome) -> &Unjudged {
-    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.findings));
-    assert_eq!(unjudged.cause, Cause::OutOfBudget, "{unjudged:?}");
-    unjudged
+fn out_of_budget(outcome: &RunOutcome) -> &InconclusiveReason {
+    let reason = outcome.inconclusive_reason().unwrap_or_else(|| panic!("{:#?}", outcome.findings));
+    assert_eq!(reason.cause, Cause::OutOfBudget, "{reason:?}");
+    reason
 }
 
 fn crash_for(millis: u64) -> PlannedAction {
@@ -81,12 +81,12 @@ fn a_quorum_that_is_destroyed_is_proved() {
     let three = scenario("cluster.coordinators = 3");
     let single = corrupt_log(3_000, 1);
     let outcome = run(&three, &single);
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     let rotten_logs = outcome.probes.iter().find(|(name, _)| *name == "log-rotten");
     assert!(rotten_logs.is_some_and(|(_, times)| *times > 5), "it is started again and again");
     let two = [single, corrupt_log(4_000, 2)].concat();
     let outcome = run(&three, &two);
-    let Unjudged { why, proofs, .. } = out_of_budget(&outcome);
+    let InconclusiveReason { why, proofs, .. } = out_of_budget(&outcome);
     assert!(matches!(why, Why::Unfinished { .. }), "{why:?}");
     let [LossProof::Quorum { voters: 3, logs }] = &proofs[..] else { panic!("{proofs:?}") };
     let found: Vec<(&str, Option<usize>)> =
@@ -100,40 +100,43 @@ fn the_only_copy_of_a_checkpoint_is_proved_to_be_gone() {
     let wipe = fault_at(5_100, Role::Store, 1, PlannedAction::Wipe {});
     let crash = fault_at(5_110, Role::Worker, 1, PlannedAction::Crash { down: None });
     let outcome = run(&scenario(""), &[wipe.clone(), crash.clone()]);
-    let Unjudged { why, proofs, .. } = out_of_budget(&outcome);
+    let InconclusiveReason { why, proofs, .. } = out_of_budget(&outcome);
     assert!(matches!(why, Why::Unfinished { .. }), "{why:?}");
     let [LossProof::Checkpoint { copies, .. }] = &proofs[..] else { panic!("{proofs:?}") };
     let [copy] = &copies[..] else { panic!("{copies:?}") };
-    assert_eq!((copy.who.0.as_str(), copy.how, copy.fault), ("store", DamageKind::Wiped, Some(1)));
+    assert_eq!(
+        (copy.who.0.as_str(), copy.how, copy.fault),
+        ("store", DataLossKind::Wiped, Some(1))
+    );
     // The run survives with a second replica.
     let two = scenario("cluster.stores = 2\nstore.replication = 2");
-    assert_holds(&run(&two, &[wipe, crash]));
+    assert_passes(&run(&two, &[wipe, crash]));
 }
 
-/// The receiver loses its disk and its memory right after a sink has written output that nobody has
-/// read yet. Exactly that output is lost.
+/// The sink system loses its disk and its memory right after a sink has written output that nobody
+/// has read yet. Exactly that output is lost.
 #[test]
-fn the_receivers_log_is_proved_to_be_gone() {
+fn the_sink_systems_log_is_proved_to_be_gone() {
     let at_completion = |action| {
         let trigger = Trigger::On(PlannedEventTrigger::new(
             TriggerEvent::Observed(EventKind::CheckpointCompleted),
             4,
         ));
-        let target = Target::Member(Role::Receiver, 1);
+        let target = Target::Member(Role::SinkSystem, 1);
         PlannedFault { trigger, action, target, resolved: None }
     };
     let wipe = at_completion(PlannedAction::Wipe {});
     let outcome = run(&scenario(""), &[wipe, at_completion(crash_for(500))]);
     assert_eq!(outcome.verdict.name(), "hazard");
-    let proofs = &outcome.fates.rules[0].proofs;
+    let proofs = &outcome.record_outcomes.rules[0].proofs;
     let [LossProof::Outputs { log }] = &proofs[..] else { panic!("{proofs:?}") };
-    assert_eq!((log.who.0.as_str(), log.fault), ("receiver", Some(1)));
+    assert_eq!((log.who.0.as_str(), log.fault), ("sink-system", Some(1)));
     let missing = outcome.input.records - outcome.published["publish"];
-    assert_eq!(outcome.fates.count(FateRule::DestroyedOutputs), missing);
+    assert_eq!(outcome.record_outcomes.count(OutcomeRule::DestroyedOutputs), missing);
 }
 
-/// The proof of one loss does not excuse another: a planted bug still breaks its invariant in a run
-/// that is out of budget.
+/// The proof of one loss does not excuse another: a planted bug still violates its invariant in a
+/// run that is out of budget.
 #[test]
 fn what_is_wrong_stays_wrong_beyond_the_budget() {
     let three = scenario("cluster.coordinators = 3");

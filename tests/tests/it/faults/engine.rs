@@ -1,4 +1,4 @@
-//! Jobs that once showed a defect of the engine, from `tests/cases/engine`.
+//! Regression tests: jobs that once exposed an engine bug, from `tests/cases/engine`.
 
 use std::sync::Arc;
 
@@ -8,20 +8,20 @@ use stormglass_format::scenario::Scenario;
 use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_tests::generated::setup_of;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
-fn holds(name: &str, settings: &[&str], seed: u64) -> RunOutcome {
+fn run_passing(name: &str, settings: &[&str], seed: u64) -> RunOutcome {
     let path = format!("{}/cases/engine/{name}.toml", env!("CARGO_MANIFEST_DIR"));
     let job = Scenario::parse_with(&std::fs::read_to_string(&path).unwrap(), &path, settings);
     let outcome = setup(&Arc::new(job.unwrap_or_else(|problem| panic!("{problem}"))), seed).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     outcome
 }
 
 #[test]
 fn a_slow_store_keeps_its_requests() {
     for packet in ["store.packet=64MB", "store.packet=500MB"] {
-        let outcome = holds("slow-stores", &[packet], 1);
+        let outcome = run_passing("slow-stores", &[packet], 1);
         assert!(outcome.restarts.is_empty(), "{:#?}", outcome.restarts);
     }
 }
@@ -29,43 +29,43 @@ fn a_slow_store_keeps_its_requests() {
 #[test]
 fn a_writer_finds_the_only_healthy_stores() {
     for seed in 0..6 {
-        holds("two-silent-stores", &[], seed);
+        run_passing("two-silent-stores", &[], seed);
     }
 }
 
 #[test]
 fn a_repeated_end_waits_for_the_replays_of_all_channels() {
-    let outcome = holds("repeated-end", &[], 0);
+    let outcome = run_passing("repeated-end", &[], 0);
     assert_eq!(outcome.restarts.len(), 1);
     assert!(outcome.late.iter().all(|late| late.component != "clicks"), "{:#?}", outcome.late);
 }
 
 #[test]
 fn a_killed_job_owes_no_rows_of_its_final_watermark() {
-    let outcome = holds("killed-before-the-end", &[], 0);
+    let outcome = run_passing("killed-before-the-end", &[], 0);
     assert_eq!(outcome.published.values().sum::<u64>(), 0);
 }
 
 #[test]
 fn resends_to_a_follower_do_not_fill_the_network() {
-    holds("resends", &[], 0);
+    run_passing("resends", &[], 0);
 }
 
 #[test]
 fn a_worker_that_a_rebalance_drops_ends_its_tasks() {
     let settings = ["fault=[]", "operation=[{ at='10%', rebalance.workers=1 }]"];
-    assert_holds(&setup(&scenario("owners", &settings), 0).run());
+    assert_passes(&setup(&scenario("owners", &settings), 0).run());
 }
 
 #[test]
 fn two_tasks_use_two_cores() {
-    holds("cores", &[], 0);
+    run_passing("cores", &[], 0);
 }
 
 #[test]
 #[ignore = "slow: many seeds"]
 fn generated_jobs_catch_a_hidden_disk_and_a_forgotten_worker() {
-    const DIMENSION: &str = "hard case of the engine";
+    const DIMENSION: &str = "edge case of the engine";
     const JOBS: usize = 8;
     for (case, bug) in [
         ("the disk of a store hangs", PING_HIDES_DISK),
@@ -74,7 +74,7 @@ fn generated_jobs_catch_a_hidden_disk_and_a_forgotten_worker() {
         let is_allowed = |(dimension, name): Feature| match dimension {
             "run" => name == "any faults",
             "storage" => name == "replicated" || bug != PING_HIDES_DISK,
-            "hard case of a service" => name == "none",
+            "edge case of a service" => name == "none",
             DIMENSION => name == case,
             _ => true,
         };
@@ -82,7 +82,7 @@ fn generated_jobs_catch_a_hidden_disk_and_a_forgotten_worker() {
         let mut caught = 0;
         for job in jobs.filter(|job| job.features.contains(&(DIMENSION, case))).take(JOBS) {
             let mut setup = setup_of(&job, &[]).unwrap();
-            assert_holds(&setup.clone().run());
+            assert_passes(&setup.clone().run());
             setup.bugs = vec![bug];
             caught += usize::from(!setup.run().violations().is_empty());
         }

@@ -5,13 +5,13 @@ use stormglass_cluster::probes::{Probe, Site};
 use stormglass_format::scenario::Role;
 use stormglass_generators::DrawScenario;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_verdict::layout::ClusterLayout;
 
 /// Actions of a scenario file, with their injection times in milliseconds.
 type Plan = Vec<(u64, String)>;
 
-const SHORT: [&str; 2] = ["input.words.count=8000", "phases.storm=10%..95%"];
+const SHORT: [&str; 2] = ["input.words.count=8000", "phases.faults=10%..95%"];
 
 /// Runs `word-count` with the faults of `plan` instead of its own.
 fn run_with_faults(
@@ -56,7 +56,7 @@ const BACKPRESSURE: [&str; 6] = [
     "flow.batch=20",
     "flow.flush=10ms",
     "checkpoint.interval=300ms",
-    "phases.lull=60s",
+    "phases.recovery=60s",
 ];
 
 #[test]
@@ -75,7 +75,7 @@ fn medium_allocation_failures_are_reported_and_survived() {
         let mut reached = 0;
         for seed in 0..4 {
             let outcome = run_with_faults(settings, seed, refusals(site, role, every));
-            assert_holds(&outcome);
+            assert_passes(&outcome);
             reached += hits(&outcome, site.failure_probe());
         }
         assert!(reached > 0, "nobody was refused memory at {}", site.name());
@@ -87,7 +87,7 @@ fn a_worker_that_holds_too_much_dies_and_comes_back() {
     for seed in 0..4 {
         let limit = "limit-memory = { who = 'worker-2', size = '1kB', for = '3s' }";
         let outcome = run_with_faults(&[], seed, |_| vec![(3_000, limit.to_string())]);
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(hits(&outcome, Probe::WorkerOutOfMemory) > 1, "it dies as often as it comes back");
     }
 }
@@ -98,7 +98,7 @@ fn crash_loops_end() {
     for (who, down, seed) in [("worker-1", "", 1), ("coordinator-1", down, 2), ("store-1", down, 3)]
     {
         let action = format!("crash-loop = {{ who = '{who}', times = 4, after = '700ms'{down} }}");
-        assert_holds(&run_with_faults(&[], seed, |_| vec![(3_000, action.clone())]));
+        assert_passes(&run_with_faults(&[], seed, |_| vec![(3_000, action.clone())]));
     }
 }
 
@@ -117,7 +117,7 @@ fn the_power_of_a_rack_or_zone_comes_back() {
         let action = format!(
             "power-loss = {{ who = '{who}', of = '{domain}', down = '3s', stagger = '200ms' }}"
         );
-        assert_holds(&run_with_faults(&settings, seed, |_| vec![(4_000, action.clone())]));
+        assert_passes(&run_with_faults(&settings, seed, |_| vec![(4_000, action.clone())]));
     }
 }
 
@@ -127,7 +127,7 @@ fn wall_clock_faults_break_nothing() {
     for seed in 0..4 {
         let outcome = run_with_faults(&settings, seed, |layout| {
             let roles =
-                [Role::Coordinator, Role::Broker, Role::Store, Role::Receiver, Role::Supervisor];
+                [Role::Coordinator, Role::Broker, Role::Store, Role::SinkSystem, Role::Supervisor];
             let machines = roles.into_iter().flat_map(|role| processes(layout, role));
             let mut plan = Plan::new();
             for (at, who) in (1_500..).step_by(300).zip(machines) {
@@ -142,25 +142,25 @@ fn wall_clock_faults_break_nothing() {
             }
             plan
         });
-        assert_holds(&outcome);
+        assert_passes(&outcome);
     }
 }
 
-/// Regression: while a receiver was down, its transactions aged by the wall clock, because the
+/// Regression: while a sink system was down, its transactions aged by the wall clock, because the
 /// monotonic clock is not in the log. If that clock was stepped forward, all pre-committed
 /// transactions expired at restart, and the outputs of complete or nearly complete checkpoints were
 /// lost.
 #[test]
-fn a_receiver_with_a_clock_that_was_set_keeps_its_transactions() {
+fn a_sink_system_with_a_clock_that_was_set_keeps_its_transactions() {
     for seed in 0..8 {
         let outcome = run_with_faults(&["sink.transaction-timeout=1min"], seed, |_| {
             let actions = [
-                "step-clock = { who = 'receiver', by = '1h' }",
-                "crash = { who = 'receiver', down = '50ms' }",
+                "step-clock = { who = 'sink-system', by = '1h' }",
+                "crash = { who = 'sink-system', down = '50ms' }",
             ];
             let times = (2_000 + seed * 37..6_000).step_by(333);
             times.flat_map(|at| actions.map(|action| (at, action.to_string()))).collect()
         });
-        assert_holds(&outcome);
+        assert_passes(&outcome);
     }
 }

@@ -21,7 +21,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 use stormglass_sim::watch::{Stamp, Watch, Watcher};
 use stormglass_sim::world::World;
-use stormglass_tests::runs::{self, assert_holds, setup};
+use stormglass_tests::runs::{self, assert_passes, setup};
 use stormglass_topologies::Registry;
 use stormglass_verdict::layout::ClusterLayout;
 
@@ -60,7 +60,7 @@ impl FaultRun {
         let scenario = scenario(&format!("[[fault]]\n{fault}"));
         let setup = setup(&scenario, seed);
         let outcome = setup.clone().run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let resolved = outcome.plan.faults[0].resolved.clone().expect("its trigger fired");
         let Setup { scenario, topology, log, plan, .. } = &setup;
         let fault_free = Plan { faults: Vec::new(), ..plan.clone() };
@@ -221,7 +221,7 @@ fn what_comes_after_something_waits_for_it() {
         |observation: &Observation| matches!(observation, Observation::Published { .. });
     let times = after.iter().filter(|(_, observation)| published(observation)).count();
     assert!(published(&run.fired().1) && times >= 2, "{times}");
-    assert_eq!(run.fault().target.0, "worker-1", "the receiver is no worker");
+    assert_eq!(run.fault().target.0, "worker-1", "the sink system is no worker");
     run.assert_repeats();
 }
 
@@ -233,8 +233,8 @@ fn what_comes_after_something_waits_for_it() {
 fn medium_every_aim_can_be_taken() {
     let fault_free = scenario("");
     let pause = || {
-        let lasting = stormglass_sim::units::Between::just(Span::millis(20));
-        ActionSpec::Pause { lasting }
+        let duration = stormglass_sim::units::Between::just(Span::millis(20));
+        ActionSpec::Pause { duration }
     };
     let mut pairs = 0;
     for &phase in Phase::ALL {
@@ -250,7 +250,7 @@ fn medium_every_aim_can_be_taken() {
             continue;
         }
         let outcome = setup(&Arc::new(faulty), 11).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         for fault in &outcome.faults {
             assert!(fault.took_effect, "{} at {phase}", fault.target);
             assert!(fault.phases.expect("it struck").contains(phase), "{} {fault:?}", fault.target);
@@ -305,7 +305,7 @@ fn medium_every_phase_comes_when_it_is_provoked() {
              pause = {{ who = '{target}', for = '20ms' }}"
         );
         let outcome = setup(&scenario(&text), 4).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let fault = outcome.faults.last().expect("there is one");
         let phases = fault.phases.unwrap_or_else(|| panic!("{phase} never came"));
         assert!(phases.contains(phase), "{phases} and not {phase}");
@@ -323,7 +323,7 @@ fn power_is_lost_at_each_step_of_a_write_and_replays_alike() {
         let outcome = run.clone().run();
         assert_eq!(
             (outcome.verdict.name(), &*outcome.faults[0].target.0),
-            ("holds", "store"),
+            ("passed", "store"),
             "{event}"
         );
         run.plan = outcome.plan;

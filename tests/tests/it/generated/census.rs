@@ -1,5 +1,5 @@
-//! Generated jobs have all that the product declares, unless the declaration says why not.
-//! `--nocapture` shows the counts.
+//! The census: checks that generated jobs use every key, option and construct that the product
+//! declares, unless its declaration gives a reason not to. `--nocapture` shows the counts.
 
 use std::collections::BTreeSet;
 
@@ -40,8 +40,8 @@ impl Area {
         self.declared.iter().filter(|entry| entry.exemption.is_some()).count()
     }
 
-    fn mistakes(&self) -> Vec<String> {
-        let mistake = |Declared { name, exemption }: &Declared| {
+    fn problems(&self) -> Vec<String> {
+        let problem = |Declared { name, exemption }: &Declared| {
             let rule = match (self.drawn.contains(name), exemption) {
                 (false, None) => "is never drawn: draw it, or say in its declaration why not",
                 (true, Some(_)) => "is drawn: remove its exemption",
@@ -49,7 +49,7 @@ impl Area {
             };
             Some(format!("{}: `{name}` {rule}", self.name))
         };
-        self.declared.iter().filter_map(mistake).collect()
+        self.declared.iter().filter_map(problem).collect()
     }
 }
 
@@ -83,8 +83,8 @@ fn all_that_is_declared_is_drawn_or_exempt() {
         let (declared, exempt) = (area.declared.len(), area.exempt());
         println!("{}: {declared} declared, {drawn} drawn, {exempt} exempt", area.name);
     }
-    let mistakes = Vec::from_iter(areas.iter().flat_map(Area::mistakes));
-    assert!(mistakes.is_empty(), "in the first {JOBS} jobs:\n{}", mistakes.join("\n"));
+    let problems = Vec::from_iter(areas.iter().flat_map(Area::problems));
+    assert!(problems.is_empty(), "in the first {JOBS} jobs:\n{}", problems.join("\n"));
     let declared: usize = areas.iter().map(|area| area.declared.len()).sum();
     let exempt: usize = areas.iter().map(Area::exempt).sum();
     assert!(

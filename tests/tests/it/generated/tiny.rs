@@ -1,4 +1,5 @@
-//! Tiny jobs and aimed operations. Only that which took effect counts as covered.
+//! Coverage of tiny jobs and of operations aimed at protocol steps. Only what took effect counts as
+//! covered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Span;
 use stormglass_tests::generated::setup_of;
-use stormglass_tests::runs::{assert_holds, range_from_env, scenario, setup};
+use stormglass_tests::runs::{assert_passes, range_from_env, scenario, setup};
 use stormglass_topologies::Registry;
 
 fn with_operations(operations: &str) -> Setup {
@@ -26,10 +27,12 @@ fn operations_meet_their_steps_in_each_deployment() {
     );
     let mut cuts = Vec::new();
     let outcome = Run::new(setup.clone()).finish_with_listener(true, |_, observations| {
-        let own = observations.iter().filter(|(_, it)| EventKind::of(it) == Some(EventKind::Cut));
+        let own = observations
+            .iter()
+            .filter(|(_, observation)| EventKind::of(observation) == Some(EventKind::Cut));
         cuts.extend(own.map(|(at, _)| at.time));
     });
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.aimed.len(), 2);
     assert!(!format!("{:?}", outcome.warnings).contains(".on"));
     for operation in &setup.plan.operations {
@@ -70,7 +73,7 @@ fn operations_meet_each_step() {
         let setup = setup_of(&job, &[]).unwrap();
         let mechanism = setup.scenario.recovery.name();
         let name = |operation: &Operation, step: &'static str| {
-            (mechanism, operation.name(), operation.hand_over().map(|how| how.stop.name()), step)
+            (mechanism, operation.name(), operation.redeployment().map(|how| how.stop.name()), step)
         };
         for spec in &setup.scenario.operations {
             aimed.insert(name(&spec.operation, spec.on.as_ref().unwrap().event_name()));
@@ -88,7 +91,7 @@ fn operations_meet_each_step() {
     assert!(met.len() * 4 >= aimed.len() * 3);
 }
 
-/// The census counts the keys that jobs state. Here a key counts if a run differs without it.
+/// The census counts the keys that jobs set. Here a key counts only if a run differs without it.
 #[test]
 #[ignore = "slow: many seeds"]
 fn drawn_keys_take_effect() {

@@ -13,7 +13,7 @@ use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with};
+use stormglass_tests::runs::{assert_passes, scenario, setup, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::visits::PageViews;
 use stormglass_topologies::words::Words;
@@ -25,7 +25,7 @@ use stormglass_topologies::words::Words;
 fn medium_windows_open_again_only_if_event_time_begins_anew() {
     let reopened = |settings: &[&str]| {
         let outcome = setup(&scenario("page-views", settings), 1).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         outcome.reopened
     };
     assert_eq!(reopened(&[]), []);
@@ -89,7 +89,7 @@ fn timers_go_by_the_clock_of_the_machine() {
     let (mut silences, mut restored) = (0, 0);
     for seed in 0..10 {
         let outcome = setup_with(&scenario, &registry, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         silences += outcome.published["publish"];
         restored += outcome.checkpoints.restored;
     }
@@ -142,7 +142,7 @@ fn aligned_sources_wait_for_each_other() {
         let mut scenario = (*scenario).clone();
         scenario.topology.name = topology.to_string();
         let outcome = setup_with(&Arc::new(scenario), &registry, 1).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         (outcome.published["publish"], outcome.flow.max_lag)
     };
     let ((free, free_lag), (aligned, aligned_lag)) = (run("clocks"), run("aligned"));
@@ -180,10 +180,10 @@ fn results_that_follow_from_the_order_of_arrival_are_noticed() {
         let scenario = scenario("page-views", &settings);
         let outcome = setup_with(&scenario, &registry, 1).run();
         match outcome.verdict {
-            Verdict::Broken => outcome.violations()[0].finding.name(),
+            Verdict::Failed => outcome.violations()[0].finding.name(),
             other => other.name(),
         }
     };
-    assert_eq!(verdict("counts"), "holds");
+    assert_eq!(verdict("counts"), "passed");
     assert_eq!(verdict("lists"), "outputs-depend-on-order");
 }

@@ -14,7 +14,7 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_tests::runs::{assert_passes, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::{Count, Words};
 
@@ -96,7 +96,7 @@ fn run_with_faults(topology: fn() -> TopologyBuilder, seeds: u64) -> Vec<u64> {
     let registry = Registry::default().with("groupings", topology);
     let run = |seed| {
         let outcome = setup_with(&scenario, &registry, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.effective_faults() > 1, "seed {seed}: {:#?}", outcome.faults);
         assert!(outcome.flow.replayed > 0, "seed {seed} replayed nothing");
         outcome.published["publish"]
@@ -143,12 +143,12 @@ fn medium_custom_survives() {
     let custom =
         || with_grouping(|to| _ = to.custom_grouping("words", "default", RoundRobin::default()));
     let published = run_with_faults(custom, 5);
-    let mut calm = scenario(FAULTY_SCENARIO);
-    calm.faults.clear();
+    let mut fault_free = scenario(FAULTY_SCENARIO);
+    fault_free.faults.clear();
     let registry = Registry::default().with("groupings", custom);
     for (seed, published) in (0..).zip(published) {
-        let calm = setup_with(&Arc::new(calm.clone()), &registry, seed).run();
-        assert_eq!(calm.published["publish"], published, "whatever was near");
+        let fault_free = setup_with(&Arc::new(fault_free.clone()), &registry, seed).run();
+        assert_eq!(fault_free.published["publish"], published, "whatever was near");
         assert!((18_000..36_000).contains(&published), "some words have an `a`");
     }
 }
@@ -207,14 +207,14 @@ fn load_aware_topology(cpu: Span) -> TopologyBuilder {
 
 /// Returns the number of words that each of the four tasks received, in ascending order.
 fn shares(topology: fn() -> TopologyBuilder) -> [u64; 4] {
-    let mut calm = scenario(FAULTY_SCENARIO);
-    calm.faults.clear();
-    (calm.flow.credits, calm.flow.batch) = (200, 20);
+    let mut fault_free = scenario(FAULTY_SCENARIO);
+    fault_free.faults.clear();
+    (fault_free.flow.credits, fault_free.flow.batch) = (200, 20);
     // Processing may outlast the input.
-    calm.phases.lull = Some(Span::secs(60));
+    fault_free.phases.recovery = Some(Span::secs(60));
     let registry = Registry::default().with("groupings", topology);
-    let outcome = setup_with(&Arc::new(calm), &registry, 0).run();
-    assert_holds(&outcome);
+    let outcome = setup_with(&Arc::new(fault_free), &registry, 0).run();
+    assert_passes(&outcome);
     let mut shares = STREAMS.map(|name| outcome.published[name]);
     shares.sort_unstable();
     assert_eq!(shares.iter().sum::<u64>(), 9_000);

@@ -7,7 +7,7 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with};
+use stormglass_tests::runs::{assert_passes, scenario, setup, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::visits::PageViews;
 
@@ -20,7 +20,7 @@ fn medium_joins_and_patterns_survive_with_every_mechanism() {
         for name in ["ad-clicks", "card-fraud"] {
             let settings = [&*format!("recovery={recovery}"), "input.words.count=3000"];
             let outcome = setup(&scenario(name, &settings), 3).run();
-            assert_holds(&outcome);
+            assert_passes(&outcome);
             assert!(outcome.published["publish"] > 100, "{name} with {recovery}");
         }
     }
@@ -67,10 +67,10 @@ fn medium_the_time_of_an_absence_depends_on_the_run() {
         let settings = [&*topology, "topology.settings={}", "input.words.count=8000"];
         let outcome = setup_with(&scenario("page-views", &settings), &registry, 1).run();
         match outcome.verdict {
-            Verdict::Broken => outcome.violations()[0].finding.name(),
+            Verdict::Failed => outcome.violations()[0].finding.name(),
             other => other.name(),
         }
     };
-    assert_eq!(verdict("last-visits"), "holds");
+    assert_eq!(verdict("last-visits"), "passed");
     assert_eq!(verdict("with-time"), "outputs-depend-on-order");
 }

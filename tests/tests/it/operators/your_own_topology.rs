@@ -73,14 +73,18 @@ fn medium_the_longest_words_survive_a_crash() {
     let rate = Rate::parse("1k/s").unwrap();
     let mut scenario = Scenario::new("mine", "longest-words", rate, words);
     let target = Target::WorkerOf("longest".to_string());
-    scenario.faults.push(FaultSpec::once(Time::Storm, ActionSpec::Crash { down: None }, target));
+    scenario.faults.push(FaultSpec::once(
+        Time::FaultPhase,
+        ActionSpec::Crash { down: None },
+        target,
+    ));
     let scenario = Arc::new(scenario);
     for seed in 0..10 {
         let setup = Setup::new(&scenario, &registry, &catalog::file, seed).unwrap();
         // Checks that the bolts are plain values, which they must be.
         assert!(clones_are_independent(&setup));
         let outcome = setup.run();
-        assert_eq!(outcome.verdict.name(), "holds", "{:#?}", outcome.findings);
+        assert_eq!(outcome.verdict.name(), "passed", "{:#?}", outcome.findings);
         assert_eq!(outcome.effective_faults(), 1);
         assert!(outcome.published["publish"] > 0);
     }

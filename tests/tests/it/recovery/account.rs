@@ -1,4 +1,5 @@
-//! The account of time against calculations by hand, and a planted mistake for each identity.
+//! Tests the breakdown of a run's time against manual calculations, with a planted bug for each
+//! accounting identity.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use stormglass_scenarios::outcome::recording::CheckpointEnd;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_studies::sweep::facts::{Measure, SweepFacts};
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 
 /// One task at 40 % load, whose snapshot takes 1 s.
 const LOADED: &str = include_str!("../../../cases/account/overhead-is-idle-time.toml");
@@ -107,7 +108,7 @@ fn a_second_crash_joins_a_recovery_only_while_records_are_late() {
 #[test]
 fn the_checkpoint_of_a_lost_leader_is_aborted() {
     let outcome = prepared(ORPHAN, &[]).recording(|record| record.history = true).run();
-    assert_eq!(outcome.summary(), "broken (threshold)");
+    assert_eq!(outcome.summary(), "failed (threshold)");
     let counts = &outcome.checkpoints;
     assert_eq!(counts.aborted.get(&AbortReason::LeaderLost), Some(&1));
     assert_eq!(counts.triggered, counts.completed + 1 + counts.open);
@@ -122,7 +123,7 @@ fn state_from_the_memory_of_a_coordinator_crosses_the_network() {
 }
 
 #[test]
-fn each_identity_breaks_for_its_planted_mistake() {
+fn each_identity_is_violated_for_its_planted_bug() {
     let slow_restore = "cluster.restore-bandwidth=100kB/s";
     let stuck_store = "fault=[{ at = '38s', pause = { who = 'store', for = '6s' } }]";
     let at_most_once = "guarantee=at-most-once";
@@ -153,16 +154,17 @@ fn each_identity_breaks_for_its_planted_mistake() {
     assert_eq!(covered, Identity::NAMES);
     for (bug, text, settings) in cases {
         let mut setup = prepared(text, settings);
-        assert_holds(&setup.clone().run());
+        assert_passes(&setup.clone().run());
         setup.bugs.push(bug);
         let outcome = setup.run();
-        let broken = Vec::from_iter(outcome.broken_identities.keys().map(|broken| broken.name()));
-        assert_eq!(broken, [bug.declaration.source], "{settings:?}");
+        let violated =
+            Vec::from_iter(outcome.violated_identities.keys().map(|identity| identity.name()));
+        assert_eq!(violated, [bug.declaration.source], "{settings:?}");
         if bug == bugs::SILENT_LOSS {
-            assert_eq!(outcome.summary(), "not judged (records-without-fate)");
+            assert_eq!(outcome.summary(), "inconclusive (records-unaccounted)");
         } else if bug != bugs::SILENT_ABORT {
             // The checker of the schedule also needs the reports of aborts.
-            assert_holds(&outcome);
+            assert_passes(&outcome);
         }
     }
 }
@@ -181,7 +183,7 @@ fn measurements_continue_after_a_rescale() {
     let rescale =
         "operation=[{ at = '70s', upgrade = { parallelism.total = 2, downtime = '9s' } }]";
     let outcome = prepared(LOADED, &[SHORT, CRASH, rescale]).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!((outcome.leaders.elections, outcome.detection.suspicions), (2, 1));
     let total = outcome.time.components.iter().find(|time| time.component == "total").unwrap();
     assert_near(total.all[TimeUse::NewWork].as_secs_f64(), 40.0, 1.0);

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use stormglass::prelude::*;
 use stormglass_api::tuple::MessageId;
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::outcome::fates::FateRule;
+use stormglass_scenarios::outcome::record_outcomes::OutcomeRule;
 use stormglass_scenarios::outcome::rows::RowRecording;
-use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_tests::runs::{assert_passes, setup_with};
 use stormglass_topologies::words::Words;
 
 /// Emits on each tick the offsets of all records that it has received, as one tuple.
@@ -63,7 +63,7 @@ fn a_lost_or_failed_tuple_replays_the_records_of_all_its_anchors() {
     for seed in 0..20 {
         let setup = setup_with(&scenario, &Registry::default().with("batches", topology), seed);
         let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let rows = outcome.rows[0].table();
         let offsets =
             BTreeSet::from_iter(rows.iter().flat_map(|row| row.text("offsets").split_whitespace()));
@@ -107,7 +107,10 @@ fn a_tuple_without_an_anchor_is_lost_if_it_fails_and_can_be_lost_in_a_crash() {
         fault = [{ at = '70%', crash = { who = 'worker-of:second' } }]";
     let scenario = Arc::new(Scenario::parse(text, "untracked").unwrap());
     let registry = Registry::default().with("untracked", untracked);
-    let fates = setup_with(&scenario, &registry, 0).run().fates;
-    assert_eq!((fates.count(FateRule::FailedTuples), fates.records.unwrap().lost), (1, 1));
-    assert_eq!(fates.uncounted, [FateRule::MissingRows]);
+    let record_outcomes = setup_with(&scenario, &registry, 0).run().record_outcomes;
+    assert_eq!(
+        (record_outcomes.count(OutcomeRule::FailedTuples), record_outcomes.records.unwrap().lost),
+        (1, 1)
+    );
+    assert_eq!(record_outcomes.uncounted, [OutcomeRule::MissingRows]);
 }

@@ -3,7 +3,7 @@
 
 use stormglass_engine::task::bugs::RESTORE_ONE_TOO_FAR;
 use stormglass_scenarios::catalog;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_verdict::finding::Invariant;
 
 /// Settings under which barriers arrive far apart, so that tuples pass between them.
@@ -23,7 +23,7 @@ fn crashes_show_duplicates_and_never_a_loss() {
     let mut with_duplicates = 0;
     for seed in 0..8 {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.effective_faults() > 0 && !outcome.restarts.is_empty());
         with_duplicates +=
             u32::from(outcome.duplicates.updates > 0 && outcome.duplicates.outputs > 0);
@@ -36,7 +36,7 @@ fn without_barriers_between_them_tuples_count_once() {
     let exactly_once = SETTINGS.iter().filter(|setting| !setting.starts_with("checkpoint.mode"));
     let scenario = scenario("word-count", &exactly_once.copied().collect::<Vec<_>>());
     let outcome = setup(&scenario, 0).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.duplicates, Default::default(), "the claim is less than what is kept");
 }
 

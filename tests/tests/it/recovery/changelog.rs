@@ -3,7 +3,7 @@
 
 use stormglass_engine::recovery::changelog::bugs::POSITION_BEHIND_STATE;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::Invariant;
 
@@ -24,7 +24,7 @@ fn recovery_time(settings: &[&str]) -> Span {
     let mut setup = setup(&scenario, 1);
     setup.record.recovery_time = true;
     let outcome = setup.run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     outcome.recovery_time.known().expect("a worker was lost")
 }
 
@@ -66,7 +66,7 @@ fn a_restarted_worker_has_its_state_from_the_disk() {
             backend,
         ];
         let outcome = setup(&scenario("word-count", &settings), 1).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let taken = outcome.probes.iter().find(|(probe, _)| *probe == "local-state-taken");
         (outcome.resources.network_bytes, taken.expect("it is known").1)
     };
@@ -86,7 +86,7 @@ fn a_restarted_worker_has_its_state_from_an_embedded_store() {
         "fault=[{ at = '50%', crash = { who = 'worker-of:count' } }]",
     ];
     let outcome = setup(&scenario("word-count", &settings), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.probes.iter().any(|(probe, hits)| *probe == "local-state-taken" && *hits > 0));
 }
 
@@ -102,29 +102,31 @@ fn medium_an_orderly_restart_waits_for_no_timeout() {
 }
 
 #[test]
-fn a_transaction_expires_during_a_long_hand_over_or_pause() {
+fn a_transaction_expires_during_a_long_rebalance_or_pause() {
     let restart =
         "rolling-restart = { who = 'worker', down = '5s', every = '60s', stop = 'orderly' }";
     let pause = "pause = { who = 'worker-of:count', for = '20s' }";
-    for (action, hand_over) in [(restart, 20), (pause, 0)] {
+    for (action, rebalance_pause) in [(restart, 20), (pause, 0)] {
         for timeout in [10, 60] {
             let settings = [
                 "recovery=changelog",
                 "cluster.heartbeat-timeout=45s",
                 "input.words={ count = 3_000, vocabulary = 100 }",
-                &format!("changelog.hand-over={hand_over}s"),
+                &format!("changelog.rebalance-pause={rebalance_pause}s"),
                 &format!("sink.transaction-timeout={timeout}s"),
                 &format!("fault=[{{ at = '50%', {action} }}]"),
             ];
             let outcome = setup(&scenario("word-count", &settings), 1).run();
-            assert_holds(&outcome);
-            let is_expiry = |it: &Warning| matches!(it, Warning::TransactionsExpired { .. });
+            assert_passes(&outcome);
+            let is_expiry =
+                |warning: &Warning| matches!(warning, Warning::TransactionsExpired { .. });
             assert_eq!(outcome.warnings.iter().any(is_expiry), timeout == 10, "{action}");
         }
     }
 }
 
-/// The changelog mixed the copies' times of expiry, so a task restored a state that none had.
+/// Regression: the changelog mixed the expiry times of the replicas, so a task restored a state
+/// that no replica ever had.
 #[test]
 fn active_copies_have_no_state_that_expires_by_their_own_clocks() {
     let text = "name = 'copies'

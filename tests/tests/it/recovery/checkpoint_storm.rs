@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 const SEEDS: u64 = 30;
 
@@ -15,7 +15,7 @@ fn any_participant_may_crash_during_a_checkpoint() {
     let (mut effective, mut drawn) = (BTreeMap::new(), BTreeMap::new());
     for seed in 0..SEEDS {
         let outcome = setup(&storm, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.effective_faults() > 0, "seed {seed} was never disturbed");
         aborted.push(outcome.aborted_checkpoints());
         restored.push(outcome.restored_checkpoints());

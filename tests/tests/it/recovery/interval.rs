@@ -18,7 +18,7 @@ use stormglass_studies::sweep::grid::{Grid, GridAxis};
 use stormglass_studies::sweep::statistics::Summary;
 use stormglass_studies::sweep::useful_work::{FormulaParameters, compare};
 use stormglass_studies::sweep::{Sweep, SweepResults, SweepRun};
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_topologies::Registry;
 
 /// Parameters of the scenario in seconds: checkpoint cost, mean time between failures, and restart
@@ -52,7 +52,7 @@ fn runs(fixed: Option<f64>, failures: u64, seeds: u64) -> Vec<RunOutcome> {
     let scenario = scenario("interval", &settings);
     let run = |seed| {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         outcome
     };
     (0..seeds).map(run).collect()
@@ -163,7 +163,7 @@ fn medium_the_next_coordinator_knows_what_was_observed() {
     let scenario = Arc::new(scenario);
     for seed in 0..2 {
         let outcome = setup(&scenario, seed).recording(|record| record.control_events = true).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let mut after = outcome.control_events.iter().map(|(_, observation)| observation);
         let leaders =
             after.by_ref().filter(|observation| matches!(observation, Observation::Leads { .. }));

@@ -1,4 +1,5 @@
-//! A key of size, rate, cost or time changes the run under each mechanism, or gets a diagnostic.
+//! Tests that every size, rate, cost or time key either changes the run under each recovery
+//! mechanism, or gets a diagnostic.
 //!
 //! The keys come from their declarations. `KEYS=flow.,disk.` tries only some of them.
 
@@ -24,10 +25,10 @@ const EXEMPT: [(&str, &str); 8] = [
     ("chaos", "it draws faults"),
     ("topics", "they have the keys of `input`"),
     ("submit", "it has the keys of `operation`"),
-    ("phases.lull", "it is the deadline of the verdict, which the job does not see"),
+    ("phases.recovery", "it is the deadline of the verdict, which the job does not see"),
     ("topology.settings", "they belong to the code of a job"),
     ("topology.jar", "it needs Flink"),
-    ("topology.storm", "it limits the real time of programs"),
+    ("topology.storm", "it limits the real time of subprocesses"),
 ];
 
 type Values = &'static [&'static str];
@@ -111,7 +112,7 @@ fn try_key(key: &str, values: Values, mechanism: &str, trials: &str) -> Effect {
             continue;
         };
         let outcome = setup.run();
-        // A digest also changes with a number that is only passed on.
+        // A digest also changes if a number is merely passed along without effect.
         let digest = uses_digest.then_some(outcome.digest);
         runs.push((outcome.flow, outcome.resources, outcome.ended, digest));
         if runs.first() != runs.last() {

@@ -3,18 +3,18 @@
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 #[test]
 fn a_failed_tuple_is_read_again_at_once() {
     for recovery in ["acking", "stateful-bolts", "replay"] {
         let recovery = format!("recovery={recovery}");
-        let no_randomization = ["draw=[]", "rare-events=0%", "unusual-settings=0%"];
+        let no_randomization = ["draw=[]", "buggify=0%", "random-knobs=0%"];
         let settings = [&no_randomization[..], &["input.words.count=2000", &recovery]].concat();
-        let stormy = scenario("swarm-lookups", &settings);
-        let calm = Scenario { chaos: vec![], ..(*stormy).clone() };
-        let outcome = setup(&calm.into(), 3).run();
-        assert_holds(&outcome);
+        let faulty = scenario("swarm-lookups", &settings);
+        let fault_free = Scenario { chaos: vec![], ..(*faulty).clone() };
+        let outcome = setup(&fault_free.into(), 3).run();
+        assert_passes(&outcome);
         assert!(outcome.flow.replayed > 0, "{recovery}: no lookup has failed");
         // Failed tuples emitted nothing and are replayed well before the 3 s message timeout.
         assert_eq!(outcome.published["publish"], 2_000, "{recovery}");
@@ -32,7 +32,7 @@ fn medium_tuples_that_are_held_survive_crashes() {
     let scenario = scenario("swarm-lookups", &["input.words.count=2000"]);
     for seed in 0..15 {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.published["publish"] >= 2_000, "{:?}", outcome.published);
     }
 }
@@ -43,5 +43,5 @@ fn a_checkpoint_does_not_wait_for_acks() {
     let settings = [&["draw=[]", "recovery=checkpoints"][..], &defaults].concat();
     let scenario = catalog::load("swarm-lookups", &settings).unwrap();
     let text = scenario.topology(&Default::default()).unwrap_err().to_string();
-    assert!(text.contains("`lookup` acks its tuples by itself"), "{text}");
+    assert!(text.contains("`lookup` acks its tuples manually"), "{text}");
 }

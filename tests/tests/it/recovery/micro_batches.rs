@@ -2,7 +2,7 @@
 //! kind.
 
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 const KINDS: [&str; 3] = ["transactional", "opaque", "plain"];
 const PIPELINED: &str = "checkpoint={ interval = '30ms', timeout = '1s', max-concurrent = 4 }";
@@ -22,18 +22,21 @@ fn medium_three_of_the_nine_pairs_are_exactly_once_and_the_others_break_that_cla
         for (spout, state) in KINDS.iter().flat_map(|spout| KINDS.map(|state| (*spout, state))) {
             let kinds = format!("micro-batches={{ spout = '{spout}', state = '{state}' }}");
             let mut outcomes = (0..8).map(|seed| run(&[&kinds, schedule], seed));
-            let broken = match (spout, state) {
+            let violated = match (spout, state) {
                 ("plain", _) | (_, "plain") => "no-duplicate",
                 ("opaque", "transactional") => "no-loss",
                 _ => {
-                    outcomes.take(3).for_each(|outcome| assert_holds(&outcome));
+                    outcomes.take(3).for_each(|outcome| assert_passes(&outcome));
                     continue;
                 }
             };
-            let breaks = |outcome: RunOutcome| {
-                outcome.violations().iter().any(|it| it.finding.invariant().name() == broken)
+            let violates = |outcome: RunOutcome| {
+                outcome
+                    .violations()
+                    .iter()
+                    .any(|violation| violation.finding.invariant().name() == violated)
             };
-            assert!(outcomes.any(breaks), "{spout}, {state}, {schedule}");
+            assert!(outcomes.any(violates), "{spout}, {state}, {schedule}");
         }
     }
 }
@@ -44,7 +47,7 @@ fn batches_in_flight_are_repeated_after_a_timeout_and_by_a_new_leader() {
     let transfer = "operation=[{ at = '50%', transfer = {} }]";
     for cause in [timeout, transfer] {
         let outcome = run(&[PIPELINED, "cluster.coordinators=3", "fault=[]", cause], 0);
-        assert_holds(&outcome);
+        assert_passes(&outcome);
     }
 }
 
@@ -53,6 +56,6 @@ fn plain_and_idempotent_sinks_write_a_batch_only_at_its_commit() {
     for delivery in ["plain", "idempotent"] {
         let sink = format!("topology.sinks.totals={delivery}");
         let persists = "micro-batches={ state = 'opaque', partition-persist = true }";
-        assert_holds(&run(&[PIPELINED, &sink, persists, "guarantee=at-least-once"], 0));
+        assert_passes(&run(&[PIPELINED, &sink, persists, "guarantee=at-least-once"], 0));
     }
 }

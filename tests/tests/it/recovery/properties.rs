@@ -33,8 +33,8 @@ const FAULTS: [&str; 10] = [
     "isolate = { who = 'worker-1', for = 'FOR' }",
     "pause = { who = 'worker-1', for = '2s' }",
     "pause = { who = 'worker-1', for = 'FOR' }",
-    "pause = { who = 'receiver', for = 'FOR' }",
-    "crash = { who = 'receiver', down = 'FOR' }",
+    "pause = { who = 'sink-system', for = 'FOR' }",
+    "crash = { who = 'sink-system', down = 'FOR' }",
     "crash = { who = 'leader', down = 'FOR' }",
     "pause = { who = 'store', for = 'FOR' }",
 ];
@@ -60,7 +60,7 @@ impl Timeline {
                     Observation::Appended { .. } | Observation::Upserted { .. } => {
                         seen.outputs.push(at.time);
                     }
-                    // A restarted receiver reports its transactions again.
+                    // A restarted sink system reports its transactions again.
                     Observation::Published {
                         task, generation, checkpoint, records: 1.., ..
                     } if transactions.insert((task, generation, checkpoint)) => {
@@ -112,13 +112,13 @@ fn is_undisturbed(feature: Feature) -> bool {
     match feature {
         ("fault" | "tampering" | "stale members", name)
         | ("local state" | "remote state", name)
-        | ("hard case of a service" | "hard case of the engine", name)
+        | ("edge case of a service" | "edge case of the engine", name)
         | ("declared keys" | "new query", name)
-        | ("chaos" | "consensus" | "rare events" | "limits", name) => name == "none",
+        | ("chaos" | "consensus" | "buggify points" | "limits", name) => name == "none",
         // Its input has a fixed duration, and a failure restarts only a part of it.
         ("shipped topology", name) => name != "vertices",
         ("run", name) => name == "any faults",
-        ("lasting faults", _) => false,
+        ("permanent faults", _) => false,
         _ => feature != ("recovery", "concurrent"),
     }
 }
@@ -140,7 +140,7 @@ fn with_one_fault(number: u64) -> (GeneratedJob, Vec<String>, u64) {
         if job.features.contains(&("recovery", "stateful bolts")) {
             settings.push(format!("acking.message-timeout={}s", 3 * interval));
         }
-        settings.push("phases.storm='0%..100%'".to_string());
+        settings.push("phases.faults='0%..100%'".to_string());
         settings.push(format!("fault=[{{ at = '2%..98%', {fault} }}]"));
         // The settings must also be valid with a longer interval.
         setup(&job, &[settings.clone(), with_interval(interval + 1)].concat())?;
@@ -160,13 +160,15 @@ fn command_json(command: &str, file: &Path, settings: &[String], extra_args: &[S
     serde_json::from_str(&answer.text).unwrap()
 }
 
-/// Returns the recovery times in seconds that `run`, `compare` and `sweep` print for a job's seed.
+/// Returns the recovery times in seconds that `run` and both forms of `sweep` print for a job's
+/// seed.
 fn printed_recovery_times(
     job: &GeneratedJob,
     settings: &[String],
     interval: u64,
 ) -> [Option<f64>; 3] {
-    let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("laws-{}", job.seed));
+    let folder =
+        PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("properties-{}", job.seed));
     let _ = std::fs::remove_dir_all(&folder);
     std::fs::create_dir_all(&folder).unwrap();
     let file = folder.join("generated.toml");
@@ -174,7 +176,7 @@ fn printed_recovery_times(
     let seeds = format!("--seeds={0}..={0}", job.seed);
     let run = command_json("run", &file, settings, &[format!("--seed={}", job.seed)]);
     let against = ["--against=fault=[]".to_string(), seeds.clone()];
-    let compare = command_json("compare", &file, settings, &against);
+    let compare = command_json("sweep", &file, settings, &against);
     let out = format!("--out={}", folder.join("sweep").display());
     // The first cell is the job itself. `sweep` refuses a key that has no effect on it.
     let scenario = setup(job, settings).unwrap().scenario;
@@ -198,13 +200,13 @@ fn printed_recovery_times(
 fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<String> {
     let (job, settings, interval) = with_one_fault(number);
     let mut faulty = setup(&job, &settings).unwrap();
-    let mut calm = faulty.clone();
-    calm.plan.faults.clear();
+    let mut fault_free = faulty.clone();
+    fault_free.plan.faults.clear();
     faulty.record.recovery_time = true;
     let ((seen, outcome), (baseline, baseline_outcome)) =
-        (Timeline::record(faulty), Timeline::record(calm));
+        (Timeline::record(faulty), Timeline::record(fault_free));
     let mut count = |what: &str, by: usize| *counts.entry(what.into()).or_default() += by as u64;
-    let mut broken = Vec::new();
+    let mut violated = Vec::new();
     job.features
         .iter()
         .filter(|feature| feature.0 == "recovery")
@@ -221,30 +223,32 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
                 usize::from(seen.restarts.is_empty() && !time.is_zero()),
             );
             if added > time.max(RESOLUTION) {
-                broken.push(format!("recovery time {time}, but the longest gap grew by {added}"));
+                violated.push(format!("recovery time {time}, but the longest gap grew by {added}"));
             }
         }
         RecoveryTime::Unknown(why) => {
             count(&format!("unknown ({why})"), 1);
-            let both_hold = [&outcome, &baseline_outcome]
+            let both_pass = [&outcome, &baseline_outcome]
                 .iter()
-                .all(|outcome| outcome.verdict.name() == "holds");
+                .all(|outcome| outcome.verdict.name() == "passed");
             let is_true = match why {
                 UnknownRecovery::BaselineSilent => baseline.outputs.is_empty(),
                 UnknownRecovery::BaselineRestarts => !baseline.restarts.is_empty(),
                 UnknownRecovery::JobEnded => !outcome.plan.operations.is_empty(),
-                _ => !both_hold,
+                _ => !both_pass,
             };
-            broken.extend((!is_true).then(|| format!("unknown for a wrong reason: {why}")));
+            if !is_true {
+                violated.push(format!("unknown for a wrong reason: {why}"));
+            }
         }
         RecoveryTime::NoFaults if outcome.effective_faults() == 0 => count("without effect", 1),
-        other => broken.push(format!("recovery time {other:?}")),
+        other => violated.push(format!("recovery time {other:?}")),
     }
 
     count("restarts", outcome.restarts.len());
     let reported: Vec<u32> = outcome.restarts.iter().map(|restart| restart.generation).collect();
     if !seen.restarts.iter().eq(&reported) {
-        broken.push(format!("generations {:?}, but restarts {reported:?}", seen.restarts));
+        violated.push(format!("generations {:?}, but restarts {reported:?}", seen.restarts));
     }
     for (generation, at) in seen
         .restores
@@ -258,18 +262,18 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
                 && (restart.interrupted || *at <= restart.began + restart.downtime())
         };
         if restart.filter(during).is_none() {
-            broken.push(format!("a restore at {at} in generation {generation} has no restart"));
+            violated.push(format!("a restore at {at} in generation {generation} has no restart"));
         }
     }
 
-    // `compare` omits runs that are not judged, and a broken run would write a case file.
-    if outcome.verdict.name() == "holds" && baseline_outcome.verdict.name() == "holds" {
+    // A comparison omits runs that are inconclusive, and a failed run would write a case file.
+    if outcome.verdict.name() == "passed" && baseline_outcome.verdict.name() == "passed" {
         count("compared among commands", 1);
         let expected = outcome.recovery_time.known().map(|time| time.as_nanos() as f64 / 1e9);
         let printed = printed_recovery_times(&job, &settings, interval);
         let micros = |seconds: Option<f64>| seconds.map(|seconds| (seconds * 1e6).round() as u64);
         if printed.map(micros) != [micros(expected); 3] {
-            broken.push(format!("{expected:?}, but run, compare and sweep print {printed:?}"));
+            violated.push(format!("{expected:?}, but run, compare and sweep print {printed:?}"));
         }
     } else {
         let [with, without] = [&outcome, &baseline_outcome].map(|outcome| outcome.summary());
@@ -279,21 +283,21 @@ fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<S
         );
         let runs = [("with", &outcome), ("without", &baseline_outcome)];
         for (faults, run) in runs.iter().filter(|(_, run)| !run.violations().is_empty()) {
-            broken.push(format!("{} {faults} the fault", run.summary()));
+            violated.push(format!("{} {faults} the fault", run.summary()));
         }
     }
     let scenario = format!("seed {}, --set {settings:?}\n{}", job.seed, job.text());
-    broken.into_iter().map(|invariant| format!("job {number}: {invariant}\n{scenario}")).collect()
+    violated.into_iter().map(|invariant| format!("job {number}: {invariant}\n{scenario}")).collect()
 }
 
 #[test]
 #[ignore = "slow: many or long runs"]
 fn recovery_times_cover_gaps_agree_among_commands_and_restores_have_restarts() {
     let (jobs, mut counts) = (range_from_env("RECOVERY_JOBS", 0..6), BTreeMap::new());
-    let broken: Vec<String> =
+    let violated: Vec<String> =
         jobs.clone().flat_map(|job| violated_properties(job, &mut counts)).collect();
-    println!("jobs {jobs:?}: {counts:?}; {} properties broken", broken.len());
-    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    println!("jobs {jobs:?}: {counts:?}; {} properties violated", violated.len());
+    assert!(violated.is_empty(), "{}", violated.join("\n"));
     let all = jobs.end - jobs.start;
     let often = |what: &str, share: u64| counts.get(what).copied().unwrap_or(0) >= all / share;
     assert!(often("known", 2) && often("restarts", 4), "{counts:?}");
@@ -318,7 +322,7 @@ fn by_interval(seed: u64) -> Option<Vec<Vec<f64>>> {
     let down = format!("{}s", 14 * shortest);
     let fault = [FAULTS[0], FAULTS[2]][draw("fault", seed, 2) as usize].replace("FOR", &down);
     let mut common = stretched(&job, 20 * shortest);
-    common.push("phases.storm='0%..100%'".to_string());
+    common.push("phases.faults='0%..100%'".to_string());
     // Busy sources make a replay take time.
     let topology = setup(&job, &[])?.topology;
     let source = &topology.components().iter().find(|component| component.inputs.is_empty())?.name;

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use stormglass_cluster::observation::Observation;
 use stormglass_format::scenario::Scenario;
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 
-/// One kill in a job whose regions lie on one worker each.
+/// One kill in a job whose failover regions each run on one worker.
 const ONE_KILL: [&str; 7] = [
     "draw=[]",
     "chaos=[]",
-    "rare-events=0%",
-    "unusual-settings=0%",
+    "buggify=0%",
+    "random-knobs=0%",
     "checkpoint.interval=6s",
     "cluster.init-time=3s",
     "fault=[{ at = '13s', crash = { who = 'worker-3' } }]",
@@ -35,7 +35,7 @@ fn only_the_failed_region_restarts() {
         setup(&scenario, 1).recording(|record| record.control_events = true).run()
     });
     for (outcome, spared) in [(&region, 18), (&full, 0), (&connected, 3)] {
-        assert_holds(outcome);
+        assert_passes(outcome);
         assert_eq!(outcome.restarts[0].spared.map_or(0, u16::from), spared);
         let restored = outcome.control_events.iter().filter(|(_, event)| {
             matches!(event, Observation::Restored { checkpoint: Some(_), .. })
@@ -47,8 +47,9 @@ fn only_the_failed_region_restarts() {
     assert!(region.flow.max_lag < full.flow.max_lag);
 }
 
-/// A broker learns the generation from a new sink, and refuses the spared ones during the
-/// deployment. Their sources stop until the leader's monitor tick, which `no-stall` must expect.
+/// A broker learns the new generation from a restarted sink, and rejects the sinks of other regions
+/// during the deployment. Their sources stop until the leader's monitor tick, which `no-stall` must
+/// expect.
 #[test]
 fn refused_spared_tasks_restart_at_the_monitor_tick() {
     let settings = [
@@ -58,7 +59,7 @@ fn refused_spared_tasks_restart_at_the_monitor_tick() {
         "cluster.monitor-interval=30s",
         "cluster.spares=1",
         "network.keepalive=3s",
-        "network.patience=3s",
+        "network.tcp-timeout=3s",
         "services.east={ kind = 'kafka', nodes = 3 }",
         "topology.services.clean-sink=east",
         "topology.sinks.clean-sink=transactional",
@@ -67,7 +68,7 @@ fn refused_spared_tasks_restart_at_the_monitor_tick() {
          cut = { from = 'east-1', to = 'coordinator', for = '2s' } }]",
     ];
     let outcome = setup(&regions(&[&ONE_KILL[..], &settings].concat()), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.restarts.len(), 2);
 }
 
@@ -85,7 +86,7 @@ fn a_store_that_is_fenced_by_its_peer_serves_spared_tasks() {
          { at = '13s', cut = { from = 'coordinator', to = 'store-2', for = '100ms' } }]",
     ];
     let outcome = setup(&regions(&[&ONE_KILL[..], &settings].concat()), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.restarts.len(), 1);
     assert_eq!(outcome.restarts[0].spared.map_or(0, u16::from), 15);
 }
@@ -94,7 +95,7 @@ fn a_store_that_is_fenced_by_its_peer_serves_spared_tasks() {
 #[ignore = "slow: many or long runs"]
 fn spared_tasks_stay_exactly_once_under_random_faults() {
     let scenario = regions(&[]);
-    let outcomes = (0..40).map(|seed| setup(&scenario, seed).run()).inspect(assert_holds);
+    let outcomes = (0..40).map(|seed| setup(&scenario, seed).run()).inspect(assert_passes);
     assert!(
         outcomes
             .filter(|outcome| outcome.restarts.iter().any(|restart| restart.spared.is_some()))
@@ -116,6 +117,6 @@ fn medium_forward_works_with_any_widths_and_mechanism() {
         ];
         let all: Vec<&str> =
             ONE_KILL.into_iter().chain(settings.iter().map(String::as_str)).collect();
-        assert_holds(&setup(&regions(&all), seed).run());
+        assert_passes(&setup(&regions(&all), seed).run());
     }
 }

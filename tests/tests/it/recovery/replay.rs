@@ -6,7 +6,7 @@ use stormglass_api::log::InputLog;
 use stormglass_engine::recovery::acking::bugs::WINDOW_NOT_REPLAYED;
 use stormglass_scenarios::catalog;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_verdict::finding::Invariant;
 
 fn settings(window: &str) -> [String; 5] {
@@ -26,7 +26,7 @@ fn seeds_losing_state(window: &str) -> u32 {
     let mut lost = 0;
     for seed in 0..4 {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(!outcome.restarts.is_empty() && outcome.published["publish"] >= 8_000);
         lost += u32::from(outcome.duplicates.lost > 0);
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stormglass_engine::task::bugs::{ONE_STATE_PER_EXECUTOR, OPERATOR_STATE_LOST};
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 /// Returns the setting for an upgrade with these keys, halfway through the input.
 fn upgrade(keys: &str) -> String {
@@ -18,7 +18,7 @@ fn assert_counts_once(settings: &[&str], seed: u64) {
     let job =
         ["input.words.count=8000", "topology.parallelism={ words = 4, count = 4, publish = 4 }"];
     let outcome = setup(&scenario("word-count", &[&job[..], settings].concat()), seed).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.effective_faults() > 0 && outcome.upgrades[0].savepoint.is_some());
     assert_eq!(outcome.published["publish"], 8_000);
 }
@@ -74,9 +74,9 @@ fn medium_operator_lists_are_dealt_out_and_broadcast_maps_copied() {
         let setup = setup(&Arc::new(boards), seed);
         let forgetful = Setup { bugs: vec![OPERATOR_STATE_LOST], ..setup.clone() };
         let outcome = setup.run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.effective_faults() > 0 && outcome.checkpoints.restored > 1);
-        assert_eq!(forgetful.run().verdict.name(), "broken", "it is missed if it is not there");
+        assert_eq!(forgetful.run().verdict.name(), "failed", "it is missed if it is not there");
     }
 }
 
@@ -117,7 +117,7 @@ fn a_running_job_finishes_sooner_with_more_threads() {
     for recovery in WITHOUT_CHECKPOINTS {
         let narrow = busy_job(recovery, &["topology.executors.count=1"]).run();
         let rescaled = busy_job(recovery, &["rescaled-from.count=1"]).run();
-        assert_holds(&rescaled);
+        assert_passes(&rescaled);
         assert!(rescaled.ended < narrow.ended, "{recovery:?}");
     }
 }
@@ -128,8 +128,8 @@ fn state_follows_its_task_to_fewer_threads_despite_a_crash() {
     for recovery in WITHOUT_CHECKPOINTS {
         let mut job =
             busy_job(recovery, &["rescaled-from.count=4", "topology.executors.count=2", crash]);
-        assert_holds(&job.clone().run());
+        assert_passes(&job.clone().run());
         job.bugs.push(ONE_STATE_PER_EXECUTOR);
-        assert_eq!(job.run().verdict.name(), "broken", "{recovery:?}");
+        assert_eq!(job.run().verdict.name(), "failed", "{recovery:?}");
     }
 }

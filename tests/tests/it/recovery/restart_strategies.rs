@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use stormglass_cluster::observation::{AbortReason, Observation, Suspicion};
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Why};
+use stormglass_scenarios::outcome::{Cause, InconclusiveReason, RunOutcome, Why};
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 use stormglass_verdict::finding::Witness;
 
 /// Runs a one-minute word count with this scenario text appended.
@@ -42,8 +42,8 @@ fn delays(outcome: &RunOutcome) -> Vec<Option<Span>> {
 
 /// Returns the number of failures after which the job failed permanently, and the last failure.
 fn terminal_failure(outcome: &RunOutcome) -> (u64, Observation) {
-    match outcome.unjudged() {
-        Some(Unjudged {
+    match outcome.inconclusive_reason() {
+        Some(InconclusiveReason {
             cause: Cause::JobFailed,
             why: Why::JobFailed { failures, last: Witness { observation, .. }, .. },
             ..
@@ -58,11 +58,11 @@ fn a_job_waits_before_it_restarts() {
          [[fault]]
          at = \"50%\"
          crash = { who = \"worker\" }");
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(delays(&outcome), [Some(Span::secs(7))]);
     let [restart] = &outcome.restarts[..] else { panic!("{:#?}", outcome.restarts) };
-    assert!(restart.decision >= Span::secs(7), "{restart:#?}");
-    assert!(restart.decision < Span::millis(7_100), "{restart:#?}");
+    assert!(restart.rescheduling >= Span::secs(7), "{restart:#?}");
+    assert!(restart.rescheduling < Span::millis(7_100), "{restart:#?}");
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn every_kind_of_failure_counts() {
 }
 
 #[test]
-fn only_lasting_read_errors_fail_a_restore() {
+fn only_persistent_read_errors_fail_a_restore() {
     let failures = |errors: u32| {
         let outcome = run(&format!(
             "restart-strategy.fixed-delay = {{ attempts = 20, delay = '1s' }}
@@ -109,7 +109,7 @@ fn only_lasting_read_errors_fail_a_restore() {
              at = '50%'
              fail-reads = {{ who = 'store', count = {errors}, within = '4s' }}"
         ));
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         delays(&outcome).len()
     };
     assert_eq!(failures(3), 1);
@@ -128,7 +128,7 @@ fn operations_and_leader_changes_do_not_count_as_failures() {
          [[fault]]
          at = \"70%\"
          crash = { who = \"leader\", down = \"2s\" }");
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(delays(&outcome), []);
     assert!(outcome.leaders.changes >= 2, "{:#?}", outcome.leaders);
 }
@@ -162,20 +162,20 @@ fn delays_grow_over_a_change_of_leaders() {
         let mut setup = setup(&scenario("failures", &[]), seed);
         setup.record.control_events = true;
         let outcome = setup.run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(delays(&outcome), [Some(Span::secs(2)), Some(Span::secs(4))]);
     }
 }
 
 #[test]
-fn a_failed_job_does_not_hide_a_broken_invariant() {
+fn a_failed_job_does_not_hide_a_violated_invariant() {
     use stormglass_connectors::kafka::bugs::VISIBLE_BEFORE_COMPLETE;
     let text = "name = \"restarts\"
          topology.name = \"word-count\"
          input = { rate = \"50/s\", words = { count = 3_000 } }
          restart-strategy.fixed-delay = {}
          [[fault]]
-         at = \"storm\"
+         at = \"fault-phase\"
          times = 2
          every = \"10s\"
          crash = { who = \"worker\" }";
@@ -183,5 +183,5 @@ fn a_failed_job_does_not_hide_a_broken_invariant() {
     let mut setup = setup(&scenario, 0);
     assert_eq!(terminal_failure(&setup.clone().run()).0, 2);
     setup.bugs = vec![VISIBLE_BEFORE_COMPLETE];
-    assert_eq!(setup.run().verdict.name(), "broken");
+    assert_eq!(setup.run().verdict.name(), "failed");
 }

@@ -1,11 +1,12 @@
-//! Under each mechanism, state takes memory, and its restore takes the time computed by hand.
+//! Tests that, under each recovery mechanism, state takes memory and its restore takes the manually
+//! computed time.
 
 use std::sync::Arc;
 
 use stormglass_format::scenario::{RecoveryMechanism, Scenario};
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 
 const NEW_POD: &str = include_str!("../../../cases/restore/new-pod.toml");
 const SCALE_OUT: &str = include_str!("../../../cases/restore/scale-out.toml");
@@ -25,7 +26,7 @@ const UNKEYED: &str = "topology.vertices.total.inputs.read=rebalance";
 fn run(text: &str, settings: &[&str]) -> RunOutcome {
     let scenario = Scenario::parse_with(text, "restore.toml", settings).unwrap();
     let outcome = setup(&Arc::new(scenario), 0).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     outcome
 }
 
@@ -73,10 +74,10 @@ fn a_changelog_of_200_gb_takes_its_time_unless_the_disk_is_kept() {
 
 #[test]
 fn rescales_deal_out_the_whole_state() {
-    let life = "operation=[{ at = '25s', upgrade.parallelism.total = 8 }, \
+    let operations = "operation=[{ at = '25s', upgrade.parallelism.total = 8 }, \
         { at = '65s', upgrade = { parallelism.total = 5, stop = 'cancel' } }]";
     for shape in ["state.incremental=false", "state.incremental=true", UNKEYED] {
-        let outcome = run(SCALE_OUT, &[life, shape]);
+        let outcome = run(SCALE_OUT, &[operations, shape]);
         for (index, seconds) in [(0, 5.0), (1, 8.0)] {
             let upgrade = &outcome.upgrades[index];
             assert_takes(upgrade.reading_at.unwrap().since(upgrade.at), seconds, &[shape]);

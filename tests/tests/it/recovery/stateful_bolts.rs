@@ -2,7 +2,7 @@
 //! loss, and a fault-free run has neither.
 
 use stormglass_format::scenario::Scenario;
-use stormglass_tests::runs::{assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_passes, scenario, setup};
 
 #[test]
 #[ignore = "slow: a few seconds"]
@@ -11,7 +11,7 @@ fn medium_crashes_show_duplicates_and_no_loss() {
     let mut with_duplicates = 0;
     for seed in 0..8 {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.effective_faults() > 1, "{:#?}", outcome.faults);
         assert!(outcome.checkpoints.completed > 3, "{:#?}", outcome.checkpoints);
         assert!(outcome.published["publish"] >= outcome.input.records);
@@ -21,15 +21,15 @@ fn medium_crashes_show_duplicates_and_no_loss() {
 }
 
 #[test]
-fn a_calm_run_counts_everything_once() {
+fn a_fault_free_run_counts_everything_once() {
     for max_pending in ["10000", "150"] {
         let settings = ["input.words.count=3000", &format!("acking.max-pending={max_pending}")]
             .map(str::to_string);
         let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-        let stormy = scenario("stateful-bolts", &settings);
-        let calm = Scenario { faults: vec![], ..(*stormy).clone() };
-        let outcome = setup(&calm.into(), 3).run();
-        assert_holds(&outcome);
+        let faulty = scenario("stateful-bolts", &settings);
+        let fault_free = Scenario { faults: vec![], ..(*faulty).clone() };
+        let outcome = setup(&fault_free.into(), 3).run();
+        assert_passes(&outcome);
         assert_eq!(outcome.duplicates, Default::default());
         assert_eq!((outcome.flow.replayed, outcome.published["publish"]), (0, 3_000));
     }
@@ -45,13 +45,13 @@ fn wide_trees_and_trees_that_end_are_followed_too() {
         "acking.message-timeout=6s",
         "input.csv.limit=4000",
     ];
-    let stormy = scenario("flight-delays", &settings);
+    let faulty = scenario("flight-delays", &settings);
     for seed in 0..4 {
-        assert_holds(&setup(&stormy, seed).run());
+        assert_passes(&setup(&faulty, seed).run());
     }
-    let calm = Scenario { faults: vec![], ..(*stormy).clone() };
-    let outcome = setup(&calm.into(), 3).run();
-    assert_holds(&outcome);
+    let fault_free = Scenario { faults: vec![], ..(*faulty).clone() };
+    let outcome = setup(&fault_free.into(), 3).run();
+    assert_passes(&outcome);
     assert_eq!(outcome.duplicates, Default::default());
     assert_eq!(outcome.published["publish"], 8_000);
 }
@@ -70,7 +70,7 @@ fn medium_plain_bolts_lose_the_state_of_their_worker() {
     let (mut lost, mut twice) = (0, 0);
     for seed in 0..8 {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.published["publish"] >= 8_000);
         assert!(outcome.duplicates.lost < 8_000, "{:?}", outcome.duplicates);
         lost += u32::from(outcome.duplicates.lost > 0);
@@ -89,14 +89,14 @@ fn medium_at_most_once_loses_and_never_repeats() {
     let mut lossy = 0;
     for seed in 0..8 {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let duplicates = outcome.duplicates;
         assert_eq!((duplicates.updates, duplicates.outputs), (0, 0));
         assert!(outcome.published["publish"] <= 8_000);
         lossy += u32::from(outcome.published["publish"] < 8_000);
     }
     assert!(lossy >= 4, "{lossy} of 8 seeds lose a record");
-    let calm = Scenario { faults: vec![], ..(*scenario).clone() };
-    let outcome = setup(&calm.into(), 3).run();
+    let fault_free = Scenario { faults: vec![], ..(*scenario).clone() };
+    let outcome = setup(&fault_free.into(), 3).run();
     assert_eq!((outcome.duplicates.lost, outcome.published["publish"]), (0, 8_000));
 }

@@ -6,7 +6,7 @@ use stormglass_format::scenario::{Scenario, UnknownRecovery};
 use stormglass_scenarios::outcome::{RecoveryTime, RunOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 use stormglass_verdict::finding::Finding;
 
 const TOO_SHORT: &str = include_str!("../../../cases/recovery-too-short.toml");
@@ -17,7 +17,7 @@ const SMALL: &str = r#"
     name = "small"
     topology.name = "word-count"
     input = { rate = "20/s", words = { count = 1_200 } }
-    phases.storm = "0%..100%"
+    phases.faults = "0%..100%"
 "#;
 const CRASH: &str = "fault=[{ at = '30s', crash = { who = 'worker-of:count' } }]";
 
@@ -31,7 +31,7 @@ fn measured(text: &str, settings: &[&str]) -> RunOutcome {
 }
 
 fn seconds(outcome: &RunOutcome) -> f64 {
-    assert_holds(outcome);
+    assert_passes(outcome);
     outcome.recovery_time.known().expect("it is known").as_secs_f64()
 }
 
@@ -99,7 +99,7 @@ fn a_fault_without_a_restart_counts_as_far_as_it_delays_outputs() {
 #[test]
 fn an_old_fault_is_not_the_beginning_of_a_later_failure() {
     let faults = "fault=[{ at = '5s', pause = { who = 'worker-1', for = '10ms' } }, \
-                  { at = '40s', crash = { who = 'receiver', down = '2s' } }]";
+                  { at = '40s', crash = { who = 'sink-system', down = '2s' } }]";
     let outcome = measured(SMALL, &[faults]);
     assert!(seconds(&outcome) < 6.0, "{:#?}", outcome.recoveries);
 }
@@ -125,10 +125,10 @@ fn a_threshold_on_an_unknown_recovery_time_is_missed() {
 
 /// Both cases once caused false alarms, which left such jobs without a baseline.
 #[test]
-fn files_that_fill_slowly_and_batches_that_are_read_late_hold() {
-    assert_holds(&prepared(SMALL, &["input.medium=local-files"]).run());
+fn files_that_fill_slowly_and_batches_that_are_read_late_pass() {
+    assert_passes(&prepared(SMALL, &["input.medium=local-files"]).run());
     let late = ["recovery=micro-batches", "micro-batches.spout=transactional"];
-    assert_holds(&prepared(SMALL, &[&late[..], &["checkpoint.interval=300s"]].concat()).run());
+    assert_passes(&prepared(SMALL, &[&late[..], &["checkpoint.interval=300s"]].concat()).run());
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn tolls(kills: &[u64], setting: &str) -> RunOutcome {
     let kill = |at| format!("{{ at = '{at}s', crash.who = 'worker-of:total' }}");
     let faults = format!("fault=[{}]", Vec::from_iter(kills.iter().map(kill)).join(", "));
     let outcome = measured(TOLLS, &[&faults, "checkpoint.interval=120s", setting]);
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     outcome
 }
 

@@ -8,7 +8,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::runs::{assert_holds, scenario, setup, short};
+use stormglass_tests::runs::{assert_passes, scenario, setup, short};
 use stormglass_topologies::Registry;
 
 /// Settings under which a bolt temporarily falls behind, with channel buffers for half a second of
@@ -25,7 +25,7 @@ const BACKPRESSURE: [&str; 12] = [
     "flow.flush=10ms",
     "checkpoint.interval=500ms",
     "checkpoint.timeout=1s",
-    "phases.lull=60s",
+    "phases.recovery=60s",
 ];
 
 fn hits(outcome: &RunOutcome, name: &str) -> u64 {
@@ -34,14 +34,14 @@ fn hits(outcome: &RunOutcome, name: &str) -> u64 {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_unaligned_checkpoints_hold_under_faults() {
+fn medium_unaligned_checkpoints_pass_under_faults() {
     for timeout in ["checkpoint.aligned-timeout=0s", "checkpoint.aligned-timeout=50ms"] {
         for name in ["storm", "reference", "word-count", "flight-delays"] {
             let short = if name == "storm" { &[] } else { short(name) };
             let settings = [short, &["checkpoint.alignment=unaligned", timeout]].concat();
             let scenario = scenario(name, &settings);
             for seed in 0..2 {
-                assert_holds(&setup(&scenario, seed).run());
+                assert_passes(&setup(&scenario, seed).run());
             }
         }
     }
@@ -51,7 +51,7 @@ fn medium_unaligned_checkpoints_hold_under_faults() {
 fn back_pressure_delays_aligned_ones_only() {
     let run = |how: &[&str]| {
         let outcome = setup(&scenario("word-count", &[&BACKPRESSURE, how].concat()), 3).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         outcome
     };
     let expired = |outcome: &RunOutcome| {
@@ -83,7 +83,7 @@ fn a_busy_task_delays_no_heartbeat() {
         "checkpoint.alignment=unaligned",
     ];
     let outcome = setup(&scenario("word-count", &settings), 0).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.restarts.is_empty(), "{:?}", outcome.restarts);
 }
 
@@ -97,7 +97,7 @@ fn medium_restored_in_flight_data_is_persisted_again() {
         scenario("word-count", &[&BACKPRESSURE[..9], &BACKPRESSURE[10..], &often].concat());
     let again = (0..6).map(|seed| {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         hits(&outcome, "barrier-while-refilled")
     });
     assert!(again.sum::<u64>() > 0, "no barrier came in time");
@@ -128,7 +128,7 @@ fn medium_firing_timers_holds_up_barriers_unless_they_are_interruptible() {
         let scenario = Arc::new(Scenario::parse_with(WINDOWS, "windows.toml", settings).unwrap());
         let load = |_: &str| Ok(InputFile::from_text(file.clone()));
         let outcome = Setup::new(&scenario, &Registry::default(), &load, 1).unwrap().run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(outcome.published["publish"], 300);
         outcome.checkpoints.aborted.contains_key(&AbortReason::Expired)
     };

@@ -1,4 +1,5 @@
-//! A changed job starts from a savepoint, and the outcome has the effect on each state.
+//! Tests of upgrades: a changed job starts from a savepoint, and the outcome reports the effect on
+//! each state.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::planted_bugs;
-use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_tests::runs::{assert_passes, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::Finding;
@@ -94,7 +95,7 @@ fn effects(outcome: &RunOutcome) -> String {
 }
 
 fn last_count(outcome: &RunOutcome) -> i64 {
-    assert_holds(outcome);
+    assert_passes(outcome);
     outcome.rows[0].changes.last().and_then(|change| change.row.values.last()?.as_int()).unwrap()
 }
 
@@ -142,17 +143,18 @@ fn a_start_repeats_as_many_outputs_as_it_names() {
 }
 
 #[test]
-fn repeats_are_judged_for_each_sink() {
+fn repeats_are_checked_for_each_sink() {
     let lowered = ["guarantee=at-least-once", "checkpoint.mode=exactly-once"];
     assert!(setup(RUST, "from = 'nothing'", &lowered, 1).run().verdict == Verdict::Hazard);
     // The only row comes and goes at 5 s.
     let once = "name = 'q', sql = 'CREATE TABLE words (word STRING)', \
         query = 'SELECT word FROM words GROUP BY word HAVING COUNT(*) = 50'";
     let early = "operation=[{ at = '3s', upgrade.from = 'nothing' }]";
-    for (life, repeats) in [(ROLLBACK, false), (early, false), (ALLOWED, true)] {
-        let outcome = setup(once, "from = 'nothing'", &[life, "checkpoint.interval=3s"], 1).run();
-        assert_holds(&outcome);
-        assert_eq!(effects(&outcome).contains("outputs repeated"), repeats, "{life}");
+    for (operations, repeats) in [(ROLLBACK, false), (early, false), (ALLOWED, true)] {
+        let outcome =
+            setup(once, "from = 'nothing'", &[operations, "checkpoint.interval=3s"], 1).run();
+        assert_passes(&outcome);
+        assert_eq!(effects(&outcome).contains("outputs repeated"), repeats, "{operations}");
     }
 }
 
@@ -173,7 +175,7 @@ fn a_start_is_described_as_it_happens() {
     assert!(setup(RUST, "from = 'checkpoint'", &[], 1).run().upgrades[0].is_from_savepoint);
     let settings = [IDEMPOTENT, "checkpoint.interval=3s"];
     let outcome = setup("name = 'word-count'", "from = 'offsets'", &settings, 1).run();
-    assert!(outcome.upgrades[0].states.iter().any(|it| it.reason.ends_with("stay wrong")));
+    assert!(outcome.upgrades[0].states.iter().any(|state| state.reason.ends_with("stay wrong")));
 }
 
 #[test]
@@ -205,7 +207,7 @@ fn a_start_from_offsets_is_compared_with_the_remaining_records() {
     assert!(last_count(&outcome) < 400 && outcome.checked(CheckKind::WholeInput));
     assert!(outcome.results[0].deviations.is_empty() && outcome.results[0].open_cells == 0);
     let outcome = setup("name = 'word-count'", "from = 'offsets'", &settings, 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.checks.iter().all(|check| check.skipped != Some(Skipped::Upgraded)));
 }
 
@@ -221,17 +223,17 @@ fn tuples_in_flight_are_restored_from_a_checkpoint_and_lost_from_its_offsets() {
     assert_eq!(last_count(&run("from = 'checkpoint'")), 400);
     assert!(effects(&run("from = 'offsets'")).contains("tuples in flight lost"));
     let rescaled = run("parallelism.count = 3");
-    assert!(matches!(rescaled.unjudged().unwrap().why, Why::NotSimulated { .. }));
+    assert!(matches!(rescaled.inconclusive_reason().unwrap().why, Why::NotSimulated { .. }));
 }
 
 #[test]
 fn a_start_in_between_aborts_the_transactions_of_a_savepoint() {
-    let life = "operation=[{ at = '10s', savepoint = {} }, \
+    let operations = "operation=[{ at = '10s', savepoint = {} }, \
         { at = '11s', upgrade = { stop = 'cancel', from = 'nothing' } }, \
         { at = '14s', upgrade = { stop = 'cancel', from = 'savepoint' } }]";
-    let outcome = setup(RUST, "", &[life, "checkpoint.interval=15s"], 1).run();
+    let outcome = setup(RUST, "", &[operations, "checkpoint.interval=15s"], 1).run();
     assert!(outcome.verdict == Verdict::Hazard);
-    let lost = format!("{} of them", 400 - outcome.published["publish"]);
+    let lost = format!("{} remained uncommitted", 400 - outcome.published["publish"]);
     assert!(outcome.upgrades[0].states.last().unwrap().reason.starts_with(&lost));
 }
 
@@ -239,7 +241,7 @@ fn a_start_in_between_aborts_the_transactions_of_a_savepoint() {
 fn rewound_rows_are_wrong_only_if_no_job_catches_up() {
     let words = "name = 'word-count'";
     assert!(setup(words, "from = 'nothing'", &[], 1).run().verdict == Verdict::Hazard);
-    assert_holds(&setup(words, "from = 'nothing'", &[IDEMPOTENT], 1).run());
+    assert_passes(&setup(words, "from = 'nothing'", &[IDEMPOTENT], 1).run());
     let back_and_forth = "operation=[{ at = '20s', upgrade.from = 'nothing' }, \
         { at = '22s', upgrade = { stop = 'cancel', from = 'savepoint' } }]";
     let outcome =
@@ -272,7 +274,7 @@ fn further_losses_on_flink_get_a_warning() {
         let scenario = Scenario::parse_with(text, "files.toml", &[operations]).unwrap();
         let outcome = setup_with(&Arc::new(scenario), &Registry::default(), 1).run();
         let names = outcome.warnings.iter().map(Warning::name);
-        let names = Vec::from_iter(names.filter(|name| *name != "upgrade-damage"));
+        let names = Vec::from_iter(names.filter(|name| *name != "upgrade-anomaly"));
         assert_eq!(names.join(" "), expected);
     }
 }
@@ -285,9 +287,15 @@ fn a_refusal_has_its_phase_component_and_reason() {
         (RUST, "name = 'state'", "submission", "count", "does not claim"),
         (RUST, "name = 'spout'", "submission", "words", "does not claim"),
         (RUST, "name = 'version'", "task start", "count", "no migration"),
-        (RUST, "name = 'key', ignore-unclaimed-state = true", "task start", "count", "another key"),
-        (SQL, wider, "task start", "group", "another layout"),
-        (SQL, by_length, "task start", "group", "another key"),
+        (
+            RUST,
+            "name = 'key', ignore-unclaimed-state = true",
+            "task start",
+            "count",
+            "the key has changed",
+        ),
+        (SQL, wider, "task start", "group", "the layout has changed"),
+        (SQL, by_length, "task start", "group", "the key has changed"),
     ] {
         let outcome = setup(old, upgrade, &[], 1).run();
         let Finding::UpgradeRefused { effect, owner, reason } = &outcome.violations()[0].finding
@@ -334,7 +342,7 @@ fn a_ranking_that_only_moves_in_the_text_is_compared() {
         SELECT word FROM r WHERE n <= 2";
     let old = format!("name = 'q', sql = 'CREATE TABLE words (word STRING)', query = '{query}'");
     let outcome = setup(&old, &format!("query = '  {query}'"), &[], 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.checked(CheckKind::WholeInput), "{:?}", outcome.checks);
 }
 
@@ -390,7 +398,7 @@ fn a_stop_leaves_out_only_the_sinks_with_unread_input() {
             INSERT INTO done SELECT k FROM few;'''";
     let scenario = Arc::new(Scenario::parse(text, "stopped.toml").unwrap());
     let outcome = setup_with(&scenario, &Registry::default(), 1).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(Vec::from_iter(outcome.results.iter().map(|result| &result.sink)), ["done"]);
     assert_eq!(outcome.skipped(CheckKind::WholeInput), Some(&Skipped::Unfinished));
 }
@@ -413,7 +421,7 @@ fn rows_that_wait_for_the_clock_in_a_savepoint_are_not_missing() {
     // The last timer fires before the savepoint only with seed 1.
     for (seed, expected) in [(1, vec![]), (2, vec!["uncommitted-timers"])] {
         let outcome = setup_with(&scenario, &Registry::default(), seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let causes = outcome.results[0].deviations.iter().map(|deviation| deviation.cause.name());
         assert_eq!(Vec::from_iter(causes), expected);
     }
@@ -428,8 +436,8 @@ fn a_changed_query_is_compared_if_it_would_have_computed_the_restored_state() {
             "query = 'SELECT word, COUNT(*) AS n FROM words WHERE {condition} \
              GROUP BY word'"
         );
-        let outcome = setup(SQL, &query, &["twins=true"], 1).run();
-        assert_holds(&outcome);
+        let outcome = setup(SQL, &query, &["reference-runs=true"], 1).run();
+        assert_passes(&outcome);
         assert_eq!(outcome.checked(CheckKind::WholeInput), is_compared, "{:?}", outcome.checks);
     }
 }

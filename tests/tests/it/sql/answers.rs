@@ -9,7 +9,7 @@ use stormglass_reference_sql::{StaticTable, select, with_reference};
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sql_plan::SqlPlan;
-use stormglass_tests::runs::assert_holds;
+use stormglass_tests::runs::assert_passes;
 use stormglass_topologies::Registry;
 
 /// Returns the table that a script publishes for these records. `;` separates both records and
@@ -25,7 +25,7 @@ fn published(script: &str, records: &str, partitions: u16) -> String {
         .and_then(|scenario| Setup::new(&Arc::new(scenario), &Registry::default(), &load, 1))
         .unwrap_or_else(|problem| panic!("{problem}"));
     let outcome = setup.recording(|record| record.rows = RowRecording::All).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     let rows = outcome.rows_of("publish").expect("rows are recorded").table();
     format_rows(rows.iter().map(|row| &row.values[..]))
 }
@@ -117,7 +117,7 @@ fn an_error_in_define_fails_the_job() {
 }
 
 #[test]
-fn usual_names_are_no_mistake() {
+fn usual_names_are_accepted() {
     let script =
         "CREATE TABLE a (change INT); CREATE TABLE b (change INT) WITH ('topic' = 'input');
                   SELECT a.change FROM a JOIN b ON a.change = b.change";
@@ -175,7 +175,7 @@ fn queries_over_tables_that_end_are_those_of_a_database() {
         ("SELECT COUNT(*), MAX(n) FROM t WHERE n > 3", "0 null"),
         ("SELECT COUNT(*), MAX(n) FROM t", "3 3"),
     ] {
-        let found = select(&table, query).unwrap_or_else(|mistake| panic!("{}", mistake.message));
+        let found = select(&table, query).unwrap_or_else(|error| panic!("{}", error.message));
         assert_eq!(format_rows(found.rows.iter().map(Vec::as_slice)), result, "{query}");
     }
 }
@@ -199,8 +199,8 @@ const REFUSED: &str = "
 SELECT /*+ STATE_TTL('u' = '1s') */ k FROM t => the hint `STATE_TTL`
 SELECT /*+ OPTIONS('topic' = 'other') */ k FROM t => the hint `OPTIONS`
 SET 'parallelism.default' = '3' => SET is not supported
-INSERT INTO t SELECT k FROM t => the query has 1 columns
-SELECT k FROM t /* WHERE k > 1 => has no end
+INSERT INTO t SELECT k FROM t => the query has 1, but
+SELECT k FROM t /* WHERE k > 1 => is not closed
 SELECT k FROM other.t => unknown catalog or database `other`
 SELECT k FROM t LIMIT 1 LIMIT 2 => given twice
 SELECT t.k FROM t OUTER JOIN t AS u ON TRUE => expected
@@ -215,26 +215,26 @@ SELECT k LIKE '1' FROM t => LIKE cannot take INT
 SELECT IF(k, 1, 2) FROM t => expected a condition
 SELECT CAST(k AS INT(3)) FROM t => INT(3) is not supported
 SELECT k / 0 FROM t => division by zero
-SELECT k FROM t WHERE k < 'one' => 'one' is no INT
-SELECT k FROM t WHERE k = '1' => cannot be equal
-SELECT REGEXP(s, 'a(') FROM t => no regular expression
+SELECT k FROM t WHERE k < 'one' => is not a valid INT
+SELECT k FROM t WHERE k = '1' => cannot be compared
+SELECT REGEXP(s, 'a(') FROM t => not a regular expression
 SELECT DATE_FORMAT(s, 'QQQ') FROM t => cannot write
 SELECT s LIKE 'a' ESCAPE '!!' FROM t => one character
 SELECT TO_TIMESTAMP_LTZ(k, 12) FROM t => precision
-SELECT LPAD(s, 2147483647, 'x') FROM t => would have a length
-SELECT REPEAT(s, 9223372036854775807) FROM t => would have a length
+SELECT LPAD(s, 2147483647, 'x') FROM t => exceeds the limit
+SELECT REPEAT(s, 9223372036854775807) FROM t => exceeds the limit
 SELECT ts + INTERVAL '9223372036854775807' SECOND FROM t => too long
 SELECT ts + INTERVAL '99999999999' MONTH FROM t => too long
-SELECT ts + INTERVAL '1.5' MONTH FROM t => no whole number of months
+SELECT ts + INTERVAL '1.5' MONTH FROM t => not a whole number of months
 SELECT TIMESTAMPADD(MONTH, 9223372036854775807, ts) FROM t => a million years
 SELECT * FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MONTH)) => in months
 SELECT * FROM TABLE(TUMBLE(TABLE t PARTITION BY k, DESCRIPTOR(ts), INTERVAL '1' DAY)) => SESSION
-SELECT TUMBLE_END(ts, INTERVAL '2' DAY) FROM t GROUP BY TUMBLE(ts, INTERVAL '1' DAY) => another
+SELECT TUMBLE_END(ts, INTERVAL '2' DAY) FROM t GROUP BY TUMBLE(ts, INTERVAL '1' DAY) => not match
 SELECT * FROM t MATCH_RECOGNIZE (ORDER BY ts PATTERN (A B) WITHIN INTERVAL '999999' DAY \
     DEFINE A AS k = 1) => WITHIN takes
-SELECT t.k FROM t JOIN t FOR SYSTEM_TIME AS OF t.ts AS u ON t.k = u.k => has no versions
+SELECT t.k FROM t JOIN t FOR SYSTEM_TIME AS OF t.ts AS u ON t.k = u.k => not a versioned table
 SELECT t.k FROM t JOIN t AS u ON t.k = u.k ORDER BY t.ts => cannot be sorted by event time
-SELECT k FROM t WHERE EXISTS (SELECT COUNT(*) FROM t AS u WHERE u.k = t.k) => no GROUP BY
+SELECT k FROM t WHERE EXISTS (SELECT COUNT(*) FROM t AS u WHERE u.k = t.k) => correlated
 SELECT * FROM t MATCH_RECOGNIZE (ORDER BY ts PATTERN (A{1000000000}) DEFINE A AS k = 1) => often
 CREATE TABLE u (k INT, pt AS PROCTIME()); SELECT u.k FROM u, t WHERE pt > ts => processing time
 CREATE TABLE u (k INT, pt AS PROCTIME()); SELECT DISTINCT * FROM u => processing time
@@ -244,7 +244,7 @@ CREATE TABLE u (k INT) WITH ('topic' = 'a', 'topic' = 'b') => given twice
 CREATE TABLE u (k INT) WITH ('connector' = 'kafka') => unknown option
 CREATE TABLE u (k INT) WITH ('scan.watermark.idle-timeout' = '5s') => has no WATERMARK
 CREATE TABLE u (k INT PRIMARY KEY, v INT PRIMARY KEY) => given twice
-CREATE TABLE u (ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '999999' DAY) => too far
+CREATE TABLE u (ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '999999' DAY) => too long
 ";
 
 #[test]
@@ -256,7 +256,7 @@ fn a_part_that_is_wrong_or_has_no_effect_is_refused() {
         );
         let refusal =
             SqlPlan::read(&script).and_then(|plan| plan.plan("q").map(with_reference)).err();
-        let message = refusal.map(|mistake| mistake.message).unwrap_or_default();
+        let message = refusal.map(|error| error.message).unwrap_or_default();
         assert!(message.contains(expected), "{statement}: `{message}`");
     }
 }

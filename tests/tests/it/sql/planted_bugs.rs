@@ -1,4 +1,5 @@
-//! Each planted bug of SQL breaks a run, also where the query leaves much of its result open.
+//! Tests that each planted SQL bug fails a run, even if much of the query's result is
+//! nondeterministic.
 
 use std::sync::Arc;
 
@@ -6,7 +7,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_sql_operators::bugs::*;
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 use stormglass_verdict::finding::Invariant;
 
 const PROLOGUE: &str = "SET 'table.exec.state.ttl' = '5 s';
@@ -71,7 +72,7 @@ fn each_bug_is_caught_beside_a_sum_of_doubles_a_tie_and_an_allowed_time_to_live(
     ] {
         let clean = job(&statements);
         let outcome = clean.clone().run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.results.iter().any(|result| result.open_cells > 0), "{statements}");
         assert!(
             outcome.deviations().any(|rows| rows.hazard().is_some()),
@@ -79,8 +80,8 @@ fn each_bug_is_caught_beside_a_sum_of_doubles_a_tie_and_an_allowed_time_to_live(
         );
         for bug in bugs {
             let outcome = Setup { bugs: vec![*bug], ..clean.clone() }.run();
-            let broken = outcome.violations().first().map(|violation| violation.invariant());
-            assert_eq!(broken, Some(Invariant::OperatorEqualsSpecification), "{}", bug.name());
+            let violated = outcome.violations().first().map(|violation| violation.invariant());
+            assert_eq!(violated, Some(Invariant::OperatorEqualsSpecification), "{}", bug.name());
         }
     }
 }

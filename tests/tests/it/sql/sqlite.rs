@@ -76,7 +76,7 @@ impl Case {
         let mut topics: BTreeMap<&str, Vec<&Table>> = BTreeMap::new();
         let mut script = String::new();
         for (at, table) in tables.iter().enumerate() {
-            let topic = Some(table.name.as_str()).filter(|_| at > 0 && rng.percent(50));
+            let topic = (at > 0 && rng.percent(50)).then_some(table.name.as_str());
             topics.entry(topic.unwrap_or("input")).or_default().push(table);
             script += &table.declaration(topic);
         }
@@ -149,14 +149,14 @@ impl Case {
             };
             return Err(format!(
                 "the tables differ (verdict: {})\n  published {:?}\n  SQLite    {:?}",
-                verdict.label(),
+                verdict.name(),
                 difference(&published, &expected),
                 difference(&expected, &published),
             ));
         }
         match verdict {
-            Verdict::Holds | Verdict::CouldNotJudge => Ok((verdict, !expected.is_empty())),
-            _ => Err(format!("the table is right, but the verdict is {}", verdict.label())),
+            Verdict::Passed | Verdict::Inconclusive => Ok((verdict, !expected.is_empty())),
+            _ => Err(format!("the table is right, but the verdict is {}", verdict.name())),
         }
     }
 
@@ -174,15 +174,15 @@ impl Case {
 #[ignore = "slow: many or long runs"]
 fn random_queries_give_the_tables_of_sqlite() {
     let seeds = range_from_env("SQL_SEEDS", 0..200);
-    let (mut with_rows, mut not_judged, mut failed) = (0, 0, Vec::new());
+    let (mut with_rows, mut inconclusive, mut failed) = (0, 0, Vec::new());
     for seed in seeds.clone() {
         let case = Case::new(seed);
         match case.compare(seed) {
             Ok((verdict, has_rows)) => {
                 with_rows += u64::from(has_rows);
-                if verdict != Verdict::Holds {
-                    not_judged += 1;
-                    println!("# seed {seed}: equal, and {}", verdict.label());
+                if verdict != Verdict::Passed {
+                    inconclusive += 1;
+                    println!("# seed {seed}: equal, and {}", verdict.name());
                 }
             }
             Err(why) => {
@@ -193,13 +193,13 @@ fn random_queries_give_the_tables_of_sqlite() {
     }
     let all = seeds.end - seeds.start;
     println!(
-        "{all} queries: {} failed, {with_rows} with rows, {not_judged} not judged",
+        "{all} queries: {} failed, {with_rows} with rows, {inconclusive} inconclusive",
         failed.len()
     );
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
     if all >= 100 {
         assert!(2 * with_rows >= all, "too many results are empty");
-        assert!(50 * not_judged <= all, "too many runs are not judged");
+        assert!(50 * inconclusive <= all, "too many runs are inconclusive");
     }
 }
 

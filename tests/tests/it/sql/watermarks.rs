@@ -1,4 +1,4 @@
-//! A run of a script loses and batches its watermarks as Flink does.
+//! Tests that a script's watermarks are lost on restart and batched, as in Flink.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::runs::assert_holds;
+use stormglass_tests::runs::assert_passes;
 use stormglass_topologies::Registry;
 
 const OVER: &str = "SELECT t, COUNT(*) OVER (ORDER BY t) FROM a";
@@ -30,7 +30,7 @@ fn run(statements: &str, seconds: &[u32], settings: &[&str]) -> RunOutcome {
     let load = |_: &str| Ok(InputFile::from_text(format!("t\n{rows}")));
     let scenario = Arc::new(Scenario::parse_with(&text, "job.toml", settings).unwrap());
     let outcome = Setup::new(&scenario, &Registry::default(), &load, 0).unwrap().run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     outcome
 }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_tests::runs::{assert_clones_share_its_future, assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_clones_share_its_future, assert_passes, scenario, setup};
 
 /// Returns settings for frequent checkpoints with the given backend.
 fn settings(backend: &str, incremental: bool) -> Vec<String> {
@@ -21,13 +21,13 @@ fn run(backend: &str, incremental: bool, seed: u64) -> RunOutcome {
 
 #[test]
 #[ignore = "slow: many or long runs"]
-fn every_backend_holds() {
+fn every_backend_passes() {
     for backend in ["memory", "file", "log", "embedded"] {
         for incremental in [false, true].into_iter().filter(|flag| !flag || backend != "memory") {
             let mut reached = BTreeMap::new();
             for seed in 0..2 {
                 let outcome = run(backend, incremental, seed);
-                assert_holds(&outcome);
+                assert_passes(&outcome);
                 add_probe_hits(&mut reached, &outcome);
             }
             let local = matches!(backend, "log" | "embedded");
@@ -53,7 +53,7 @@ fn local_stores_survive_power_cuts_or_are_refused() {
         let mut reached = BTreeMap::new();
         for seed in 0..5 {
             let outcome = setup(&scenario, seed).run();
-            assert_holds(&outcome);
+            assert_passes(&outcome);
             add_probe_hits(&mut reached, &outcome);
         }
         assert!(reached["local-state-taken"] > 0, "{backend}: {reached:?}");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use stormglass_engine::task::bugs::OUTDATED_ROWS_READ;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::runs::{assert_clones_share_its_future, assert_holds, scenario, setup};
+use stormglass_tests::runs::{assert_clones_share_its_future, assert_passes, scenario, setup};
 use stormglass_verdict::finding::Invariant;
 
 const SETTINGS: &[&str] = &[
@@ -21,7 +21,7 @@ fn rows_are_asked_for_and_files_merged() {
     let mut reached = BTreeMap::new();
     for seed in 0..4 {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         for (name, hits) in &outcome.probes {
             *reached.entry(*name).or_insert(0) += hits;
         }
@@ -49,7 +49,7 @@ fn stateful_bolts_read_their_committed_rows_from_the_stores() {
     ];
     let setup = setup(&scenario("word-count", &settings), 1);
     let outcome = setup.clone().run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     for name in ["rows-awaited", "increment-taken", "files-merged"] {
         assert!(outcome.probes.iter().any(|(probe, hits)| *probe == name && *hits > 0), "{name}");
     }

@@ -17,7 +17,7 @@ use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Rate, Text};
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 
@@ -29,7 +29,7 @@ fn medium_every_kind_of_state_survives_crashes() {
     let mut restored = 0;
     for seed in 0..12 {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert!(outcome.published["publish"] > 200, "{:?}", outcome.published);
         assert!(outcome.checkpoints.last_bytes > 1_000);
         restored += outcome.restarts.len();
@@ -91,7 +91,7 @@ fn a_hundred_thousand_users_at_4_bytes_are_400_kilobytes() {
     scenario.checkpoint.interval = Span::secs(5);
     let scenario = Arc::new(scenario);
     let outcome = Setup::new(&scenario, &registry, &loader, 1).unwrap().run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     // The size excludes file headers, offsets and names.
     assert_eq!(outcome.checkpoints.last_bytes, 400_000);
 }
@@ -138,7 +138,7 @@ fn the_changes_of_a_tuple_take_effect_together_or_not_at_all() {
     let mut restores = 0;
     for seed in 0..4 {
         let outcome = Setup::new(&scenario, &registry, &catalog::file, seed).unwrap().run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(outcome.published["publish"], 6_000);
         restores += outcome.restarts.len();
     }

@@ -10,11 +10,11 @@ use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
 use stormglass_format::scenario::Scenario;
 use stormglass_inputs::file::InputFile;
-use stormglass_scenarios::outcome::fates::FateRule;
+use stormglass_scenarios::outcome::record_outcomes::OutcomeRule;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 use stormglass_topologies::Registry;
 
 /// Emits account names. The state consists of a thousand accounts of a million bytes each.
@@ -62,7 +62,7 @@ fn gigabyte_checkpoint_time(settings: &[&str]) -> Span {
         cluster = { workers = 1 }
         checkpoint = { interval = "2s", timeout = "300s" }
         disk.bandwidth = "1GB/s"
-        phases.lull = "300s"
+        phases.recovery = "300s"
     "#;
     let scenario = Scenario::parse_with(text, "gigabyte.toml", settings);
     let scenario = Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")));
@@ -70,7 +70,7 @@ fn gigabyte_checkpoint_time(settings: &[&str]) -> Span {
     let loader = |_: &str| Ok(InputFile::from_text(format!("account\n{accounts}")));
     let registry = Registry::default().with("ledger", ledger);
     let outcome = Setup::new(&scenario, &registry, &loader, 1).unwrap().run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.checkpoints.last_bytes, 1_000 * 1_000_000);
     assert!(outcome.checkpoints.completed > 0);
     outcome.checkpoints.duration.max
@@ -116,7 +116,7 @@ fn corruption_scenario(faults: &str, retained: u16, stores: &str) -> Arc<Scenari
         input = {{ rate = "200/s", words = {{ count = 3000, vocabulary = 100 }} }}
         cluster.workers = 2
         checkpoint = {{ interval = "1s", retained = {retained} }}
-        phases.storm = "1%..95%"
+        phases.faults = "1%..95%"
         {stores}
         {faults}
         [[fault]]
@@ -132,11 +132,11 @@ fn probe(outcome: &RunOutcome, name: &str) -> u64 {
 }
 
 fn out_of_budget_reason(outcome: &RunOutcome) -> &Why {
-    match outcome.unjudged() {
-        Some(unjudged) => {
-            assert_eq!(unjudged.cause, Cause::OutOfBudget);
-            assert!(!unjudged.proofs.is_empty(), "{unjudged:?}");
-            &unjudged.why
+    match outcome.inconclusive_reason() {
+        Some(reason) => {
+            assert_eq!(reason.cause, Cause::OutOfBudget);
+            assert!(!reason.proofs.is_empty(), "{reason:?}");
+            &reason.why
         }
         _ => panic!("seed {}: {:?}", outcome.seed, outcome.findings),
     }
@@ -154,7 +154,7 @@ fn medium_a_rotten_replica_is_found_and_replaced() {
     let (mut found, mut copied) = (0, 0);
     for seed in 0..20 {
         let outcome = setup(&scenario, seed).run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         found += probe(&outcome, "replica-flawed");
         copied += probe(&outcome, "file-copied");
     }
@@ -174,11 +174,11 @@ fn medium_the_checkpoint_before_a_rotten_one_is_used() {
     let mut fallbacks = 0;
     for seed in 0..20 {
         let outcome = setup(&scenario, seed).run();
-        if outcome.verdict == Verdict::Holds {
+        if outcome.verdict == Verdict::Passed {
             continue;
         }
         assert_eq!(outcome.verdict.name(), "hazard");
-        assert!(outcome.fates.count(FateRule::DestroyedCheckpoint) > 0, "seed {seed}");
+        assert!(outcome.record_outcomes.count(OutcomeRule::DestroyedCheckpoint) > 0, "seed {seed}");
         fallbacks += 1;
     }
     assert!(fallbacks >= 3, "{fallbacks} of 20 seeds restored the rotten checkpoint");
@@ -195,7 +195,7 @@ fn lost_state_is_reported() {
     let mut lost = 0;
     for seed in 0..20 {
         let outcome = setup(&scenario, seed).run();
-        if outcome.verdict == Verdict::Holds {
+        if outcome.verdict == Verdict::Passed {
             continue;
         }
         assert!(matches!(out_of_budget_reason(&outcome), Why::Unfinished { .. }));

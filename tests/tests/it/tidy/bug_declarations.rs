@@ -1,4 +1,5 @@
-//! The matrix is the only list of all planted bugs, so it is compared with the source tree.
+//! Compares the matrix of planted bugs with the source tree, because it is the only list of all of
+//! them.
 
 use stormglass_studies::planted_bugs::engine_bugs;
 use stormglass_tests::sources::tree;
@@ -11,7 +12,7 @@ fn medium_every_declared_bug_has_one_row_in_the_matrix() {
         if !source.code().iter().any(|(_, line)| line.contains("planted_bugs!")) {
             continue;
         }
-        // These break no invariant. `recovery::account` catches each of them.
+        // These violate no invariant. `recovery::account` catches each of them.
         if source.path.ends_with("/identity_bugs.rs") {
             continue;
         }

@@ -1,4 +1,4 @@
-//! The two commands of the README and `cargo xtask` share one build.
+//! Tests that the README's two build commands and `cargo xtask` share their build artifacts.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -15,13 +15,13 @@ fn packages(selection: &str) -> BTreeSet<String> {
     lines.lines().map(|line| line.trim_end_matches(" (*)").to_string()).collect()
 }
 
-/// One more feature of a library would compile it again, and every crate above it.
+/// One more feature of a library would recompile it, and every crate that depends on it.
 #[test]
-fn the_tests_build_no_package_of_the_program_again() {
+fn the_tests_build_no_package_of_the_binary_again() {
     let tests = packages("--workspace --edges=normal,build,dev");
     for package in ["stormglass", "stormglass-tests"] {
-        let program = packages(&format!("--package={package} --edges=normal,build"));
-        let differing: Vec<&String> = program.difference(&tests).collect();
+        let binary = packages(&format!("--package={package} --edges=normal,build"));
+        let differing: Vec<&String> = binary.difference(&tests).collect();
         assert!(differing.is_empty(), "add the tests' features to `{package}`: {differing:?}");
     }
 }

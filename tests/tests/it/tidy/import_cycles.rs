@@ -27,9 +27,9 @@ pub(super) fn find_cycles(tree: &[Source]) -> Vec<String> {
         for (from, to) in &reached {
             let back = to.iter().filter(|other| reached[other].contains(*from));
             let cycle: Vec<String> = back.map(|module| module.join("::")).collect();
-            rings.extend(
-                (cycle.len() > MAX_CYCLE_SIZE).then(|| format!("{root}: {}", cycle.join(", "))),
-            );
+            if cycle.len() > MAX_CYCLE_SIZE {
+                rings.insert(format!("{root}: {}", cycle.join(", ")));
+            }
         }
         rings
     });
@@ -57,7 +57,7 @@ fn imports(root: &str, files: &[&Source]) -> Imports {
     let (mut used_paths, mut reexports) = (BTreeMap::new(), BTreeMap::new());
     for source in files {
         let lines: Vec<String> = source.code().into_iter().map(|(_, line)| line).collect();
-        // Unit tests at the end of a file are no part of the cycle.
+        // Unit tests at the end of a file are not part of a cycle.
         let lines: Vec<String> = lines.into_iter().take_while(|l| l != "mod tests {").collect();
         let code = lines.join(" ").replace("pub(crate) use ", "pub use ");
         let code = code.replace("::*", "::all").replace("(in super::super)", "");

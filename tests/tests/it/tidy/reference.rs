@@ -1,4 +1,5 @@
-//! The reference pages of the guide follow from the declarations in the code.
+//! Generates the guide's reference pages from the declarations in the code, and checks that they
+//! are up to date.
 //!
 //! A page marks each generated part with `<!-- generated: NAME -->` and `<!-- end -->`. The text
 //! around these parts is written by hand.
@@ -7,13 +8,13 @@ mod commands;
 mod markdown;
 mod scenario_keys;
 mod sql;
-mod stand_ins;
+mod stubs;
 
 use stormglass::cli::{self, ExitStatus};
 use stormglass::prelude::Hosts;
 use stormglass_flink_rules::unsimulated::rules::{SETTINGS, TABLE_OPTIONS};
 use stormglass_flink_rules::{DefectKind, HazardKind};
-use stormglass_format::allowance::FateRule;
+use stormglass_format::allowance::OutcomeRule;
 use stormglass_format::scenario::{Actor, EventKind, Metric, Phase, Role};
 use stormglass_format::schema::scenario_schema;
 use stormglass_scenarios::outcome::{Verdict, Why};
@@ -73,11 +74,11 @@ fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
         "exit-codes" => exit_codes(),
         "verdicts" => glossary("verdict", Verdict::NAMES, Verdict::DOCS)?,
         "invariants" => glossary("invariant", Invariant::NAMES, Invariant::DOCS)?,
-        "doubts" => reasons("Why", Why::NAMES)?,
+        "inconclusive-reasons" => reasons("Why", Why::NAMES)?,
         "checks" => glossary("check", CheckKind::NAMES, CheckKind::DOCS)?,
         "skipped-checks" => reasons("Skipped", Skipped::NAMES)?,
         "hazards" => glossary("hazard", HazardKind::NAMES, HazardKind::DOCS)?,
-        "fates" => glossary("rule", FateRule::NAMES, FateRule::DOCS)?,
+        "record-outcomes" => glossary("rule", OutcomeRule::NAMES, OutcomeRule::DOCS)?,
         "metrics" => glossary("metric", Metric::NAMES, Metric::DOCS)?,
         "roles" => glossary("role", Role::NAMES, Role::DOCS)?,
         "actors" => glossary("target", Actor::NAMES, Actor::DOCS)?,
@@ -91,8 +92,8 @@ fn part(name: &str, old: &str, page: &str) -> Result<String, String> {
         "sql-functions" => sql::functions(page)?,
         "sql-connectors" => sql::connectors(),
         "sql-connector-options" => sql::options_of_connectors(),
-        "sql-stand-ins" => stand_ins::recovery(),
-        "sql-connector-defects" => stand_ins::defects(),
+        "sql-stubs" => stubs::recovery(),
+        "sql-connector-defects" => stubs::defects(),
         "sql-formats" => sql::formats(),
         "flink-defects" => flink_defects(),
         "sql-limits" => sql_limits(),
@@ -111,7 +112,8 @@ fn glossary(noun: &str, names: &[&str], docs: &[&str]) -> Result<String, String>
     }
 }
 
-/// Lists the variants of a `named!` enum with their comments, which only its source has.
+/// Lists the variants of a `named!` enum with their doc comments, which must be read from its
+/// source.
 fn reasons(name: &str, names: &[&str]) -> Result<String, String> {
     let (sources, start) = (tree(), format!("\n    {name}:\n"));
     let found = sources.iter().find_map(|source| source.text.split_once(&start));

@@ -13,7 +13,7 @@ use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_tests::runs::{assert_passes, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::visits::{self, PageViews};
 use stormglass_topologies::words::{COUNT, Count, Words};
@@ -65,9 +65,9 @@ fn run_records(topology: fn() -> TopologyBuilder, sink: &str, records: u64) -> R
 }
 
 #[test]
-fn results_of_any_order_hold() {
+fn results_of_any_order_pass() {
     for sink in ["transactional", "idempotent"] {
-        assert_holds(&run(|| commutative_topology(Count), sink));
+        assert_passes(&run(|| commutative_topology(Count), sink));
     }
 }
 
@@ -122,7 +122,7 @@ impl Spout for TimedWords {
     }
 }
 
-/// Fails at the last of all records, which only a single task for the whole input gets to count.
+/// Fails at the last record of the whole input, which only a task that sees all records can reach.
 #[derive(Clone, Debug, Default)]
 struct Overflow {
     tuples: u32,
@@ -161,7 +161,7 @@ fn a_failure_excuses_only_the_sinks_behind_it() {
 
 #[test]
 #[ignore = "slow: many or long runs"]
-fn a_long_input_with_timers_is_judged_in_slices() {
+fn a_long_input_with_timers_is_checked_in_slices() {
     let topology = || {
         let settings = PageViews { window: Span::secs(1), ..PageViews::default() };
         let mut builder = visits::topology(&settings);

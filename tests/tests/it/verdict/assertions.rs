@@ -1,4 +1,4 @@
-//! A failed assertion of the engine breaks the run, and is not confused with a panic of user code.
+//! A failed assertion of the engine fails the run, and is not confused with a panic of user code.
 
 use std::collections::BTreeMap;
 
@@ -72,12 +72,12 @@ fn unprepared() -> TopologyBuilder {
 
 #[test]
 fn an_assertion_of_user_code_is_not_blamed_on_the_engine() {
-    let mut calm = (*scenario("word-count", short("word-count"))).clone();
-    calm.faults.clear();
-    calm.topology.name = "unprepared".to_string();
-    calm.topology.parallelism.clear();
+    let mut fault_free = (*scenario("word-count", short("word-count"))).clone();
+    fault_free.faults.clear();
+    fault_free.topology.name = "unprepared".to_string();
+    fault_free.topology.parallelism.clear();
     let registry = Registry::default().with("unprepared", unprepared);
-    let outcome = setup_with(&calm.into(), &registry, 1).run();
+    let outcome = setup_with(&fault_free.into(), &registry, 1).run();
     let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
     assert_eq!(violation.subject, Subject::Component(Name("unprepared".to_string())));
     let Finding::Panicked { message, executing: None, .. } = &violation.finding else {

@@ -20,7 +20,7 @@ use stormglass_scenarios::outcome::{Cause, RunOutcome, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Share};
-use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with, short};
+use stormglass_tests::runs::{assert_passes, scenario, setup, setup_with, short};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 use stormglass_verdict::finding::{Finding, Subject};
@@ -48,7 +48,7 @@ fn malformed_rows_become_dead_letters_despite_faults() {
         text += "\n";
     }
     let outcome = run_file(&text).unwrap();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(malformed, 571);
     assert_eq!(
         outcome.published["dead-letters"], malformed,
@@ -62,7 +62,7 @@ fn malformed_rows_become_dead_letters_despite_faults() {
 fn a_file_of_nothing_but_dead_letters_is_a_run_like_any_other() {
     let text = "header\n".to_string() + &"no flight at all\n".repeat(2_000);
     let outcome = run_file(&text).unwrap();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.published["dead-letters"], 2_000);
     assert_eq!(outcome.published["publish"], 0);
 }
@@ -79,11 +79,11 @@ fn a_file_without_a_row_is_refused() {
 fn a_very_long_row_and_a_single_row_are_accepted() {
     let long = format!("header\n{}\n", "x".repeat(1 << 20));
     for text in ["header\nSAN\n", long.as_str()] {
-        let calm = Scenario { faults: vec![], ..(*scenario("flight-delays", &[])).clone() };
+        let fault_free = Scenario { faults: vec![], ..(*scenario("flight-delays", &[])).clone() };
         let file = |_: &str| Ok::<InputFile, String>(InputFile::from_text(text.to_string()));
-        let setup = Setup::new(&Arc::new(calm), &Registry::default(), &file, 1).unwrap();
+        let setup = Setup::new(&Arc::new(fault_free), &Registry::default(), &file, 1).unwrap();
         let outcome = setup.run();
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         assert_eq!(outcome.published["dead-letters"], 1);
     }
 }
@@ -108,7 +108,7 @@ fn a_scenario_built_in_rust_is_checked() {
         ("a rate of 0", |s| s.input.rate.records = 0),
         ("range for `bandwidth`", |s| s.disk.bandwidth = Bandwidth(0)),
         ("the range ends", |s| s.network.latency.min = Span::secs(9)),
-        ("faults must stop", |s| s.phases.storm.min = Share::percent(80)),
+        ("faults must stop", |s| s.phases.faults.min = Share::percent(80)),
         ("`no-such-topology`", |s| s.topology.name = "no-such-topology".to_string()),
         ("`no-such-component`", |s| {
             s.topology.parallelism.insert("no-such-component".to_string(), 2);
@@ -129,9 +129,9 @@ fn a_scenario_built_in_rust_is_checked() {
 
 #[test]
 fn faults_without_a_trigger_or_target_are_reported() {
-    let calm =
+    let fault_free =
         Scenario { faults: vec![], ..(*scenario("word-count", short("word-count"))).clone() };
-    let mut never_fires = calm.clone();
+    let mut never_fires = fault_free.clone();
     let crash = ActionSpec::Crash { down: None };
     never_fires.faults.push(FaultSpec::once(
         EventTrigger::new(
@@ -142,14 +142,14 @@ fn faults_without_a_trigger_or_target_are_reported() {
         Target::WorkerOf("count".to_string()),
     ));
     let outcome = setup(&never_fires.into(), 1).run();
-    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.findings));
-    assert_eq!((unjudged.cause, &unjudged.why), (Cause::Vacuous, &Why::NeverDisturbed));
+    let reason = outcome.inconclusive_reason().unwrap_or_else(|| panic!("{:?}", outcome.findings));
+    assert_eq!((reason.cause, &reason.why), (Cause::Vacuous, &Why::NeverDisturbed));
     assert_eq!(outcome.faults[0].at, None);
     assert!(outcome.is_vacuous());
 
-    let mut no_target = calm;
+    let mut no_target = fault_free;
     let target = Target::WorkerOf("no-such-component".to_string());
-    no_target.faults.push(FaultSpec::once(Time::Storm, crash, target));
+    no_target.faults.push(FaultSpec::once(Time::FaultPhase, crash, target));
     let result = Setup::new(&no_target.into(), &Registry::default(), &catalog::file, 1);
     let problem = result.map(|_| ()).expect_err("there is no such component").to_string();
     assert!(problem.contains("no-such-component"), "{problem}");
@@ -179,12 +179,12 @@ fn undeclared_stream_topology() -> TopologyBuilder {
 
 #[test]
 fn a_bolt_that_emits_on_a_stream_it_has_not_declared_is_named() {
-    let mut calm = (*scenario("word-count", short("word-count"))).clone();
-    calm.faults.clear();
-    calm.topology.name = "careless".to_string();
-    calm.topology.parallelism.clear();
+    let mut fault_free = (*scenario("word-count", short("word-count"))).clone();
+    fault_free.faults.clear();
+    fault_free.topology.name = "careless".to_string();
+    fault_free.topology.parallelism.clear();
     let registry = Registry::default().with("careless", undeclared_stream_topology);
-    let outcome = setup_with(&calm.into(), &registry, 1).run();
+    let outcome = setup_with(&fault_free.into(), &registry, 1).run();
     let [violation, ..] = outcome.violations() else { panic!("{:?}", outcome.findings) };
     assert_eq!(violation.subject, Subject::Component(Name("careless".to_string())));
     let Finding::Panicked { message, .. } = &violation.finding else { panic!("{violation:?}") };

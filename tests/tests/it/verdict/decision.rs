@@ -1,12 +1,12 @@
-//! The step from findings to the verdict and the exit code.
+//! Tests how findings determine the verdict and the exit code.
 
 use stormglass::cli::ExitStatus;
 use stormglass_api::ids::{ComponentId, Root};
 use stormglass_format::budget::Name;
 use stormglass_harness::text::page::{Style, Terminal};
-use stormglass_runner::verdict::Verdict::{Broken, CouldNotJudge, Hazard, Holds};
+use stormglass_runner::verdict::Verdict::{Failed, Hazard, Inconclusive, Passed};
 use stormglass_runner::verdict::{Verdict, decide};
-use stormglass_scenarios::outcome::{Cause, Findings, RefusedFate, Unjudged, Why};
+use stormglass_scenarios::outcome::{Cause, Findings, InconclusiveReason, RefusedOutcome, Why};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Share;
 use stormglass_verdict::checks::Skipped;
@@ -17,22 +17,23 @@ use stormglass_verdict::pending::{Pending, UnfinishedRun};
 fn the_first_of_the_worst_findings_decides() {
     // The findings, the verdict, the number of the finding that decides, and the exit code.
     let table: [(&[Verdict], _, _, _); 8] = [
-        (&[], Holds, 0, 0),
-        (&[Holds], Holds, 0, 0),
-        (&[Holds, CouldNotJudge, CouldNotJudge], CouldNotJudge, 2, 2),
-        (&[CouldNotJudge, Holds], CouldNotJudge, 1, 2),
-        (&[CouldNotJudge, Hazard], Hazard, 2, 1),
-        (&[Hazard, CouldNotJudge], Hazard, 1, 1),
-        (&[Hazard, Broken, Broken], Broken, 2, 1),
-        (&[Broken, Hazard, CouldNotJudge, Holds], Broken, 1, 1),
+        (&[], Passed, 0, 0),
+        (&[Passed], Passed, 0, 0),
+        (&[Passed, Inconclusive, Inconclusive], Inconclusive, 2, 2),
+        (&[Inconclusive, Passed], Inconclusive, 1, 2),
+        (&[Inconclusive, Hazard], Hazard, 2, 1),
+        (&[Hazard, Inconclusive], Hazard, 1, 1),
+        (&[Hazard, Failed, Failed], Failed, 2, 1),
+        (&[Failed, Hazard, Inconclusive, Passed], Failed, 1, 1),
     ];
     for (findings, verdict, number, code) in table {
         assert_eq!(decide(0, findings.iter().copied().zip(1..)), (verdict, number), "{findings:?}");
         assert_eq!(ExitStatus::from(verdict).code(), code);
     }
-    for (unjudged, runs, verdict) in [(0, 0, CouldNotJudge), (1, 9, CouldNotJudge), (1, 10, Holds)]
+    for (inconclusive, runs, verdict) in
+        [(0, 0, Inconclusive), (1, 9, Inconclusive), (1, 10, Passed)]
     {
-        assert_eq!(Verdict::of_unjudged(unjudged, runs, Share(100_000)), verdict);
+        assert_eq!(Verdict::of_inconclusive(inconclusive, runs, Share(100_000)), verdict);
     }
 }
 
@@ -43,7 +44,8 @@ fn findings(names: &str) -> Findings {
             let (subject, at) = (Subject::Cluster, Instant::ZERO);
             all.violations.push(Violation { subject, finding, at, events: Vec::new() });
         };
-        let mut doubt = |cause, why| all.doubts.push(Unjudged::new(cause, why));
+        let mut add_reason =
+            |cause, why| all.inconclusive_reasons.push(InconclusiveReason::new(cause, why));
         match name {
             "loss" => found(Finding::SkippedRecord { root: Root(1) }),
             "stuck" => {
@@ -53,18 +55,18 @@ fn findings(names: &str) -> Findings {
             }
             "hazard" => found(Finding::NoCheckpoints { effects: text() }),
             "random" => found(Finding::RehearsalDiffers { seed: 1 }),
-            "destroyed" => doubt(Cause::OutOfBudget, Why::NeverDisturbed),
-            "overloaded" => doubt(Cause::Overloaded, Why::NeverDisturbed),
-            "own-fate" | "drawn-fate" | "input-fate" => all.refused.push(RefusedFate {
+            "destroyed" => add_reason(Cause::OutOfBudget, Why::NeverDisturbed),
+            "overloaded" => add_reason(Cause::Overloaded, Why::NeverDisturbed),
+            "own-loss" | "drawn-loss" | "input-loss" => all.refused.push(RefusedOutcome {
                 hazard: findings("hazard").violations.remove(0),
-                follows_from_input: name == "input-fate",
-                has_own_data: name != "drawn-fate",
+                follows_from_input: name == "input-loss",
+                has_own_data: name != "drawn-loss",
             }),
-            "vacuous" => doubt(Cause::Vacuous, Why::NeverDisturbed),
+            "vacuous" => add_reason(Cause::Vacuous, Why::NeverDisturbed),
             "other-job" => {
-                doubt(Cause::NotSimulated, Why::NotSimulated { reason: Name(name.into()) })
+                add_reason(Cause::NotSimulated, Why::NotSimulated { reason: Name(name.into()) })
             }
-            "random-child" => doubt(
+            "random-child" => add_reason(
                 Cause::Undecided,
                 Why::NotRepeatable { component: ComponentId(0), why: text() },
             ),
@@ -75,24 +77,24 @@ fn findings(names: &str) -> Findings {
 }
 
 #[test]
-fn causes_come_first_and_doubts_void_only_what_rests_on_them() {
+fn causes_come_first_and_reasons_void_only_what_rests_on_them() {
     for (found, verdict, reported) in [
-        ("", Holds, ""),
-        ("vacuous", CouldNotJudge, "vacuous"),
-        ("vacuous other-job", CouldNotJudge, "other-job vacuous"),
-        ("own-fate vacuous", Hazard, "hazard vacuous"),
-        ("own-fate hazard", Hazard, "hazard"),
-        ("input-fate stuck", Broken, "stuck"),
-        ("own-fate overloaded", CouldNotJudge, "overloaded"),
-        ("input-fate overloaded", Hazard, "hazard overloaded"),
-        ("own-fate destroyed", Hazard, "hazard destroyed"),
-        ("drawn-fate destroyed", CouldNotJudge, "destroyed"),
-        ("input-fate other-job", CouldNotJudge, "other-job"),
+        ("", Passed, ""),
+        ("vacuous", Inconclusive, "vacuous"),
+        ("vacuous other-job", Inconclusive, "other-job vacuous"),
+        ("own-loss vacuous", Hazard, "hazard vacuous"),
+        ("own-loss hazard", Hazard, "hazard"),
+        ("input-loss stuck", Failed, "stuck"),
+        ("own-loss overloaded", Inconclusive, "overloaded"),
+        ("input-loss overloaded", Hazard, "hazard overloaded"),
+        ("own-loss destroyed", Hazard, "hazard destroyed"),
+        ("drawn-loss destroyed", Inconclusive, "destroyed"),
+        ("input-loss other-job", Inconclusive, "other-job"),
         ("hazard vacuous", Hazard, "hazard vacuous"),
-        ("hazard stuck loss random", Broken, "random loss stuck hazard"),
-        ("hazard other-job", CouldNotJudge, "other-job"),
-        ("hazard loss other-job", Broken, "loss other-job"),
-        ("loss other-job random-child", CouldNotJudge, "random-child other-job"),
+        ("hazard stuck loss random", Failed, "random loss stuck hazard"),
+        ("hazard other-job", Inconclusive, "other-job"),
+        ("hazard loss other-job", Failed, "loss other-job"),
+        ("loss other-job random-child", Inconclusive, "random-child other-job"),
     ] {
         let mut all = findings(found);
         assert_eq!((all.decide(), all), (verdict, findings(reported)), "{found}");
@@ -104,27 +106,27 @@ fn a_verdict_has_at_most_two_lines_and_loses_no_word() {
     for clause in ["some word; ", "some word: ", "word "] {
         for times in 1..80 {
             let sentence = clause.repeat(times) + "end";
-            let text = Terminal::NONE.headline(Style::Plain, "broken", &sentence);
+            let text = Terminal::NONE.headline(Style::Plain, "failed", &sentence);
             assert!(text.lines().take_while(|line| !line.starts_with("details")).count() <= 2);
             assert_eq!(text.matches("word").count(), times);
         }
     }
 }
 
-/// A new case needs a law that covers it, not an excuse of its own.
+/// A new situation needs a general rule that covers it, not a reason of its own.
 #[test]
-fn there_are_at_most_40_reasons_not_to_judge_or_to_skip() {
+fn there_are_at_most_40_reasons_to_be_inconclusive_or_to_skip() {
     let reasons = [Why::NAMES, Skipped::NAMES].concat();
     assert!(reasons.len() <= 40, "{}: {reasons:?}", reasons.len());
 }
 
 #[test]
-fn a_run_without_faults_explains_a_standstill_and_hides_no_loss() {
+fn a_run_without_faults_explains_a_stall_and_hides_no_loss() {
     for (found, fault_free, verdict) in [
-        ("stuck", "vacuous", CouldNotJudge),
-        ("loss", "vacuous", Broken),
-        ("stuck", "hazard", Broken),
-        ("", "stuck vacuous", Broken),
+        ("stuck", "vacuous", Inconclusive),
+        ("loss", "vacuous", Failed),
+        ("stuck", "hazard", Failed),
+        ("", "stuck vacuous", Failed),
     ] {
         let mut all = findings(found);
         all.adopt_fault_free(findings(fault_free));

@@ -1,5 +1,5 @@
 //! Fuzzes scenarios and plans with extreme values. Every input must either be rejected with a
-//! reason or run. A panic, or a broken invariant without a planted bug, is a bug.
+//! reason or run. A panic, or a violated invariant without a planted bug, is a bug.
 //!
 //!     STORMGLASS_FUZZ=5000 cargo test --release -p stormglass-tests --test it fuzz -- --nocapture
 //!
@@ -143,7 +143,7 @@ fn fuzz_seeds(default_count: u64, attempt: impl Fn(&mut Fuzz) -> Option<String>)
         let mut fuzz = Fuzz { seed, draws: 0, changes: Vec::new() };
         match catch_unwind(AssertUnwindSafe(|| attempt(&mut fuzz))) {
             Ok(None) => None,
-            Ok(Some(broken)) => Some(format!("{seed}: {broken}: {:#?}", fuzz.changes)),
+            Ok(Some(violation)) => Some(format!("{seed}: {violation}: {:#?}", fuzz.changes)),
             Err(_) => Some(format!("{seed}: a panic: {:#?}", fuzz.changes)),
         }
     };
@@ -154,11 +154,11 @@ fn fuzz_seeds(default_count: u64, attempt: impl Fn(&mut Fuzz) -> Option<String>)
 
 fn first_violation(outcome: Option<RunOutcome>) -> Option<String> {
     let outcome = outcome?;
-    // A receiver may expire transactions, but only after an outage longer than its timeout.
+    // A sink system may expire transactions, but only after an outage longer than its timeout.
     let expired = |finding: &Finding| match finding {
         Finding::OutputsExpired { outage, timeout, .. } => *outage + Span::millis(1) > *timeout,
         // Drawn faults can exceed the budget, and provably destroy data.
-        Finding::FateRefused { rule, .. } => {
+        Finding::OutcomeRefused { rule, .. } => {
             ["destroyed-checkpoint", "destroyed-outputs", "retention"].contains(&rule.0.as_str())
         }
         _ => false,

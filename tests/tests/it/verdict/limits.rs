@@ -13,7 +13,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_scenarios::run::Run;
 use stormglass_sim::time::Instant;
-use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with};
+use stormglass_tests::runs::{assert_passes, scenario, setup, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 
@@ -77,8 +77,8 @@ fn run(bolt: Runaway, settings: &str) -> RunOutcome {
 }
 
 #[track_caller]
-fn unjudged_reason(outcome: &RunOutcome) -> &Why {
-    &outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.findings)).why
+fn why_inconclusive(outcome: &RunOutcome) -> &Why {
+    &outcome.inconclusive_reason().unwrap_or_else(|| panic!("{:#?}", outcome.findings)).why
 }
 
 #[test]
@@ -94,19 +94,22 @@ fn a_bolt_that_runs_away_is_stopped_under_each_mechanism() {
         );
         let emits = run(Runaway::EmitsForEver, &settings);
         assert!(
-            matches!(unjudged_reason(&emits), Why::MemoryLimit { task: Some(_), .. }),
+            matches!(why_inconclusive(&emits), Why::MemoryLimit { task: Some(_), .. }),
             "{recovery}"
         );
         // No task is running if the limit is detected by measuring all state.
         let doubles = run(Runaway::DoublesState, &settings);
-        assert!(matches!(unjudged_reason(&doubles), Why::MemoryLimit { .. }), "{recovery}");
+        assert!(matches!(why_inconclusive(&doubles), Why::MemoryLimit { .. }), "{recovery}");
     }
 }
 
 #[test]
 fn timers_without_an_end_reach_the_limit_on_events() {
     let outcome = run(Runaway::ChainsTimers, "input = { rate = '1/s', words = { count = 1 } }");
-    assert!(matches!(unjudged_reason(&outcome), Why::EventLimit { limit: 500_000, task: Some(_) }));
+    assert!(matches!(
+        why_inconclusive(&outcome),
+        Why::EventLimit { limit: 500_000, task: Some(_) }
+    ));
 }
 
 #[test]
@@ -114,14 +117,14 @@ fn timers_without_an_end_reach_the_limit_on_events() {
 fn medium_state_counts_across_checkpoints_and_tuples_do_not() {
     let input = "input = { rate = '10/s', words = { count = 300, skew = 0.0 } }";
     assert!(matches!(
-        unjudged_reason(&run(Runaway::AccumulatesKeys, input)),
+        why_inconclusive(&run(Runaway::AccumulatesKeys, input)),
         Why::MemoryLimit { .. }
     ));
     // All tuples together exceed the limit, but those between two checkpoints do not.
     for recovery in ["checkpoints", "changelog", "acking", "stateful-bolts"] {
         let (recovery, guarantee) = (format!("recovery={recovery}"), "guarantee=at-least-once");
         let settings = ["limits.memory=3MB", "fault=[]", "chaos=[]", &recovery, guarantee];
-        assert_holds(&setup(&scenario("word-count", &settings), 0).run());
+        assert_passes(&setup(&scenario("word-count", &settings), 0).run());
     }
 }
 
@@ -130,7 +133,7 @@ fn a_run_ends_at_the_same_event_however_it_is_driven() {
     let settings = ["cluster.heartbeat-interval=100us", "limits.events=100_000"];
     let setup = setup(&scenario("word-count", &settings), 0);
     let whole = setup.clone().run();
-    assert!(matches!(unjudged_reason(&whole), Why::EventLimit { task: None, .. }));
+    assert!(matches!(why_inconclusive(&whole), Why::EventLimit { task: None, .. }));
     let mut stepped = Run::new(setup);
     while stepped.advance(Instant(stepped.now().nanos() + 1_000_000)) {}
     assert_eq!(stepped.finish(), whole);

@@ -10,7 +10,7 @@ use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_tests::runs::{assert_holds, setup_with};
+use stormglass_tests::runs::{assert_passes, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 use stormglass_verdict::finding::Finding;
@@ -61,7 +61,7 @@ const CRASH: &str = "[[fault]]\nat = \"50%\"\ncrash = { who = \"worker\" }";
 #[test]
 fn state_in_a_field_is_found_by_one_crash() {
     let in_field = || counting(Counter::Field(0));
-    assert_holds(&run(in_field, ""));
+    assert_passes(&run(in_field, ""));
     let outcome = run(in_field, CRASH);
     let [violation] = outcome.violations() else { panic!("{:#?}", outcome.findings) };
     assert_eq!(violation.subject.to_string(), "counter");

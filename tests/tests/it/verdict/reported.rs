@@ -1,4 +1,4 @@
-//! Healthy jobs that users saw reported as "broken", and other problems that users hit with their
+//! Healthy jobs that users saw reported as "failed", and other problems that users hit with their
 //! own settings.
 
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use stormglass_scenarios::outcome::{RunOutcome, Why};
 use stormglass_sim::machine::Device;
 use stormglass_sim::time::Span;
 use stormglass_studies::planted_bugs;
-use stormglass_tests::runs::{assert_holds, setup};
+use stormglass_tests::runs::{assert_passes, setup};
 use stormglass_verdict::bottleneck::Bottleneck;
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Invariant, Violation};
@@ -28,9 +28,9 @@ fn a_slow_bolt_is_alive() {
          topology.cpu.count = \"500ms\"
          input = { partitions = 1, rate = \"1k/s\", words = { count = 20 } }
          cluster.workers = 1
-         phases.lull = \"2min\"",
+         phases.recovery = \"2min\"",
     );
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.detection.suspicions, 0);
 }
 
@@ -48,7 +48,7 @@ fn medium_a_rolling_restart_ends_on_all_workers() {
          at = \"30%\"
          rolling-restart = { who = \"worker\", down = \"60s\", every = \"70s\" }",
     );
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     // A generation with all workers started after the last machine returned.
     let spread = outcome.probes.iter().find(|(name, _)| *name == "spread");
     assert!(spread.is_some_and(|(_, times)| *times > 0), "{:#?}", outcome.probes);
@@ -63,7 +63,7 @@ fn detection_begins_with_the_death() {
          at = \"50%\"
          crash-loop = { who = \"worker\", after = \"10s\", times = 1 }",
     );
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     let [restart] = &outcome.restarts[..] else { panic!("{:#?}", outcome.restarts) };
     assert!(restart.detection < Span::millis(10), "{restart:#?}");
 }
@@ -76,19 +76,19 @@ fn medium_a_long_restore_is_alive() {
         "input = { rate = \"1k/s\", words = { count = 120_000, vocabulary = 100_000, skew = 0.0 } }
          network.bandwidth = \"800kbit/s\"
          checkpoint = { interval = \"20s\", timeout = \"2min\" }
-         phases.lull = \"10min\"
+         phases.recovery = \"10min\"
          [[fault]]
          at = \"70%\"
          crash-machine = { who = \"worker-of:count\", down = \"30s\" }",
     );
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.detection.wrong, 0, "{:#?}", outcome.detection);
 }
 
 #[test]
 fn an_interval_of_minutes_needs_no_other_key() {
     for interval in ["3min", "1h"] {
-        assert_holds(&run(
+        assert_passes(&run(
             0,
             &format!(
                 "input = {{ rate = \"100/s\", words = {{ count = 1_000 }} }}
@@ -99,14 +99,14 @@ fn an_interval_of_minutes_needs_no_other_key() {
 }
 
 #[test]
-fn overload_is_not_judged() {
+fn overload_is_inconclusive() {
     let outcome = run(
         0,
         "topology.cpu.count = \"50ms\"
          input = { rate = \"100/s\", words = { count = 10_000 } }",
     );
-    let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.findings));
-    assert!(matches!(unjudged.why, Why::Overloaded { .. }), "{unjudged:#?}");
+    let reason = outcome.inconclusive_reason().unwrap_or_else(|| panic!("{:#?}", outcome.findings));
+    assert!(matches!(reason.why, Why::Overloaded { .. }), "{reason:#?}");
 }
 
 /// No checkpoint completes in time, and after a restart the sources keep reading while old tuples
@@ -120,7 +120,7 @@ fn medium_overload_is_named_after_restarts() {
          topology.parallelism = { words = 4, count = 2, publish = 1 }
          input = { rate = \"5/s\", words = { count = 8_000, vocabulary = 5 } }",
     );
-    let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
+    let why = outcome.inconclusive_reason().map(|reason| reason.why.clone());
     assert!(matches!(why, Some(Why::Overloaded { .. })), "{:#?}", outcome.findings);
 }
 
@@ -131,7 +131,7 @@ fn state_that_coordinators_do_not_take_is_no_bug() {
         "input = { rate = \"1k/s\", words = { count = 2_000, vocabulary = 500, skew = 0.0 } }
          state = { backend = \"memory\", bytes-per-key = \"100kB\" }",
     );
-    let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
+    let why = outcome.inconclusive_reason().map(|reason| reason.why.clone());
     assert!(
         matches!(why, Some(Why::Overloaded { what })
             if what.remedy[0].starts_with("state.backend=file")),
@@ -150,7 +150,7 @@ fn a_timeout_that_is_too_short_for_the_state_is_named() {
          state.bytes-per-key = \"200kB\"
          network.latency = \"30ms..60ms\"",
     );
-    let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
+    let why = outcome.inconclusive_reason().map(|reason| reason.why.clone());
     assert!(
         matches!(why, Some(Why::Overloaded { what })
             if what.remedy[0].starts_with("checkpoint.timeout=")),
@@ -170,14 +170,14 @@ fn a_message_timeout_that_is_too_short_is_named_after_a_rebalance() {
         cluster.workers = 3
         operation = [{ at = '90%', rebalance.workers = 3 }]";
     let outcome = run(0, &format!("{job}\nacking.message-timeout = '1s'"));
-    let why = outcome.unjudged().map(|unjudged| unjudged.why.clone());
+    let why = outcome.inconclusive_reason().map(|reason| reason.why.clone());
     assert!(
         matches!(why, Some(Why::Overloaded { what })
             if what.remedy[0].starts_with("acking.message-timeout=")),
         "{:#?}",
         outcome.findings
     );
-    assert_holds(&run(0, &format!("{job}\nacking.message-timeout = '1min'")));
+    assert_passes(&run(0, &format!("{job}\nacking.message-timeout = '1min'")));
 }
 
 /// The source reads one file per batch, and would do so on a faster cluster, too.
@@ -195,7 +195,7 @@ fn a_job_that_a_timer_slows_down_runs_to_its_end() {
          cluster.writers = 2
          cluster.workers = 2",
     );
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.warnings.iter().any(|warning| matches!(warning, Warning::FallsBehind { .. })));
 }
 
@@ -214,7 +214,7 @@ fn medium_large_replicas_take_longer_to_replace() {
          at = \"50%\"
          rot = { who = \"store\" }",
     );
-    assert_holds(&outcome);
+    assert_passes(&outcome);
 }
 
 /// Sink transactions stay open until a full interval has passed under the new leader.
@@ -228,7 +228,7 @@ fn a_new_leader_between_two_checkpoints_costs_nothing() {
          at = \"70%\"
          crash = { who = \"leader\", down = \"1s\" }",
     );
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(outcome.restarts.is_empty(), "{:#?}", outcome.restarts);
 }
 
@@ -245,7 +245,7 @@ fn a_worker_that_gives_up_slow_tasks_is_alive() {
          at = \"50%\"
          isolate = { who = \"worker\", for = \"20s\" }",
     );
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(outcome.detection.wrong, 0, "{:#?}", outcome.detection);
 }
 
@@ -260,7 +260,7 @@ const MANY_TASKS: &str = "topology.max-parallelism = 300
 #[ignore = "slow: a few seconds"]
 fn medium_a_store_that_is_always_busy_is_overload() {
     assert_eq!(overloaded_device(&run(0, MANY_TASKS)), Device::Disk);
-    assert_holds(&run(0, &format!("{MANY_TASKS}\ncluster.stores = 4")));
+    assert_passes(&run(0, &format!("{MANY_TASKS}\ncluster.stores = 4")));
     let core = run(
         0,
         "topology.cpu.count = \"10ms\"
@@ -272,7 +272,7 @@ fn medium_a_store_that_is_always_busy_is_overload() {
 }
 
 fn overloaded_device(outcome: &RunOutcome) -> Device {
-    match outcome.unjudged().map(|unjudged| &unjudged.why) {
+    match outcome.inconclusive_reason().map(|reason| &reason.why) {
         Some(Why::Overloaded { what }) => match what.bottleneck {
             Some(Bottleneck::Device(_, device)) => device,
             _ => panic!("{what:?}"),
@@ -289,7 +289,7 @@ fn a_short_backlog_is_a_warning_wherever_it_lies() {
     let shared_core = "cluster = { workers = 1, cores = 1 }\ntopology.cpu.count = '15ms'";
     for limit in ["", "sink.service = '15ms'", shared_core] {
         let outcome = run(0, &format!("{job}\n{limit}"));
-        assert_holds(&outcome);
+        assert_passes(&outcome);
         let is_behind = matches!(outcome.warnings[..], [Warning::FallsBehind { .. }]);
         assert_eq!(is_behind, !limit.is_empty(), "{limit}: {:?}", outcome.warnings);
     }
@@ -302,21 +302,21 @@ fn a_slow_store_excuses_no_bug() {
         [[fault]]
         at = \"30%\"
         slow-disk = { who = \"store\", factor = 500, for = \"15s\" }";
-    assert_holds(&run(0, text));
+    assert_passes(&run(0, text));
     let text = format!("name = \"slow\"\ntopology.name = \"word-count\"\n{text}");
     let scenario = Scenario::parse(&text, "slow.toml").unwrap_or_else(|p| panic!("{p}"));
     let mut setup = setup(&Arc::new(scenario), 0);
     setup.bugs = vec![planted_bugs::find_engine_bug("notify-precondition").expect("it is planted")];
     let outcome = setup.run();
-    let broken = outcome.violations().iter().map(Violation::invariant);
-    assert_eq!(broken.collect::<Vec<_>>(), [Invariant::Progress], "{:#?}", outcome.findings);
+    let violated = outcome.violations().iter().map(Violation::invariant);
+    assert_eq!(violated.collect::<Vec<_>>(), [Invariant::Progress], "{:#?}", outcome.findings);
 }
 
 /// The pauses between crashes grow exponentially and must not overflow simulated time.
 #[test]
 fn a_hundred_deaths_fit_into_time() {
     for seed in 0..4 {
-        assert_holds(&run(
+        assert_passes(&run(
             seed,
             "input = { rate = \"1k/s\", words = { count = 60 } }
              [[chaos]]
@@ -343,7 +343,7 @@ fn a_cut_of_a_silent_link_has_no_effect() {
     assert_eq!(effects.iter().sum::<usize>(), 2, "{effects:?}");
 }
 
-/// The receiver's log is the only copy of the published output.
+/// The sink system's log is the only copy of the published output.
 #[test]
 fn a_sync_that_forgets_the_only_copy_is_excused() {
     for seed in 0..4 {
@@ -352,9 +352,9 @@ fn a_sync_that_forgets_the_only_copy_is_excused() {
             "input = { rate = \"100/s\", words = { count = 300 } }
              [[fault]]
              at = \"50%\"
-             forgetful-syncs = { who = \"receiver\" }",
+             forgetful-syncs = { who = \"sink-system\" }",
         );
-        assert_ne!(outcome.verdict.name(), "broken", "seed {seed}: {:#?}", outcome.findings);
+        assert_ne!(outcome.verdict.name(), "failed", "seed {seed}: {:#?}", outcome.findings);
     }
 }
 
@@ -367,7 +367,7 @@ fn a_crash_hides_no_growing_backlog() {
          input = { rate = '100/s', words.count = 1_000 }
          fault = [{ at = '60%', crash.who = 'worker' }]",
     );
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert!(
         matches!(outcome.warnings[..], [Warning::FallsBehind { .. }]),
         "{:?}",

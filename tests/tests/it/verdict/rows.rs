@@ -9,9 +9,9 @@ use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::outcome::rows::{FIRST_ROWS, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_tests::generated::setup_of;
-use stormglass_tests::runs::{assert_holds, range_from_env, scenario, setup};
+use stormglass_tests::runs::{assert_passes, range_from_env, scenario, setup};
 
-/// A worker crashes, and the receiver crashes twice while rows become visible.
+/// A worker crashes, and the sink system crashes twice while rows become visible.
 const SCENARIO: &str = r#"
 name = "rows"
 topology.name = "word-count"
@@ -25,11 +25,11 @@ crash = { who = "worker-of:publish" }
 
 [[fault]]
 at = "45%..55%"
-crash = { who = "receiver", down = "200ms..500ms" }
+crash = { who = "sink-system", down = "200ms..500ms" }
 
 [[fault]]
 at = "70%..80%"
-crash-machine = { who = "receiver", down = "200ms..500ms" }
+crash-machine = { who = "sink-system", down = "200ms..500ms" }
 "#;
 
 const AT_LEAST_ONCE: &str = "guarantee=at-least-once";
@@ -47,7 +47,7 @@ fn run(settings: &[&str], seed: u64) -> (RunOutcome, BTreeMap<String, i64>) {
         *words.entry(record.text.to_string()).or_default() += 1;
     }
     let outcome = setup.clone().recording(|record| record.rows = RowRecording::All).run();
-    assert_holds(&outcome);
+    assert_passes(&outcome);
     assert_eq!(RunOutcome { rows: Vec::new(), ..outcome.clone() }, setup.run(), "{settings:?}");
     (outcome, words)
 }
@@ -76,7 +76,7 @@ fn medium_exactly_once_gives_each_row_once() {
         &["recovery=micro-batches"],
         &["recovery=changelog"],
         &["recovery=active-replication"],
-        &["services.receiver.kind=postgres"],
+        &["services.sink-system.kind=postgres"],
         &["rescaled-from.count=2"],
     ] {
         for seed in seeds() {
@@ -93,7 +93,7 @@ fn medium_a_sink_with_keys_ends_with_the_last_row_of_each_key() {
         ["topology.name=word-totals", "fault.1.crash.who=worker", "recovery=micro-batches"];
     for settings in [
         &[IDEMPOTENT][..],
-        &[IDEMPOTENT, "services.receiver.kind=postgres"],
+        &[IDEMPOTENT, "services.sink-system.kind=postgres"],
         &[IDEMPOTENT, "services.table={ kind='cassandra', nodes=3 }"],
         &[IDEMPOTENT, "rescaled-from.count=2"],
         &totals,
@@ -108,7 +108,7 @@ fn medium_a_sink_with_keys_ends_with_the_last_row_of_each_key() {
 #[test]
 fn duplicates_are_there_where_they_happened() {
     let mut duplicates = 0;
-    for target in ["services.receiver.kind=kafka", "services.receiver.kind=postgres"] {
+    for target in ["services.sink-system.kind=kafka", "services.sink-system.kind=postgres"] {
         for seed in seeds() {
             let (outcome, words) =
                 run(&[AT_LEAST_ONCE, PLAIN, target, "checkpoint.interval=2s"], seed);
@@ -117,7 +117,8 @@ fn duplicates_are_there_where_they_happened() {
             // A database also shows what became durable just before a crash.
             assert!(repeated >= outcome.duplicates.outputs, "{target}, seed {seed}");
             assert!(
-                repeated == outcome.duplicates.outputs || target != "services.receiver.kind=kafka"
+                repeated == outcome.duplicates.outputs
+                    || target != "services.sink-system.kind=kafka"
             );
             duplicates += repeated;
             rows.dedup();
@@ -130,10 +131,10 @@ fn duplicates_are_there_where_they_happened() {
 #[test]
 fn without_checkpoints_each_record_has_a_row() {
     for [recovery, target] in [
-        ["recovery=acking", "services.receiver.kind=kafka"],
-        ["recovery=acking", "services.receiver.kind=rabbitmq"],
-        ["recovery=stateful-bolts", "services.receiver.kind=kafka"],
-        ["recovery=replay", "services.receiver.kind=kafka"],
+        ["recovery=acking", "services.sink-system.kind=kafka"],
+        ["recovery=acking", "services.sink-system.kind=rabbitmq"],
+        ["recovery=stateful-bolts", "services.sink-system.kind=kafka"],
+        ["recovery=replay", "services.sink-system.kind=kafka"],
     ] {
         for seed in seeds() {
             let (outcome, words) = run(&[AT_LEAST_ONCE, recovery, target], seed);
@@ -141,7 +142,7 @@ fn without_checkpoints_each_record_has_a_row() {
             let (found, published) = (rows.len() as u64, outcome.published["publish"]);
             assert!(
                 found == published
-                    || found > published && target == "services.receiver.kind=rabbitmq"
+                    || found > published && target == "services.sink-system.kind=rabbitmq"
             );
             for (word, count) in words {
                 let found = rows.iter().filter(|(other, _)| *other == word).count();
@@ -181,7 +182,7 @@ fn has_one_result((dimension, name): Feature) -> bool {
         "medium" => ["as it is", "three brokers", "stored files"].contains(&name),
         "medium of the second topic" => name == "as the first",
         // These have operations, which can end the job.
-        "operation" | "consensus" | "hard case of the engine" => name == "none",
+        "operation" | "consensus" | "edge case of the engine" => name == "none",
         "life" => name == "one deployment",
         "other jobs" | "limits" | "declared keys" => name == "none",
         _ => true,
@@ -197,20 +198,22 @@ fn medium_generated_jobs_have_the_same_tables_without_faults() {
         let job = GeneratedJob::draw_among(seed, &has_one_result);
         let setup = setup_of(&job, &[]).unwrap();
         assert!(setup.topology.has_commutative_outputs(), "seed {seed}");
-        let mut calm = setup.clone();
-        calm.plan.faults.clear();
-        let both = [setup, calm]
+        let mut fault_free = setup.clone();
+        fault_free.plan.faults.clear();
+        let both = [setup, fault_free]
             .map(|setup| setup.recording(|record| record.rows = RowRecording::All).run());
         let is_comparable = |outcome: &RunOutcome| {
-            outcome.verdict == Verdict::Holds
+            outcome.verdict == Verdict::Passed
                 && outcome.late.is_empty()
                 && outcome.plan.operations.is_empty()
         };
         if both.iter().all(is_comparable) {
-            let [faulty, calm] =
+            let [faulty, fault_free] =
                 both.map(|outcome| Vec::from_iter(outcome.rows.iter().map(SinkRows::counts)));
-            compared += usize::from(calm.iter().any(|table| !table.is_empty()));
-            different.extend((faulty != calm).then(|| format!("seed {seed}:\n{}", job.text())));
+            compared += usize::from(fault_free.iter().any(|table| !table.is_empty()));
+            if faulty != fault_free {
+                different.push(format!("seed {seed}:\n{}", job.text()));
+            }
         }
     }
     assert!(different.is_empty(), "of {compared} jobs these differ: {}", different.join("\n"));

@@ -1,3 +1,5 @@
+//! Tests of partial key and range groupings.
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;

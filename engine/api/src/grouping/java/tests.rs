@@ -1,3 +1,5 @@
+//! Tests of Java's hash codes and random numbers against golden vectors.
+
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -83,8 +85,7 @@ fn a_bound_that_is_a_power_of_two_takes_the_high_bits() {
 
 #[test]
 fn a_word_of_the_incomplete_run_is_drawn_again() {
-    // The first word of seed 1 is 1,569,548,985, which is beyond the only complete run of this
-    // bound.
+    // The first draw of seed 1 is 1,569,548,985, which exceeds this bound and must be rejected.
     let bound = (1 << 30) + 1;
     let expected = [215_764_588, 880_641_847, 874_970_313, 446_064_254, 77_814_904, 714_504_434];
     assert_eq!(first_draws(1, bound), expected);

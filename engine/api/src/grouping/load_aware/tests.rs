@@ -1,3 +1,5 @@
+//! Tests of the load-aware shuffle against golden vectors of Storm's algorithm.
+
 use alloc::vec;
 use alloc::vec::Vec;
 

@@ -150,8 +150,10 @@ fn choose(chosen: &'static [u16]) {
 }
 
 #[test]
-#[should_panic(expected = "the custom grouping of `to` chose task 6, which is no task of `to`; \
-                           its tasks are 2 to 5")]
+#[should_panic(
+    expected = "the custom grouping of `to` chose task 6, which is not a task of `to`; \
+                           its tasks are 2 to 5"
+)]
 fn a_custom_grouping_may_not_choose_others() {
     choose(&[2, 6]);
 }

@@ -1,3 +1,5 @@
+//! Tests of the conversions between retract and upsert streams.
+
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 

@@ -1,3 +1,5 @@
+//! Tests of event-sourced bolts and their snapshots.
+
 use alloc::collections::BTreeMap;
 use alloc::vec;
 

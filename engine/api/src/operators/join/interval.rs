@@ -1,4 +1,8 @@
-//! Interval join, modeled on Flink's `IntervalJoinOperator`.
+//! Interval join, modeled on Flink 1.20's `IntervalJoinOperator`.
+//!
+//! Each tuple is joined with its *partners*, the buffered tuples of the other side within its
+//! interval, and is then buffered itself until a timer removes it. Side 0 is the left input, and
+//! side 1 the right one.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -19,11 +23,13 @@ use crate::value::Value;
 /// Joins tuples whose times are within an interval of each other, see [`Join::between`].
 #[derive(Clone, Debug)]
 pub struct IntervalJoin {
+    /// The inputs and the join type.
     pub join: Join,
     /// Minimum of the right tuple's time minus the left one's, in milliseconds.
     pub from: i64,
     /// Maximum of that difference.
     pub to: i64,
+    /// Extra time in milliseconds for which tuples stay buffered; 0 by default.
     pub retention: i64,
 }
 
@@ -68,7 +74,7 @@ impl Bolt for IntervalJoin {
         let IntervalJoin { from, to, .. } = self;
         if from > to {
             declarer.refuse(alloc::format!(
-                "no tuple has a partner in `between({from}, {to})`: name the lower bound first"
+                "`between({from}, {to})` is an empty interval: put the lower bound first"
             ));
         }
     }
@@ -85,12 +91,14 @@ impl Bolt for IntervalJoin {
             let interval = input.time.saturating_add(from)..=input.time.saturating_add(to);
             let in_interval =
                 |time: &Value| time.as_int().is_some_and(|time| interval.contains(&time));
-            let others = cx.cell(&BUFFERS[1 - side]).map_or(&[][..], Value::items);
-            let others = others.as_chunks::<3>().0.iter();
-            let partners: Vec<[Value; 2]> = others
+            let buffered = cx.cell(&BUFFERS[1 - side]).map_or(&[][..], Value::items);
+            let buffered = buffered.as_chunks::<3>().0.iter();
+            let partners: Vec<[Value; 2]> = buffered
                 .filter(|[time, ..]| in_interval(time))
                 .map(|[time, fields, _]| [time.clone(), fields.clone()])
                 .collect();
+            // Flag the partners as matched, so that an outer join does not emit them when they
+            // expire.
             if !partners.is_empty() && !cx.bug(bugs::PARTNER_NOT_NOTED) {
                 cx.update(&BUFFERS[1 - side], &mut |cell| {
                     let Value::List(buffer) = cell else { return };
@@ -106,8 +114,12 @@ impl Bolt for IntervalJoin {
             cx.update(&BUFFERS[side], &mut |cell| insert_sorted(cell, entry.clone()));
             let drop_early = cx.bug(bugs::PARTNER_DROPPED_EARLY);
             cx.set_timer(if drop_early { input.time } else { self.cleanup_time(side, input.time) });
-            for [time, other] in &partners {
-                let sides = if side == 0 { [&input.fields, other] } else { [other, &input.fields] };
+            for [time, partner_fields] in &partners {
+                let sides = if side == 0 {
+                    [&input.fields, partner_fields]
+                } else {
+                    [partner_fields, &input.fields]
+                };
                 let time = input.time.max(time.as_int().unwrap_or(input.time));
                 let row = self.join.output_row(&input.key, &[time], sides.map(Some));
                 cx.emit(&row);
@@ -118,13 +130,13 @@ impl Bolt for IntervalJoin {
 
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let drop_early = cx.bug(bugs::PARTNER_DROPPED_EARLY);
-        for (side, tuples) in BUFFERS.iter().enumerate() {
+        for (side, buffer) in BUFFERS.iter().enumerate() {
             let is_expired = |entry: &[Value]| {
                 let time = entry[0].as_int().unwrap_or(0);
                 (if drop_early { time } else { self.cleanup_time(side, time) }) <= timer.at
             };
             let mut expired = Vec::new();
-            cx.update(tuples, &mut |cell| expired = drain_while::<3>(cell, is_expired));
+            cx.update(buffer, &mut |cell| expired = drain_while::<3>(cell, is_expired));
             for [_, fields, matched] in expired.as_chunks::<3>().0 {
                 if *matched == Value::Bool(false) && self.join.kind.is_outer(side) {
                     let sides = if side == 0 { [Some(fields), None] } else { [None, Some(fields)] };

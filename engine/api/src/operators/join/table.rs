@@ -1,5 +1,8 @@
 //! Joins with the latest row of a table. Modeled on Kafka Streams' `KTable` joins, except that a
 //! deletion is emitted only if the row existed.
+//!
+//! Side 0 is the left input, which is a stream or a table. Side 1 is the right input, which is
+//! always a table.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -17,6 +20,7 @@ use crate::value::Value;
 /// Joins with the latest row of a table, see [`Join::look_up`] and [`Join::tables`].
 #[derive(Clone, Debug)]
 pub struct TableJoin {
+    /// The inputs and the join type.
     pub join: Join,
     /// Whether the left input is a table too.
     pub is_table_table: bool,
@@ -60,7 +64,8 @@ impl Bolt for TableJoin {
             let has_values = !is_tombstone(input.fields.items());
             let is_table = self.is_table_table || side == 1;
             let row = Value::List(Arc::new([Value::Int(input.time), input.fields].into()));
-            rows[side] = Some(row).filter(|_| has_values || !is_table);
+            // A tombstone deletes the row of a table. In a stream it is an ordinary tuple.
+            rows[side] = (has_values || !is_table).then_some(row);
             if is_table {
                 cx.put(ROWS[side], rows[side].clone().unwrap_or(Value::Null));
             }
@@ -70,6 +75,8 @@ impl Bolt for TableJoin {
             let times = rows.iter().flatten().filter_map(|row| row.items()[0].as_int());
             let time =
                 if self.is_table_table { times.fold(input.time, i64::max) } else { input.time };
+            // In a stream-table join, only the stream causes output. In a table-table join both
+            // sides do, and a joined row that disappears is emitted as a tombstone.
             if self.is_joined(&rows) && (self.is_table_table || side == 0) {
                 let sides = rows.each_ref().map(|row| row.as_ref().map(|row| &row.items()[1]));
                 cx.emit(&self.join.output_row(&input.key, &[time], sides));
@@ -84,7 +91,6 @@ impl Bolt for TableJoin {
 /// Rejects a right or full join with a table: an unmatched table row is not an event, so there is
 /// nothing to emit.
 pub(super) fn reject_join_kind(kind: JoinKind, declarer: &mut Declarer) {
-    declarer.refuse(alloc::format!(
-        "its join with a table is of the kind {kind:?}: only Inner and Left are possible"
-    ));
+    declarer
+        .refuse(alloc::format!("a {kind:?} join with a table is not supported: use Inner or Left"));
 }

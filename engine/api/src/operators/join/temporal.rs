@@ -1,5 +1,6 @@
-//! Joins with the row that a table had at a tuple's time. Modeled on Flink's event-time temporal
-//! joins, except that a late change of the table is reported as late.
+//! Temporal join: joins a tuple with the row that a table had at the tuple's event time. Modeled on
+//! Flink 1.20's `TemporalRowTimeJoinOperator`, except that a late change of the table is reported
+//! as late.
 
 use alloc::vec::Vec;
 use core::any::Any;
@@ -16,9 +17,11 @@ use crate::topology::stream::Declarer;
 use crate::tuple::Tuple;
 use crate::value::Value;
 
-/// Joins with the version of a row at a time, see [`Join::as_of`].
+/// Joins each tuple with the version of a row that was valid at its event time, see
+/// [`Join::as_of`].
 #[derive(Clone, Debug)]
 pub struct VersionJoin {
+    /// The inputs and the join type.
     pub join: Join,
 }
 
@@ -62,13 +65,16 @@ impl Bolt for VersionJoin {
         let [waiting, versions] = &BUFFERS;
         cx.update(waiting, &mut |cell| due = drain_while::<2>(cell, is_due));
         let use_newest = cx.bug(bugs::NEWEST_VERSION_JOINED);
+        // Find the version that is valid at the timer's time, and drop the older ones.
         cx.update(versions, &mut |cell| {
-            let last = cell.items().chunks(2).rfind(|entry| use_newest || is_due(entry));
-            let Some(last) = last.map(<[Value]>::to_vec) else { return };
+            let valid = cell.items().chunks(2).rfind(|entry| use_newest || is_due(entry));
+            let Some(valid) = valid.map(<[Value]>::to_vec) else { return };
             // A deleted row needs no version.
-            let has_values = !is_tombstone(last[1].items());
-            drain_while::<2>(cell, |entry| is_due(entry) && (entry[..] != last[..] || !has_values));
-            version = Some(last).filter(|_| has_values);
+            let has_values = !is_tombstone(valid[1].items());
+            drain_while::<2>(cell, |entry| {
+                is_due(entry) && (entry[..] != valid[..] || !has_values)
+            });
+            version = has_values.then_some(valid);
         });
         for [_time, fields] in due.as_chunks::<2>().0 {
             let version = version.as_ref().map(|version| &version[1]);

@@ -17,9 +17,11 @@ use crate::value::Value;
 /// Joins tuples in windows, see [`Join::in_window`] and [`Join::co_group`].
 #[derive(Clone, Debug)]
 pub struct WindowJoin {
+    /// The inputs and the join type.
     pub join: Join,
     /// Windows that collect `(side, fields)` pairs.
     pub windows: WindowOperator,
+    /// Whether each window emits one row with two lists instead of one row per pair.
     pub is_co_group: bool,
 }
 
@@ -31,12 +33,13 @@ impl WindowJoin {
         WindowJoin { join, windows, is_co_group }
     }
 
-    /// Emits the rows of a window. `prefix` holds the window's key and bounds.
+    /// Emits the rows of a window. `prefix` holds the window's key and bounds. `tuples` is a list
+    /// of `(side, fields)` pairs, where side 0 is left and 1 is right.
     fn emit(&self, prefix: &[Value], tuples: &Value, cx: &mut dyn BoltContext) {
         let join = &self.join;
-        let tuples_on = |wanted: i64| {
+        let tuples_on = |wanted_side: i64| {
             let on_side = tuples.items().iter().filter_map(|entry| match entry.items() {
-                [side, fields] if *side == Value::Int(wanted) => Some(fields),
+                [side, fields] if *side == Value::Int(wanted_side) => Some(fields),
                 _ => None,
             });
             on_side.collect::<Vec<&Value>>()
@@ -55,9 +58,9 @@ impl WindowJoin {
         if left.is_empty() && join.kind.is_outer(1) && cx.bug(bugs::UNMATCHED_RIGHT_DROPPED) {
             return;
         }
-        let mut emit = |both| cx.emit(&join.output_row(prefix, &[], both));
+        let mut emit = |sides| cx.emit(&join.output_row(prefix, &[], sides));
         for tuple in &left {
-            right.iter().for_each(|other| emit([Some(*tuple), Some(*other)]));
+            right.iter().for_each(|right_tuple| emit([Some(*tuple), Some(*right_tuple)]));
         }
         if right.is_empty() && join.kind.is_outer(0) {
             left.iter().for_each(|tuple| emit([Some(*tuple), None]));

@@ -1,9 +1,12 @@
 //! Nondeterministic finite automaton (NFA) of a pattern.
 //!
-//! The automaton is built from the last stage to the first. The surprising rules follow Flink: a
-//! greedy loop prevents the next stage from taking an event that the loop could take, and an event
-//! that a `not_followed_by` forbids discards all partial matches waiting between the adjacent
-//! stages.
+//! The automaton is built from the last stage to the first, as by Flink 1.20's `NFACompiler`. Two
+//! surprising rules also come from Flink: a greedy loop prevents the next stage from taking an
+//! event that the loop could take, and an event that a `not_followed_by` forbids discards all
+//! partial matches waiting between the adjacent stages.
+//!
+//! A *stage* is one step of the pattern. A *positive* stage adds events to the match; a *negation*
+//! (`not_next`, `not_followed_by`) forbids them. States and stages are identified by their indexes.
 
 use alloc::boxed::Box;
 use alloc::vec;
@@ -99,12 +102,14 @@ impl Automaton {
         let last = stages.len() - 1;
         let mut next = builder.add_state(StateKind::Final, last, false);
         let within = stages.iter().filter_map(|stage| stage.within).min();
-        for at in (0..=last).rev() {
-            next = match stages[at].contiguity {
-                Contiguity::NotNext => builder.add_not_next(at, next),
-                Contiguity::NotFollowedBy if at == last => builder.add_not_followed_by(at),
+        for index in (0..=last).rev() {
+            next = match stages[index].contiguity {
+                Contiguity::NotNext => builder.add_not_next(index, next),
+                Contiguity::NotFollowedBy if index == last => builder.add_not_followed_by(index),
+                // In the middle of a pattern, this negation only adds stop edges to the states of
+                // adjacent stages.
                 Contiguity::NotFollowedBy => next,
-                _ => builder.add_positive_stage(at, next),
+                _ => builder.add_positive_stage(index, next),
             };
         }
         Automaton { states: builder.states, start: next, within }
@@ -119,28 +124,30 @@ impl Automaton {
     }
 
     /// Returns the transitions from a state for an event, in order: the next state, and the stage
-    /// that takes the event, if any.
+    /// that takes the event, if any. `holds` is as in `Guard::evaluate`.
     pub(super) fn transitions(
         &self,
         from: usize,
         holds: &dyn Fn(usize, bool) -> bool,
     ) -> Vec<(usize, Option<usize>)> {
-        let (mut stack, mut next) = (vec![from], Vec::new());
+        let (mut stack, mut successors) = (vec![from], Vec::new());
         while let Some(state) = stack.pop() {
             for edge in self.states[state].edges.iter().filter(|edge| edge.guard.evaluate(holds)) {
                 match edge.action {
                     Action::Proceed => stack.push(edge.to),
+                    // The matcher always keeps one empty match in the start state.
                     Action::Ignore if from == self.start => {}
-                    Action::Ignore => next.push((edge.to, None)),
+                    Action::Ignore => successors.push((edge.to, None)),
                     Action::Take => {
-                        next.push((edge.to, Some(self.states[state].stage)));
+                        successors.push((edge.to, Some(self.states[state].stage)));
                         let final_state = self.reachable_final_state(edge.to, holds);
-                        next.extend(final_state.map(|end| (end, Some(self.states[state].stage))));
+                        successors
+                            .extend(final_state.map(|end| (end, Some(self.states[state].stage))));
                     }
                 }
             }
         }
-        next
+        successors
     }
 
     /// Returns the final state if it is reachable from `from` without another event.
@@ -165,7 +172,8 @@ impl Automaton {
     }
 }
 
-/// Builds the states. In its methods `at` is the index of a stage, and `next` the state after it.
+/// Builds the states. In its methods `index` is the index of a stage, and `next` the state after
+/// it.
 struct Builder<'a> {
     stages: &'a [PatternStage],
     states: Vec<State>,
@@ -204,82 +212,101 @@ impl Builder<'_> {
         self.add_edge(from, Action::Proceed, stop_state, Guard::Matches(stage));
     }
 
-    /// Returns the `not_followed_by` stages between stage `at` and the previous mandatory stage.
-    fn negations_before(&self, at: usize) -> Vec<usize> {
+    /// Returns the `not_followed_by` stages between stage `index` and the previous mandatory stage.
+    fn negations_before(&self, index: usize) -> Vec<usize> {
         let is_negation = |stage: &PatternStage| stage.contiguity == Contiguity::NotFollowedBy;
-        let is_skippable = |at: &usize| self.stages[*at].optional || is_negation(&self.stages[*at]);
-        let preceding = (0..at).rev().take_while(is_skippable);
-        preceding.filter(|at| is_negation(&self.stages[*at])).collect()
+        let is_skippable =
+            |index: &usize| self.stages[*index].optional || is_negation(&self.stages[*index]);
+        let preceding = (0..index).rev().take_while(is_skippable);
+        preceding.filter(|index| is_negation(&self.stages[*index])).collect()
     }
 
-    fn add_stops_before(&mut self, state: usize, at: usize) {
-        self.negations_before(at).into_iter().for_each(|not| self.add_stop_edge(state, not));
+    /// Adds a stop edge to `state` for each negation that `negations_before` returns.
+    fn add_stops_before(&mut self, state: usize, index: usize) {
+        self.negations_before(index)
+            .into_iter()
+            .for_each(|negation| self.add_stop_edge(state, negation));
     }
 
     /// Adds a stop edge to a loop state if the next stage is a `not_followed_by`.
-    fn add_stop_after(&mut self, state: usize, at: usize) {
-        let following = self.stages.get(at + 1).map(|stage| stage.contiguity);
+    fn add_stop_after(&mut self, state: usize, index: usize) {
+        let following = self.stages.get(index + 1).map(|stage| stage.contiguity);
         if following == Some(Contiguity::NotFollowedBy) {
-            self.add_stop_edge(state, at + 1);
+            self.add_stop_edge(state, index + 1);
         }
     }
 
-    fn add_not_next(&mut self, at: usize, next: usize) -> usize {
-        let state = self.add_state(StateKind::Normal, at, true);
-        let allowed = Guard::Matches(at).not();
+    /// Adds the state of a `not_next` stage, which lets a match continue only if the next event
+    /// does not match the stage.
+    fn add_not_next(&mut self, index: usize, next: usize) -> usize {
+        let state = self.add_state(StateKind::Normal, index, true);
+        let allowed = Guard::Matches(index).not();
         match self.states[next].kind {
             StateKind::Final => self.add_edge(state, Action::Ignore, next, allowed),
             _ => self.add_edge(state, Action::Proceed, next, allowed),
         }
-        self.add_stop_edge(state, at);
+        self.add_stop_edge(state, index);
         state
     }
 
-    fn add_not_followed_by(&mut self, at: usize) -> usize {
-        let state = self.add_state(StateKind::Pending, at, true);
-        self.add_stop_edge(state, at);
-        self.add_edge(state, Action::Ignore, state, Guard::Matches(at).not());
+    /// Adds the state of a final `not_followed_by` stage, in which a match waits for its time
+    /// limit.
+    fn add_not_followed_by(&mut self, index: usize) -> usize {
+        let state = self.add_state(StateKind::Pending, index, true);
+        self.add_stop_edge(state, index);
+        self.add_edge(state, Action::Ignore, state, Guard::Matches(index).not());
         state
     }
 
     /// Adds the states of a stage that takes events. Returns the entry state.
-    fn add_positive_stage(&mut self, at: usize, next: usize) -> usize {
-        let stage = &self.stages[at];
+    fn add_positive_stage(&mut self, index: usize, next: usize) -> usize {
+        let stage = &self.stages[index];
         let with_until = |guard: Guard| match stage.until {
-            Some(_) => Guard::Until(at).not().and(guard),
+            Some(_) => Guard::Until(index).not().and(guard),
             None => guard,
         };
-        let take = with_until(Guard::Matches(at));
+        let take = with_until(Guard::Matches(index));
+        // The guard for events that may be skipped; strict contiguity skips none.
         let ignore = |contiguity| match contiguity {
-            Contiguity::FollowedBy => Some(Guard::Matches(at).not()),
+            Contiguity::FollowedBy => Some(Guard::Matches(index).not()),
             Contiguity::FollowedByAny => Some(Guard::Any),
             _ => None,
         };
-        let outer = ignore(stage.contiguity);
+        let ignore_before = ignore(stage.contiguity);
         let Some((min, max)) = stage.times else {
-            let state =
-                self.add_singleton(at, next, next, Guard::Matches(at), outer, stage.optional);
-            self.add_stops_before(state, at);
+            let state = self.add_singleton(
+                index,
+                next,
+                next,
+                Guard::Matches(index),
+                ignore_before,
+                stage.optional,
+            );
+            self.add_stops_before(state, index);
             return state;
         };
-        let inner = ignore(stage.inner_contiguity).map(with_until);
+        let ignore_between = ignore(stage.inner_contiguity).map(with_until);
+        // Build the repetitions backwards: a loop or the optional ones, then the mandatory ones,
+        // then the first.
         let mut last = next;
         if max.is_none() {
-            let exit = self.without_negations(at, next);
-            last = self.add_loop(at, exit, take.clone(), inner.clone());
+            let exit = self.without_negations(index, next);
+            last = self.add_loop(index, exit, take.clone(), ignore_between.clone());
         } else if stage.greedy && max != Some(min) {
             self.exclude_greedy(next, &take);
         }
         for _ in min..max.unwrap_or(min) {
-            last = self.add_singleton(at, last, next, take.clone(), inner.clone(), true);
-            self.add_stop_after(last, at);
+            last =
+                self.add_singleton(index, last, next, take.clone(), ignore_between.clone(), true);
+            self.add_stop_after(last, index);
         }
         for _ in 1..min {
-            last = self.add_singleton(at, last, next, take.clone(), inner.clone(), false);
-            self.add_stop_after(last, at);
+            last =
+                self.add_singleton(index, last, next, take.clone(), ignore_between.clone(), false);
+            self.add_stop_after(last, index);
         }
-        let state = self.add_singleton(at, last, next, take, outer, stage.optional);
-        self.add_stops_before(state, at);
+        let state = self.add_singleton(index, last, next, take, ignore_before, stage.optional);
+        self.add_stops_before(state, index);
         state
     }
 
@@ -287,27 +314,27 @@ impl Builder<'_> {
     /// proceeds to `skip_to` without an event.
     fn add_singleton(
         &mut self,
-        at: usize,
+        index: usize,
         after: usize,
         skip_to: usize,
         take: Guard,
         ignore: Option<Guard>,
         optional: bool,
     ) -> usize {
-        let state = self.add_state(StateKind::Normal, at, true);
-        let after = self.without_negations(at, after);
+        let state = self.add_state(StateKind::Normal, index, true);
+        let after = self.without_negations(index, after);
         self.add_edge(state, Action::Take, after, take.clone());
         if optional {
-            self.add_proceed_edges(state, at, skip_to);
+            self.add_proceed_edges(state, index, skip_to);
         }
         if let Some(ignore) = ignore {
             let mut ignore_state = state;
             if optional {
                 // A match that waits for this stage can no longer skip it.
-                ignore_state = self.add_state(StateKind::Normal, at, false);
+                ignore_state = self.add_state(StateKind::Normal, index, false);
                 self.add_edge(ignore_state, Action::Take, after, take);
                 self.add_edge(ignore_state, Action::Ignore, ignore_state, ignore.clone());
-                self.add_stops_before(ignore_state, at);
+                self.add_stops_before(ignore_state, index);
             }
             self.add_edge(state, Action::Ignore, ignore_state, ignore);
         }
@@ -315,34 +342,34 @@ impl Builder<'_> {
     }
 
     /// Adds a state that takes any number of events.
-    fn add_loop(&mut self, at: usize, next: usize, take: Guard, ignore: Option<Guard>) -> usize {
-        let state = self.add_state(StateKind::Normal, at, true);
-        if self.stages[at].greedy && self.stages[at].until.is_some() {
+    fn add_loop(&mut self, index: usize, next: usize, take: Guard, ignore: Option<Guard>) -> usize {
+        let state = self.add_state(StateKind::Normal, index, true);
+        if self.stages[index].greedy && self.stages[index].until.is_some() {
             self.until_copy = Some((next, self.copy_state(next)));
         }
-        self.add_proceed_edges(state, at, next);
-        if self.stages[at].greedy {
-            self.exclude_greedy(next, &Guard::Matches(at));
+        self.add_proceed_edges(state, index, next);
+        if self.stages[index].greedy {
+            self.exclude_greedy(next, &Guard::Matches(index));
         }
         self.add_edge(state, Action::Take, state, take.clone());
-        self.add_stop_after(state, at);
+        self.add_stop_after(state, index);
         if let Some(ignore) = ignore {
-            let ignore_state = self.add_state(StateKind::Normal, at, false);
+            let ignore_state = self.add_state(StateKind::Normal, index, false);
             self.add_edge(ignore_state, Action::Take, state, take);
             self.add_edge(ignore_state, Action::Ignore, ignore_state, ignore.clone());
             self.add_edge(state, Action::Ignore, ignore_state, ignore);
-            self.add_stop_after(ignore_state, at);
+            self.add_stop_after(ignore_state, index);
         }
         state
     }
 
-    /// Adds the edges that leave stage `at` without consuming an event. The event that ends a
+    /// Adds the edges that leave stage `index` without consuming an event. The event that ends a
     /// greedy loop is offered to the next stage even if the loop could take it.
-    fn add_proceed_edges(&mut self, state: usize, at: usize, next: usize) {
-        match self.until_copy.filter(|(target, _)| *target == next && self.stages[at].greedy) {
+    fn add_proceed_edges(&mut self, state: usize, index: usize, next: usize) {
+        match self.until_copy.filter(|(target, _)| *target == next && self.stages[index].greedy) {
             Some((_, copy)) => {
-                self.add_edge(state, Action::Proceed, copy, Guard::Until(at));
-                self.add_edge(state, Action::Proceed, next, Guard::Until(at).not());
+                self.add_edge(state, Action::Proceed, copy, Guard::Until(index));
+                self.add_edge(state, Action::Proceed, next, Guard::Until(index).not());
             }
             None => self.add_edge(state, Action::Proceed, next, Guard::Any),
         }
@@ -366,21 +393,21 @@ impl Builder<'_> {
         copy
     }
 
-    /// Returns the state to enter after optional stage `at` has taken an event: `next`, or a copy
-    /// without the stop edges of the negations before that stage.
-    fn without_negations(&mut self, at: usize, next: usize) -> usize {
-        let negations = self.negations_before(at);
-        if negations.is_empty() || !self.stages[at].optional {
+    /// Returns the state to enter after optional stage `index` has taken an event: `next`, or a
+    /// copy without the stop edges of the negations before that stage.
+    fn without_negations(&mut self, index: usize, next: usize) -> usize {
+        let negations = self.negations_before(index);
+        if negations.is_empty() || !self.stages[index].optional {
             return next;
         }
         let copy = self.copy_state(next);
         let stop_states: Vec<usize> =
-            negations.iter().filter_map(|not| self.stop_states[*not]).collect();
+            negations.iter().filter_map(|negation| self.stop_states[*negation]).collect();
         let mut edges = core::mem::take(&mut self.states[copy].edges);
         edges.retain(|edge| edge.action != Action::Proceed || !stop_states.contains(&edge.to));
         for edge in edges.iter_mut().filter(|edge| edge.action == Action::Proceed) {
             if self.states[edge.to].kind != StateKind::Stop {
-                edge.to = self.without_negations(at, edge.to);
+                edge.to = self.without_negations(index, edge.to);
             }
         }
         self.states[copy].edges = edges;

@@ -1,4 +1,7 @@
 //! Pattern detection bolt: buffers events until the watermark reaches them.
+//!
+//! Each event sets a timer at its time. When a timer fires, the events that are due go to the
+//! matcher in time order.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -23,10 +26,15 @@ use crate::value::Value;
 /// A bolt that detects a pattern, see [`Pattern::detect`](super::Pattern::detect).
 #[derive(Clone, Debug)]
 pub struct PatternBolt {
+    /// Whether events are ordered by event time (the default) or by processing time.
     pub domain: TimeDomain,
+    /// The pattern to detect.
     pub plan: Arc<CompiledPattern>,
+    /// The reason why the pattern is invalid, which is reported when the topology is built.
     error: Option<String>,
+    /// Fields by which the input is grouped.
     pub keys: Vec<SmolStr>,
+    /// The event-time field.
     pub time: SmolStr,
     /// Positions of key, time and fields, per input; resolved at the input's first tuple.
     positions: Vec<Vec<usize>>,
@@ -66,17 +74,20 @@ impl PatternBolt {
     fn positive_stages(&self) -> impl Iterator<Item = usize> {
         let negations = [Contiguity::NotNext, Contiguity::NotFollowedBy];
         let stages = self.plan.stages.iter().enumerate();
-        stages.filter(move |(_, stage)| !negations.contains(&stage.contiguity)).map(|(at, _)| at)
+        stages
+            .filter(move |(_, stage)| !negations.contains(&stage.contiguity))
+            .map(|(index, _)| index)
     }
 
+    /// Emits one row per match: the key, the time, and the events of each positive stage.
     fn emit(&self, matches: Vec<MatchResult>, time: i64, key: &[Value], cx: &mut dyn BoltContext) {
         for matched in matches {
             let event = |row: &Value| match row.items() {
                 [field] => field.clone(),
                 _ => row.clone(),
             };
-            let stage = |at: usize| {
-                let events = matched.events.iter().filter(|(stage, _)| *stage == at);
+            let stage = |index: usize| {
+                let events = matched.events.iter().filter(|(stage, _)| *stage == index);
                 Value::List(Arc::new(events.map(|(_, row)| event(row)).collect()))
             };
             let time = Value::Int(matched.timed_out.unwrap_or(time));
@@ -96,9 +107,11 @@ impl Bolt for PatternBolt {
     }
 
     fn declare(&self, declarer: &mut Declarer) {
-        self.error.iter().for_each(|mistake| _ = declarer.refuse(mistake.as_str()));
+        if let Some(error) = &self.error {
+            _ = declarer.refuse(error.as_str());
+        }
         let keys: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();
-        let stages = self.positive_stages().map(|at| self.plan.stages[at].name.as_str());
+        let stages = self.positive_stages().map(|index| self.plan.stages[index].name.as_str());
         let match_fields: Vec<&str> =
             keys.iter().copied().chain(["match_time"]).chain(stages).collect();
         let fields = self.plan.fields.iter().map(SmolStr::as_str);
@@ -125,7 +138,7 @@ impl Bolt for PatternBolt {
                 .map(|name| tuple.fields.index_of(name).expect("the topology has checked it"))
                 .collect();
         }
-        let value = |at: &usize| tuple.values[*at].clone();
+        let value = |index: &usize| tuple.values[*index].clone();
         let (keys, rest) = positions.split_at(self.keys.len());
         let (time_position, stored) = (rest[0], &rest[1..]);
         let is_event_time = self.domain == TimeDomain::Event;
@@ -138,21 +151,25 @@ impl Bolt for PatternBolt {
             cx.emit_to(LATE, &late);
             return Ok(());
         }
-        let field = |at: &usize| if *at == time_position { time.into() } else { value(at) };
+        // In processing time, the clock replaces the stored value of the time field.
+        let field =
+            |index: &usize| if *index == time_position { time.into() } else { value(index) };
         let row = Value::List(Arc::new(stored.iter().map(field).collect()));
-        let unsorted = cx.bug(bugs::PATTERN_BY_ARRIVAL);
+        let keeps_arrival_order = cx.bug(bugs::PATTERN_BY_ARRIVAL);
         update_items(&WAITING, cx, &mut |buffer| {
             let comes_before = |other: &[Value]| {
                 let (other_time, other_row) = (&other[0], &other[1]);
                 match self.plan.sorted {
-                    _ if unsorted => true,
+                    _ if keeps_arrival_order => true,
                     true => (other_time, other_row) <= (&Value::Int(time), &row),
                     false => *other_time <= Value::Int(time),
                 }
             };
-            let after = buffer.chunks(2).rev().take_while(|other| !comes_before(other)).count();
-            let at = buffer.len() - 2 * after;
-            buffer.splice(at..at, [Value::Int(time), row.clone()]);
+            // Keep the buffer sorted. Search from the end, where most events belong.
+            let later_events =
+                buffer.chunks(2).rev().take_while(|other| !comes_before(other)).count();
+            let index = buffer.len() - 2 * later_events;
+            buffer.splice(index..index, [Value::Int(time), row.clone()]);
         });
         cx.change_timer(self.domain, time, true);
         Ok(())
@@ -172,13 +189,17 @@ impl Bolt for PatternBolt {
         let (mut last_time, mut any_started) = (None, false);
         for [time, row] in due.as_chunks::<2>().0 {
             let time = time.as_int().unwrap_or(now);
+            // Expire partial matches before the first event of each timestamp.
             if last_time != Some(time) && !cx.bug(bugs::PATTERN_OUTLIVES_ITS_TIME) {
                 self.emit(matcher.advance_time(&plan, time), time, timer.key, cx);
             }
             last_time = Some(time);
             let (matches, started) = matcher.on_event(&plan, time, row)?;
             any_started |= started;
-            if let Some(within) = plan.automaton.within.filter(|_| any_started) {
+            // Set a timer, so that a partial match times out even if no further event arrives.
+            if let Some(within) = plan.automaton.within
+                && any_started
+            {
                 cx.change_timer(self.domain, time.saturating_add(within), true);
             }
             self.emit(matches, time, timer.key, cx);

@@ -1,4 +1,7 @@
-//! Partial matches of a key, advanced by events and by time.
+//! Runs a pattern's automaton for one key: advances its partial matches on events and watermarks.
+//!
+//! A *partial match* is an automaton state with a *path*: the events that it has taken so far.
+//! Events are stored once, and paths refer to them by number.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -62,10 +65,10 @@ impl MatchHeap {
     }
     fn push(&mut self, item: PartialMatch) {
         self.0.push(item);
-        let mut at = self.0.len() - 1;
-        while at > 0 && self.0[at].first_event() < self.0[(at - 1) / 2].first_event() {
-            self.0.swap(at, (at - 1) / 2);
-            at = (at - 1) / 2;
+        let mut index = self.0.len() - 1;
+        while index > 0 && self.0[index].first_event() < self.0[(index - 1) / 2].first_event() {
+            self.0.swap(index, (index - 1) / 2);
+            index = (index - 1) / 2;
         }
     }
     fn pop(&mut self) -> Option<PartialMatch> {
@@ -80,20 +83,20 @@ impl MatchHeap {
         let before = self.0.len();
         self.0.retain(keep);
         if self.0.len() < before {
-            (0..self.0.len() / 2).rev().for_each(|at| self.sift_down(at));
+            (0..self.0.len() / 2).rev().for_each(|index| self.sift_down(index));
         }
     }
-    fn sift_down(&mut self, mut at: usize) {
+    fn sift_down(&mut self, mut index: usize) {
         loop {
             let first_event =
-                |at: usize| self.0.get(at).map_or(i64::MAX, PartialMatch::first_event);
-            let (left, right) = (2 * at + 1, 2 * at + 2);
+                |index: usize| self.0.get(index).map_or(i64::MAX, PartialMatch::first_event);
+            let (left, right) = (2 * index + 1, 2 * index + 2);
             let smaller = if first_event(right) < first_event(left) { right } else { left };
-            if first_event(smaller) >= first_event(at) {
+            if first_event(smaller) >= first_event(index) {
                 return;
             }
-            self.0.swap(at, smaller);
-            at = smaller;
+            self.0.swap(index, smaller);
+            index = smaller;
         }
     }
 }
@@ -106,6 +109,7 @@ pub(super) struct MatchResult {
     pub(super) timed_out: Option<i64>,
 }
 
+/// The matches in progress for one key, and the events that they refer to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Matcher {
     /// Always includes one empty match that waits for a first event.
@@ -116,6 +120,7 @@ pub(super) struct Matcher {
     events: Vec<BufferedEvent>,
 }
 
+/// Gives conditions access to the events of one partial match.
 #[derive(Debug)]
 struct MatchEvents<'a> {
     matcher: &'a Matcher,
@@ -172,8 +177,8 @@ impl Matcher {
     }
 
     fn event(&self, number: i64) -> &BufferedEvent {
-        let at = self.events.binary_search_by_key(&number, |event| event.number);
-        &self.events[at.expect("events are kept as long as matches hold them")]
+        let index = self.events.binary_search_by_key(&number, |event| event.number);
+        &self.events[index.expect("events are kept as long as matches hold them")]
     }
 
     /// Processes an event. Returns the completed matches, and whether a new match has started.
@@ -193,8 +198,9 @@ impl Matcher {
             let candidate = Candidate::new(plan, time, row.items(), &taken, &error);
             let holds = |stage: usize, is_until: bool| {
                 let stage = &plan.stages[stage];
-                let test = if is_until { stage.until.as_ref() } else { Some(&stage.condition) };
-                test.is_some_and(|test| test.holds(&candidate))
+                let condition =
+                    if is_until { stage.until.as_ref() } else { Some(&stage.condition) };
+                condition.is_some_and(|condition| condition.holds(&candidate))
             };
             let (mut waiting, mut stopped) = (Vec::new(), false);
             for (state, stage) in plan.automaton.transitions(current.state, &holds) {
@@ -208,6 +214,8 @@ impl Matcher {
                     _ => waiting.push(PartialMatch { state, path }),
                 }
             }
+            // A stop state discards all successors of this match. The empty match stays, so that
+            // any later event can start a match.
             if !stopped {
                 waiting.extend(Some(current).filter(|partial| partial.path.is_empty()).cloned());
                 waiting.into_iter().for_each(|next| partial.push(next));
@@ -231,6 +239,8 @@ impl Matcher {
             };
             let step_expiry =
                 expired_at(current.path.last(), plan.automaton.step_timeout(current.state));
+            // A pending match ends with an absence, so the expiry completes it. Other matches time
+            // out.
             match step_expiry.or_else(|| expired_at(current.path.first(), plan.automaton.within)) {
                 None => partial.push(current),
                 Some(_) if plan.automaton.kind(current.state) == StateKind::Pending => {

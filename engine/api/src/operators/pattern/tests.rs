@@ -89,20 +89,20 @@ impl Spout for Payments {
 fn an_impossible_pattern_is_refused() {
     let one = || Pattern::begin("one", amount_is(1));
     let cases = [
-        (one().next("one", amount_is(2)), "has the name of another one"),
+        (one().next("one", amount_is(2)), "is defined twice"),
         (
             one().optional().not_next("two", amount_is(2)),
             "`two` of its pattern forbids an event after",
         ),
+        (one().not_next("two", amount_is(2)).optional(), "`two` of its pattern is a negation"),
+        (one().one_or_more().greedy().next("two", amount_is(2)).optional(), "after a greedy stage"),
+        (one().times_between(3, 2), "`one` of its pattern matches no event"),
+        (one().greedy(), "has an option that needs repetition"),
+        (one().times(2).until(amount_is(3)), "use `.one_or_more()`"),
         (
-            one().not_next("two", amount_is(2)).optional(),
-            "`two` of its pattern stands for no event",
+            one().not_followed_by("two", amount_is(2)),
+            "the absence of `two`, which needs a time limit",
         ),
-        (one().one_or_more().greedy().next("two", amount_is(2)).optional(), "after a greedy one"),
-        (one().times_between(3, 2), "`one` of its pattern takes no event"),
-        (one().greedy(), "only a repeated one can be greedy"),
-        (one().times(2).until(amount_is(3)), "or have an end"),
-        (one().not_followed_by("two", amount_is(2)), "the absence of `two`, which has no end"),
         (
             one().next("two", amount_is(2)).skip(Skip::ToFirst("three".into())),
             "stages are one, two",

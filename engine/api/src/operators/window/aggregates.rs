@@ -1,4 +1,4 @@
-//! Built-in aggregates.
+//! Built-in aggregate functions: count, sum, average, collect and distinct count.
 
 use alloc::sync::Arc;
 

@@ -57,6 +57,7 @@ pub(super) fn result(sum: &Value) -> Value {
     }
 }
 
+/// A sum in unpacked form: flags such as `FLOAT`, and the digits of the fixed-point number.
 struct ExactSum {
     flags: i64,
     /// Least significant first. Digits can be negative, and can exceed [`BITS`] bits until carries
@@ -71,6 +72,7 @@ impl ExactSum {
         exact
     }
 
+    /// Adds a number, or a sum in its stored form.
     fn add(&mut self, value: &Value) {
         match value {
             Value::Null => {}
@@ -91,7 +93,11 @@ impl ExactSum {
                 let mut numbers = sum.iter().filter_map(Value::as_int);
                 self.flags |= numbers.next().unwrap_or(NAN);
                 let lowest = numbers.next().unwrap_or(0) as usize;
-                self.digits.iter_mut().skip(lowest).zip(numbers).for_each(|(own, by)| *own += by);
+                self.digits
+                    .iter_mut()
+                    .skip(lowest)
+                    .zip(numbers)
+                    .for_each(|(digit, addend)| *digit += addend);
             }
             _ => self.flags |= NAN,
         }
@@ -99,26 +105,28 @@ impl ExactSum {
 
     /// Adds `number * 2^position`.
     fn add_at(&mut self, number: i64, position: usize) {
-        let (at, shifted) = (position / BITS, i128::from(number) << (position % BITS));
-        self.digits[at] += i64::from(shifted as u32);
-        self.digits[at + 1] += i64::from((shifted >> BITS) as u32);
-        self.digits[at + 2] += (shifted >> (2 * BITS)) as i64;
+        // The shifted number spans three digits, of which only the highest is signed.
+        let (index, shifted) = (position / BITS, i128::from(number) << (position % BITS));
+        self.digits[index] += i64::from(shifted as u32);
+        self.digits[index + 1] += i64::from((shifted >> BITS) as u32);
+        self.digits[index + 2] += (shifted >> (2 * BITS)) as i64;
     }
 
     /// Propagates carries so that each digit is in `min..min + 2^32`. Returns the last carry.
     fn normalize(&mut self, min: i64) -> i64 {
         self.digits.iter_mut().fold(0, |carry, digit| {
-            let next = (*digit + carry - min) >> BITS;
-            *digit += carry - (next << BITS);
-            next
+            let next_carry = (*digit + carry - min) >> BITS;
+            *digit += carry - (next_carry << BITS);
+            next_carry
         })
     }
 
+    /// Returns the canonical stored form.
     fn into_value(mut self) -> Value {
         // With signed digits, negative sums are as short as positive ones.
         self.normalize(i32::MIN.into());
         let lowest = self.digits.iter().position(|digit| *digit != 0).unwrap_or(0);
-        let end = self.digits.iter().rposition(|digit| *digit != 0).map_or(0, |at| at + 1);
+        let end = self.digits.iter().rposition(|digit| *digit != 0).map_or(0, |index| index + 1);
         // An `i64` spans at most three signed digits.
         if self.flags == 0 && end <= UNIT_BIT / BITS + 3 {
             let digits = self.digits[UNIT_BIT / BITS..][..3].iter().rev();
@@ -132,6 +140,7 @@ impl ExactSum {
         Value::List(Arc::new(encoded.map(Value::Int).collect()))
     }
 
+    /// Returns the float nearest to the sum.
     fn round_to_f64(mut self) -> f64 {
         match self.flags & NAN {
             0 => {}

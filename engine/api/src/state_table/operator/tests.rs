@@ -1,3 +1,5 @@
+//! Tests of operator state: snapshots, and redistribution when the parallelism changes.
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -47,7 +49,7 @@ fn the_canonical_encoding_is_as_documented() {
 }
 
 #[test]
-fn a_damaged_part_is_refused() {
+fn a_corrupt_part_is_refused() {
     let data = snapshot_of(&ints([1]), &ints([2, 3]));
     let mut state = OperatorState::new(&cells());
     for cut in 0..data.bytes().len() {

@@ -1,3 +1,5 @@
+//! Tests of single-row access to keyed state.
+
 use alloc::vec;
 
 use super::*;

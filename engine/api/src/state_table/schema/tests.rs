@@ -1,3 +1,5 @@
+//! Tests of state schema compatibility and migrations on restore.
+
 use alloc::vec;
 
 use stormglass_sim::time::Span;

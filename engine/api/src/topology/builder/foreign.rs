@@ -22,14 +22,14 @@ pub(super) fn subscribe_to_writes(
     let unwired = components.to_vec();
     for writer in &unwired {
         for (name, fields) in &writer.declared.writes {
-            let at = writer.find_owner(name, fields.len(), "writes", &unwired)?;
-            let owner = &mut components[at];
+            let owner_index = writer.find_owner(name, fields.len(), "writes", &unwired)?;
+            let owner = &mut components[owner_index];
             owner.subscribe(
                 &writer.name,
                 &write_stream_name(name),
                 GroupingSpec::Fields(fields.clone()),
             );
-            if let ComponentKind::Bolt(bolt) = &unwired[at].kind {
+            if let ComponentKind::Bolt(bolt) = &unwired[owner_index].kind {
                 let (bolt, states) = (bolt.clone(), owner.declared.cells.clone());
                 owner.kind = ComponentKind::Bolt(Box::new(StateWriteAdapter { bolt, states }));
             }
@@ -48,23 +48,24 @@ impl ComponentBuilder {
         verb: &str,
         builders: &[ComponentBuilder],
     ) -> Result<usize, TopologyError> {
-        let at = self.find(name, &format!("{verb} state of"), builders)?;
-        if builders[at].declared.cells.is_empty() {
+        let owner_index = self.find(name, &format!("{verb} state of"), builders)?;
+        if builders[owner_index].declared.cells.is_empty() {
             return Err(self.error(format!(
                 "it {verb} state of `{name}`, which has no keyed state: declare it there with \
                  `.state(..)`"
             )));
         }
         let mut key_lengths =
-            builders[at].inputs.iter().filter_map(|input| match &input.grouping {
+            builders[owner_index].inputs.iter().filter_map(|input| match &input.grouping {
                 GroupingSpec::Fields(fields) => Some(fields.len()),
                 _ => None,
             });
         match key_lengths.find(|key| *key != key_len) {
             Some(key) => Err(self.error(format!(
-                "it {verb} state of `{name}` by {key_len} fields, but the keys there have {key}"
+                "it {verb} state of `{name}` with a key of length {key_len}, but its keys have \
+                 length {key}"
             ))),
-            None => Ok(at),
+            None => Ok(owner_index),
         }
     }
 
@@ -75,7 +76,8 @@ impl ComponentBuilder {
     ) -> Result<Vec<ForeignRead>, TopologyError> {
         let mut reads = Vec::new();
         for (name, fields) in &self.declared.reads {
-            let at = self.find_owner(name, fields.len(), "reads", builders)?;
+            let owner_index = self.find_owner(name, fields.len(), "reads", builders)?;
+            // The positions of the key fields in an input's tuples; empty if it lacks one of them.
             let key_positions = |input: &Subscription| -> Vec<u16> {
                 let from = builders.iter().find(|other| other.name == input.from);
                 let mut streams = from.into_iter().flat_map(|from| &from.declared.streams);
@@ -90,7 +92,11 @@ impl ComponentBuilder {
                     fields.join(", ")
                 )));
             }
-            reads.push(ForeignRead { component: ComponentId(at as u16), name: name.clone(), keys });
+            reads.push(ForeignRead {
+                component: ComponentId(owner_index as u16),
+                name: name.clone(),
+                keys,
+            });
         }
         Ok(reads)
     }

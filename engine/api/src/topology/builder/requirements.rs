@@ -38,33 +38,37 @@ impl ComponentBuilder {
             )));
         }
         let fields: Vec<&Fields> = inputs.iter().map(|input| &stream(input).fields).collect();
-        if let Some((at, name)) = first_missing(&self.declared.requirements, &fields) {
+        if let Some((index, name)) = first_missing(&self.declared.requirements, &fields) {
+            // If the inputs would fit in reverse order, the subscriptions are probably swapped.
             let swapped: Vec<&Fields> = fields.iter().rev().copied().collect();
-            let names = || fields[at].0.iter().map(SmolStr::as_str);
+            let names = || fields[index].0.iter().map(SmolStr::as_str);
             let remedy = match nearest(name, names()) {
                 _ if first_missing(&self.declared.requirements, &swapped).is_none() => {
                     "swap its subscriptions, because the first one is its first (left) input".into()
                 }
                 Some(near) => format!("did you mean `{near}`?"),
-                None => "name one of them, or emit the field there".into(),
+                None => "use one of them, or emit the field upstream".into(),
             };
             return Err(self.error(format!(
                 "it reads field `{name}` of its input from `{}`, which has the fields {}: {remedy}",
-                self.inputs[at].from,
+                self.inputs[index].from,
                 names().collect::<Vec<_>>().join(", ")
             )));
         }
+        // An input that is grouped by fields must be grouped by exactly the declared key.
         for key in self.declared.requirements.iter().filter(|requirement| requirement.is_key) {
-            for (at, input) in inputs.iter().enumerate().filter(|(at, _)| key.inputs.contains(at)) {
+            for (index, input) in
+                inputs.iter().enumerate().filter(|(index, _)| key.inputs.contains(index))
+            {
                 let Grouping::Fields(positions) = &input.grouping else { continue };
-                let name = |position: &u16| fields[at].0[usize::from(*position)].clone();
+                let name = |position: &u16| fields[index].0[usize::from(*position)].clone();
                 let grouped: Vec<SmolStr> = positions.iter().map(name).collect();
                 if grouped != key.fields {
-                    let (from, key) = (&self.inputs[at].from, format_names(&key.fields));
+                    let (from, key) = (&self.inputs[index].from, format_names(&key.fields));
                     return Err(self.error(format!(
                         "its key is {key}, but its input from `{from}` is grouped by {}: state is \
-                         kept by the fields of the grouping, so name the same fields in both, in \
-                         the same order",
+                         keyed by the grouping fields, so name the same fields in both, in the \
+                         same order",
                         format_names(&grouped)
                     )));
                 }
@@ -79,12 +83,12 @@ fn first_missing<'a>(
     requirements: &'a [Requirement],
     inputs: &[&Fields],
 ) -> Option<(usize, &'a SmolStr)> {
-    inputs.iter().enumerate().find_map(|(at, fields)| {
+    inputs.iter().enumerate().find_map(|(index, fields)| {
         let mut required = requirements
             .iter()
-            .filter(|requirement| requirement.inputs.contains(&at))
+            .filter(|requirement| requirement.inputs.contains(&index))
             .flat_map(|requirement| &requirement.fields);
-        required.find(|name| fields.index_of(name).is_none()).map(|name| (at, name))
+        required.find(|name| fields.index_of(name).is_none()).map(|name| (index, name))
     })
 }
 

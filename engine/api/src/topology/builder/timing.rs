@@ -13,28 +13,30 @@ use crate::time::{WATERMARKS, WatermarkSource};
 use crate::topology::ComponentKind;
 use crate::topology::stream::DEFAULT_STREAM;
 
-/// Adds the cells of timers, and the streams, subscriptions and cells of watermarks.
+/// Gives each bolt with timers a keyed state (a cell) that holds them, and subscribes those with
+/// event-time timers to watermarks.
 pub(super) fn wire_timers(components: &mut [ComponentBuilder]) -> Result<(), TopologyError> {
-    for at in 0..components.len() {
-        let declared = &mut components[at].declared;
+    for index in 0..components.len() {
+        let declared = &mut components[index].declared;
         if declared.has_event_timers || declared.timing.has_processing_timers {
             let slot = declared.next_slot();
             declared.cells.push(Cell::new(slot, "timers", CellKind::Value));
             declared.timing.timer_slot = Some(slot);
         }
         if declared.has_event_timers {
-            subscribe_to_watermarks(components, at)?;
+            subscribe_to_watermarks(components, index)?;
         }
     }
     Ok(())
 }
 
-/// Lets the component at index `to` receive watermarks, and all bolts before it.
+/// Subscribes the component at index `to`, and every bolt upstream of it, to watermarks.
 fn subscribe_to_watermarks(
     components: &mut [ComponentBuilder],
     to: usize,
 ) -> Result<(), TopologyError> {
     let ComponentBuilder { inputs, declared, .. } = &mut components[to];
+    // Stop at a spout, or at a bolt that is already wired.
     if inputs.is_empty() || declared.timing.watermark_slot.is_some() {
         return Ok(());
     }
@@ -62,13 +64,14 @@ fn subscribe_to_watermarks(
     Ok(())
 }
 
+/// Resolves the event-time field of a spout. `subscriber` is only named in the error.
 fn watermark_source(
     spout: &ComponentBuilder,
     subscriber: &str,
 ) -> Result<WatermarkSource, TopologyError> {
     let Some((field, strategy)) = &spout.watermarks else {
         return Err(spout.error(format!(
-            "`{subscriber}` or a bolt behind it sets timers, which need watermarks: add \
+            "`{subscriber}` or a downstream bolt sets timers, which need watermarks: add \
              `.watermarks(\"FIELD\", WatermarkStrategy::bounded(..))`"
         )));
     };
@@ -84,6 +87,6 @@ fn watermark_source(
         }
     }
     Err(spout.error(format!(
-        "it makes watermarks of field `{field}`, which its default stream does not have"
+        "it derives watermarks from field `{field}`, which its default stream does not have"
     )))
 }

@@ -1,3 +1,5 @@
+//! Tests of Trident's transactional, opaque and plain tables.
+
 use super::*;
 
 /// Adds to a key in one attempt of a batch.

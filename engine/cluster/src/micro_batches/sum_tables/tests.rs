@@ -1,3 +1,5 @@
+//! Tests of the tables of aggregating sinks when batches are replayed.
+
 use alloc::vec;
 
 use super::*;

@@ -8,7 +8,10 @@ use stormglass_api::tuple::Batch;
 /// they were waiting for credit.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct InFlight {
+    /// The emitting task.
     pub from: TaskId,
+    /// The receiving task.
     pub to: TaskId,
+    /// The overtaken tuples, in order.
     pub batch: Batch,
 }

@@ -1,3 +1,5 @@
+//! Tests of the snapshot file format and its corruption detection.
+
 use alloc::vec::Vec;
 
 use proptest::prelude::*;
@@ -126,7 +128,7 @@ proptest! {
 
     /// Every truncation, flipped bit and trailing byte is detected.
     #[test]
-    fn a_damaged_file_is_no_snapshot(snapshot in snapshot(), more in any::<u8>()) {
+    fn a_corrupt_file_is_no_snapshot(snapshot in snapshot(), more in any::<u8>()) {
         let file = snapshot.encode();
         let bytes = file.bytes();
         for len in 0..bytes.len() {

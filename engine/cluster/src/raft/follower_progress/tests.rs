@@ -1,3 +1,5 @@
+//! Tests of a Raft leader's per-follower flow control.
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 

@@ -1,3 +1,5 @@
+//! Tests of Raft's in-memory log.
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 

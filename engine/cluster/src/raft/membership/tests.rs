@@ -1,3 +1,5 @@
+//! Tests of Raft memberships and quorums.
+
 use alloc::vec;
 use alloc::vec::Vec;
 

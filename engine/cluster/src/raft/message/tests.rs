@@ -1,3 +1,5 @@
+//! Tests of the digests and sizes of Raft messages.
+
 use alloc::vec;
 use alloc::vec::Vec;
 

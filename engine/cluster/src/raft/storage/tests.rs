@@ -1,3 +1,5 @@
+//! Tests of the Raft log file: recovery from torn writes and corruption.
+
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;

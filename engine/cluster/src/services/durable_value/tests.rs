@@ -1,3 +1,5 @@
+//! Tests of the file encoding of a durable value.
+
 use stormglass_sim::sorted::SortedMap;
 
 use super::*;

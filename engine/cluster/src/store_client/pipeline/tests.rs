@@ -1,3 +1,5 @@
+//! Tests of file uploads through a write pipeline.
+
 use alloc::vec;
 use alloc::vec::Vec;
 

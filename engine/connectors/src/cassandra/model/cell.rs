@@ -1,4 +1,4 @@
-//! Values with the time at which they were written.
+//! Cells: values with their write timestamps.
 
 use alloc::sync::Arc;
 
@@ -30,6 +30,7 @@ impl WriteTime {
 /// therefore hide one that does not expire.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct StoredCell {
+    /// Timestamp and expiry time of the write.
     pub written: WriteTime,
     /// `None` for a tombstone.
     pub value: Option<Arc<[u8]>>,

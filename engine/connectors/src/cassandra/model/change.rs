@@ -8,6 +8,7 @@ use stormglass_api::codec::{Decode, Encode};
 
 use super::cell::WriteTime;
 
+/// Id of a column within its table.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
 pub struct TableColumn(pub u16);
 
@@ -16,27 +17,36 @@ pub struct TableColumn(pub u16);
 pub enum TableChange<R> {
     /// Creates a row that exists even without values. Setting a value also creates a row, but such
     /// a row disappears with its last value.
-    Insert { row: R, written: WriteTime },
+    Insert {
+        /// Clustering key of the row.
+        row: R,
+        /// Timestamp and expiry time of the row marker.
+        written: WriteTime,
+    },
     /// Writes or deletes an element of a column.
     Set {
         /// The row; none for a static column.
         row: Option<R>,
+        /// Column to write.
         column: TableColumn,
         /// Path of the element in a collection; empty for a single value.
         path: Vec<u8>,
         /// New value; `None` deletes the element.
         value: Option<Arc<[u8]>>,
+        /// Timestamp and expiry time of the write.
         written: WriteTime,
     },
     /// Adds to a counter.
     Add {
         /// The row; none for a static column.
         row: Option<R>,
+        /// The counter column.
         column: TableColumn,
         /// Index of the node that leads the increment. Only that node changes its shard.
         shard: u16,
         /// Amount to add, which can be negative.
         number: i64,
+        /// Write timestamp in microseconds.
         timestamp: i64,
     },
     /// Deletes a column of a row, with all its elements. To replace a collection, delete the
@@ -44,6 +54,7 @@ pub enum TableChange<R> {
     DeleteColumn {
         /// The row; none for a static column.
         row: Option<R>,
+        /// Column to delete.
         column: TableColumn,
         /// Writes up to this timestamp are deleted.
         timestamp: i64,
@@ -57,6 +68,7 @@ pub enum TableChange<R> {
         /// Writes up to this timestamp are deleted.
         timestamp: i64,
     },
+    /// Deletes the whole partition, including its static columns.
     DeletePartition {
         /// Writes up to this timestamp are deleted.
         timestamp: i64,

@@ -1,4 +1,7 @@
 //! One replica of a table.
+//!
+//! This models Cassandra's storage without I/O: partitions of rows, in which the write with the
+//! latest timestamp wins and deletions leave tombstones.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -30,6 +33,7 @@ type RowRange<R> = (Bound<R>, Bound<R>);
 /// A partition, including its tombstones.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 struct StoredPartition<R: Ord> {
+    /// Timestamp of the partition tombstone; `NEVER` if there is none.
     deleted_until: i64,
     /// Deleted ranges of rows, each with the timestamp of its deletion.
     range_tombstones: Vec<(RowRange<R>, i64)>,
@@ -37,7 +41,8 @@ struct StoredPartition<R: Ord> {
     rows: SortedMap<R, StoredRow>,
 }
 
-/// A partition with its encoding. A node writes and compares all its partitions when one changes.
+/// A partition with its cached encoding, because a node rewrites and compares all partitions
+/// whenever one changes.
 #[derive(Clone, Debug)]
 struct EncodedPartition<R: Ord> {
     stored: StoredPartition<R>,
@@ -118,7 +123,7 @@ impl<P: Ord + Clone, R: Encode + Ord + Clone> TableReplica<P, R> {
 
     /// Changes a partition. The order of changes does not matter, except for counters.
     pub fn apply(&mut self, partition: &P, changes: impl IntoIterator<Item = TableChange<R>>) {
-        let new = || StoredPartition {
+        let empty_partition = || StoredPartition {
             deleted_until: NEVER,
             range_tombstones: Vec::new(),
             static_row: StoredRow::default(),
@@ -127,7 +132,7 @@ impl<P: Ord + Clone, R: Encode + Ord + Clone> TableReplica<P, R> {
         let mut stored = self
             .partitions
             .remove(partition)
-            .map_or_else(new, |partition| Arc::unwrap_or_clone(partition).stored);
+            .map_or_else(empty_partition, |partition| Arc::unwrap_or_clone(partition).stored);
         changes.into_iter().for_each(|change| stored.apply(change, self.rules));
         self.partitions.insert(partition.clone(), EncodedPartition::new(stored).into());
     }
@@ -224,6 +229,7 @@ impl<R: Ord + Clone> StoredPartition<R> {
         ranges.map(|(_, timestamp)| *timestamp).fold(self.deleted_until, i64::max)
     }
 
+    /// Returns the union of two versions of a partition, including their tombstones.
     fn merged_with(&self, other: &Self, rules: ReplicaRules) -> Self {
         let mut merged = self.clone();
         merged.deleted_until = self.deleted_until.max(other.deleted_until);
@@ -239,7 +245,8 @@ impl<R: Ord + Clone> StoredPartition<R> {
         merged
     }
 
-    /// The row, or the static columns.
+    /// Returns the row with this key, which is created if necessary, or the static columns for
+    /// `None`.
     fn row(&mut self, row: Option<R>) -> &mut StoredRow {
         match row {
             Some(row) => self.rows.entry(row).or_default(),

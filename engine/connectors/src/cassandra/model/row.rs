@@ -1,4 +1,8 @@
 //! Stored form of a row, including its tombstones.
+//!
+//! As in Cassandra, a column consists of *cells*. A cell's *path* identifies an element of a
+//! collection, and is empty for a single value. A `deleted_until` timestamp hides all writes up to
+//! it.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -72,8 +76,11 @@ impl StoredRow {
         path.is_empty().then_some(cell)
     }
 
+    /// Merges another replica's version of the row into this one.
     pub(super) fn merge(&mut self, other: &StoredRow, rules: ReplicaRules) {
-        other.marker.into_iter().for_each(|marker| self.insert(marker));
+        if let Some(marker) = other.marker {
+            self.insert(marker);
+        }
         self.deleted_until = self.deleted_until.max(other.deleted_until);
         for (id, remote) in other.columns.iter() {
             self.delete_column(*id, remote.deleted_until);
@@ -87,6 +94,7 @@ impl StoredRow {
         }
     }
 
+    /// Writes the row marker, unless the existing one takes precedence.
     pub(super) fn insert(&mut self, written: WriteTime) {
         let rank = |time: &WriteTime| (time.timestamp, time.expires);
         if self.marker.is_none_or(|marker| rank(&marker) < rank(&written)) {
@@ -144,6 +152,7 @@ impl StoredRow {
         for (id, column) in self.columns.iter() {
             let deleted = deleted.max(dropped.get(id).copied().unwrap_or(NEVER));
             let shards = || column.shards.values().filter(|shard| shard.timestamp > deleted);
+            // A counter is the sum of its live shards, unless its column was ever deleted.
             if let Some(timestamp) = shards().map(|shard| shard.timestamp).max()
                 && column.deleted_until == NEVER
             {

@@ -1,4 +1,5 @@
-//! The schema of the tables of a cluster: each partition has one row with one column.
+//! The table schema that simulated Cassandra clusters use: each partition has one row with one
+//! column.
 
 use alloc::vec::Vec;
 
@@ -10,6 +11,7 @@ use super::cell::StoredCell;
 use super::change::{TableChange, TableColumn};
 use super::replica::{LivePartition, TableReplica};
 
+/// Identifies a row across all tables of a cluster.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
 pub struct RowKey {
     /// Sink that writes the row.
@@ -21,7 +23,9 @@ pub struct RowKey {
 /// Key of anything that a node stores: a row, or internal data about one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct StorageKey {
+    /// Which data about the row is stored.
     pub kind: StorageKind,
+    /// The row that the data belongs to.
     pub row: RowKey,
 }
 
@@ -30,6 +34,7 @@ pub struct StorageKey {
 pub enum StorageKind {
     /// A row that clients see.
     Row,
+    /// A counter, stored as one shard per node.
     Counter,
     /// The highest Paxos ballot that the node has promised for the row.
     Promise,
@@ -37,7 +42,8 @@ pub enum StorageKind {
     Vote,
 }
 
-/// Number of bits that the table has in an encoded key. The kind has the rest of two bytes.
+/// Number of bits for the table id in an encoded key. The kind takes the remaining bits of the two
+/// bytes.
 const TABLE_BITS: u32 = 13;
 
 impl Encode for StorageKey {
@@ -81,6 +87,7 @@ const VALUE: TableColumn = TableColumn(0);
 /// Replica of all tables of a node, or a part of it.
 pub type LatestRows = TableReplica<StorageKey, u16>;
 
+/// Returns the change that writes a cell to the only row and column of a partition.
 fn set(StoredCell { written, value }: StoredCell) -> [TableChange<u16>; 1] {
     [TableChange::Set { row: Some(ROW), column: VALUE, path: Vec::new(), value, written }]
 }
@@ -129,15 +136,17 @@ impl LatestRows {
         ballots
     }
 
-    /// The last write of each row that is no counter, ascending.
+    /// Returns the last write of each row except counters, in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&StorageKey, &StoredCell)> {
         self.partitions().filter_map(|key| Some((key, self.get(*key)?)))
     }
 
+    /// Whether nothing was ever written, not even a tombstone.
     pub fn is_empty(&self) -> bool {
         self.partitions().next().is_none()
     }
 
+    /// Returns the simulated size in bytes: the values plus a fixed overhead per row.
     pub fn size(&self) -> u64 {
         let values = self.iter().filter_map(|(_, cell)| cell.value.as_deref());
         const OVERHEAD_PER_ROW: usize = 27;

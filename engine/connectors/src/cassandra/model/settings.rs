@@ -1,4 +1,4 @@
-//! Settings of a table on several machines.
+//! Settings of the Cassandra service.
 
 use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::settings;

@@ -1,4 +1,4 @@
-//! The nodes of one table.
+//! Membership of a Cassandra cluster: its nodes and their zones.
 
 use alloc::vec::Vec;
 
@@ -21,11 +21,13 @@ impl TableCluster {
     }
 
     pub(super) fn index_of(&self, node: NodeId) -> Option<u16> {
-        self.nodes.iter().position(|(other, _)| *other == node).map(|at| at as u16)
+        self.nodes.iter().position(|(other, _)| *other == node).map(|index| index as u16)
     }
 
     pub(super) fn nodes_in(&self, set: Replicas) -> impl Iterator<Item = NodeId> {
-        (0..).zip(&self.nodes).filter_map(move |(at, (node, _))| set.contains(at).then_some(*node))
+        (0..)
+            .zip(&self.nodes)
+            .filter_map(move |(index, (node, _))| set.contains(index).then_some(*node))
     }
 
     /// Whether the replies of `replied` satisfy `level`, for a request coordinated by
@@ -38,10 +40,10 @@ impl TableCluster {
     ) -> bool {
         let zone = self.nodes.iter().find(|(node, _)| *node == coordinator).map(|(_, zone)| *zone);
         let (mut eligible, mut replies) = (0, 0);
-        for (at, (_, node_zone)) in (0..).zip(&self.nodes) {
+        for (index, (_, node_zone)) in (0..).zip(&self.nodes) {
             if level != Consistency::LocalQuorum || Some(*node_zone) == zone {
                 eligible += 1;
-                replies += usize::from(replied.contains(at));
+                replies += usize::from(replied.contains(index));
             }
         }
         replies >= level.needed(eligible)

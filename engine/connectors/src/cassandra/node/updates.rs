@@ -128,6 +128,8 @@ impl TableNode {
     /// Starts the prepare phase with a ballot higher than `above`.
     fn prepare(&mut self, write: ConditionalWrite, above: i64, cx: &mut Cx) {
         let now = (cx.wall_clock().nanos() / 1_000) as i64;
+        // A ballot is the wall clock in microseconds, raised above all known ballots, with the
+        // index of the node in its low bits to make it unique.
         let ballot = now.max(above.max(self.last_ballot) / BALLOTS_PER_MICRO + 1)
             * BALLOTS_PER_MICRO
             + i64::from(self.table.index_of(cx.me()).unwrap_or_default());
@@ -137,6 +139,7 @@ impl TableNode {
         self.ask_for_votes(next, body, cx);
     }
 
+    /// Sends a prepare or an accept to all nodes, and starts counting their votes.
     fn ask_for_votes(&mut self, write: ConditionalWrite, body: TableRequest, cx: &mut Cx) {
         self.last_request += 1;
         for (node, _) in &self.table.nodes {
@@ -188,8 +191,8 @@ impl TableNode {
             && let Some(accepted) = rows.get(write.row.vote())
         {
             let known = write.newest.as_ref().map(|newest| newest.written.timestamp);
-            let ignores = known.is_some() && cx.bug(bugs::FIRST_BALLOT_COUNTS);
-            if known < Some(accepted.written.timestamp) && !ignores {
+            let ignores_newer = known.is_some() && cx.bug(bugs::FIRST_BALLOT_COUNTS);
+            if known < Some(accepted.written.timestamp) && !ignores_newer {
                 write.newest = Some(accepted.clone());
             }
         }
@@ -197,15 +200,20 @@ impl TableNode {
             return;
         }
         let Some(mut write) = self.conditional.remove(&number) else { return };
+        // A majority has accepted the proposal: write it to the row.
         if let Some(chosen) = write.proposed {
             let mut rows = LatestRows::default();
             rows.write(write.row, chosen);
             let write = ReplicaRequest::new(Some(write.client), rows, self.table.settings.write);
             return self.send_to_replicas(ReplicaRequest { returns_rows: true, ..write }, cx);
         }
+        // A majority has promised: propose the new value if the condition holds, and otherwise the
+        // current one.
         let (from, to) = &write.change;
         let mut rows = LatestRows::default();
-        write.newest.take().into_iter().for_each(|newest| rows.write(write.row, newest));
+        if let Some(newest) = write.newest.take() {
+            rows.write(write.row, newest);
+        }
         rows.write_if(write.row, from.as_deref(), cell(write.ballot, Some(Arc::clone(to))));
         let value = rows.get(write.row).and_then(|cell| cell.value.clone());
         let proposal = cell(write.ballot, value);

@@ -130,7 +130,9 @@ impl Namespace {
         let Some(path) = newest else { return false };
         let name = SmolStr::from(path.replace(TEMP_PREFIX, ""));
         let renamed = self.rename(&path, &name);
-        if let Some(file) = self.files.get_mut(&name).filter(|_| renamed) {
+        if let Some(file) = self.files.get_mut(&name)
+            && renamed
+        {
             file.closed = true;
         }
         renamed
@@ -160,6 +162,7 @@ impl Namespace {
         &self.deleted
     }
 
+    /// Records that a store has freed a deleted block. The block is forgotten once no store has it.
     pub fn on_freed(&mut self, id: FileId, store: u16) {
         for block in self.deleted.iter_mut().filter(|block| block.id == id) {
             block.replicas = block.replicas.without(store);

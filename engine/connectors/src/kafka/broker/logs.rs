@@ -1,14 +1,13 @@
-//! The logs of a broker: the model's [`Topics`], and the journal that has their changes on disk.
+//! A broker's logs: the model's [`Topics`], and the journal that persists their changes.
 //!
 //! The first logs are the partitions of the input. Their batches share the records of the
-//! [`InputLog`], so journal and replication carry only offsets, and are charged for the records.
-//! The others are the [request logs](super::requests), if jobs write to the broker. Snapshots
-//! replace their older entries, and the journal is then written anew.
+//! [`InputLog`], so journal and replication carry only offsets, although their simulated sizes
+//! include the records. The others are the [request logs](super::requests), if jobs write to the
+//! broker. Snapshots replace their older entries, and the journal is then rewritten.
 //!
 //! A sole broker leaves the input in memory, as Kafka leaves it in the page cache. After a crash,
 //! the producers send it again.
 
-use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -22,7 +21,7 @@ use stormglass_cluster::cluster::topics_between_jobs::Isolation;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::probes::Probe;
 use stormglass_cluster::services::durable_value::UnknownDiskState;
-use stormglass_cluster::services::journal::{Journal, JournalEvent};
+use stormglass_cluster::services::journal::{Journal, JournalEvent, service_log};
 use stormglass_sim::node::{DiskError, DiskReply, DiskTicket};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Size;
@@ -55,7 +54,7 @@ pub(super) const fn to_millis(at: Instant) -> i64 {
     (at.nanos() / 1_000_000) as i64
 }
 
-/// The input and the index of one partition, as the records of batches.
+/// The input log and a partition index, which together supply the records of input batches.
 #[derive(Debug)]
 struct InputPartition(InputLog, usize);
 
@@ -77,7 +76,7 @@ pub(super) struct BatchImage {
     last_offset: u64,
     leader_epoch: u32,
     max_timestamp: i64,
-    /// `None` for the records of the input at these offsets.
+    /// The request log entry; `None` if the batch holds the input records at these offsets.
     entry: Option<Arc<Entry>>,
     /// Size of the batch in bytes.
     pub(super) size: u64,
@@ -91,6 +90,7 @@ impl From<&Arc<StoredBatch>> for BatchImage {
     }
 }
 
+/// A change of one log, as it is stored in the journal.
 #[derive(Clone, Debug, Encode, Decode)]
 pub(super) enum LogChange {
     Append(BatchImage),
@@ -102,7 +102,7 @@ pub(super) enum LogChange {
 }
 
 impl LogChange {
-    /// Size in bytes of the records that the journal has only as offsets or fingerprints.
+    /// Size in bytes of the records that the journal stores only as offsets or fingerprints.
     fn omitted_bytes(&self) -> u64 {
         match self {
             LogChange::Append(BatchImage { entry: Some(entry), .. }) => {
@@ -119,12 +119,12 @@ impl LogChange {
 pub(super) struct LogSetup<'a> {
     pub(super) service: &'a str,
     pub(super) input: &'a InputLog,
-    /// Partitions of the input that lie in this service.
+    /// Input partitions that this service hosts.
     pub(super) partitions: Vec<Partition>,
     pub(super) retention: Option<Span>,
-    /// Numbers of the request logs at the controller.
+    /// Partition numbers under which the controller knows the request logs.
     pub(super) requests: Vec<Partition>,
-    /// Size of new entries at which a snapshot replaces them.
+    /// Total size of new entries that triggers a snapshot.
     pub(super) snapshot_after: Size,
     pub(super) is_replicated: bool,
 }
@@ -132,7 +132,7 @@ pub(super) struct LogSetup<'a> {
 /// A log's name in the model, and its progress on disk.
 #[derive(Clone, Debug)]
 struct HostedLog {
-    /// Number at the controller, and in the input.
+    /// Partition number at the controller, and in the input.
     partition: Partition,
     name: TopicPartition,
     topic_id: u64,
@@ -152,7 +152,7 @@ struct InputProducer {
     retries_sent: usize,
 }
 
-/// The logs of one broker. In its methods, `at` is an index into `logs`.
+/// The logs of one broker. In its methods, `index` is a position in `logs`.
 #[derive(Clone, Debug)]
 pub(super) struct BrokerLogs {
     pub(super) topics: Topics,
@@ -213,7 +213,7 @@ impl BrokerLogs {
                 });
             }
         }
-        let journal = || Journal::new(&format!("{}/transactions.log", setup.service));
+        let journal = || Journal::new(&service_log(setup.service));
         let mut broker_logs = BrokerLogs {
             identity: topics.init_producer(None, 0, 0),
             topics,
@@ -243,8 +243,8 @@ impl BrokerLogs {
             let records = Arc::new(InputPartition(input.clone(), log.partition.0.into()));
             InputProducer { records, retries_sent: 0 }
         };
-        let of_input = self.logs.iter().filter(|log| log.name.topic == INPUT_TOPIC);
-        self.producers = of_input.map(producer).collect();
+        let input_logs = self.logs.iter().filter(|log| log.name.topic == INPUT_TOPIC);
+        self.producers = input_logs.map(producer).collect();
         self.input = input;
     }
 
@@ -257,81 +257,85 @@ impl BrokerLogs {
         self.producers.len()
     }
 
-    pub(super) fn partition(&self, at: usize) -> Partition {
-        self.logs[at].partition
+    pub(super) fn partition(&self, index: usize) -> Partition {
+        self.logs[index].partition
     }
 
     pub(super) fn index_of(&self, partition: Partition) -> Option<usize> {
         self.logs.binary_search_by_key(&partition, |log| log.partition).ok()
     }
 
-    pub(super) fn records(&self, at: usize) -> &PartitionLog {
-        &self.input.partitions[usize::from(self.partition(at).0)]
+    pub(super) fn records(&self, index: usize) -> &PartitionLog {
+        &self.input.partitions[usize::from(self.partition(index).0)]
     }
 
-    pub(super) fn name(&self, at: usize) -> &TopicPartition {
-        &self.logs[at].name
+    pub(super) fn name(&self, index: usize) -> &TopicPartition {
+        &self.logs[index].name
     }
 
-    pub(super) fn log(&self, at: usize) -> &TopicLog {
-        let HostedLog { topic_id, name, .. } = &self.logs[at];
+    pub(super) fn log(&self, index: usize) -> &TopicLog {
+        let HostedLog { topic_id, name, .. } = &self.logs[index];
         self.topics.log_by_id(*topic_id, name.partition).expect("no topic is deleted")
     }
 
-    pub(super) fn log_mut(&mut self, at: usize) -> &mut TopicLog {
-        self.topics.log_mut(&self.logs[at].name).expect("no topic is deleted").0
+    pub(super) fn log_mut(&mut self, index: usize) -> &mut TopicLog {
+        self.topics.log_mut(&self.logs[index].name).expect("no topic is deleted").0
     }
 
     /// Returns the offsets that consumers can read.
-    pub(super) fn readable(&self, at: usize) -> Range<u64> {
-        self.log(at).range(Isolation::ReadUncommitted)
+    pub(super) fn readable(&self, index: usize) -> Range<u64> {
+        self.log(index).range(Isolation::ReadUncommitted)
     }
 
-    pub(super) fn durable_end(&self, at: usize) -> u64 {
-        self.logs[at].durable_end
+    pub(super) fn durable_end(&self, index: usize) -> u64 {
+        self.logs[index].durable_end
     }
 
     /// Appends the input records that have arrived, as the leader. Producers send a record until it
     /// is committed, so they continue at the end of the log.
-    pub(super) fn produce(&mut self, at: usize, cx: &mut Cx) {
+    pub(super) fn produce(&mut self, index: usize, cx: &mut Cx) {
         let now = cx.elapsed();
-        let mut from = self.log(at).end();
-        let end = self.records(at).end_after(from, now);
+        let mut from = self.log(index).end();
+        let end = self.records(index).end_after(from, now);
+        // Split the records into batches that span at most `batch_span`.
         while from < end {
-            let input = self.records(at);
+            let input = self.records(index);
             let until = input.arrival(from).expect("it has arrived") + self.batch_span;
             let fits = input.arrival(end - 1) <= Some(until);
             let to = if fits { end } else { input.end_after(from, until) };
-            let batch = self.input_batch(at, from..to);
-            let offset = self.append(at, &batch, now);
+            let batch = self.input_batch(index, from..to);
+            let offset = self.append(index, &batch, now);
             assert_eq!(offset, from, "a record's offset is its sequence number");
             from = to;
         }
-        while let Some(retries) = self.input.repeats.get(usize::from(self.partition(at).0))
-            && let Some(retry) = retries.get(self.producers[at].retries_sent)
+        // Send the producer retries that are due.
+        while let Some(retries) = self.input.repeats.get(usize::from(self.partition(index).0))
+            && let Some(retry) = retries.get(self.producers[index].retries_sent)
             && retry.at <= now
         {
             let offset = retry.offset;
-            self.producers[at].retries_sent += 1;
-            self.send_again(at, offset, cx);
+            self.producers[index].retries_sent += 1;
+            self.send_again(index, offset, cx);
         }
     }
 
-    /// Sends the batch with this record again, as a producer that has got no acknowledgement.
-    fn send_again(&mut self, at: usize, offset: u64, cx: &mut Cx) {
-        let (log, now) = (self.log(at), to_millis(cx.elapsed()));
+    /// Resends the batch that contains this record, as a producer does when it gets no
+    /// acknowledgement.
+    fn send_again(&mut self, index: usize, offset: u64, cx: &mut Cx) {
+        let (log, now) = (self.log(index), to_millis(cx.elapsed()));
         let Some(sent) = log.batch_from(offset) else { return };
-        let batch = self.input_batch(at, sent.base_offset..sent.last_offset + 1);
+        let batch = self.input_batch(index, sent.base_offset..sent.last_offset + 1);
         let end = log.end();
         // The answer is the batch's offset, or an error if five later batches have arrived.
-        let _ = self.topics.append(&self.logs[at].name, &batch, now);
-        assert_eq!(self.log(at).end(), end, "a batch that is sent again is not appended again");
+        let _ = self.topics.append(&self.logs[index].name, &batch, now);
+        assert_eq!(self.log(index).end(), end, "a batch that is sent again is not appended again");
         cx.probe(Probe::RepeatRecognised);
     }
 
-    fn input_batch(&self, at: usize, numbers: Range<u64>) -> ProducerBatch {
-        let last = self.records(at).arrival(numbers.end - 1).expect("it has arrived");
-        let (set, max_timestamp) = (Arc::clone(&self.producers[at].records), to_millis(last));
+    /// Builds the batch in which the producer sends the input records with these offsets.
+    fn input_batch(&self, index: usize, numbers: Range<u64>) -> ProducerBatch {
+        let last = self.records(index).arrival(numbers.end - 1).expect("it has arrived");
+        let (set, max_timestamp) = (Arc::clone(&self.producers[index].records), to_millis(last));
         ProducerBatch {
             producer: Some((self.identity, numbers.start as i32)),
             transaction: None,
@@ -340,54 +344,54 @@ impl BrokerLogs {
     }
 
     /// Appends a valid batch as the leader, and returns its offset.
-    fn append(&mut self, at: usize, batch: &ProducerBatch, now: Instant) -> u64 {
-        let appended = self.topics.append(&self.logs[at].name, batch, to_millis(now));
+    fn append(&mut self, index: usize, batch: &ProducerBatch, now: Instant) -> u64 {
+        let appended = self.topics.append(&self.logs[index].name, batch, to_millis(now));
         let (offset, _) = appended.expect("the broker's own batches are valid");
-        if self.logs[at].is_journaled {
-            let stored = self.log(at).batch_from(offset);
+        if self.logs[index].is_journaled {
+            let stored = self.log(index).batch_from(offset);
             let image = BatchImage::from(stored.expect("it was appended"));
-            self.unsynced.push((at as u16, LogChange::Append(image)));
+            self.unsynced.push((index as u16, LogChange::Append(image)));
         }
         offset
     }
 
     /// Appends an entry to a request log as the leader, and returns its offset.
-    pub(super) fn append_entry(&mut self, at: usize, entry: &Arc<Entry>, now: Instant) -> u64 {
+    pub(super) fn append_entry(&mut self, index: usize, entry: &Arc<Entry>, now: Instant) -> u64 {
         self.entry_bytes += entry.size(0..1);
         let records = ProducedRecords::Shared(shared(entry, 1, entry.at));
         let batch = ProducerBatch { producer: None, transaction: None, records };
-        self.append(at, &batch, now)
+        self.append(index, &batch, now)
     }
 
     /// Returns the entries of a request log in a range of offsets.
     pub(super) fn entries(
         &self,
-        at: usize,
+        index: usize,
         offsets: Range<u64>,
     ) -> impl Iterator<Item = (u64, &Entry)> {
-        let log = self.log(at);
+        let log = self.log(index);
         (offsets.start..offsets.end.min(log.end())).filter_map(move |offset| {
             let batch = log.batch_from(offset).filter(|batch| batch.base_offset == offset)?;
             Some((offset, batch.shared()?))
         })
     }
 
-    pub(super) fn snapshot(&self, at: usize) -> Option<&Arc<StateSnapshot>> {
-        self.logs[at].snapshot.as_ref()
+    pub(super) fn snapshot(&self, index: usize) -> Option<&Arc<StateSnapshot>> {
+        self.logs[index].snapshot.as_ref()
     }
 
-    /// Whether the new entries are larger than the limit, and than the journal was after the last
-    /// snapshot.
+    /// Whether the entries since the last snapshot exceed both the configured size and the
+    /// journal's size after that snapshot.
     pub(super) fn is_snapshot_due(&self) -> bool {
         let last = self.journal.as_ref().map_or(0, Journal::rewritten_size);
         self.entry_bytes >= self.snapshot_after.max(last) && !self.is_rewriting()
     }
 
     /// Replaces the entries before an offset by the state after them.
-    pub(super) fn set_snapshot(&mut self, at: usize, offset: u64, snapshot: StateSnapshot) {
-        let name = self.name(at).clone();
+    pub(super) fn set_snapshot(&mut self, index: usize, offset: u64, snapshot: StateSnapshot) {
+        let name = self.name(index).clone();
         self.topics.delete_records(&name, Some(offset)).expect("applied entries are readable");
-        self.logs[at].snapshot = Some(Arc::new(snapshot));
+        self.logs[index].snapshot = Some(Arc::new(snapshot));
     }
 
     /// Replaces the journal, after new snapshots.
@@ -405,31 +409,33 @@ impl BrokerLogs {
     /// Returns the changes that restore all logs.
     fn contents(&self) -> Vec<(u16, LogChange)> {
         let mut changes = Vec::new();
-        for at in (0..self.logs.len()).filter(|at| self.logs[*at].is_journaled) {
-            let (log, start) = (self.log(at), self.readable(at).start);
-            let snapshot = self.logs[at].snapshot.clone();
-            changes.push((at as u16, LogChange::RestartAt(start, log.epochs().into(), snapshot)));
+        for index in (0..self.logs.len()).filter(|index| self.logs[*index].is_journaled) {
+            let (log, start) = (self.log(index), self.readable(index).start);
+            let snapshot = self.logs[index].snapshot.clone();
+            changes
+                .push((index as u16, LogChange::RestartAt(start, log.epochs().into(), snapshot)));
             let batches = log.batches_from(start).flatten();
-            changes.extend(batches.map(|batch| (at as u16, LogChange::Append(batch.into()))));
+            changes.extend(batches.map(|batch| (index as u16, LogChange::Append(batch.into()))));
         }
         changes
     }
 
     /// Appends a leader's batch as a follower, unless the log has it.
-    pub(super) fn append_replica(&mut self, at: usize, batch: &BatchImage, now: Instant) {
-        if batch.last_offset >= self.log(at).end() {
-            self.change(at, LogChange::Append(batch.clone()), now);
+    pub(super) fn append_replica(&mut self, index: usize, batch: &BatchImage, now: Instant) {
+        if batch.last_offset >= self.log(index).end() {
+            self.change(index, LogChange::Append(batch.clone()), now);
         }
     }
 
     /// Changes a log as a follower.
-    pub(super) fn change(&mut self, at: usize, change: LogChange, now: Instant) {
-        self.unsynced.push((at as u16, change.clone()));
-        self.apply(at, change, to_millis(now));
+    pub(super) fn change(&mut self, index: usize, change: LogChange, now: Instant) {
+        self.unsynced.push((index as u16, change.clone()));
+        self.apply(index, change, to_millis(now));
     }
 
-    fn apply(&mut self, at: usize, change: LogChange, now: i64) {
-        let hosted = &mut self.logs[at];
+    /// Applies a change, from the leader or from the journal, to the log in memory.
+    fn apply(&mut self, index: usize, change: LogChange, now: i64) {
+        let hosted = &mut self.logs[index];
         let (log, settings) = self.topics.log_mut(&hosted.name).expect("no topic is deleted");
         match change {
             LogChange::Append(image) => {
@@ -443,7 +449,7 @@ impl BrokerLogs {
                         (None, shared(entry, 1, max_timestamp))
                     }
                     None => {
-                        let set = Arc::clone(&self.producers[at].records);
+                        let set = Arc::clone(&self.producers[index].records);
                         let numbers = base_offset..last_offset + 1;
                         (Some(self.identity), SharedRecords { set, numbers, max_timestamp })
                     }
@@ -492,7 +498,9 @@ impl BrokerLogs {
     }
 
     pub(super) fn start(&self, cx: &mut Cx) {
-        self.journal.iter().for_each(|journal| journal.start(cx));
+        if let Some(journal) = &self.journal {
+            journal.start(cx);
+        }
     }
 
     /// Whether the journal is loaded.
@@ -513,9 +521,9 @@ impl BrokerLogs {
         if self.is_syncing() || self.unsynced.is_empty() && !self.is_rewrite_due {
             return;
         }
-        for at in 0..self.logs.len() {
-            if self.logs[at].is_journaled {
-                self.logs[at].syncing_end = self.log(at).end();
+        for index in 0..self.logs.len() {
+            if self.logs[index].is_journaled {
+                self.logs[index].syncing_end = self.log(index).end();
             }
         }
         let is_rewrite = core::mem::take(&mut self.is_rewrite_due);
@@ -530,8 +538,8 @@ impl BrokerLogs {
         self.unsynced.clear();
     }
 
-    /// Handles a completed disk operation. Returns true if the logs were loaded, or more of them is
-    /// durable.
+    /// Handles a completed disk operation. Returns true if the logs were loaded, or more of their
+    /// data became durable.
     ///
     /// # Errors
     /// If the operation failed or the journal is corrupt; the process must restart.
@@ -545,11 +553,11 @@ impl BrokerLogs {
         match journal.on_disk::<(u16, LogChange)>(ticket, result, cx)? {
             JournalEvent::Nothing => return Ok(false),
             JournalEvent::Loaded(changes) => {
-                for (at, change) in changes.into_iter().flatten() {
-                    self.apply(at.into(), change, to_millis(cx.elapsed()));
+                for (index, change) in changes.into_iter().flatten() {
+                    self.apply(index.into(), change, to_millis(cx.elapsed()));
                 }
-                for at in 0..self.logs.len() {
-                    self.logs[at].durable_end = self.log(at).end();
+                for index in 0..self.logs.len() {
+                    self.logs[index].durable_end = self.log(index).end();
                 }
             }
             JournalEvent::Synced => {

@@ -5,14 +5,17 @@
 //! when all in-sync replicas have it on disk; only then is it readable, from any replica (KIP-392).
 //! A replica that is silent or falls behind leaves the in-sync set until it has caught up. If the
 //! leader is silent, only an in-sync replica may take over. A leader that has restarted may have
-//! lost records, so it hands over to another in-sync replica if there is one (KIP-966).
+//! lost records, so it transfers leadership to another in-sync replica if there is one (KIP-966).
 //!
 //! The coordinators are the controller: their metadata has the leader and the in-sync set. These
 //! change only by compare-and-swap, so a stale leader cannot remove a replica that it must wait
 //! for.
 //!
-//! Leaders push their batches, where Kafka's followers fetch them. Each message has the leader's
-//! epochs, by which a follower finds the records that it must drop.
+//! Leaders push their batches, whereas Kafka's followers fetch them. Each message carries the
+//! leader epochs, from which a follower determines where to truncate its log.
+//!
+//! In the methods, `log_index` identifies a partition by its position among the broker's logs. An
+//! in-sync set is a bit mask of broker indexes.
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -45,8 +48,8 @@ const MAX_LAG: Span = Span::secs(5);
 pub(super) const SESSION_TIMEOUT: Span = Span::secs(3);
 /// Time without its leader after which a follower makes its readers try another broker.
 const MAX_STALENESS: Span = Span::secs(30);
-/// Time without an answer of the controller after which a leader falls silent, so that a follower
-/// takes over. Kafka's controller fences such a broker.
+/// Time without an answer from the controller after which a leader stops sending heartbeats, so
+/// that a follower takes over. Kafka's controller fences such a broker.
 const CONTROLLER_TIMEOUT: Span = Span::secs(30);
 /// Time after which a restarted leader continues, if no other replica has taken over.
 const SUCCESSOR_TIMEOUT: Span = Span::secs(30);
@@ -86,10 +89,13 @@ pub(super) struct LeaderUpdate {
 }
 
 impl MessageBody for Replication {
+    /// Returns the simulated size on the wire. The constants are the bytes of the fixed-size
+    /// fields.
     fn size(&self) -> u64 {
         let size = |update: &LeaderUpdate| {
             let snapshot = update.snapshot.as_ref();
-            let snapshot = snapshot.map_or(0, |it| it.encode().len() as u64 + it.value_bytes());
+            let snapshot = snapshot
+                .map_or(0, |snapshot| snapshot.encode().len() as u64 + snapshot.value_bytes());
             let batches: u64 = update.batches.iter().map(|batch| batch.size).sum();
             34 + snapshot + 12 * update.epochs.len() as u64 + batches
         };
@@ -143,7 +149,7 @@ struct Follower {
     caught_up_at: Instant,
     /// Time of the last progress, or of the last resend for lack of it.
     waiting_since: Instant,
-    /// Time from then until the next resend. Doubles with each one.
+    /// Delay from `waiting_since` to the next resend. Doubles with each resend.
     backoff: Span,
     /// End of the records that were last sent again.
     resent: u64,
@@ -152,8 +158,9 @@ struct Follower {
 }
 
 impl Follower {
-    /// Returns the offset from which missed records are due. A gap waits until the last resend has
-    /// arrived, or reordered messages would multiply until they fill the link.
+    /// Returns the offset from which missed records must be resent now. A gap is not filled until
+    /// the previous resend has arrived; otherwise reordered messages would multiply until they
+    /// saturate the link.
     fn due_gap(&self) -> Option<u64> {
         Some(self.gap?.max(self.durable_end?)).filter(|end| *end >= self.resent)
     }
@@ -175,8 +182,8 @@ pub(super) struct ReplicaManager {
 
 impl ReplicaManager {
     pub(super) fn new(setup: &ServiceSetup<'_>, logs: &BrokerLogs) -> Self {
-        let replica = |at| PartitionReplica {
-            partition: logs.partition(at),
+        let replica = |log_index| PartitionReplica {
+            partition: logs.partition(log_index),
             leadership: None,
             role: ReplicaRole::Follower { leader_seen_at: Instant::ZERO, is_reconciled: false },
             committed: 0,
@@ -192,38 +199,39 @@ impl ReplicaManager {
         }
     }
 
-    pub(super) fn is_leader(&self, at: usize) -> bool {
-        matches!(self.partitions[at].role, ReplicaRole::Leader { .. })
+    pub(super) fn is_leader(&self, log_index: usize) -> bool {
+        matches!(self.partitions[log_index].role, ReplicaRole::Leader { .. })
     }
 
-    pub(super) fn leadership(&self, at: usize) -> Option<LeaderAndIsr> {
-        self.partitions[at].leadership
+    pub(super) fn leadership(&self, log_index: usize) -> Option<LeaderAndIsr> {
+        self.partitions[log_index].leadership
     }
 
     /// Whether this broker leads a log, and the controller has probably elected a successor.
-    pub(super) fn is_fenced(&self, at: usize) -> bool {
+    pub(super) fn is_fenced(&self, log_index: usize) -> bool {
         self.lacks_controller
-            && self.is_leader(at)
-            && self.leadership(at).is_some_and(|known| known.in_sync.count_ones() > 1)
+            && self.is_leader(log_index)
+            && self.leadership(log_index).is_some_and(|known| known.in_sync.count_ones() > 1)
     }
 
     /// Whether the readers of a log should try another broker: this one is fenced, has lost the
     /// leader, or is out of sync and lacks committed records (KIP-392).
-    pub(super) fn is_stale(&self, at: usize, logs: &BrokerLogs, now: Instant) -> bool {
-        let replica = &self.partitions[at];
+    pub(super) fn is_stale(&self, log_index: usize, logs: &BrokerLogs, now: Instant) -> bool {
+        let replica = &self.partitions[log_index];
         let ReplicaRole::Follower { leader_seen_at, .. } = replica.role else {
-            return self.is_fenced(at);
+            return self.is_fenced(log_index);
         };
-        now.since(leader_seen_at) > MAX_STALENESS || logs.durable_end(at) < replica.committed
+        now.since(leader_seen_at) > MAX_STALENESS || logs.durable_end(log_index) < replica.committed
     }
 
     /// See [`Broker::in_sync`](super::Broker::in_sync).
     pub(super) fn in_sync(&self) -> impl Iterator<Item = (Partition, u32, NodeId)> {
-        let led = (0..self.partitions.len()).filter(|at| self.is_leader(*at));
-        let led = led.filter_map(|at| Some((at, self.partitions[at].leadership?)));
-        led.flat_map(|(at, leadership)| {
+        let led = (0..self.partitions.len()).filter(|log_index| self.is_leader(*log_index));
+        let led =
+            led.filter_map(|log_index| Some((log_index, self.partitions[log_index].leadership?)));
+        led.flat_map(|(log_index, leadership)| {
             let brokers = self.brokers.iter().enumerate();
-            let partition = self.partitions[at].partition;
+            let partition = self.partitions[log_index].partition;
             let in_sync = brokers.filter(move |(n, _)| leadership.is_in_sync(*n));
             in_sync.map(move |(_, broker)| (partition, leadership.epoch, *broker))
         })
@@ -236,13 +244,13 @@ impl ReplicaManager {
 
     /// Handles a timer. Returns false if it belongs to another component.
     pub(super) fn on_timer(&mut self, timer: TimerId, logs: &mut BrokerLogs, cx: &mut Cx) -> bool {
-        if self.tick.take_if(|(own, _)| *own == timer).is_none() {
+        if self.tick.take_if(|(tick_timer, _)| *tick_timer == timer).is_none() {
             return self.request.on_timer(timer, cx) != TimerOutcome::Unrelated;
         }
         let mut ends = Vec::new();
-        for at in (0..logs.input_count()).filter(|at| self.is_leader(*at)) {
-            logs.produce(at, cx);
-            ends.push((logs.partition(at), logs.log(at).end()));
+        for log_index in (0..logs.input_count()).filter(|log_index| self.is_leader(*log_index)) {
+            logs.produce(log_index, cx);
+            ends.push((logs.partition(log_index), logs.log(log_index).end()));
         }
         logs.sync(cx);
         self.lacks_controller =
@@ -257,11 +265,12 @@ impl ReplicaManager {
         true
     }
 
-    /// Whether the controller owes no answer, and each follower has all that this broker leads.
+    /// Whether no controller request is pending, and every follower has caught up on the partitions
+    /// that this broker leads.
     pub(super) fn is_idle(&self, logs: &BrokerLogs) -> bool {
-        let is_replicated = |(at, replica): (usize, &PartitionReplica)| match &replica.role {
+        let is_replicated = |(log_index, replica): (usize, &PartitionReplica)| match &replica.role {
             ReplicaRole::Leader { followers, .. } => {
-                let end = logs.log(at).end();
+                let end = logs.log(log_index).end();
                 replica.committed == end
                     && self.others().all(|broker| followers[broker].durable_end == Some(end))
             }
@@ -271,7 +280,7 @@ impl ReplicaManager {
         !self.request.is_busy() && self.partitions.iter().enumerate().all(is_replicated)
     }
 
-    /// Keeps skipped quiet time from counting as the silence of another broker.
+    /// Keeps skipped quiet time from counting as missed heartbeats of other brokers.
     pub(super) fn on_skip(&mut self, length: Span) {
         for replica in &mut self.partitions {
             match &mut replica.role {
@@ -294,7 +303,7 @@ impl ReplicaManager {
     /// Makes the next tick come after this time at the latest.
     fn schedule_tick(&mut self, after: Span, cx: &mut Cx) {
         let due = cx.now() + after;
-        if let Some((timer, _)) = self.tick.take_if(|(_, at)| *at > due) {
+        if let Some((timer, _)) = self.tick.take_if(|(_, scheduled_at)| *scheduled_at > due) {
             cx.cancel_timer(timer);
         }
         self.tick.get_or_insert_with(|| (cx.set_timer(Lane(0), after, u64::MAX), due));
@@ -303,18 +312,18 @@ impl ReplicaManager {
     /// Sends a follower the state and the new batches of the partitions that this broker leads.
     fn replicate(&mut self, broker: usize, logs: &BrokerLogs, cx: &mut Cx) {
         let mut updates = Vec::new();
-        for (at, replica) in self.partitions.iter_mut().enumerate() {
+        for (log_index, replica) in self.partitions.iter_mut().enumerate() {
             let (ReplicaRole::Leader { followers, .. }, Some(leadership)) =
                 (&mut replica.role, replica.leadership)
             else {
                 continue;
             };
-            let (log, follower) = (logs.log(at), &mut followers[broker]);
+            let (log, follower) = (logs.log(log_index), &mut followers[broker]);
             let from = match follower.durable_end {
                 // A follower receives no records until it has reported its end offset.
                 None => log.end(),
                 // Resend the records that did not arrive. A follower that has been silent since
-                // the last resend is down, or still receives it.
+                // the last resend is down, or is still receiving that resend.
                 Some(end)
                     if cx.now().since(follower.caught_up_at) > HEARTBEAT * 2
                         && cx.now().since(follower.waiting_since) >= follower.backoff
@@ -326,21 +335,22 @@ impl ReplicaManager {
                 }
                 Some(_) => follower.due_gap().map_or(follower.sent, |gap| gap.min(follower.sent)),
             };
+            // A resend covers everything up to the log end, and so fills any reported gap.
             if from < follower.sent {
                 (follower.resent, follower.gap) = (log.end(), None);
             } else if follower.due_gap().is_some() {
                 follower.gap = None;
             }
             follower.sent = log.end();
-            let log_start = logs.readable(at).start;
-            let needs_snapshot = at >= logs.input_count() && from < log_start;
+            let log_start = logs.readable(log_index).start;
+            let needs_snapshot = log_index >= logs.input_count() && from < log_start;
             let batches = log.batches_from(from.max(log_start)).flatten();
             updates.push(LeaderUpdate {
-                partition: logs.partition(at),
+                partition: logs.partition(log_index),
                 leadership,
                 epochs: log.epochs().to_vec(),
                 log_start,
-                snapshot: logs.snapshot(at).filter(|_| needs_snapshot).cloned(),
+                snapshot: logs.snapshot(log_index).filter(|_| needs_snapshot).cloned(),
                 high_watermark: replica.committed,
                 from,
                 batches: batches.map(BatchImage::from).collect(),
@@ -353,11 +363,11 @@ impl ReplicaManager {
 
     /// Reports the durable ends of the partitions that `leader` leads.
     fn report_to(&self, leader: usize, logs: &BrokerLogs, cx: &mut Cx) {
-        let ends = self.partitions.iter().enumerate().filter_map(|(at, replica)| {
+        let ends = self.partitions.iter().enumerate().filter_map(|(log_index, replica)| {
             let leadership =
                 replica.leadership.filter(|leadership| usize::from(leadership.leader) == leader)?;
             matches!(replica.role, ReplicaRole::Follower { is_reconciled: true, .. })
-                .then(|| (logs.partition(at), leadership, logs.durable_end(at)))
+                .then(|| (logs.partition(log_index), leadership, logs.durable_end(log_index)))
         });
         let ends: Vec<_> = ends.collect();
         if !ends.is_empty() {
@@ -374,13 +384,15 @@ impl ReplicaManager {
             Replication::FromLeader(updates) => {
                 updates.iter().for_each(|update| self.on_update(update, logs, cx));
                 logs.sync(cx);
-                if let Some(update) = updates.first().filter(|_| logs.is_synced()) {
+                if let Some(update) = updates.first()
+                    && logs.is_synced()
+                {
                     self.report_to(update.leadership.leader.into(), logs, cx);
                 }
             }
             &Replication::Missing(from, (partition, epoch), end) => {
-                let at = logs.index_of(partition).expect("all brokers have the same logs");
-                let PartitionReplica { role, leadership, .. } = &mut self.partitions[at];
+                let log_index = logs.index_of(partition).expect("all brokers have the same logs");
+                let PartitionReplica { role, leadership, .. } = &mut self.partitions[log_index];
                 if let ReplicaRole::Leader { followers, .. } = role
                     && leadership.is_some_and(|known| known.epoch == epoch)
                 {
@@ -398,37 +410,47 @@ impl ReplicaManager {
         self.advance_high_watermarks(logs, cx);
     }
 
-    /// Makes a log follow that of its leader.
+    /// Applies a leader's update to the local replica.
     fn on_update(&mut self, update: &LeaderUpdate, logs: &mut BrokerLogs, cx: &mut Cx) {
-        let at = logs.index_of(update.partition).expect("all brokers have the same logs");
+        let log_index = logs.index_of(update.partition).expect("all brokers have the same logs");
         // An earlier incarnation may have known a later epoch than the sender does, so the
         // controller must answer first.
-        if self.partitions[at].leadership.is_none_or(|known| update.leadership.epoch < known.epoch)
+        if self.partitions[log_index]
+            .leadership
+            .is_none_or(|known| update.leadership.epoch < known.epoch)
         {
             return;
         }
-        self.apply_leadership(at, update.leadership, logs, cx);
-        let (replica, now) = (&mut self.partitions[at], cx.elapsed());
+        self.apply_leadership(log_index, update.leadership, logs, cx);
+        let (replica, now) = (&mut self.partitions[log_index], cx.elapsed());
         replica.role = ReplicaRole::Follower { leader_seen_at: cx.now(), is_reconciled: true };
         replica.committed = replica.committed.max(update.high_watermark);
-        let common_end = logs.log(at).common_end(&update.epochs);
-        if common_end < logs.log(at).end() {
-            logs.change(at, LogChange::Truncate(common_end), now);
+        let common_end = logs.log(log_index).common_end(&update.epochs);
+        if common_end < logs.log(log_index).end() {
+            logs.change(log_index, LogChange::Truncate(common_end), now);
         }
-        if common_end < update.log_start && (at < logs.input_count() || update.snapshot.is_some()) {
+        // The leader no longer has the missing records, so continue at its log start. A request log
+        // needs a snapshot for that.
+        if common_end < update.log_start
+            && (log_index < logs.input_count() || update.snapshot.is_some())
+        {
             let (epochs, snapshot) = (update.epochs.clone(), update.snapshot.clone());
-            logs.change(at, LogChange::RestartAt(update.log_start, epochs, snapshot), now);
+            logs.change(log_index, LogChange::RestartAt(update.log_start, epochs, snapshot), now);
         }
-        if update.from <= logs.log(at).end() {
-            update.batches.iter().for_each(|batch| logs.append_replica(at, batch, now));
+        if update.from <= logs.log(log_index).end() {
+            update.batches.iter().for_each(|batch| logs.append_replica(log_index, batch, now));
         } else if !update.batches.is_empty() {
             let LeaderAndIsr { epoch, leader, .. } = update.leadership;
-            let missing =
-                Replication::Missing(self.me as u16, (update.partition, epoch), logs.log(at).end());
+            let missing = Replication::Missing(
+                self.me as u16,
+                (update.partition, epoch),
+                logs.log(log_index).end(),
+            );
             self.send(leader.into(), missing, cx);
         }
     }
 
+    /// Handles a follower's report of its durable end, which may also reveal a newer epoch.
     fn on_report(
         &mut self,
         from: usize,
@@ -436,10 +458,10 @@ impl ReplicaManager {
         logs: &mut BrokerLogs,
         cx: &mut Cx,
     ) {
-        let at = logs.index_of(partition).expect("all brokers have the same logs");
-        match (self.partitions[at].leadership, &mut self.partitions[at].role) {
+        let log_index = logs.index_of(partition).expect("all brokers have the same logs");
+        match (self.partitions[log_index].leadership, &mut self.partitions[log_index].role) {
             (Some(known), _) if known.epoch < leadership.epoch => {
-                self.apply_leadership(at, leadership, logs, cx);
+                self.apply_leadership(log_index, leadership, logs, cx);
             }
             (Some(known), ReplicaRole::Leader { followers, .. })
                 if known.epoch == leadership.epoch =>
@@ -451,7 +473,7 @@ impl ReplicaManager {
                     (follower.waiting_since, follower.backoff) = (cx.now(), HEARTBEAT);
                 }
                 (follower.durable_end, follower.last_contact) = (Some(end), cx.now());
-                if end >= logs.durable_end(at) {
+                if end >= logs.durable_end(log_index) {
                     follower.caught_up_at = cx.now();
                 } else if follower.due_gap().is_some() {
                     self.schedule_tick(Span::ZERO, cx);
@@ -464,12 +486,12 @@ impl ReplicaManager {
     /// Applies a partition's leadership, which is not older than the known one.
     fn apply_leadership(
         &mut self,
-        at: usize,
+        log_index: usize,
         new: LeaderAndIsr,
         logs: &mut BrokerLogs,
         cx: &mut Cx,
     ) {
-        let (replica, now) = (&mut self.partitions[at], cx.now());
+        let (replica, now) = (&mut self.partitions[log_index], cx.now());
         let before = replica.leadership.replace(new);
         if before.is_some_and(|before| before.epoch == new.epoch) {
             return;
@@ -478,12 +500,13 @@ impl ReplicaManager {
             replica.role = ReplicaRole::Follower { leader_seen_at: now, is_reconciled: false };
             return;
         }
+        // This broker was the leader before it restarted, and may have lost records.
         if before.is_none() && cx.incarnation() > 1 {
             replica.role = ReplicaRole::Resigning { since: now };
             return;
         }
-        logs.log_mut(at).begin_epoch(new.epoch);
-        let epoch_start = logs.log(at).end();
+        logs.log_mut(log_index).begin_epoch(new.epoch);
+        let epoch_start = logs.log(log_index).end();
         let follower = Follower {
             durable_end: None,
             sent: epoch_start,
@@ -498,7 +521,8 @@ impl ReplicaManager {
         replica.role = ReplicaRole::Leader { epoch_start, proposed_isr: 0, followers };
         if new.epoch > 0 {
             cx.probe(Probe::PartitionTakenOver);
-            let (partition, epoch, end) = (logs.partition(at), new.epoch, logs.durable_end(at));
+            let (partition, epoch, end) =
+                (logs.partition(log_index), new.epoch, logs.durable_end(log_index));
             cx.observe(Observation::Input(InputEvent::TakenOver { partition, epoch, end }));
         }
         self.schedule_tick(LINGER, cx);
@@ -507,8 +531,8 @@ impl ReplicaManager {
     /// Commits the records that all in-sync replicas have on disk, and makes the committed records
     /// on this broker's disk readable.
     fn advance_high_watermarks(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
-        for at in 0..self.partitions.len() {
-            let (replica, durable_end) = (&self.partitions[at], logs.durable_end(at));
+        for log_index in 0..self.partitions.len() {
+            let (replica, durable_end) = (&self.partitions[log_index], logs.durable_end(log_index));
             if let (ReplicaRole::Leader { proposed_isr, followers, .. }, Some(leadership)) =
                 (&replica.role, replica.leadership)
             {
@@ -521,23 +545,26 @@ impl ReplicaManager {
                     end = durable_end;
                 }
                 if end > replica.committed {
-                    self.partitions[at].committed = end;
-                    let (partition, epoch) = (logs.partition(at), leadership.epoch);
+                    self.partitions[log_index].committed = end;
+                    let (partition, epoch) = (logs.partition(log_index), leadership.epoch);
                     cx.observe(Observation::Input(InputEvent::Committed { partition, epoch, end }));
                     self.schedule_tick(LINGER, cx);
                 }
             }
-            logs.log_mut(at).set_high_watermark(self.partitions[at].committed.min(durable_end));
+            logs.log_mut(log_index)
+                .set_high_watermark(self.partitions[log_index].committed.min(durable_end));
         }
     }
 
     /// Returns the leadership that this broker wants for a partition.
-    fn wanted_leadership(&self, at: usize, cx: &mut Cx) -> LeaderAndIsr {
-        let (replica, brokers, now) = (&self.partitions[at], self.brokers.len(), cx.now());
+    fn wanted_leadership(&self, log_index: usize, cx: &mut Cx) -> LeaderAndIsr {
+        let (replica, brokers, now) = (&self.partitions[log_index], self.brokers.len(), cx.now());
         let Some(current) = replica.leadership else {
-            let (leader, in_sync) = ((at % brokers) as u16, (1u16 << brokers) - 1);
+            // Propose the initial leadership: leaders round robin, and all brokers in sync.
+            let (leader, in_sync) = ((log_index % brokers) as u16, (1u16 << brokers) - 1);
             return LeaderAndIsr { epoch: 0, leader, in_sync };
         };
+        // An election also removes the old leader from the in-sync set.
         let elect = |leader: usize| LeaderAndIsr {
             epoch: current.epoch + 1,
             leader: leader as u16,
@@ -583,10 +610,11 @@ impl ReplicaManager {
         if self.request.is_busy() {
             return;
         }
-        for at in 0..self.partitions.len() {
-            let (expected, new) = (self.partitions[at].leadership, self.wanted_leadership(at, cx));
+        for log_index in 0..self.partitions.len() {
+            let (expected, new) =
+                (self.partitions[log_index].leadership, self.wanted_leadership(log_index, cx));
             if expected != Some(new) {
-                return self.alter_partition(at, expected, new, cx);
+                return self.alter_partition(log_index, expected, new, cx);
             }
         }
     }
@@ -600,27 +628,32 @@ impl ReplicaManager {
             }
             _ => false,
         };
-        if let Some(at) = self.partitions.iter().position(is_silent)
-            && let Some(known) = self.partitions[at].leadership.filter(|_| !self.request.is_busy())
+        if let Some(log_index) = self.partitions.iter().position(is_silent)
+            && let Some(known) = self.partitions[log_index].leadership
+            && !self.request.is_busy()
         {
             // Expecting no leader makes the swap fail, so the request only reads.
-            self.alter_partition(at, None, known, cx);
+            self.alter_partition(log_index, None, known, cx);
         }
     }
 
+    /// Asks the controller to replace the leadership `expected` with `new` (compare-and-swap).
     fn alter_partition(
         &mut self,
-        at: usize,
+        log_index: usize,
         expected: Option<LeaderAndIsr>,
         new: LeaderAndIsr,
         cx: &mut Cx,
     ) {
         assert!(new.is_in_sync(new.leader.into()), "a leader is in sync");
-        if let ReplicaRole::Leader { proposed_isr, .. } = &mut self.partitions[at].role {
+        if let ReplicaRole::Leader { proposed_isr, .. } = &mut self.partitions[log_index].role {
             *proposed_isr = new.in_sync;
         }
-        let command =
-            Command::AlterPartition { partition: self.partitions[at].partition, expected, new };
+        let command = Command::AlterPartition {
+            partition: self.partitions[log_index].partition,
+            expected,
+            new,
+        };
         let number = self.request.next_number(cx);
         let request = ClientRequest { number, operation: ClientOperation::Command(command) };
         self.requested_at = cx.now();
@@ -643,15 +676,15 @@ impl ReplicaManager {
             unreachable!("a broker sends no other request")
         };
         self.request.cancel_timer(cx);
-        let at = logs.index_of(partition).expect("all brokers have the same logs");
+        let log_index = logs.index_of(partition).expect("all brokers have the same logs");
         let leadership = LeaderAndIsr::from_answer(answer);
-        let replica = &mut self.partitions[at];
+        let replica = &mut self.partitions[log_index];
         if let ReplicaRole::Leader { proposed_isr, .. } = &mut replica.role {
             *proposed_isr = 0;
         }
         let was_resigning = matches!(replica.role, ReplicaRole::Resigning { .. });
         if replica.leadership.is_none_or(|known| known.epoch <= leadership.epoch) {
-            self.apply_leadership(at, leadership, logs, cx);
+            self.apply_leadership(log_index, leadership, logs, cx);
         }
         if was_resigning && usize::from(leadership.leader) != self.me {
             // The successor learns of its epoch from this report, which confirms no record.

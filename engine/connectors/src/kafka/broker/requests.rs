@@ -1,12 +1,17 @@
-//! A request log: that of the coordinator, a task or a [partition](crate::kafka::layout).
+//! Request logs: the replicated logs through which jobs write to Kafka. The transaction
+//! coordinator, each task with a changelog, and each sink partition has one; see the
+//! [layout](crate::kafka::layout).
 //!
 //! The leader appends each request as an entry. Every broker applies the entries below its high
 //! watermark to its [`BrokerState`], and the leader then replies. Reads are logged too, with their
 //! generation. So a deposed leader cannot answer them, and no later leader accepts an older
 //! generation.
 //!
-//! The leader reports the effects of its own entries. Before the first one, it reports the whole
-//! state, because its predecessor may have crashed in the middle of a report.
+//! The leader reports the effects of its own entries to the checkers. Before the first one, it
+//! reports the whole state, because its predecessor may have crashed in the middle of a report.
+//!
+//! An *own* entry is one that this broker appended as the leader. A *marker* commits or aborts a
+//! transaction in one log. A *foreign* transaction belongs to another job that shares a topic.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -14,7 +19,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, Partition};
 use stormglass_api::log::InputLog;
-use stormglass_api::planted::RareEvent;
+use stormglass_api::planted::BuggifyPoint;
 use stormglass_cluster::connector::sink::SinkProgress;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
@@ -40,7 +45,7 @@ use crate::kafka::state::shared_topics::ForeignTransaction;
 const LEASE: Span = Span(SESSION_TIMEOUT.0 * 9 / 10);
 /// Time after which an unconfirmed marker is sent again.
 const MARKER_RETRY: Span = Span::millis(400);
-/// Records are sent again after twice the time before, up to this one.
+/// Maximum delay before forwarded records are resent. The delay doubles with each retry.
 const MAX_FORWARD_RETRY: Span = Span::secs(8);
 /// Timer token of the next transaction timeout.
 const EXPIRY_TOKEN: u64 = u64::MAX - 1;
@@ -53,6 +58,7 @@ struct OwnEntry {
     request: Option<(ConnId, Arc<Envelope>)>,
 }
 
+/// One broker's replica of a request log, with the state that its applied entries have built.
 #[derive(Clone, Debug)]
 pub(super) struct RequestLog {
     /// Index among the broker's logs.
@@ -66,7 +72,8 @@ pub(super) struct RequestLog {
     record_cpu: Span,
     /// Offset of the first entry that is not applied.
     pub(super) applied: u64,
-    /// Offset of the last snapshot that was restored as a test. It doubles, to limit the cost.
+    /// Offset of the last snapshot that was test-restored. The next test is at twice this offset,
+    /// to limit the cost.
     verified: u64,
     /// Whether this broker leads, and has reported the state at `applied`.
     pub(super) is_reported: bool,
@@ -76,7 +83,8 @@ pub(super) struct RequestLog {
     expiry_timer: Option<TimerId>,
     /// Time at which each unconfirmed marker was last sent to its log.
     sent_markers: SortedMap<(TransactionalId, u16), Instant>,
-    /// For each log: the first record that was last sent to it, when, and the time to its retry.
+    /// For each receiving log: the first record of the last send, the time of that send, and the
+    /// retry delay.
     sent_records: SortedMap<u16, (u64, Instant, Span)>,
     /// Answers to commits, which wait for the markers.
     commit_replies: Vec<(ConnId, ClientId, LogReply)>,
@@ -115,14 +123,17 @@ impl RequestLog {
         }
     }
 
+    /// Returns the highest generation in the state and in the unapplied entries of earlier leaders.
     pub(super) fn newest_generation(&self, logs: &BrokerLogs) -> Generation {
-        let foreign_end = self.own_entries.front().map_or(u64::MAX, |own| own.offset);
-        let foreign = logs.entries(self.log, self.applied..foreign_end);
-        foreign.map(|(_, entry)| entry.generation).fold(self.state.generation, Ord::max)
+        let inherited_end = self.own_entries.front().map_or(u64::MAX, |own_entry| own_entry.offset);
+        let inherited = logs.entries(self.log, self.applied..inherited_end);
+        inherited.map(|(_, entry)| entry.generation).fold(self.state.generation, Ord::max)
     }
 
     pub(super) fn on_closed(&mut self, conn: ConnId, reason: CloseReason, cx: &mut Cx) {
-        self.members.iter_mut().for_each(|members| members.on_closed(conn, reason, cx));
+        if let Some(members) = &mut self.members {
+            members.on_closed(conn, reason, cx);
+        }
         self.clients.retain(|client| *client != conn);
     }
 
@@ -141,7 +152,7 @@ impl RequestLog {
         }
         let change = if let Some(request) = request.body::<SinkRequest>() {
             let is_commit = matches!(request, SinkRequest::Commit(..));
-            if is_commit && (logs.is_rewriting() || cx.rare(RareEvent::CommitBusy)) {
+            if is_commit && (logs.is_rewriting() || cx.buggify(BuggifyPoint::CommitBusy)) {
                 let busy =
                     SinkReply { progress: Some(SinkProgress::CommitRefused), lost: [].into() };
                 return replies.write(conn, Message::service(client, busy), cx);
@@ -188,6 +199,8 @@ impl RequestLog {
         self.append(change, Some((conn, request)), logs, cx);
     }
 
+    /// Appends a change as the leader. `request` is answered when the entry is applied. Any change
+    /// in the open transactions of other jobs is logged first.
     pub(super) fn append(
         &mut self,
         change: StateChange,
@@ -207,17 +220,21 @@ impl RequestLog {
         self.own_entries.push_back(OwnEntry { offset, appended_at: now, request });
     }
 
+    /// Returns the open transactions of other jobs, if they differ from those last logged.
     fn changed_foreign(&self, cx: &mut Cx) -> Option<Vec<ForeignTransaction>> {
         self.state.sinks.foreign(cx).filter(|open| self.foreign.as_ref() != Some(open))
     }
 
-    /// Returns the age of another job's transaction, if this leader waits for its end.
+    /// Returns the age of another job's open transaction that holds back committed records on this
+    /// leader, if any.
     pub(super) fn held_back(&self, cx: &Cx) -> Option<Span> {
         self.foreign.as_ref().and_then(|_| self.state.sinks.held_back(to_millis(cx.elapsed())))
     }
 
     pub(super) fn on_skip(&mut self, length: Span) {
-        self.members.iter_mut().for_each(|members| members.skipped += length);
+        if let Some(members) = &mut self.members {
+            members.skipped += length;
+        }
     }
 
     pub(super) fn has_timer(&self, timer: TimerId) -> bool {
@@ -242,9 +259,12 @@ impl RequestLog {
         }
         let applied_before = self.applied;
         let readable = logs.readable(self.log);
+        // The log no longer continues the applied state, so rebuild the state from the snapshot.
         if self.applied < readable.start || self.applied > logs.log(self.log).end() {
             self.state = (*self.empty_state).clone();
-            logs.snapshot(self.log).into_iter().for_each(|snapshot| self.state.restore(snapshot));
+            if let Some(snapshot) = logs.snapshot(self.log) {
+                self.state.restore(snapshot);
+            }
             self.applied = readable.start;
         }
         if self.applied < readable.end && !self.is_late(readable.end, cx) {
@@ -265,11 +285,13 @@ impl RequestLog {
         }
     }
 
-    /// Whether the lease of the entries before `end` is over, so that a successor may have reported
-    /// them. They then wait until a new entry commits in time, which proves that this broker leads.
+    /// Whether the lease on the entries before `end` has expired, so that a new leader may already
+    /// have reported them. They are then not applied until a new entry commits within its lease,
+    /// which proves that this broker is still the leader.
     fn is_late(&self, end: u64, cx: &mut Cx) -> bool {
-        let newest = self.own_entries.iter().take_while(|own| own.offset < end).last();
-        self.is_replicated && newest.is_some_and(|own| cx.elapsed().since(own.appended_at) > LEASE)
+        let newest = self.own_entries.iter().take_while(|own_entry| own_entry.offset < end).last();
+        self.is_replicated
+            && newest.is_some_and(|own_entry| cx.elapsed().since(own_entry.appended_at) > LEASE)
     }
 
     /// Sends the markers that are due, and answers the commits whose markers are written.
@@ -277,7 +299,8 @@ impl RequestLog {
         let (participants, now) = (self.state.participants(), cx.elapsed());
         self.sent_markers.retain(|_, sent_at| now.since(*sent_at) < MARKER_RETRY);
         let mut due = Vec::new();
-        // No marker of this job ends the transaction of another, so hidden commits are polled.
+        // Another job's open transaction can hide this job's commits, and ends without a marker
+        // from this job. The markers of such commits are therefore sent repeatedly, as a poll.
         let is_shared = cx.shared_server().is_some();
         for (id, log) in participants.unwritten().chain(participants.hidden().filter(|_| is_shared))
         {
@@ -290,6 +313,8 @@ impl RequestLog {
             let change = StateChange::WriteMarkers(self.applied, participants.unfinished(log));
             self.outbox.push(LogRequest { log, change });
         }
+        // A commit is answered once neither its task nor an older generation has an unwritten
+        // marker.
         let answered = self.commit_replies.extract_if(.., |(_, client, _)| {
             let mut unwritten = participants.unwritten();
             !unwritten.any(|(id, _)| id.task == client.task || id.generation < client.generation)
@@ -299,6 +324,8 @@ impl RequestLog {
         }
     }
 
+    /// Sends unconfirmed records to the logs that must receive them, retrying with exponential
+    /// backoff.
     fn forward_records(&mut self, now: Instant) {
         for (log, first, records) in self.state.forwards.unconfirmed() {
             let retry = match self.sent_records.get(&log).filter(|(sent, ..)| *sent == first) {
@@ -324,7 +351,7 @@ impl RequestLog {
     /// Appends an empty entry if the leader needs one, and returns whether it has.
     pub(super) fn append_if_due(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) -> bool {
         let is_due = match self.own_entries.back() {
-            // A committed entry remains only if it is late.
+            // A committed entry is still here only if its lease has expired.
             Some(last) => last.offset < logs.readable(self.log).end,
             None => self.is_entry_due(cx),
         };
@@ -334,19 +361,23 @@ impl RequestLog {
         is_due
     }
 
-    /// Whether the leader needs an entry to report its state, to let a transaction time out, or to
-    /// end that of another job. Otherwise sets the timer for the next timeout.
+    /// Whether the leader must append an empty entry: to report its state, to time out a
+    /// transaction, or to end another job's transaction. Otherwise sets the timer for the next
+    /// timeout.
     fn is_entry_due(&mut self, cx: &mut Cx) -> bool {
-        let left = self.state.next_expiry().map(|at| at - to_millis(cx.elapsed()));
-        if let Some(left @ 1..) = left.filter(|_| self.expiry_timer.is_none()) {
-            let after = Span::millis(left.unsigned_abs());
+        let millis_left = self.state.next_expiry().map(|expiry| expiry - to_millis(cx.elapsed()));
+        if let Some(millis_left @ 1..) = millis_left
+            && self.expiry_timer.is_none()
+        {
+            let after = Span::millis(millis_left.unsigned_abs());
             self.expiry_timer = Some(cx.set_timer(Lane(0), after, EXPIRY_TOKEN));
         }
         !self.is_reported
-            || left.is_some_and(|left| left <= 0)
+            || millis_left.is_some_and(|millis_left| millis_left <= 0)
             || self.held_back(cx).is_some() && self.changed_foreign(cx).is_some()
     }
 
+    /// Reports the whole state to the checkers, once per leadership.
     fn report_state(&mut self, cx: &mut Cx) {
         if !core::mem::replace(&mut self.is_reported, true) {
             self.state.report_all(cx);
@@ -358,13 +389,17 @@ impl RequestLog {
         self.is_reported = false;
         self.foreign = None;
         self.commit_replies.clear();
-        self.members.iter_mut().for_each(HostedMembers::clear);
+        if let Some(members) = &mut self.members {
+            members.clear();
+        }
         for conn in self.clients.drain(..) {
             replies.forget(conn);
             cx.close(conn);
         }
     }
 
+    /// Applies a committed entry. For an own entry, also reports its effects and answers its
+    /// request.
     fn apply(
         &mut self,
         offset: u64,
@@ -373,12 +408,12 @@ impl RequestLog {
         replies: &mut Replies,
         cx: &mut Cx,
     ) {
-        let own = self.own_entries.pop_front_if(|own| own.offset == offset);
-        let is_own = own.is_some();
+        let own_entry = self.own_entries.pop_front_if(|own_entry| own_entry.offset == offset);
+        let is_own = own_entry.is_some();
         if is_own {
             self.report_state(cx);
         }
-        let request = own.and_then(|own| own.request);
+        let request = own_entry.and_then(|own_entry| own_entry.request);
         let from = request.as_ref().map(|(conn, _)| *conn);
         let result = self.state.apply(offset, entry, from, &mut Reporter { cx, is_on: is_own });
         self.applied = offset + 1;
@@ -409,9 +444,11 @@ impl RequestLog {
         }
     }
 
-    /// Returns the reply to a request for offsets. That to a commit lists only its partitions.
+    /// Returns the reply to an offset request. The reply to a commit lists only the committed
+    /// partitions.
     fn offsets(&self, request: &Offsets, input: &InputLog) -> Offsets {
-        let is_listed = |partition| request.positions.iter().any(|(it, _)| *it == partition);
+        let is_listed =
+            |partition| request.positions.iter().any(|(listed, _)| *listed == partition);
         let position = |partition: Partition| {
             let offset = self.state.committed_offset(request.component, partition)?;
             match request.request {

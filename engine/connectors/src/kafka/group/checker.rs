@@ -8,6 +8,9 @@
 //! * A member loses its partitions if and only if it was silent, or did not poll, for too long.
 //!
 //! The assignors assert their balance.
+//!
+//! Here a *generation* is that of a consumer group, and the *coordinator* is the broker that
+//! manages the group. A member is identified by its connection.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -95,6 +98,7 @@ impl GroupChecker {
         }
     }
 
+    /// Records an acked record, and advances its partition's first unacked offset.
     fn on_acked(&mut self, task: TaskId, root: Root) {
         let spout = self.topology.component_of(task);
         if spout.service != Some(self.service) || self.commits_first {
@@ -134,6 +138,8 @@ impl GroupChecker {
         Ok(())
     }
 
+    /// Checks the answer to a poll against the member's session and the previous owners of its new
+    /// partitions.
     fn on_polled(
         &mut self,
         node: NodeId,
@@ -153,6 +159,7 @@ impl GroupChecker {
             let last = self.owners.insert((node, group, partition), owner);
             let Some(last) = last.filter(|last| last.member != member) else { continue };
             let session = self.sessions.get(&(node, last.member));
+            // A move needs a new generation, and the previous owner must have lost its claim.
             if last.generation == generation
                 || session.is_some_and(|session| session.is_entitled_to(partition, now))
             {
@@ -165,6 +172,7 @@ impl GroupChecker {
         Ok(())
     }
 
+    /// Checks a commit that the coordinator has accepted. The error names the violated rule.
     fn check_commit(
         &self,
         node: NodeId,

@@ -1,8 +1,9 @@
-//! The members of the consumer groups, as their coordinator hosts them.
+//! The group coordinator in a broker: tracks the members of the consumer groups.
 //!
-//! Each member is a consumer of the model, in a group that is named after its spout. The topics of
-//! this model are empty, because it decides only who owns a partition and who may commit. Nothing
-//! is on disk: with a new coordinator, all members join again.
+//! Each member is a `TopicConsumer` of the Kafka model (`kafka::model`), in a group that is named
+//! after its spout. The topics of this model are empty, because it decides only who owns a
+//! partition and who may commit. Nothing is on disk: with a new coordinator, all members join
+//! again.
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -35,6 +36,7 @@ use crate::kafka::model::settings::{BrokerSettings, TopicSettings};
 /// A spout, and the offsets that its group has accepted.
 type GroupCommit = (ComponentId, Vec<(Partition, u64)>);
 
+/// The group members that this broker coordinates, one per client connection.
 #[derive(Clone, Debug)]
 pub(crate) struct HostedMembers {
     cluster: Arc<Cluster>,
@@ -42,7 +44,8 @@ pub(crate) struct HostedMembers {
     /// The model, from the first poll after this broker has become the coordinator.
     topics: Option<Topics>,
     consumers: SortedMap<ConnId, TopicConsumer>,
-    /// Skipped quiet time, in which all members would have polled.
+    /// Total skipped quiet time. It does not count towards timeouts, because all members would have
+    /// polled.
     pub(crate) skipped: Span,
 }
 
@@ -71,6 +74,7 @@ impl HostedMembers {
         ((cx.elapsed() - self.skipped).nanos() / 1_000_000) as i64
     }
 
+    /// Creates the model, with one empty topic per spout.
     fn begin(&self, cx: &mut Cx) -> Topics {
         let commits_first = self.cluster.recovery.is_at_most_once();
         cx.detail(&GroupReport::Began { commits_first });
@@ -90,6 +94,7 @@ impl HostedMembers {
         topics
     }
 
+    /// Creates the model consumer that represents a task in the group of its spout.
     fn subscribe(&self, task: TaskId, now: i64) -> TopicConsumer {
         let member = MemberSettings {
             protocol: self.settings.protocol,
@@ -131,7 +136,8 @@ impl HostedMembers {
             return None;
         };
         let spout = self.cluster.topology.component_of(task);
-        // A listener commits before the member joins again.
+        // A rebalance listener commits before the member rejoins, so check the commit first. It
+        // takes effect only if partitions are revoked.
         let may_commit = commit(consumer, topics, spout, finished, now);
         consumer.update(topics, now).expect("all members have the same settings");
         let mut result = PollResult {
@@ -146,7 +152,9 @@ impl HostedMembers {
                 AssignmentChange::Assigned => &mut result.assigned,
             };
             let first = spout.partitions.start;
-            changed.extend(partitions.iter().map(|it| Partition(first + it.partition as u16)));
+            changed.extend(
+                partitions.iter().map(|assigned| Partition(first + assigned.partition as u16)),
+            );
         }
         let PollResult { lost, revoked, assigned, .. } = result.clone();
         let committed = (may_commit && !revoked.is_empty()).then(|| {

@@ -1,9 +1,12 @@
-//! The reader of a task that is a member of a consumer group, as Storm 1's `KafkaSpout`.
+//! The source reader of a task in a consumer group, like the `KafkaSpout` of Storm 1.
 //!
 //! The reader polls the group while its task fetches. Heartbeats continue when the task stops
 //! fetching, as those of the Java client's background thread do. The committed offset of a
-//! partition is that of its first unfinished record. At most once, it is committed before the
-//! records are emitted.
+//! partition is that of its first unfinished record. With at-most-once delivery, it is committed
+//! before the records are emitted.
+//!
+//! A `Root` is the partition and offset of a record. A record is *unfinished* from its fetch until
+//! it is acked.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -44,22 +47,25 @@ pub(crate) struct GroupReader {
     settings: ConsumerGroupSettings,
     commit_interval: Span,
     is_at_most_once: bool,
+    /// Number of connections lost so far, which selects the broker to try next.
     lost_connections: usize,
     is_timer_set: bool,
     /// Assigned partitions whose committed offsets are not known yet.
     starting: Vec<Partition>,
     owned: SortedMap<Partition, OwnedPartition>,
-    /// Time for which the coordinator has not answered, in whole heartbeat intervals. One request
-    /// at a time awaits a reply, so that no commit crosses a change of the assignment.
+    /// Time for which the coordinator has not answered, in whole heartbeat intervals. Only one
+    /// request is in flight at a time, so that a commit cannot race with a change of the
+    /// assignment.
     unanswered_for: Option<Span>,
     is_poll_due: bool,
     next_commit_at: Instant,
+    /// The task's fetch that has not been answered yet.
     waiting: Option<Fetch>,
     /// Number of unanswered fetches. A failure or a new partition adds one.
     fetches_in_flight: u32,
-    /// Rotates the partitions, in case the task has no room for a record of each.
+    /// Rotates the partition order, in case the task has no capacity for a record from each.
     turn: usize,
-    /// At most once: records that wait for the commit of their offsets.
+    /// With at-most-once delivery: records that wait for their offsets to be committed.
     held: Option<Records>,
 }
 
@@ -76,8 +82,8 @@ impl GroupReader {
             return Err(reason.into());
         };
         if setup.component.timing.source.is_some() {
-            let reason = "watermarks need partitions that stay with their task, and `group` lets \
-                them move";
+            let reason = "watermarks need a fixed partition assignment, but `group` moves \
+                          partitions between tasks";
             return Err(reason.into());
         }
         Ok(Box::new(GroupReader {
@@ -142,8 +148,8 @@ impl GroupReader {
         let failed = self.owned.iter().flat_map(|(partition, owned)| {
             owned.failed.iter().map(move |offset| (*partition, *offset))
         });
-        let (room, mut limit) = (fetch.limit as usize, 1);
-        let mut from: Vec<(Partition, u64)> = failed.take(room).collect();
+        let (capacity, mut limit) = (fetch.limit as usize, 1);
+        let mut from: Vec<(Partition, u64)> = failed.take(capacity).collect();
         if from.is_empty() {
             if self.owned.is_empty() {
                 return;
@@ -151,8 +157,8 @@ impl GroupReader {
             from.extend(self.owned.iter().map(|(partition, owned)| (*partition, owned.next)));
             self.turn = (self.turn + 1) % from.len();
             from.rotate_left(self.turn);
-            from.truncate(room);
-            limit = (room / from.len()) as u32;
+            from.truncate(capacity);
+            limit = (capacity / from.len()) as u32;
         }
         self.fetches_in_flight += 1;
         self.send(Fetch { from, limit, ..*fetch }, cx);
@@ -162,17 +168,21 @@ impl GroupReader {
     fn on_records(&mut self, reply: &Records, cx: &mut SourceContext) {
         self.fetches_in_flight -= 1;
         let Some(fetch) = self.waiting.as_ref().filter(|_| self.held.is_none()) else { return };
-        let (mut records, mut room) = (Records::reply(fetch, &reply.log, Vec::new()), fetch.limit);
+        let (mut records, mut capacity) =
+            (Records::reply(fetch, &reply.log, Vec::new()), fetch.limit);
         for root in reply.roots() {
             let (partition, offset) = (root.partition(), root.offset());
-            let Some(owned) = self.owned.get_mut(&partition).filter(|_| room > 0) else { continue };
+            let Some(owned) = self.owned.get_mut(&partition).filter(|_| capacity > 0) else {
+                continue;
+            };
             if offset == owned.next {
                 owned.next += 1;
                 owned.unfinished.insert(offset);
             } else if !owned.failed.remove(&offset) {
                 continue;
             }
-            room -= 1;
+            capacity -= 1;
+            // Extend the last range if this record follows it.
             match records.ranges.last_mut() {
                 Some((other, _, to)) if *other == partition && *to == offset => *to += 1,
                 _ => records.ranges.push((partition, offset, offset + 1)),
@@ -191,6 +201,8 @@ impl GroupReader {
         }
     }
 
+    /// Handles the committed offsets of newly assigned partitions, or the confirmation of a commit,
+    /// which releases the held records.
     fn on_offsets(&mut self, offsets: &Offsets, cx: &mut SourceContext) {
         if offsets.request != OffsetsRequest::Commit {
             for partition in core::mem::take(&mut self.starting) {
@@ -216,6 +228,7 @@ impl GroupReader {
 
     fn on_group_reply(&mut self, reply: &GroupReply, cx: &mut SourceContext) {
         let GroupReply::Polled { lost, revoked, assigned } = reply else {
+            // The commit was refused.
             self.next_commit_at = cx.host().now() + self.commit_interval;
             if self.held.is_some() {
                 self.abandon_fetch(cx);

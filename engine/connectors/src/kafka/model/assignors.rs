@@ -13,9 +13,10 @@ use crate::kafka::model::record::TopicPartition;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Names)]
 #[names(what = "an assignor", plural = "assignors")]
 pub enum Assignor {
-    /// Divides each topic into equal ranges. The first subscribers get one partition more.
+    /// Divides each topic into equal ranges. The first subscribers get one partition more. As in
+    /// `RangeAssignor` of Kafka 4.4.
     Range,
-    /// Deals out all partitions in turn.
+    /// Assigns all partitions round-robin. As in `RoundRobinAssignor` of Kafka 4.4.
     RoundRobin,
     /// Balances the numbers of partitions, and moves as few as possible (KIP-54).
     Sticky,
@@ -39,69 +40,104 @@ impl Assignor {
         counts: &SortedMap<SmolStr, u32>,
     ) -> Vec<Vec<TopicPartition>> {
         let subscribers = |topic: &SmolStr| -> Vec<usize> {
-            (0..members.len()).filter(|at| members[*at].topics.contains(topic)).collect()
+            (0..members.len()).filter(|index| members[*index].topics.contains(topic)).collect()
         };
         let subscribed = counts.iter().filter(|(topic, _)| !subscribers(topic).is_empty());
-        let mut free: Vec<TopicPartition> = Vec::new();
+        let mut unassigned: Vec<TopicPartition> = Vec::new();
         for (topic, count) in subscribed {
             let partition = |partition| TopicPartition { topic: topic.clone(), partition };
-            free.extend((0..*count).map(partition));
+            unassigned.extend((0..*count).map(partition));
         }
         let mut assigned: Vec<Vec<TopicPartition>> = vec![Vec::new(); members.len()];
-        let quota = free.len() / members.len().max(1);
+        // Each member's even share of the partitions, rounded down.
+        let quota = unassigned.len() / members.len().max(1);
         if matches!(self, Assignor::Sticky | Assignor::CooperativeSticky) {
-            let mut extra = free.len() % members.len().max(1);
-            for (member, kept) in members.iter().zip(&mut assigned) {
-                kept.extend(
-                    member.previous.iter().filter(|partition| free.contains(partition)).cloned(),
-                );
-                kept.truncate(quota + extra.min(1));
-                extra -= kept.len().saturating_sub(quota);
-                free.retain(|partition| !kept.contains(partition));
-            }
+            keep_previous(members, quota, &mut unassigned, &mut assigned);
         }
-        // The member whose turn it is.
+        // The next member in round-robin order.
         let mut next = 0;
-        for partition in free {
-            let mut candidates = subscribers(&partition.topic);
-            let in_turn = candidates.partition_point(|at| *at < next);
+        for partition in unassigned {
+            let candidates = subscribers(&partition.topic);
+            let next_candidate = candidates.partition_point(|index| *index < next);
             let chosen = match self {
                 Assignor::Range => {
-                    let (count, readers) = (counts[&partition.topic] as usize, candidates.len());
-                    let range_start =
-                        |rank: usize| count / readers * rank + rank.min(count % readers);
-                    let started = (1..readers)
-                        .take_while(|n| range_start(*n) <= partition.partition as usize);
-                    candidates[started.count()]
+                    let count = counts[&partition.topic] as usize;
+                    range_owner(&candidates, partition.partition as usize, count)
                 }
-                Assignor::RoundRobin => candidates[in_turn % candidates.len()],
+                Assignor::RoundRobin => candidates[next_candidate % candidates.len()],
                 Assignor::Sticky | Assignor::CooperativeSticky => {
-                    // Members below the quota get partitions in turn, then the others get one each.
-                    let emptiest = candidates.iter().copied().min_by_key(|at| assigned[*at].len());
-                    candidates.rotate_left(in_turn);
-                    let below = candidates.into_iter().find(|at| assigned[*at].len() < quota);
-                    below.or(emptiest).expect("the topic has a subscriber")
+                    sticky_owner(candidates, next_candidate, quota, &assigned)
                 }
             };
             next = chosen + 1;
             assigned[chosen].push(partition);
         }
-        if members
+        let all_read_one_topic = members
             .iter()
-            .all(|member| member.topics.len() == 1 && member.topics == members[0].topics)
-        {
-            let is_fair = |own: &Vec<TopicPartition>| (quota..=quota + 1).contains(&own.len());
+            .all(|member| member.topics.len() == 1 && member.topics == members[0].topics);
+        if all_read_one_topic {
+            let is_fair = |share: &Vec<TopicPartition>| (quota..=quota + 1).contains(&share.len());
             assert!(assigned.iter().all(is_fair), "the readers of one topic share it evenly");
         }
-        for (at, partitions) in assigned.iter_mut().enumerate() {
+        for (index, partitions) in assigned.iter_mut().enumerate() {
             partitions.cold_sort();
             if self == Assignor::CooperativeSticky {
-                let owner = |partition: &_| {
-                    members.iter().position(|member| member.previous.contains(partition))
-                };
-                partitions.retain(|partition| owner(partition).is_none_or(|owner| owner == at));
+                withhold_unrevoked(members, index, partitions);
             }
         }
         assigned
     }
+}
+
+/// Moves each member's previous partitions from `unassigned` to `assigned`, up to the quota.
+fn keep_previous(
+    members: &[Subscription<'_>],
+    quota: usize,
+    unassigned: &mut Vec<TopicPartition>,
+    assigned: &mut [Vec<TopicPartition>],
+) {
+    // If the partitions do not divide evenly, this many members may keep one above the quota.
+    let mut extra = unassigned.len() % members.len().max(1);
+    for (member, retained) in members.iter().zip(assigned) {
+        let available = member.previous.iter().filter(|partition| unassigned.contains(partition));
+        retained.extend(available.cloned());
+        retained.truncate(quota + extra.min(1));
+        extra -= retained.len().saturating_sub(quota);
+        unassigned.retain(|partition| !retained.contains(partition));
+    }
+}
+
+/// Divides a topic's `count` partitions into one range per candidate, and returns the candidate
+/// whose range contains `partition`.
+fn range_owner(candidates: &[usize], partition: usize, count: usize) -> usize {
+    let (length, longer_ranges) = (count / candidates.len(), count % candidates.len());
+    let range_end = |rank: usize| length * (rank + 1) + longer_ranges.min(rank + 1);
+    let last = candidates.len() - 1;
+    candidates[(0..last).find(|rank| partition < range_end(*rank)).unwrap_or(last)]
+}
+
+/// Returns the first candidate below the quota, in round-robin order from `next_candidate`. If
+/// there is none, returns the candidate with the fewest partitions.
+fn sticky_owner(
+    mut candidates: Vec<usize>,
+    next_candidate: usize,
+    quota: usize,
+    assigned: &[Vec<TopicPartition>],
+) -> usize {
+    let emptiest = candidates.iter().copied().min_by_key(|index| assigned[*index].len());
+    candidates.rotate_left(next_candidate);
+    let below_quota = candidates.into_iter().find(|index| assigned[*index].len() < quota);
+    below_quota.or(emptiest).expect("the topic has a subscriber")
+}
+
+/// Removes from the new `partitions` of member `index` those that another member must revoke first.
+fn withhold_unrevoked(
+    members: &[Subscription<'_>],
+    index: usize,
+    partitions: &mut Vec<TopicPartition>,
+) {
+    partitions.retain(|partition| {
+        let owner = members.iter().position(|member| member.previous.contains(partition));
+        owner.is_none_or(|owner| owner == index)
+    });
 }

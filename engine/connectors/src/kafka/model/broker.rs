@@ -1,4 +1,7 @@
 //! State of a broker, and the requests that it serves.
+//!
+//! This is a model of Kafka without I/O or timers: callers pass in the time, and trigger background
+//! work such as retention.
 
 use alloc::vec::Vec;
 
@@ -25,11 +28,14 @@ pub struct Topics {
     topics: SortedMap<SmolStr, Topic>,
     /// Number of topics ever created; the source of topic ids.
     topics_created: u64,
+    /// State of the transaction coordinator.
     pub transactions: Transactions,
     groups: SortedMap<SmolStr, ConsumerGroup>,
+    /// Planted bugs that are enabled in the model.
     pub planted: BugSwitches,
 }
 
+/// A topic: its settings and the logs of its partitions.
 #[derive(Clone, Debug)]
 pub struct Topic {
     /// Unique id, which differs from that of an earlier topic with the same name.
@@ -40,17 +46,22 @@ pub struct Topic {
 }
 
 impl Topic {
+    /// Returns the number of partitions.
     pub const fn partitions(&self) -> u32 {
         self.partitions.len() as u32
     }
 }
 
 impl Topics {
+    /// Creates a broker without topics.
     pub fn new(settings: BrokerSettings) -> Self {
         Topics { settings, ..Topics::default() }
     }
 
-    /// Creates a topic. Fails if the name is taken.
+    /// Creates a topic.
+    ///
+    /// # Errors
+    /// [`TopicError::TopicExists`] if the name is taken.
     pub fn create(
         &mut self,
         name: &SmolStr,
@@ -68,13 +79,19 @@ impl Topics {
     }
 
     /// Deletes a topic with its records, and the offsets that groups have committed for it.
+    ///
+    /// # Errors
+    /// If the topic does not exist.
     pub fn delete(&mut self, name: &SmolStr) -> TopicResult {
         self.topics.remove(name).ok_or(TopicError::UnknownTopicOrPartition)?;
         self.groups.values_mut().for_each(|group| group.forget_topic(name));
         Ok(())
     }
 
-    /// Increases the number of partitions of a topic to `count`. Fails unless `count` is larger.
+    /// Increases the number of partitions of a topic to `count`.
+    ///
+    /// # Errors
+    /// If the topic does not exist, or already has at least `count` partitions.
     pub fn add_partitions(&mut self, name: &SmolStr, count: u32, now: i64) -> TopicResult {
         let partitions = &mut self.topic_mut(name)?.partitions;
         if count as usize <= partitions.len() {
@@ -84,23 +101,36 @@ impl Topics {
         Ok(())
     }
 
+    /// Returns the names of all topics.
     pub fn topic_names(&self) -> impl Iterator<Item = &SmolStr> {
         self.topics.keys()
     }
 
+    /// Returns all consumer groups with their names.
     pub fn groups(&self) -> impl Iterator<Item = (&SmolStr, &ConsumerGroup)> {
         self.groups.iter()
     }
 
+    /// Looks up a topic by name.
+    ///
+    /// # Errors
+    /// If the topic does not exist.
     pub fn topic(&self, name: &SmolStr) -> TopicResult<&Topic> {
         self.topics.get(name).ok_or(TopicError::UnknownTopicOrPartition)
     }
 
     /// Returns a topic so that its settings can be changed.
+    ///
+    /// # Errors
+    /// If the topic does not exist.
     pub fn topic_mut(&mut self, name: &SmolStr) -> TopicResult<&mut Topic> {
         self.topics.get_mut(name).ok_or(TopicError::UnknownTopicOrPartition)
     }
 
+    /// Returns the log of a partition.
+    ///
+    /// # Errors
+    /// If the topic or the partition does not exist.
     pub fn log(&self, partition: &TopicPartition) -> TopicResult<&TopicLog> {
         let log = self.topic(&partition.topic)?.partitions.get(partition.partition as usize);
         log.ok_or(TopicError::UnknownTopicOrPartition)
@@ -121,8 +151,11 @@ impl Topics {
     }
 
     /// Deletes all records before an offset (`None`: the log end), and returns the new log start
-    /// offset. Fails if the offset is beyond the end, or if the cleanup policy does not include
-    /// `delete`.
+    /// offset.
+    ///
+    /// # Errors
+    /// If the partition does not exist, the offset is beyond the end, or the cleanup policy does
+    /// not include `delete`.
     pub fn delete_records(
         &mut self,
         partition: &TopicPartition,
@@ -220,7 +253,10 @@ impl Topics {
         }
     }
 
-    /// Returns the state and epoch of a transactional id. Fails if no producer has used the id.
+    /// Returns the state and epoch of a transactional id.
+    ///
+    /// # Errors
+    /// If no producer has used the id.
     pub fn transaction(&self, id: &SmolStr) -> TopicResult<(TransactionState, i16)> {
         self.transactions.describe(id).ok_or(TopicError::TransactionalIdNotFound)
     }
@@ -246,7 +282,10 @@ impl Topics {
         }
     }
 
-    /// Commits an offset for a group. Fails if the membership is outdated.
+    /// Commits an offset for a group.
+    ///
+    /// # Errors
+    /// If the group rejects the member, for example because its generation is outdated.
     pub fn commit_offset(
         &mut self,
         member: &GroupMember,

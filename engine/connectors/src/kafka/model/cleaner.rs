@@ -4,6 +4,9 @@
 //! `min.compaction.lag.ms` and before the first open transaction are compacted. Offsets do not
 //! change. Aborted records are removed immediately. Tombstones and markers are retained for
 //! `delete.retention.ms` after the first compaction that could have removed them.
+//!
+//! A segment is *dirty* if it has records that have not been compacted yet. A batch's *delete
+//! horizon* is the time from which its tombstones or its marker may be removed.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -41,6 +44,8 @@ impl TopicLog {
         let first_batches = dirty.iter().filter_map(|(segment, _)| segment.batches.first());
         let overdue =
             first_batches.map(|batch| batch.max_timestamp).any(|time| time > 0 && time < cutoff);
+        // Compact only if the dirty ratio is high enough, or a record has waited for
+        // `max.compaction.lag.ms`.
         if from >= until || !(overdue || ratio > settings.min_dirty_ratio) {
             return;
         }
@@ -55,8 +60,8 @@ impl TopicLog {
                 cleaned.push(LogSegment::new(segment.base, segment.modified));
                 merged_size = segment.size;
             }
-            let at = cleaned.len() - 1;
-            cleaned[at].modified = segment.modified;
+            let last = cleaned.len() - 1;
+            cleaned[last].modified = segment.modified;
             for batch in &segment.batches {
                 let retained = cleaner.clean(batch, self.is_aborted(batch));
                 // Keep the last batch, even if empty, to preserve the log end offset.
@@ -64,7 +69,7 @@ impl TopicLog {
                     || self.is_needed(batch)
                     || batch.last_offset + 1 == self.end
                 {
-                    cleaned[at].push(retained);
+                    cleaned[last].push(retained);
                 }
             }
         }
@@ -87,6 +92,7 @@ impl TopicLog {
         closed.take_while(is_ready).count()
     }
 
+    /// Returns the latest offset of each key between `from` and `until`, ignoring aborted records.
     fn last_offsets(&self, from: u64, until: u64) -> SortedMap<Arc<[u8]>, u64> {
         let batches = self.segments.iter().flat_map(|segment| &segment.batches);
         let batches = batches.filter(|batch| batch.base_offset < until && !self.is_aborted(batch));
@@ -133,7 +139,9 @@ impl Cleaner<'_> {
                 is_orphaned
             }
             BatchContent::Records(records) => {
-                if let Some(id) = id.filter(|_| batch.is_transactional) {
+                if let Some(id) = id
+                    && batch.is_transactional
+                {
                     self.open_transactions.insert(id);
                 }
                 let is_latest = |stored: &StoredRecord| {

@@ -1,4 +1,4 @@
-//! A consumer: its membership in a group, its positions, offset reset, and polling.
+//! Model of a Kafka consumer: its group membership, its positions, offset reset, and polling.
 //!
 //! Follows the Java client of Kafka 4.4.0.
 
@@ -66,6 +66,7 @@ impl Default for ConsumerSettings {
     }
 }
 
+/// The read position in one assigned partition.
 #[derive(Clone, Debug, Default)]
 struct Position {
     partition: TopicPartition,
@@ -83,6 +84,7 @@ struct Position {
 /// A call of the application's `ConsumerRebalanceListener`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AssignmentChange {
+    /// The consumer has received new partitions.
     Assigned,
     /// The consumer gives partitions up, and can still commit their offsets.
     Revoked,
@@ -115,8 +117,9 @@ struct GroupClient {
 /// A client that reads topics, alone or as a member of a group.
 #[derive(Clone, Debug)]
 pub struct TopicConsumer {
+    /// The consumer's configuration.
     pub settings: ConsumerSettings,
-    /// Changes of the assignment in their order, for the application to take.
+    /// Assignment changes in order, for the application to consume.
     pub changes: Vec<(AssignmentChange, Vec<TopicPartition>)>,
     group: Option<GroupClient>,
     /// Positions, in the order in which their partitions are read.
@@ -131,6 +134,7 @@ impl Position {
 }
 
 impl GroupClient {
+    /// Makes the consumer rejoin after an error from the group, unless it was fenced.
     fn on_error(&mut self, error: TopicError) {
         let is_fenced = error == TopicError::FencedInstanceId;
         self.state = if is_fenced { JoinState::Fenced } else { JoinState::MustJoin };
@@ -235,7 +239,10 @@ impl TopicConsumer {
         self.positions.iter().find(|position| position.partition == *partition)?.offset
     }
 
-    /// Commits all positions for the group. Fails if the membership is outdated.
+    /// Commits all positions for the group.
+    ///
+    /// # Errors
+    /// As [`TopicConsumer::commit_offset`].
     pub fn commit(&self, topics: &mut Topics, now: i64) -> TopicResult {
         self.positions.iter().try_for_each(|position| match position.offset {
             Some(offset) => self.commit_offset(topics, &position.partition, offset, now),
@@ -244,6 +251,10 @@ impl TopicConsumer {
     }
 
     /// Commits one offset for the group, even for a partition of another member.
+    ///
+    /// # Errors
+    /// If the consumer has no group, its membership is outdated or fenced, or the group is
+    /// rebalancing.
     pub fn commit_offset(
         &self,
         topics: &mut Topics,
@@ -270,7 +281,9 @@ impl TopicConsumer {
     /// group refuses this member.
     pub fn update(&mut self, topics: &mut Topics, now: i64) -> TopicResult {
         self.rebalance(topics, now)?;
-        if let Some(interval) = self.settings.auto_commit.filter(|_| now >= self.next_commit_at) {
+        if let Some(interval) = self.settings.auto_commit
+            && now >= self.next_commit_at
+        {
             self.next_commit_at = now.saturating_add(interval);
             self.auto_commit(topics, now);
         }
@@ -360,26 +373,35 @@ impl TopicConsumer {
             self.positions.iter().filter(is_revoked).map(|position| position.partition.clone());
         let revoked = ascending(revoked);
         group.member.generation = generation;
+        // With the classic protocol, a member that revokes partitions must join again (KIP-429).
         let is_done = revoked.is_empty() || !is_classic;
         group.state = if is_done { JoinState::Stable } else { JoinState::MustJoin };
         if !is_classic && owned.iter().any(|partition| !assigned.contains(partition)) {
             self.auto_commit(topics, now);
         }
         self.give_up(AssignmentChange::Revoked, revoked);
-        let kept = self.assignment();
+        let retained = self.assignment();
         let added: Vec<_> =
-            assigned.into_iter().filter(|partition| !kept.contains(partition)).collect();
+            assigned.into_iter().filter(|partition| !retained.contains(partition)).collect();
         self.positions.extend(added.iter().map(|partition| Position::new(partition.clone(), None)));
-        self.changes.extend((!added.is_empty()).then_some((AssignmentChange::Assigned, added)));
+        if !added.is_empty() {
+            self.changes.push((AssignmentChange::Assigned, added));
+        }
     }
 
+    /// Drops the positions of these partitions, and records the change for the application.
     fn give_up(&mut self, change: AssignmentChange, partitions: Vec<TopicPartition>) {
         self.positions.retain(|position| !partitions.contains(&position.partition));
-        self.changes.extend((!partitions.is_empty()).then_some((change, partitions)));
+        if !partitions.is_empty() {
+            self.changes.push((change, partitions));
+        }
     }
 
     /// Returns the next records, at most `max.poll.records`. All fetched records of one partition
-    /// are returned before those of the next. Fails like [`TopicConsumer::update`].
+    /// are returned before those of the next.
+    ///
+    /// # Errors
+    /// As [`TopicConsumer::update`].
     pub fn poll(
         &mut self,
         topics: &mut Topics,
@@ -390,10 +412,11 @@ impl TopicConsumer {
             self.fetch(topics);
         }
         let (mut polled, limit) = (Vec::new(), self.settings.max_poll_records);
-        while let Some(at) = self.positions.iter().position(|position| position.fetched.is_some())
+        while let Some(index) =
+            self.positions.iter().position(|position| position.fetched.is_some())
             && polled.len() < limit
         {
-            let mut position = self.positions.remove(at);
+            let mut position = self.positions.remove(index);
             let (mut records, next) = position.fetched.take().unwrap_or_default();
             let count = records.len().min(limit - polled.len());
             for stored in records.drain(..count) {

@@ -69,4 +69,5 @@ impl TopicError {
     }
 }
 
+/// Result of a broker request or a client call.
 pub type TopicResult<T = ()> = Result<T, TopicError>;

@@ -12,7 +12,9 @@ use crate::kafka::model::record::TopicPartition;
 /// An offset, with the text that a client stores beside it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OffsetAndMetadata {
+    /// Offset of the next record to consume.
     pub offset: u64,
+    /// Client-defined text; empty if there is none.
     pub metadata: SmolStr,
 }
 
@@ -31,8 +33,10 @@ struct CommittedOffset {
     sequence: u64,
 }
 
+/// A consumer group, as its coordinator stores it.
 #[derive(Clone, Debug, Default)]
 pub struct ConsumerGroup {
+    /// The members and the state of their rebalance.
     pub members: GroupMembers,
     offsets: SortedMap<TopicPartition, CommittedOffset>,
     /// Offsets of open transactions, with the producer's id.
@@ -63,17 +67,21 @@ impl ConsumerGroup {
     /// Commits or discards the pending offsets of a producer's transaction. Offsets that the group
     /// received later are not overwritten.
     pub(super) fn complete_transaction(&mut self, producer: u64, is_committed: bool) {
-        let decided = self.pending.extract_if(.., |(id, ..)| *id == producer);
-        for (_, partition, new) in decided.filter(|_| is_committed) {
-            let current = self.offsets.entry(partition).or_insert_with(|| new.clone());
-            if new.sequence > current.sequence {
-                *current = new;
+        for (_, partition, new) in self.pending.extract_if(.., |(id, ..)| *id == producer) {
+            if is_committed {
+                let current = self.offsets.entry(partition).or_insert_with(|| new.clone());
+                if new.sequence > current.sequence {
+                    *current = new;
+                }
             }
         }
     }
 
-    /// Returns the committed offset of a partition, if any. Fails while an open transaction has a
-    /// pending offset for it.
+    /// Returns the committed offset of a partition, if any.
+    ///
+    /// # Errors
+    /// [`TopicError::UnstableOffsetCommit`] while an open transaction has a pending offset for the
+    /// partition.
     pub fn committed_offset(&self, partition: &TopicPartition) -> TopicResult<Option<u64>> {
         if self.pending.iter().any(|(_, pending, _)| pending == partition) {
             return Err(TopicError::UnstableOffsetCommit);
@@ -103,5 +111,22 @@ impl ConsumerGroup {
             let cutoff = now.saturating_sub(retention);
             self.offsets.retain(|_, committed| committed.committed_at.max(empty_since) > cutoff);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_abort_discards_the_pending_offsets_of_its_producer() {
+        let partition = TopicPartition { topic: "orders".into(), partition: 0 };
+        let mut group = ConsumerGroup::default();
+        group.store_offset(None, partition.clone(), 3.into(), 0);
+        group.store_offset(Some(7), partition.clone(), 5.into(), 0);
+        group.complete_transaction(8, false);
+        assert_eq!(group.committed_offset(&partition), Err(TopicError::UnstableOffsetCommit));
+        group.complete_transaction(7, false);
+        assert_eq!(group.committed_offset(&partition), Ok(Some(3)));
     }
 }

@@ -1,4 +1,6 @@
 //! The log of one partition: segments of batches.
+//!
+//! Part of the Kafka model, which has no I/O. Times are milliseconds on the broker's clock.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -25,12 +27,14 @@ pub struct ProducerBatch {
     pub producer: Option<(ProducerIdentity, i32)>,
     /// Transactional id, if the batch belongs to a transaction.
     pub transaction: Option<SmolStr>,
+    /// The records to append.
     pub records: ProducedRecords,
 }
 
-/// At least one record.
+/// The records of a produced batch; at least one.
 #[derive(Clone, Debug)]
 pub enum ProducedRecords {
+    /// Records that the batch owns, and that the broker validates.
     Owned(Vec<TopicRecord>),
     /// Records whose keys and timestamps the broker neither validates nor changes.
     Shared(SharedRecords),
@@ -46,6 +50,7 @@ pub(crate) struct LeaderEpoch {
 /// Reason why a batch was rejected. None of its records is appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchError {
+    /// The error for the batch as a whole.
     pub error: TopicError,
     /// Indexes of the invalid records; empty if the error concerns the whole batch.
     pub(super) records: Vec<usize>,
@@ -90,6 +95,7 @@ impl LogSegment {
 /// Producer id, first offset and marker offset of an aborted transaction.
 pub(super) type AbortedTransaction = (u64, [u64; 2]);
 
+/// The log of one partition, with the state of the producers that write to it.
 #[derive(Clone, Debug)]
 pub struct TopicLog {
     /// Never empty.
@@ -157,6 +163,7 @@ impl TopicLog {
             delete_horizon: None,
         };
         validate(&stored, settings, now)?;
+        // A retried batch is not appended again: return the offset that it got the first time.
         if let Some(ProducerIdentity { id, epoch }) = stored.producer
             && let Some(state) = self.producers.get(&id)
             && let Some(offset) = state.check(epoch, sequences(&stored))?
@@ -171,6 +178,8 @@ impl TopicLog {
         self.epochs.last().map_or(0, |last| last.epoch)
     }
 
+    /// Updates the sequence numbers and the open transaction of a batch's producer. An abort marker
+    /// also records the aborted range.
     pub(super) fn track_producer(&mut self, batch: &StoredBatch) {
         let Some(ProducerIdentity { id, epoch }) = batch.producer else { return };
         let state = self.producers.entry(id).or_insert_with(|| ProducerState::new(epoch));
@@ -209,6 +218,8 @@ impl TopicLog {
         self.push(stored, settings, now);
     }
 
+    /// Appends a batch without validation, first rolling a new segment if the active one is full or
+    /// too old.
     pub(super) fn push(&mut self, batch: StoredBatch, settings: &TopicSettings, now: i64) {
         self.track_producer(&batch);
         let active = self.active();
@@ -281,7 +292,10 @@ impl TopicLog {
     }
 
     /// Returns the records from offset `from` on, and the next offset to fetch. Reads whole batches
-    /// of one segment up to `max_bytes`, but at least one. Fails if `from` is out of range.
+    /// of one segment up to `max_bytes`, but at least one.
+    ///
+    /// # Errors
+    /// [`TopicError::OffsetOutOfRange`] if `from` is out of range.
     pub fn fetch(
         &self,
         from: u64,
@@ -344,9 +358,9 @@ impl TopicLog {
     pub fn offset_for_time(&self, timestamp: i64, isolation: Isolation) -> Option<(u64, i64)> {
         let segment =
             self.segments.iter().find(|segment| segment.largest_timestamp() >= timestamp)?;
-        let found =
+        let first_match =
             segment.batches.iter().find_map(|batch| batch.offset_for_time(timestamp, self.start));
-        found.filter(|(offset, _)| *offset < self.range(isolation).end)
+        first_match.filter(|(offset, _)| *offset < self.range(isolation).end)
     }
 
     /// Offset and timestamp of the first record or marker with the largest timestamp.
@@ -370,7 +384,7 @@ fn validate(batch: &StoredBatch, settings: &TopicSettings, now: i64) -> Result<(
     }
     let BatchContent::Records(stored) = &batch.content else { return Ok(()) };
     let (mut error, mut records) = (None, Vec::new());
-    for (at, StoredRecord { record, .. }) in stored.iter().enumerate() {
+    for (index, StoredRecord { record, .. }) in stored.iter().enumerate() {
         let age = now.saturating_sub(record.timestamp);
         if settings.cleanup.compact && record.key.is_none() {
             error = error.or(Some(TopicError::InvalidRecord));
@@ -379,7 +393,7 @@ fn validate(batch: &StoredBatch, settings: &TopicSettings, now: i64) -> Result<(
         } else {
             continue;
         }
-        records.push(at);
+        records.push(index);
     }
     error.map_or(Ok(()), |error| Err(BatchError { error, records }))
 }

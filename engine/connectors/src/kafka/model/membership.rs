@@ -5,6 +5,9 @@
 //! receive their partitions once the leader has assigned them. With the consumer protocol
 //! (KIP-848), the coordinator assigns the partitions immediately, and a member receives one as soon
 //! as its previous owner has given it up. A group uses the consumer protocol while one member does.
+//!
+//! A member's *target* is the set of partitions that the assignor has given it. With the consumer
+//! protocol, it *holds* the partitions that it has received and not yet given up.
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -67,6 +70,7 @@ impl Default for MemberSettings {
 /// Identity under which a client sends requests to its group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupMember {
+    /// Name of the group: `group.id`.
     pub group: SmolStr,
     /// Member id, which the coordinator assigns; empty for a client that is not a member.
     pub id: SmolStr,
@@ -120,6 +124,7 @@ enum Phase {
     Completing,
 }
 
+/// The members of one consumer group, and the state of its rebalance.
 #[derive(Clone, Debug, Default)]
 pub struct GroupMembers {
     protocol: GroupProtocol,
@@ -143,6 +148,8 @@ impl GroupMembers {
         self.members.is_empty().then_some(self.last_left_at)
     }
 
+    /// Looks up the member that sent a request. An unknown sender is fenced if another member has
+    /// its instance id.
     fn member(&self, sender: &GroupMember) -> TopicResult<&Member> {
         self.members.get(&sender.id).ok_or_else(|| match self.holder_of(&sender.instance) {
             Some(_) => TopicError::FencedInstanceId,
@@ -219,6 +226,8 @@ impl GroupMembers {
         if self.members.values().any(|member| member.settings.protocol == GroupProtocol::Consumer) {
             for member in self.members.values_mut() {
                 member.has_joined = false;
+                // The group switches protocols, and each member starts by holding its classic
+                // assignment.
                 if before == GroupProtocol::Classic {
                     member.epoch = self.generation;
                     let held =
@@ -228,7 +237,7 @@ impl GroupMembers {
             }
             (self.protocol, self.phase) = (GroupProtocol::Consumer, Phase::Stable);
             self.generation += 1;
-            // The coordinator's assignor `uniform` balances as the sticky one does.
+            // The broker-side `uniform` assignor balances like the sticky one.
             return self.assign(Assignor::Sticky);
         }
         if !matches!(self.phase, Phase::Preparing { .. }) {
@@ -241,6 +250,8 @@ impl GroupMembers {
         }
     }
 
+    /// Ends the join phase of a classic rebalance: starts the next generation, and replaces a
+    /// leader that has not joined.
     fn begin_generation(&mut self, now: i64) {
         if self.members.get(&self.leader).is_none_or(|leader| !leader.has_joined) {
             let first = self.members.iter().find(|(_, member)| member.has_joined);
@@ -262,6 +273,7 @@ impl GroupMembers {
         *votes.iter().max_by_key(count).expect("members without a common assignor are refused")
     }
 
+    /// Runs the assignor, and stores each member's target.
     fn assign(&mut self, assignor: Assignor) {
         let mut members: Vec<&mut Member> = self.members.values_mut().collect();
         // Static members come first, in the order of their instance ids.
@@ -339,6 +351,8 @@ impl GroupMembers {
             self.rebalance(now);
         }
         let member = self.member(sender)?;
+        // A classic client must rejoin to learn of any change. In a group with the consumer
+        // protocol, that is a new generation or a target partition that has become free.
         let must_join = match (self.protocol, member.settings.protocol) {
             (_, GroupProtocol::Consumer) => false,
             (GroupProtocol::Consumer, _) => {
@@ -394,12 +408,15 @@ impl GroupMembers {
         if committer.id.is_empty() && (in_transaction || self.members.is_empty()) {
             return Ok(());
         }
-        let (member, seen) = (self.member(committer)?, committer.generation);
+        let (member, committer_generation) = (self.member(committer)?, committer.generation);
         let is_current = match self.protocol {
-            GroupProtocol::Classic => seen == self.generation,
+            GroupProtocol::Classic => committer_generation == self.generation,
             GroupProtocol::Consumer => {
-                seen == member.epoch
-                    || member.held.get(partition).is_some_and(|since| *since <= seen)
+                committer_generation == member.epoch
+                    || member
+                        .held
+                        .get(partition)
+                        .is_some_and(|since| *since <= committer_generation)
             }
         };
         match self.phase {

@@ -1,6 +1,6 @@
 //! Partitioning of records by key.
 
-/// Returns the partition of a key, as Kafka's default partitioner does.
+/// Returns the partition of a key, as `BuiltInPartitioner` of Kafka 4.4 does.
 pub fn partition_of(key: &[u8], partitions: u32) -> u32 {
     (murmur2(key) & 0x7fff_ffff) % partitions
 }

@@ -1,4 +1,4 @@
-//! A producer: batching, sequence numbers, and error states.
+//! Model of a Kafka producer: batching, sequence numbers, and error states.
 //!
 //! Follows the Java client of Kafka 4.4.0. A rejected record makes the commit fail, but the
 //! producer can abort and continue. Committing an outdated transaction, or adding offsets to it, is
@@ -24,16 +24,20 @@ use crate::kafka::model::settings::ProducerSettings;
 /// A record with its destination.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutgoingRecord {
+    /// Name of the destination topic.
     pub topic: SmolStr,
     /// `None` lets the partitioner choose.
     pub partition: Option<u32>,
+    /// The record to send.
     pub record: TopicRecord,
 }
 
 /// Location of an appended record (Kafka's `RecordMetadata`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SentRecord {
+    /// Partition to which the record was appended.
     pub partition: TopicPartition,
+    /// Offset of the record in that partition.
     pub offset: u64,
     /// Timestamp of the record, which the broker may have replaced.
     pub timestamp: i64,
@@ -52,6 +56,7 @@ enum Phase {
     Failed(TopicError),
 }
 
+/// A client that writes to topics, optionally with idempotence and transactions.
 #[derive(Clone, Debug, Default)]
 pub struct TopicProducer {
     settings: ProducerSettings,
@@ -64,7 +69,7 @@ pub struct TopicProducer {
     sticky: SortedMap<SmolStr, (u32, u64)>,
 }
 
-/// A batch that is being filled. Each record has its index in the call of `send`.
+/// A batch that is being filled. Each record is paired with its index in the argument of `send`.
 struct PendingBatch {
     partition: TopicPartition,
     size: u64,
@@ -103,8 +108,10 @@ impl TopicProducer {
         Err(error)
     }
 
-    /// Registers the transactional id, which fences an older producer with the same id. Fails
-    /// without a transactional id, or if called twice.
+    /// Registers the transactional id, which fences an older producer with the same id.
+    ///
+    /// # Errors
+    /// If the producer has no transactional id, or is already initialized.
     pub fn init(&mut self, topics: &mut Topics, now: i64) -> TopicResult {
         let id = self.transactional_id(Phase::Uninitialized)?;
         let timeout = self.settings.transaction_timeout;
@@ -114,19 +121,28 @@ impl TopicProducer {
     }
 
     /// Begins a transaction. The broker learns of it with the first record or offset.
+    ///
+    /// # Errors
+    /// Unless the producer is transactional, initialized and between transactions.
     pub fn begin(&mut self) -> TopicResult {
         self.transactional_id(Phase::Ready)?;
         self.phase = Phase::InTransaction;
         Ok(())
     }
 
-    /// Commits the transaction. Fails if an operation in it failed, if it timed out, or if the
-    /// producer was fenced.
+    /// Commits the transaction.
+    ///
+    /// # Errors
+    /// If no transaction is open, an operation in it failed, it timed out, or the producer was
+    /// fenced.
     pub fn commit(&mut self, topics: &mut Topics) -> TopicResult {
         self.end_transaction(topics, Marker::Commit)
     }
 
-    /// Aborts the transaction, also after an error in it. Fails if the producer was fenced.
+    /// Aborts the transaction, also after an error in it.
+    ///
+    /// # Errors
+    /// If no transaction is open, or the producer was fenced.
     pub fn abort(&mut self, topics: &mut Topics) -> TopicResult {
         if let Phase::Abortable(_) = self.phase {
             self.phase = Phase::InTransaction;
@@ -136,7 +152,9 @@ impl TopicProducer {
 
     fn end_transaction(&mut self, topics: &mut Topics, marker: Marker) -> TopicResult {
         let id = self.transactional_id(Phase::InTransaction)?;
-        if let Some(identity) = self.identity.filter(|_| self.has_sent) {
+        if let Some(identity) = self.identity
+            && self.has_sent
+        {
             match topics.transactions.end(&id, identity, marker) {
                 Ok(next) => self.identity = Some(next),
                 Err(error) => return self.fail(error),
@@ -153,8 +171,11 @@ impl TopicProducer {
         let _ = self.abort(topics);
     }
 
-    /// Adds a group's consumed offset to the transaction. Fails if the membership is outdated, the
-    /// transaction timed out, or the producer was fenced.
+    /// Adds a group's consumed offset to the transaction.
+    ///
+    /// # Errors
+    /// If no transaction is open, the membership is outdated, the transaction timed out, or the
+    /// producer was fenced.
     pub fn send_offset(
         &mut self,
         topics: &mut Topics,
@@ -178,8 +199,11 @@ impl TopicProducer {
         self.check_no_error()
     }
 
-    /// Sends records, in as few batches as possible, and returns the result for each. Fails as a
-    /// whole if no transaction is open, or after an error in it.
+    /// Sends records, in as few batches as possible, and returns the result for each.
+    ///
+    /// # Errors
+    /// The whole call fails if a transactional producer has no open transaction, or after an error
+    /// in the transaction.
     pub fn send(
         &mut self,
         topics: &mut Topics,
@@ -226,6 +250,8 @@ impl TopicProducer {
         appended.map(|(offset, _)| offset).map_err(|failure| failure.error)
     }
 
+    /// Checks that a transactional producer has an open transaction. Registers an idempotent one on
+    /// first use.
     fn prepare_send(&mut self, topics: &mut Topics, now: i64) -> TopicResult {
         if self.is_transactional() {
             self.transactional_id(Phase::InTransaction)?;
@@ -287,6 +313,7 @@ impl TopicProducer {
         Ok(())
     }
 
+    /// Sends a batch, and stores each record's result at its index in `results`.
     fn send_batch(
         &mut self,
         topics: &mut Topics,

@@ -1,4 +1,7 @@
 //! Records and batches, and their sizes in Kafka's format (version 2).
+//!
+//! Besides records of its own, a batch can refer to *shared* records, which are stored elsewhere,
+//! such as in the job's input. This avoids a copy per replica.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -17,8 +20,10 @@ pub(super) const BATCH_OVERHEAD: u64 = 61;
 /// Size in bytes of a batch that holds a transaction marker.
 const MARKER_BATCH_BYTES: u64 = 78;
 
+/// Identifies one partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct TopicPartition {
+    /// Name of the topic.
     pub topic: SmolStr,
     /// Number of the partition, from 0.
     pub partition: u32,
@@ -44,6 +49,7 @@ impl TopicRecord {
         TopicRecord { timestamp, key, value, headers: Vec::new() }
     }
 
+    /// Replaces the record's headers with a copy of `headers`.
     #[must_use]
     pub fn with_headers(self, headers: &[(String, Vec<u8>)]) -> Self {
         TopicRecord { headers: headers.to_vec(), ..self }
@@ -85,12 +91,16 @@ pub struct ProducerIdentity {
 /// Outcome of a transaction, as written to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Marker {
+    /// The transaction's records are visible with `read_committed`.
     Commit,
+    /// The transaction's records are skipped with `read_committed`.
     Abort,
 }
 
+/// A record in a log, with its offset.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StoredRecord {
+    /// Offset in the partition.
     pub offset: u64,
     /// The record as sent, except that the broker may have replaced the timestamp.
     pub record: TopicRecord,
@@ -120,6 +130,7 @@ impl PartialEq for SharedRecords {
 
 impl Eq for SharedRecords {}
 
+/// Payload of a stored batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BatchContent {
     /// One record for each offset of the batch.
@@ -130,6 +141,7 @@ pub enum BatchContent {
     Control(Option<Marker>),
 }
 
+/// A record batch in a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredBatch {
     /// Offset of the first record, even if compaction removed it.
@@ -142,8 +154,11 @@ pub struct StoredBatch {
     pub base_sequence: i32,
     /// Epoch of the leader that appended the batch.
     pub(crate) leader_epoch: u32,
+    /// Whether the batch belongs to a transaction.
     pub is_transactional: bool,
+    /// Largest timestamp in the batch, in milliseconds since 1970.
     pub max_timestamp: i64,
+    /// The records, or the transaction marker.
     pub content: BatchContent,
     /// Time from which the batch's tombstones and markers may be removed.
     pub(crate) delete_horizon: Option<i64>,
@@ -160,13 +175,16 @@ impl StoredBatch {
             }
             BatchContent::Records(records) => {
                 let first = records.first().map_or(0, |first| first.record.timestamp);
-                let sizes =
-                    records.iter().enumerate().map(|(at, stored)| stored.record.size(first, at));
+                let sizes = records
+                    .iter()
+                    .enumerate()
+                    .map(|(index, stored)| stored.record.size(first, index));
                 BATCH_OVERHEAD + sizes.sum::<u64>()
             }
         }
     }
 
+    /// Returns the record set that the batch shares, if it has one of the type `S`.
     pub(crate) fn shared<S: RecordSet>(&self) -> Option<&S> {
         let BatchContent::Shared(SharedRecords { set, .. }) = &self.content else { return None };
         (&**set as &dyn Any).downcast_ref()

@@ -1,4 +1,4 @@
-//! The log's part of replication: leader epochs, truncation and the high watermark.
+//! Replication support in a partition log: leader epochs, truncation and the high watermark.
 //!
 //! Each batch has the epoch of the leader that appended it. Two logs are equal up to the end of the
 //! latest epoch that both know, and a follower drops the rest (KIP-101, KIP-279).
@@ -46,11 +46,12 @@ impl TopicLog {
     /// Returns the offset up to which this log equals that of a leader with these epochs.
     pub(crate) fn common_end(&self, leader: &[LeaderEpoch]) -> u64 {
         let mut end = self.end;
-        for own in self.epochs.iter().rev() {
-            if let Some(at) = leader.iter().position(|other| other.epoch == own.epoch) {
-                return leader.get(at + 1).map_or(end, |next| end.min(next.start));
+        // Find the latest epoch that both logs know. They match until it ends in either log.
+        for local in self.epochs.iter().rev() {
+            if let Some(index) = leader.iter().position(|other| other.epoch == local.epoch) {
+                return leader.get(index + 1).map_or(end, |next| end.min(next.start));
             }
-            end = own.start;
+            end = local.start;
         }
         end
     }
@@ -70,6 +71,7 @@ impl TopicLog {
         self.segments.push(Arc::new(rest));
         (self.end, self.first_dirty) = (end, self.first_dirty.min(end));
         self.epochs.retain(|known| known.start < end);
+        // Rebuild the producer and transaction state from the remaining batches.
         self.producers.clear();
         self.aborted.clear();
         for batch in Vec::from_iter(self.batches_from(0).flatten().cloned()) {
@@ -77,7 +79,8 @@ impl TopicLog {
         }
     }
 
-    /// Removes all batches, and continues at offset `start` after the earlier ones of `epochs`.
+    /// Removes all batches and continues at offset `start`. Keeps those of `epochs` that began
+    /// before it.
     pub(crate) fn restart_at(&mut self, start: u64, epochs: &[LeaderEpoch], now: i64) {
         *self = TopicLog {
             segments: Vec::from([Arc::new(LogSegment::new(start, now))]),

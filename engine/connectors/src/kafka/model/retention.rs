@@ -25,6 +25,8 @@ impl TopicLog {
         if !settings.cleanup.delete {
             return;
         }
+        // Delete a segment only if the log stays at or above the limit. A negative limit means
+        // none.
         if let Ok(limit) = u64::try_from(settings.retention_bytes) {
             let size: u64 = self.segments.iter().map(|segment| segment.size).sum();
             let mut excess = size.checked_sub(limit);

@@ -25,7 +25,10 @@ macro_rules! settings {
         }
 
         impl $settings {
-            /// Sets one value by its name in Kafka. Fails if there is no such setting or value.
+            /// Sets one value by its name in Kafka.
+            ///
+            /// # Errors
+            /// If there is no such setting, or the value cannot be parsed.
             pub fn set(&mut self, name: &str, value: &str) -> Result<(), TopicError> {
                 let wrong = TopicError::InvalidConfiguration;
                 match name {

@@ -16,10 +16,12 @@ use stormglass_sim::sorted::SortedMap;
 use crate::kafka::model::error::{TopicError, TopicResult};
 use crate::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
 
+/// State of a transactional id at the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionState {
     /// A producer has initialized but not written anything.
     Empty,
+    /// A transaction is open.
     Ongoing,
     /// The last transaction has ended.
     Complete(Marker),
@@ -28,7 +30,9 @@ pub enum TransactionState {
 /// Recipient of a marker at the end of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Participant {
+    /// A partition to which the transaction has written.
     Partition(TopicPartition),
+    /// A consumer group whose offsets the transaction commits.
     Group(SmolStr),
 }
 
@@ -48,11 +52,12 @@ struct TransactionMetadata {
     started_at: i64,
     /// Time of the last initialization or write.
     changed_at: i64,
-    /// The identity with which the producer has asked for its present epoch.
+    /// The identity with which the producer requested its current epoch.
     bumped_from: Option<ProducerIdentity>,
     participants: Vec<Participant>,
 }
 
+/// The transaction coordinator: the state of all transactional ids.
 #[derive(Clone, Debug, Default)]
 pub struct Transactions {
     ids: SortedMap<SmolStr, TransactionMetadata>,
@@ -116,6 +121,8 @@ impl Transactions {
         next
     }
 
+    /// Returns the state of a transactional id, if it belongs to this producer id. The epoch is not
+    /// checked.
     fn get(
         &mut self,
         id: &SmolStr,
@@ -125,7 +132,10 @@ impl Transactions {
         metadata.ok_or(TopicError::InvalidPidMapping)
     }
 
-    /// Adds a participant, and begins the transaction with the first one.
+    /// Adds a participant to a transaction. The first one begins the transaction.
+    ///
+    /// # Errors
+    /// If the transactional id belongs to another producer id, or the producer was fenced.
     pub fn add(
         &mut self,
         id: &SmolStr,
@@ -147,7 +157,11 @@ impl Transactions {
         Ok(())
     }
 
-    /// Ends a transaction at the request of a producer.
+    /// Ends a transaction at the request of a producer, and returns the producer's next identity.
+    ///
+    /// # Errors
+    /// If the producer is unknown or fenced, commits an empty transaction, or retries with a
+    /// different outcome.
     pub fn end(
         &mut self,
         id: &SmolStr,
@@ -157,6 +171,7 @@ impl Transactions {
         let metadata = self.get(id, producer)?;
         let (state, current) = (metadata.state, metadata.producer);
         match state {
+            // A retry of the request that ended the last transaction.
             TransactionState::Complete(outcome)
                 if current.epoch == producer.epoch.saturating_add(1) =>
             {
@@ -167,7 +182,7 @@ impl Transactions {
                 }
             }
             _ if current != producer => Err(TopicError::ProducerFenced),
-            // A transaction of which nothing has arrived can be aborted, but not committed.
+            // An empty transaction can be aborted, but not committed.
             TransactionState::Empty | TransactionState::Complete(_) if marker == Marker::Commit => {
                 Err(TopicError::InvalidTxnState)
             }
@@ -175,7 +190,11 @@ impl Transactions {
         }
     }
 
-    /// Ends a transaction of version 1. A repeated request succeeds if it has the same outcome.
+    /// Ends a transaction of protocol version 1. A repeated request succeeds if it has the same
+    /// outcome.
+    ///
+    /// # Errors
+    /// If the producer is unknown or fenced, or has no transaction that can end with `marker`.
     pub fn end_in_epoch(
         &mut self,
         id: &SmolStr,
@@ -196,7 +215,10 @@ impl Transactions {
         }
     }
 
-    /// Checks that a producer of version 1 has added a participant before it writes to it.
+    /// Checks that a producer of protocol version 1 has added a participant before it writes to it.
+    ///
+    /// # Errors
+    /// If the producer is unknown, its epoch is outdated, or the participant was not added.
     pub fn verify(
         &mut self,
         id: &SmolStr,
@@ -211,7 +233,10 @@ impl Transactions {
     }
 
     /// Gives a running producer its next epoch, and aborts its transaction (KIP-360). A repeated
-    /// request gets the same epoch. Fails if another producer has taken the id.
+    /// request gets the same epoch.
+    ///
+    /// # Errors
+    /// If another producer has taken over the transactional id.
     pub fn bump_epoch(
         &mut self,
         id: &SmolStr,
@@ -229,6 +254,7 @@ impl Transactions {
         Ok(next)
     }
 
+    /// Whether any transaction is open.
     pub fn has_ongoing(&self) -> bool {
         self.ids.values().any(|known| known.state == TransactionState::Ongoing)
     }

@@ -6,7 +6,10 @@
 //! detected. Consumed batches are deleted, as Kafka Streams purges its repartition topics.
 //!
 //! A record of an inbox is a batch of tuples, and one of a changelog topic is a transaction. Older
-//! transactions are merged into a [`Changelog`], which stands for the compacted part of the topic.
+//! transactions are merged into a [`Changelog`], which represents the compacted part of the topic.
+//!
+//! A task's *inbox* is the topic of tuples that upstream tasks have sent to it. *The model* is
+//! `Topics`, a model of Kafka without I/O.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -154,9 +157,9 @@ impl ChangelogTopics {
     /// Whether a transaction is neither a duplicate nor behind that of another replica.
     pub(super) fn is_next(&mut self, transaction: &TaskTransaction, cx: &mut Cx) -> bool {
         let TaskTransaction { task, number, incarnation, .. } = *transaction;
-        let own = self.of(task);
-        let follows = incarnation.can_continue(number, own.incarnation);
-        number == own.durable && (follows || cx.bug(bugs::COPY_COUNTS_TOO))
+        let task_topics = self.of(task);
+        let follows = incarnation.can_continue(number, task_topics.incarnation);
+        number == task_topics.durable && (follows || cx.bug(bugs::COPY_COUNTS_TOO))
     }
 
     /// Writes a transaction to the model: its batches, its changes, its records to the `output`
@@ -169,9 +172,9 @@ impl ChangelogTopics {
         model: &mut Topics,
         now: i64,
     ) -> TopicResult {
-        let own = self.of(transaction.task);
-        let id = own.inbox.topic.clone();
-        let mut producer = match own.producer.take() {
+        let task_topics = self.of(transaction.task);
+        let id = task_topics.inbox.topic.clone();
+        let mut producer = match task_topics.producer.take() {
             Some((producer, used_at)) if now - used_at < PRODUCER_IDLE_MS => producer,
             _ => {
                 let transactional_id = id.clone();
@@ -181,12 +184,18 @@ impl ChangelogTopics {
             }
         };
         producer.begin()?;
-        create(model, &own.changelog_topic, now);
-        producer.send_shared(model, &own.changelog_topic, shared(transaction, 1, now), now)?;
-        let consumed = transaction.inbox_offset.batches - own.consumed.batches;
-        if let Some(offset) = purge(model, &own.inbox, consumed) {
+        create(model, &task_topics.changelog_topic, now);
+        producer.send_shared(
+            model,
+            &task_topics.changelog_topic,
+            shared(transaction, 1, now),
+            now,
+        )?;
+        // Delete the newly consumed batches from the inbox, and commit the offset after them.
+        let consumed = transaction.inbox_offset.batches - task_topics.consumed.batches;
+        if let Some(offset) = purge(model, &task_topics.inbox, consumed) {
             let group = GroupMember { group: id, ..GroupMember::default() };
-            producer.send_offset(model, &group, &own.inbox, offset, now)?;
+            producer.send_offset(model, &group, &task_topics.inbox, offset, now)?;
         }
         for data in local {
             let inbox = &self.of(data.to).inbox;
@@ -291,6 +300,7 @@ impl ChangelogTopics {
         self.changed_tasks.push(task);
     }
 
+    /// Sends each subscriber of a changed task its state, missed transactions or new inbox batches.
     pub(super) fn send_updates(
         &mut self,
         model: &Topics,
@@ -364,7 +374,7 @@ impl ChangelogTopics {
 
 impl TaskTopics {
     fn new(task: TaskId) -> Self {
-        // No component's name has a colon.
+        // Component names contain no colon, so these names cannot collide with sink topics.
         let topic =
             |kind| TopicPartition { topic: format_smolstr!("{}:{kind}", task.0), partition: 0 };
         TaskTopics {
@@ -389,6 +399,8 @@ impl TaskTopics {
             ..TopicRead::default()
         };
         let can_catch_up = |held: &RetainedTaskState| held.transactions >= oldest;
+        // A subscriber with recent state gets only the transactions that it has missed. Any other
+        // gets the whole state, in chunks.
         if let Some(held) = reader.retained.filter(can_catch_up) {
             if held.transactions < self.durable {
                 let recent = batches(model, &self.changelog_topic);
@@ -401,17 +413,18 @@ impl TaskTopics {
         } else {
             let snapshot = self.changelog.compacted();
             let size = snapshot.state_size();
-            // A task is ready with the last message, so all that it must load comes before.
+            // A task becomes ready when it receives the last message, so everything that it must
+            // load is sent before that.
             let is_loaded =
                 cluster.control.replacement.restore_rate.is_some() && snapshot.positions.is_empty();
             let last_size = if is_loaded { 0 } else { size % STATE_CHUNK_SIZE };
-            let (left, in_flight) = reader.chunks.get_or_insert((size - last_size, 0));
-            if *in_flight == MAX_CHUNKS_IN_FLIGHT || *left == 0 && *in_flight > 0 {
+            let (bytes_left, in_flight) = reader.chunks.get_or_insert((size - last_size, 0));
+            if *in_flight == MAX_CHUNKS_IN_FLIGHT || *bytes_left == 0 && *in_flight > 0 {
                 return None;
             }
-            if *left > 0 {
-                read.chunk_size = STATE_CHUNK_SIZE.max(cluster.store.packet.0).min(*left);
-                (*left, *in_flight) = (*left - read.chunk_size, *in_flight + 1);
+            if *bytes_left > 0 {
+                read.chunk_size = STATE_CHUNK_SIZE.max(cluster.store.packet.0).min(*bytes_left);
+                (*bytes_left, *in_flight) = (*bytes_left - read.chunk_size, *in_flight + 1);
                 return Some(read);
             }
             (reader.chunks, read.chunk_size) = (None, last_size);

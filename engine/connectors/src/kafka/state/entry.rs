@@ -1,4 +1,7 @@
 //! Entries of the request log, and the reports that applying them causes.
+//!
+//! A *request log* is a replicated log of the requests that jobs send to the brokers. Each broker
+//! applies its committed entries in order.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -28,7 +31,7 @@ pub(crate) struct Entry {
     pub(crate) at: i64,
     /// Offset below which the effects of all entries were reported.
     pub(crate) reported: u64,
-    /// The client. Entries of the broker itself have generation 0.
+    /// The requesting task. Entries that the broker itself appends have generation 0.
     pub(crate) task: TaskId,
     pub(crate) generation: Generation,
     pub(crate) change: StateChange,
@@ -39,16 +42,20 @@ pub(crate) struct Entry {
 pub(crate) enum StateChange {
     /// Only advances the clock, and orders a reply after all earlier entries.
     Nothing,
+    /// Commits the read offsets of a spout.
     Offsets(ComponentId, Vec<(Partition, u64)>),
-    /// Records of a transaction, and the checkpoint if they are its last.
+    /// Records of a transaction. The checkpoint is set if they are the transaction's last records.
     Write(TransactionalId, Option<CheckpointId>, Arc<TransactionRecords>),
+    /// Records outside any transaction.
     Append(Arc<TransactionRecords>),
     /// Rows, the size of their values in bytes, and their texts if another job reads them.
     Upsert(Vec<UpsertedRow>, u64, Vec<TextRecord>),
+    /// The sums of a micro-batch, and the records from which they were computed.
     Sums(Arc<BatchUpdate>, Vec<SinkOutput>),
     Commit(Vec<TransactionalId>),
     /// A commit that also aborts the other transactions of the task's older generations.
     Recover(Vec<TransactionalId>),
+    /// A transaction of a task, with changelog-based recovery.
     Task(Arc<TaskTransaction>),
     /// Ends the topic that another job reads.
     Seal,
@@ -63,13 +70,15 @@ pub(crate) enum StateChange {
     /// Adds a log to a transaction. The coordinator gets the fingerprints of the records, with
     /// which it reports the transaction as a whole.
     AddPartition(TransactionalId, u16, Arc<TransactionRecords>),
-    /// The unfinished markers of a partition, at this offset of the coordinator's log.
+    /// All unfinished markers for a partition, as of this offset of the coordinator's log.
     WriteMarkers(u64, Vec<(TransactionalId, Marker)>),
-    /// The answer of a log, with the number of each transaction's records unless they are hidden.
+    /// A log's reply to `WriteMarkers`, with each transaction's record count, or `None` while an
+    /// open transaction hides its records.
     MarkersWritten(u16, Vec<(TransactionalId, Option<u32>)>),
-    /// Committed records from the log of a task, after the number of the first.
+    /// Committed records from a task's log: that log, the number of the first record, and the
+    /// records.
     Forward(u16, u64, Vec<ForwardedRecord>),
-    /// The answer of a log, with the number of records that it has received.
+    /// A log's reply to `Forward`, with the number of records that it has received.
     Forwarded(u16, u64),
     /// All transactions of [other jobs](super::shared_topics) that are open in this log.
     Foreign(Vec<ForeignTransaction>),
@@ -100,6 +109,7 @@ pub(crate) struct UpsertedRow {
     pub(super) is_tombstone: bool,
 }
 
+/// Returns the records as text if another job reads their topic, and otherwise nothing.
 fn texts_of(batches: &[SinkBatch], cluster: &Cluster) -> Vec<TextRecord> {
     let Some(topic) = &cluster.shared_topics.published else { return Vec::new() };
     batches.iter().flat_map(|batch| topic.records(&cluster.topology, &batch.data)).collect()
@@ -128,6 +138,7 @@ fn rows_of(batch: &SinkBatch) -> impl Iterator<Item = UpsertedRow> {
 }
 
 impl StateChange {
+    /// Converts a sink's request to the change that is logged.
     pub(crate) fn of_sink(request: &SinkRequest, cluster: &Cluster) -> Self {
         match request {
             SinkRequest::Produce(batches, _) => match batches[0].delivery {
@@ -167,13 +178,14 @@ impl StateChange {
         matches!(self.content(), StateChange::Commit(_) | StateChange::Recover(_))
     }
 
+    /// Returns the simulated size in bytes.
     fn size(&self) -> u64 {
         let (records, value_bytes) = self.records();
         let overhead = 40 + 20 * records;
         match self {
             StateChange::Task(transaction) => overhead + transaction.size(),
-            StateChange::Forward(.., all) => {
-                overhead + all.iter().map(ForwardedRecord::size).sum::<u64>()
+            StateChange::Forward(.., forwarded) => {
+                overhead + forwarded.iter().map(ForwardedRecord::size).sum::<u64>()
             }
             _ => overhead + value_bytes,
         }
@@ -218,7 +230,7 @@ pub(crate) fn shared(set: &Arc<impl RecordSet>, count: usize, now: i64) -> Share
     SharedRecords { set: Arc::clone(set) as _, numbers: 0..count as u64, max_timestamp: now }
 }
 
-/// The host of a broker that applies an entry. Only one broker reports the entry's effects.
+/// Reports the effects of an applied entry to the checkers. Only one broker does so for each entry.
 pub(crate) struct Reporter<'a, 'b> {
     pub(crate) cx: &'a mut Cx<'b>,
     pub(crate) is_on: bool,
@@ -262,8 +274,13 @@ impl Reporter<'_, '_> {
     }
 
     /// Reports that records outside a sink's transaction are visible.
-    pub(super) fn appended(&mut self, task: TaskId, generation: Generation, all: &[SinkOutput]) {
-        for &SinkOutput { root, child, fingerprint: print } in all {
+    pub(super) fn appended(
+        &mut self,
+        task: TaskId,
+        generation: Generation,
+        outputs: &[SinkOutput],
+    ) {
+        for &SinkOutput { root, child, fingerprint: print } in outputs {
             self.observe(Observation::Appended { task, generation, root, child, print });
         }
     }

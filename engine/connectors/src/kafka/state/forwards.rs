@@ -1,8 +1,9 @@
-//! The records that a task's transaction writes to other logs.
+//! Forwards the records that a task's transaction writes to other request logs.
 //!
-//! The leader of the task's log coordinates its transactions. It logs one as a whole, and then
-//! sends the numbered records to the other leaders until their answers are logged too. Kafka writes
-//! the records first and a marker afterwards, which looks the same with `read_committed`.
+//! The leader of the task's log coordinates its transactions. It logs each transaction as a whole,
+//! and then sends the numbered records to the other leaders until their answers are logged too.
+//! Kafka writes the records first and a marker afterwards, which looks the same with
+//! `read_committed`.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -20,7 +21,9 @@ const MAX_RECORDS: usize = 256;
 
 #[derive(Clone, Debug, Encode, Decode)]
 pub(crate) enum ForwardedRecord {
+    /// A batch for the input topic of another task.
     ToInbox(Arc<Data>),
+    /// A record for the topic that another job reads.
     ToReader(TextRecord),
 }
 
@@ -57,13 +60,15 @@ impl Forwards {
         unconfirmed.push(record);
     }
 
-    /// Returns the next records for each log that lacks some, after the number of the first.
+    /// Returns, for each log with unconfirmed records: the log, the number of the first such
+    /// record, and the next records to send.
     pub(crate) fn unconfirmed(&self) -> impl Iterator<Item = (u16, u64, &[ForwardedRecord])> {
         self.outgoing.iter().filter_map(|(log, (first, records))| {
             Some((*log, *first, records.chunks(MAX_RECORDS).next()?))
         })
     }
 
+    /// Drops the records numbered below `end`, which `log` has confirmed.
     pub(super) fn on_confirmed(&mut self, log: u16, end: u64) {
         let (confirmed, records) = self.outgoing.entry(log).or_default();
         let count = records.len().min(end.saturating_sub(*confirmed) as usize);
@@ -71,7 +76,7 @@ impl Forwards {
         *confirmed += count as u64;
     }
 
-    /// Counts a record from another log, and returns whether it is the next one.
+    /// Returns whether record `number` is the next one expected from `log`, and counts it if so.
     pub(super) fn accept(&mut self, log: u16, number: u64) -> bool {
         let received = self.received.entry(log).or_default();
         let is_next = number == *received;

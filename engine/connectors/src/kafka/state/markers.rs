@@ -1,8 +1,10 @@
-//! The markers that end a transaction in partitions with logs of their own (KIP-98).
+//! Transaction markers (KIP-98) for partitions that have their own request logs.
 //!
 //! The coordinator logs its decision first, so that a successor can complete it. It then sends each
 //! partition all its unfinished markers, until the answer is logged too. A commit is finished when
-//! its records are readable, which may take the marker of another transaction.
+//! its records are readable, which may require an older transaction to end first.
+//!
+//! A *request log* is a replicated log of requests, identified here by its number.
 
 use alloc::vec::Vec;
 
@@ -20,8 +22,9 @@ pub(crate) struct Participants(SortedMap<(TransactionalId, u16), MarkerState>);
 #[derive(Clone, Copy, Debug, Encode, Decode)]
 enum MarkerState {
     Undecided,
+    /// Decided, but the partition has not confirmed the marker.
     Unwritten(Marker),
-    /// Committed behind an open transaction.
+    /// Committed, but an older open transaction hides the records.
     Hidden,
     /// Committed, with this number of readable records.
     Readable(u32),
@@ -39,14 +42,17 @@ impl Participants {
     }
 
     pub(crate) fn unwritten(&self) -> impl Iterator<Item = (TransactionalId, u16)> {
-        let all = self.0.iter().filter(|(_, state)| matches!(state, MarkerState::Unwritten(_)));
-        all.map(|(key, _)| *key)
+        let unwritten =
+            self.0.iter().filter(|(_, state)| matches!(state, MarkerState::Unwritten(_)));
+        unwritten.map(|(key, _)| *key)
     }
 
     pub(crate) fn hidden(&self) -> impl Iterator<Item = (TransactionalId, u16)> {
         self.0.iter().filter(|(_, state)| matches!(state, MarkerState::Hidden)).map(|(key, _)| *key)
     }
 
+    /// Returns the markers to send to `log`: those that it has not confirmed, and commits whose
+    /// records are still hidden.
     pub(crate) fn unfinished(&self, log: u16) -> Vec<(TransactionalId, Marker)> {
         let of_log = self.0.iter().filter(|((_, other), _)| *other == log);
         let markers = of_log.filter_map(|(&(id, _), state)| match *state {

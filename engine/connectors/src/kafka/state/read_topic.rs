@@ -1,8 +1,11 @@
-//! The topic that another job reads.
+//! The broker's side of a sink topic that another job reads.
 //!
-//! The producers of the sink write its records with their texts, in the same transactions as their
-//! fingerprints. After each entry, a consumer of the model fetches what has become readable, and
-//! the spouts of the other job get these records.
+//! Sink topics normally store only record fingerprints. For this topic, the sink's producers also
+//! write the record texts, in the same transactions. After each entry, a consumer of the model
+//! fetches what has become readable, and the spouts of the other job get these records.
+//!
+//! The topic is *sealed* once it has ended, so that the other job sees the end of its input. *The
+//! model* is `Topics`, a model of Kafka without I/O.
 
 use alloc::collections::BTreeMap;
 use alloc::collections::VecDeque;
@@ -28,7 +31,7 @@ use crate::kafka::model::producer::{OutgoingRecord, TopicProducer};
 use crate::kafka::model::record::{TopicPartition, TopicRecord};
 use crate::kafka::model::settings::TopicSettings;
 
-/// No sink has this name.
+/// Name of the topic, which cannot collide with a sink's.
 const TOPIC: SmolStr = SmolStr::new_static("$read");
 /// Retention of tombstones. Kafka's `delete.retention.ms` is one day by default.
 const DELETE_RETENTION_MS: i64 = 2_000;
@@ -36,7 +39,7 @@ const DELETE_RETENTION_MS: i64 = 2_000;
 #[derive(Clone, Debug)]
 pub(crate) struct ReadTopic {
     settings: PublishedTopic,
-    /// Reads from time zero.
+    /// Consumer that reads from the start of the run.
     consumer: PartitionReaders,
     /// Reads a compacted topic from its beginning, once the other job starts.
     late_consumer: Option<PartitionReaders>,
@@ -55,7 +58,7 @@ pub(crate) struct ReadTopic {
 struct PartitionReaders {
     positions: Vec<u64>,
     records: Vec<Vec<Record>>,
-    /// Number of records until the limit.
+    /// Number of records left until the limit is reached.
     remaining: u64,
 }
 
@@ -136,8 +139,10 @@ impl ReadTopic {
         }
         let outgoing = records.iter().map(|TextRecord { partition, key, text, is_tombstone }| {
             let (key, text) = (key.as_ref().map(String::as_bytes), text.as_bytes());
-            let mut record = TopicRecord::new(now, key, Some(text).filter(|_| !is_tombstone));
-            record.headers.extend(is_tombstone.then(|| (String::from("text"), text.to_vec())));
+            let mut record = TopicRecord::new(now, key, (!is_tombstone).then_some(text));
+            if *is_tombstone {
+                record.headers.push((String::from("text"), text.to_vec()));
+            }
             OutgoingRecord { topic: TOPIC, partition: Some(*partition), record }
         });
         for sent in producer.send(topics, outgoing.collect(), now).expect("it is not fenced") {
@@ -160,8 +165,8 @@ impl ReadTopic {
         }
     }
 
-    /// Fetches what has become readable. With `seals`, the topic then ends, unless an open
-    /// transaction hides a committed one.
+    /// Fetches the records that have become readable. If `seals` is set, the topic then ends,
+    /// unless an open transaction hides a committed one.
     pub(super) fn advance(&mut self, topics: &Topics, seals: bool, now: i64) {
         self.count_stable(topics, now);
         if self.is_sealed {
@@ -180,7 +185,8 @@ impl ReadTopic {
         }
     }
 
-    /// Counts the records that the last stable offset has passed.
+    /// Counts the records that the last stable offset has passed: as aborted, or as late if they
+    /// became readable only after their commit.
     fn count_stable(&mut self, topics: &Topics, now: i64) {
         for (partition, unstable) in self.unstable.iter_mut().enumerate() {
             let Some(&(_, oldest)) = unstable.front() else { continue };
@@ -202,6 +208,7 @@ impl ReadTopic {
         }
     }
 
+    /// Returns the records of a partition that the other job can fetch.
     fn readable(&self, partition: usize) -> &[Record] {
         match &self.late_consumer {
             Some(late) => &late.records[partition],
@@ -219,6 +226,7 @@ pub(crate) struct TopicReplicas<'a> {
 }
 
 impl TopicReplicas<'_> {
+    /// Returns the replica that holds a partition.
     fn of(&self, partition: usize) -> &ReadTopic {
         self.partitions.get(partition).copied().unwrap_or(self.coordinator)
     }
@@ -246,7 +254,9 @@ impl TopicReplicas<'_> {
         for &(partition, from) in &fetch.from {
             // A replica may be behind the one that the task has read from before.
             let to = (from + limit).min(self.readable(partition.0.into()).len() as u64);
-            ranges.extend((from < to).then_some((partition, from, to)));
+            if from < to {
+                ranges.push((partition, from, to));
+            }
         }
         // A replay of failed records names a partition several times.
         for (partition, part) in (0..).map(Partition).zip(&mut parts) {
@@ -256,7 +266,7 @@ impl TopicReplicas<'_> {
             let Some(rest) = self.readable(partition.0.into()).get(first as usize..) else {
                 continue;
             };
-            // The planted bug `next-read-again` reads one record more.
+            // Include one extra record, which the planted bug `next-read-again` reads.
             let records = &rest[..rest.len().min((last - first + limit) as usize + 1)];
             let has_ended = self.is_sealed() && records.len() == rest.len();
             let end = if has_ended { PartitionEnd::Sealed } else { PartitionEnd::Open };
@@ -273,8 +283,8 @@ impl TopicReplicas<'_> {
     ) -> Option<TopicContents> {
         let ReadTopic { settings, lost, .. } = self.is_sealed().then_some(self.coordinator)?;
         let numbers = 0..usize::from(settings.partitions);
-        let records = numbers.clone().map(|at| self.readable(at).to_vec()).collect();
-        let consumed = numbers.map(|at| self.of(at).consumer.records[at].clone());
+        let records = numbers.clone().map(|number| self.readable(number).to_vec()).collect();
+        let consumed = numbers.map(|number| self.of(number).consumer.records[number].clone());
         let uncompacted = settings.compacted_until.map(|_| consumed.collect());
         let mut counts = self.coordinator.counts;
         for part in self.partitions.iter().map(|partition| partition.counts) {
@@ -282,8 +292,8 @@ impl TopicReplicas<'_> {
             let slowest = if part.longest_wait > counts.longest_wait { part } else { counts };
             counts = TopicCounts { aborted, late, ..slowest };
         }
-        let own = lost.iter().filter(|(id, _)| is_own(id));
-        let lost = own.map(|(_, records)| u64::from(*records)).sum();
+        let lost_by_sink = lost.iter().filter(|(id, _)| is_own(id));
+        let lost = lost_by_sink.map(|(_, records)| u64::from(*records)).sum();
         let aborted = counts.aborted.saturating_sub(lost);
         let counts = TopicCounts { aborted, lost, ..counts };
         Some(TopicContents { records, uncompacted, counts })

@@ -1,11 +1,12 @@
 //! Topics that several jobs write: those of sinks with the same name in a named service.
 //!
-//! Each job keeps its own records, and is judged by them. The leader of a partition logs which
-//! transactions of the others are open before it logs a request. The model gets a stand-in for
-//! each, with one record, which holds back the last stable offset.
+//! Each job keeps its own records, and is checked against them. The leader of a partition logs
+//! which transactions of the other jobs are open before it logs a request. The Kafka model gets a
+//! placeholder for each, with one record, which holds back the last stable offset.
 //!
-//! The parts of the jobs elect their leaders apart, where Kafka has one. So they all keep their
-//! open transactions in the server of the first broker, and no message carries these.
+//! Each job elects its own leader for its part of a partition, whereas Kafka has a single leader.
+//! All jobs therefore register their open transactions in the shared state of the first broker's
+//! server, instead of sending them in messages.
 
 use alloc::vec::Vec;
 
@@ -22,16 +23,17 @@ use crate::kafka::layout::LogLayout;
 use crate::kafka::messages::TransactionalId;
 use crate::kafka::model::record::TopicPartition;
 
+/// An open transaction of another job in a shared partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub(crate) struct ForeignTransaction {
     /// Key in [`SharedPartitions::names`].
     pub(super) partition: u64,
-    /// Hash of its job, its id and its partition.
+    /// Hash of the transaction's job, id and partition.
     hash: u32,
 }
 
 impl ForeignTransaction {
-    /// Returns the id of the stand-in. No sink has its generation.
+    /// Returns the id of the placeholder transaction. Its generation is one that no sink has.
     pub(super) const fn id(self) -> TransactionalId {
         let checkpoint = CheckpointId(self.hash);
         TransactionalId { task: TaskId(0), generation: Generation(0), checkpoint }
@@ -47,7 +49,8 @@ pub(crate) struct SharedPartitions {
 }
 
 impl SharedPartitions {
-    /// Selects among the `partitions` of a log's model. A topic that a job reads has one writer.
+    /// Selects those `partitions` of the log `number` that other jobs can write; `None` if there
+    /// are none. A topic that another job reads is left out, because it has only one writer.
     pub(super) fn new(
         cluster: &Cluster,
         service: ServiceId,
@@ -59,6 +62,8 @@ impl SharedPartitions {
         let read = read.map(|topic| &cluster.topology.component(topic.sink).name);
         let mut names = SortedMap::new();
         for name in partitions.into_iter().filter(|name| Some(&name.topic) != read) {
+            // The partition's index in its topic. If the topic has its own logs, it follows from
+            // the log's number.
             let index: u64 = match layout.sinks.iter().find(|(sink, _)| *sink == name.topic) {
                 None => name.partition.into(),
                 Some((_, logs)) if logs.contains(&number) => (number - logs.start).into(),
@@ -79,8 +84,8 @@ impl SharedPartitions {
         let port = cx.me().port;
         let Some(server) = cx.shared_server_at(self.machine) else { return };
         for (&key, name) in self.names.iter() {
-            let own = open.clone().filter(|(_, partition)| *partition == name);
-            let hashes = own.map(|(id, _)| fingerprint(&(key, port, id).encode()) as u32);
+            let in_partition = open.clone().filter(|(_, partition)| *partition == name);
+            let hashes = in_partition.map(|(id, _)| fingerprint(&(key, port, id).encode()) as u32);
             server.open_transactions.insert((key, port), hashes.collect());
         }
     }

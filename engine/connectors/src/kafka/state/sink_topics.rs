@@ -1,8 +1,11 @@
-//! The topics of sinks, one for each.
+//! The broker's side of sink topics. Each sink has one topic.
 //!
-//! The requests of the sinks drive producers of the model, which decides about transactions and
-//! their timeouts. A transaction counts as visible when a consumer with `read_committed` can read
-//! it. The topic of an idempotent sink is compacted, and a deletion is a tombstone.
+//! Sink requests drive producers of the Kafka model, which implements transactions and their
+//! timeouts. A transaction counts as visible when a consumer with `read_committed` can read it. The
+//! topic of an idempotent sink is compacted, and a deletion is a tombstone.
+//!
+//! A *foreign* transaction belongs to another job that writes to the same topic. It is represented
+//! here by a placeholder, which holds back the last stable offset in the same way.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -59,10 +62,11 @@ enum TransactionOutcome {
     Committed,
     /// Aborted by the model after its timeout.
     Expired,
-    /// Stand-in for an open transaction of another job.
+    /// Placeholder for an open transaction of another job.
     Foreign(ForeignTransaction),
 }
 
+/// A transaction with the model producer that executes it, and the partition that it writes to.
 #[derive(Clone, Debug)]
 struct HostedTransaction {
     transaction: SinkTransaction,
@@ -253,7 +257,10 @@ impl SinkTopics {
             }
         });
         let sent = self.producer.send(topics, outgoing.collect(), now);
-        assert!(sent.is_ok_and(|all| all.iter().all(Result::is_ok)), "rows are valid records");
+        assert!(
+            sent.is_ok_and(|results| results.iter().all(Result::is_ok)),
+            "rows are valid records"
+        );
     }
 
     /// Reads the compacted topics from their beginning. A record replaces that of its key.
@@ -307,12 +314,13 @@ impl SinkTopics {
         topics: &mut Topics,
         now: i64,
     ) -> Option<&SinkTransaction> {
+        // A marker has already ended this transaction or a later one of the same writer.
         if self.markers.ended.get(&(id.task, id.generation)) >= Some(&id.checkpoint) {
             return None;
         }
         let known = self.transactions.iter().rposition(|hosted| hosted.transaction.id == id);
-        let at = known.unwrap_or_else(|| self.begin(id, TransactionOutcome::Open, topics, now));
-        let HostedTransaction { transaction, producer, partition } = &mut self.transactions[at];
+        let index = known.unwrap_or_else(|| self.begin(id, TransactionOutcome::Open, topics, now));
+        let HostedTransaction { transaction, producer, partition } = &mut self.transactions[index];
         assert!(transaction.checkpoint.is_none(), "a pre-committed transaction takes no records");
         if !records.outputs.is_empty() {
             let batch = shared(records, records.outputs.len(), now);
@@ -353,7 +361,9 @@ impl SinkTopics {
                 lost.push(LostTransaction { id, checkpoint, records, age });
             }
         }
-        self.read.iter_mut().for_each(|read| read.on_commit(ids, &lost, now));
+        if let Some(read) = &mut self.read {
+            read.on_commit(ids, &lost, now);
+        }
         lost
     }
 
@@ -365,12 +375,13 @@ impl SinkTopics {
     }
 
     /// Aborts the open transactions of a task's predecessors, as Flink does: a new producer
-    /// takes over the transactional id. Forgets those that have timed out, unless they are `kept`.
+    /// takes over the transactional id. Forgets those that have timed out, unless they are in
+    /// `restored`.
     pub(super) fn abort_older(
         &mut self,
         task: TaskId,
-        than: Generation,
-        kept: &[TransactionalId],
+        generation: Generation,
+        restored: &[TransactionalId],
         topics: &mut Topics,
         now: i64,
     ) -> Vec<SinkTransaction> {
@@ -378,8 +389,8 @@ impl SinkTopics {
         self.transactions.retain(|HostedTransaction { transaction, .. }| {
             let SinkTransaction { id, outcome, .. } = *transaction;
             let is_older = !matches!(outcome, TransactionOutcome::Foreign(_))
-                && self.deployments.succeeds((task, than), (id.task, id.generation))
-                && !kept.contains(&id);
+                && self.deployments.succeeds((task, generation), (id.task, id.generation))
+                && !restored.contains(&id);
             if is_older && outcome == TransactionOutcome::Open {
                 topics.init_producer(Some(&name(id)), self.transaction_timeout, now);
                 self.participants.decide(id, Marker::Abort);
@@ -421,7 +432,8 @@ impl SinkTopics {
         });
     }
 
-    /// Ends transactions in a partition, as the coordinator has decided before this offset.
+    /// Ends transactions in a partition as the coordinator has decided. `offset` is the position in
+    /// the coordinator's log from which it sent the markers.
     pub(super) fn write_markers(
         &mut self,
         offset: u64,
@@ -430,6 +442,7 @@ impl SinkTopics {
         now: i64,
         cx: &mut Cx,
     ) {
+        // Ignore a request that a newer one has overtaken.
         if offset < self.markers.coordinator_offset {
             return;
         }
@@ -467,7 +480,8 @@ impl SinkTopics {
         }
     }
 
-    /// Ends and begins stand-ins, so that these transactions of other jobs are open.
+    /// Ends and begins placeholder transactions, so that exactly these transactions of other jobs
+    /// are open.
     pub(super) fn set_foreign(
         &mut self,
         open: &[ForeignTransaction],
@@ -479,7 +493,7 @@ impl SinkTopics {
             let TransactionOutcome::Foreign(known) = transaction.outcome else { return true };
             new.retain(|foreign| *foreign != known);
             if !open.contains(&known) {
-                producer.abort(topics).expect("a stand-in has no timeout");
+                producer.abort(topics).expect("a placeholder has no timeout");
             }
             open.contains(&known)
         });
@@ -487,9 +501,9 @@ impl SinkTopics {
         let record = Arc::new(TransactionRecords { outputs, ..Default::default() });
         for foreign in new {
             let outcome = TransactionOutcome::Foreign(foreign);
-            let at = self.begin(foreign.id(), outcome, topics, now);
+            let index = self.begin(foreign.id(), outcome, topics, now);
             self.write(foreign.id(), None, &record, topics, now).expect("it has just begun");
-            self.transactions[at].transaction.outcome = outcome;
+            self.transactions[index].transaction.outcome = outcome;
         }
     }
 
@@ -508,13 +522,14 @@ impl SinkTopics {
 
     /// Returns the age of the oldest transaction of another job that hides a committed one.
     pub(crate) fn held_back(&self, now: i64) -> Option<Span> {
-        let end = |hosted: &HostedTransaction| hosted.transaction.parts.last().map(|(at, _)| *at);
+        let end =
+            |hosted: &HostedTransaction| hosted.transaction.parts.last().map(|(offset, _)| *offset);
         let oldest = self.transactions.iter().find(|foreign| {
             matches!(foreign.transaction.outcome, TransactionOutcome::Foreign(_))
-                && self.transactions.iter().any(|own| {
-                    own.transaction.outcome == TransactionOutcome::Committed
-                        && own.partition == foreign.partition
-                        && end(own) > end(foreign)
+                && self.transactions.iter().any(|committed| {
+                    committed.transaction.outcome == TransactionOutcome::Committed
+                        && committed.partition == foreign.partition
+                        && end(committed) > end(foreign)
                 })
         });
         Some(oldest?.transaction.age(now))
@@ -537,6 +552,8 @@ impl SinkTopics {
                 if transaction.outcome != TransactionOutcome::Committed {
                     return false;
                 }
+                // If a partition has not reported this transaction as readable, later ones must
+                // wait too.
                 if self.participants.readable(id).any(|records| records.is_none()) {
                     waiting.push(partition.clone());
                 }
@@ -548,7 +565,7 @@ impl SinkTopics {
         let readable = self.transactions.extract_if(.., is_readable);
         let mut readable = Vec::from_iter(readable.map(|hosted| hosted.transaction));
         for SinkTransaction { id, records, .. } in &mut readable {
-            // The count of the partitions reveals a lost or repeated batch.
+            // Use the partitions' own record counts, which reveal a lost or duplicated batch.
             let counted = self.participants.readable(*id).flatten().reduce(u32::saturating_add);
             *records = counted.unwrap_or(*records);
             self.participants.remove(*id);
@@ -573,14 +590,14 @@ impl SinkTopics {
         self.transactions.iter().map(|hosted| hosted.transaction.clone()).collect()
     }
 
-    /// Whether these are the transactions, apart from the offsets of their batches.
+    /// Whether the stored transactions equal `transactions`, ignoring the offsets of their batches.
     pub(super) fn has_exactly(&self, transactions: &[SinkTransaction]) -> bool {
         let summary = |transaction: &SinkTransaction| {
             let SinkTransaction { id, began_at, checkpoint, records, outcome, .. } = *transaction;
             (id, began_at, checkpoint, records, outcome, transaction.parts.len())
         };
-        let own = self.transactions.iter().map(|hosted| summary(&hosted.transaction));
-        own.eq(transactions.iter().map(summary))
+        let stored = self.transactions.iter().map(|hosted| summary(&hosted.transaction));
+        stored.eq(transactions.iter().map(summary))
     }
 
     /// Repeats the transactions of a snapshot in an empty model. Their batches keep their order,
@@ -619,9 +636,9 @@ fn partitions_of<'a>(
     topics: &Topics,
     sinks: impl Iterator<Item = &'a Component>,
 ) -> Vec<TopicPartition> {
-    let all = sinks.flat_map(|Component { name, .. }| {
+    let partitions = sinks.flat_map(|Component { name, .. }| {
         let numbers = 0..topics.topic(name).map_or(0, Topic::partitions);
         numbers.map(|partition| TopicPartition { topic: name.clone(), partition })
     });
-    all.collect()
+    partitions.collect()
 }

@@ -1,4 +1,5 @@
-//! An application, its database, and a connector that publishes the changes, without I/O.
+//! A change data capture (CDC) pipeline without I/O: an application, its database, and a Debezium
+//! connector that publishes the changes.
 //!
 //! Each partition of the input is a table, and its records are the application's statements (see
 //! [`ChangeRecord`]). A transaction is executed when all of its statements have arrived. Some are
@@ -7,7 +8,7 @@
 //!
 //! The connector stores its events and its offsets in one step, as Kafka Connect does with
 //! exactly-once support (KIP-618), and only after all events of a snapshot or a row change. It
-//! therefore loses and repeats nothing, unless a [`CaptureFault`] strikes.
+//! therefore loses and repeats nothing, unless a [`CaptureFault`] is injected.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -80,6 +81,7 @@ pub(super) struct ChangeCapture {
     connection: Connection,
     saved: Option<DebeziumOffset>,
     fault: Option<CaptureFault>,
+    /// Whether the fault has taken effect.
     has_struck: bool,
 }
 
@@ -93,7 +95,7 @@ fn load(table: &TableWorkload<'_>, loaded: &mut Vec<Transaction>) -> Result<Tabl
     for Record { arrival, ref text, .. } in table.statements.records() {
         let change = ChangeRecord::parse(text).ok_or_else(|| {
             format!(
-                "`{text}` is no statement; write them as in `7,insert,,17,open,250`, \
+                "`{text}` is not a statement; write statements like `7,insert,,17,open,250`, \
                 `7,update,17,18,paid,250` or `8,delete,18`"
             )
         })?;
@@ -129,7 +131,7 @@ fn load(table: &TableWorkload<'_>, loaded: &mut Vec<Transaction>) -> Result<Tabl
 }
 
 impl ChangeCapture {
-    /// Creates empty tables. The connector first starts after the share `snapshot_at` of the
+    /// Creates empty tables. The connector first starts after the fraction `snapshot_at` of the
     /// transactions.
     pub(super) fn new(
         tables: &[TableWorkload<'_>],
@@ -168,7 +170,7 @@ impl ChangeCapture {
         (count, self.transactions.get(count).map(|next| next.arrival))
     }
 
-    /// Arms a fault, which strikes at the first events that allow it. Returns false and changes
+    /// Arms a fault, which takes effect at the first suitable events. Returns false and changes
     /// nothing if the fault would lose no change, or if another one was armed before.
     pub(super) fn arm(&mut self, fault: CaptureFault) -> bool {
         let is_armed = self.fault.is_none() && self.would_lose_changes(fault);
@@ -178,18 +180,19 @@ impl ChangeCapture {
         is_armed
     }
 
-    /// Whether a fault has struck, and the connector runs again.
+    /// Whether a fault has taken effect and the connector is running again.
     pub(super) const fn has_lost_changes(&self) -> bool {
         self.has_struck && matches!(self.connection, Connection::Running(_))
     }
 
-    /// Runs two copies until the fault is over, and compares the rows that their events give.
+    /// Runs a copy with the fault and one without until the fault is over, and compares the rows
+    /// that their events produce.
     fn would_lose_changes(&self, fault: CaptureFault) -> bool {
         let mut copies = [self.clone(), ChangeCapture { fault: Some(fault), ..self.clone() }];
-        // For each key, its row in the sound copy (0) and in the faulty one (1).
+        // For each key, its row in the fault-free copy (0) and in the faulty one (1).
         let mut rows = BTreeMap::new();
         while copies[1].executed < self.transactions.len() && !copies[1].has_lost_changes() {
-            for (at, copy) in copies.iter_mut().enumerate() {
+            for (index, copy) in copies.iter_mut().enumerate() {
                 let Ok((_, events)) = copy.step(&mut |_| false) else { return false };
                 for event in events {
                     if let CaptureEvent::Published(table, event) = event
@@ -197,16 +200,16 @@ impl ChangeCapture {
                     {
                         // A row that only the second snapshot has is unchanged.
                         let old = if copy.fault.is_none() { before } else { after.clone() };
-                        rows.entry((table, event.key)).or_insert([old.clone(), old])[at] = after;
+                        rows.entry((table, event.key)).or_insert([old.clone(), old])[index] = after;
                     }
                 }
             }
         }
-        rows.values().any(|[sound, faulty]| sound != faulty)
+        rows.values().any(|[expected, faulty]| expected != faulty)
     }
 
     /// Executes the next transaction, and runs the connector. Returns the time of the transaction
-    /// and what has happened. `bug` returns whether a planted bug strikes.
+    /// and what has happened. `bug` returns whether a planted bug is enabled.
     ///
     /// # Errors
     /// If the database refuses a statement.
@@ -284,8 +287,8 @@ impl ChangeCapture {
         table: Partition,
         changes: &[ChangeRecord],
     ) -> Result<(), String> {
-        let (kept, repeated) = changes.split_at(changes.len() / 2);
-        self.execute(transaction, table, kept)?;
+        let (first_half, repeated) = changes.split_at(changes.len() / 2);
+        self.execute(transaction, table, first_half)?;
         self.database.savepoint(transaction, SAVEPOINT).map_err(refused)?;
         self.execute(transaction, table, repeated)?;
         if let Some(ChangeRecord { row, .. }) = repeated.last()
@@ -367,6 +370,7 @@ impl ChangeCapture {
                     }
                 }
             };
+            // If the outage is already over, restart the connector now.
             if let Connection::Down(until) | Connection::Unsaved(_, until) = self.connection
                 && until <= now
             {
@@ -391,6 +395,7 @@ impl ChangeCapture {
                 out.extend(events.into_iter().map(published));
                 return Connection::Down(after(down));
             }
+            // Stop after the delete event of a key change, so that its create event is lost.
             Some(CaptureFault::CutKeyChange) => {
                 match events.iter().position(|event| event.new_key().is_some()) {
                     Some(delete) => {
@@ -412,6 +417,7 @@ impl ChangeCapture {
         connection
     }
 
+    /// Confirms the last event's offset to the replication slot.
     fn confirm(&mut self, events: &[DebeziumEvent]) {
         if let (Some(slot), Some(last)) = (&mut self.database.slot, events.last()) {
             slot.confirm(last.offset.transaction);

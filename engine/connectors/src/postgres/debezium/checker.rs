@@ -1,6 +1,6 @@
-//! Verifies that the published events, applied by key, give the rows that the application has
-//! committed, and that a crash of the database takes back no published transaction. A difference is
-//! explained by what the connector has done since the two last agreed.
+//! Checks that applying the published change events by key reproduces the rows that the application
+//! has committed, and that a database crash loses no published transaction. A mismatch is explained
+//! by the connector's actions since the rows last matched.
 //!
 //! Each statement after the snapshot must also have its events, in order, even if a later one
 //! overwrites it.
@@ -30,15 +30,15 @@ pub(super) struct CaptureChecker {
     transactions: usize,
     /// Rows that the application has committed.
     tables: BTreeMap<RowKey, Vec<Value>>,
-    /// Rows that the published events give.
+    /// Rows that result from applying the published events.
     copy: BTreeMap<RowKey, Vec<Value>>,
     /// Rows that changed in either since they were last compared.
     touched: BTreeSet<RowKey>,
-    /// Operations of the events that the statements since the last comparison must give.
+    /// The `op` codes of the events that the statements since the last comparison must produce.
     expected_ops: String,
     published_ops: String,
     has_published: bool,
-    /// Old key of a key change whose create has not come.
+    /// Old key of a key change whose create event has not arrived yet.
     open_key_change: Option<Value>,
     /// Explanation of a loss, if a restart since the last comparison can cause one.
     cause: Option<String>,
@@ -81,6 +81,8 @@ impl CaptureChecker {
                     self.expected_ops.clear();
                     self.published_ops.clear();
                 }
+                // Note whether this restart is one of those that lose changes, to explain a later
+                // mismatch.
                 let cause = match self.open_key_change.take() {
                     _ if offset.is_none() && self.has_published => {
                         "repeated its snapshot, which has no event for a deleted row".into()
@@ -108,6 +110,7 @@ impl CaptureChecker {
         Ok(())
     }
 
+    /// Applies a published event to the copy, after checking its `before` row against that copy.
     fn on_published(&mut self, table: Partition, event: &DebeziumEvent) -> Result<(), String> {
         if event.value == EventValue::Tombstone {
             self.published_ops.push('-');
@@ -130,6 +133,8 @@ impl CaptureChecker {
         Ok(())
     }
 
+    /// Checks that the operations published since the last comparison are those that the statements
+    /// require.
     fn compare_ops(&mut self) -> Result<(), String> {
         let expected = core::mem::take(&mut self.expected_ops);
         let published = core::mem::take(&mut self.published_ops);
@@ -142,7 +147,7 @@ impl CaptureChecker {
         ))
     }
 
-    /// Compares the row that the events so far give with the row in the database.
+    /// Compares the row that results from the events so far with the row in the database.
     fn compare(&self, key: &RowKey, actual: Option<&Vec<Value>>) -> Result<(), String> {
         let copied = self.copy.get(key);
         if copied == actual {
@@ -157,7 +162,7 @@ impl CaptureChecker {
             format!("row {key} of {table} is {copied} by its events, but {actual} in the table");
         Err(match &self.cause {
             Some(cause) => format!("lost a change: {rows}; the connector {cause}"),
-            None => format!("published other changes than were committed: {rows}"),
+            None => format!("published changes that differ from the committed ones: {rows}"),
         })
     }
 }

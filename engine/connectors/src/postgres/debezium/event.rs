@@ -33,29 +33,37 @@ pub struct DebeziumOffset {
     pub(super) messages: usize,
 }
 
+/// An event that the connector publishes.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DebeziumEvent {
     /// `namespace.table`, or `transaction`.
     pub topic: SmolStr,
     /// Primary key of the row, if it has one.
     pub key: Option<EventRow>,
+    /// Payload of the event.
     pub value: EventValue,
     /// In the events of a key change: the name of a header, and the other key.
     pub header: Option<(&'static str, EventRow)>,
+    /// Offset to save once the event is stored.
     pub offset: DebeziumOffset,
 }
 
+/// Payload of a Debezium event.
 #[derive(Clone, PartialEq, Debug)]
 pub enum EventValue {
     /// `op` is `r` for a row of the snapshot, `c` for a create, `u` for an update, `d` for a
     /// delete, and `t` for a truncate.
     Change {
+        /// Debezium's one-letter operation code.
         op: char,
+        /// The row before the change, if the event includes it.
         before: Option<EventRow>,
+        /// The row after the change; `None` for a delete or a truncate.
         after: Option<EventRow>,
     },
     /// Follows a delete, so that a compacted topic drops the key.
     Tombstone,
+    /// Start of a transaction.
     Begin,
     /// End of a transaction with this number of changes.
     End(usize),

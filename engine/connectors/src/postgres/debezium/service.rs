@@ -1,12 +1,13 @@
 //! The service `debezium`: one process with a database, its application and the connector. Sources
 //! fetch the connector's events by offset.
 //!
-//! The application's statements are part of the process image, and the disk stores the number of
-//! transactions that are committed. After a crash, the database recovers to that point, and the
-//! connector starts from its saved offsets.
+//! The application's statements come from the scenario's input, so the disk stores only the number
+//! of committed transactions. After a crash, the database recovers to that point, and the connector
+//! starts from its saved offsets.
 //!
-//! A [`CaptureFault`] arrives at the console, and is stored with that number. After its loss the
-//! process publishes nothing, because the checkers of the job expect the events without a loss.
+//! A [`CaptureFault`] is injected through a console message, and is stored with that number. Once
+//! the fault has lost a change, the process stops publishing, because the job's checkers expect the
+//! complete event stream.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -61,6 +62,7 @@ pub struct DebeziumSettings {
 }
 
 impl DebeziumSettings {
+    /// Name of the service kind in scenarios.
     pub const KIND: &str = "debezium";
 
     /// Creates the database, with a table for each partition that is read from the service.
@@ -81,6 +83,7 @@ impl DebeziumSettings {
     }
 }
 
+/// Whether any spout reads this input partition from `service`.
 pub fn is_read_from(topology: &Topology, service: ServiceId, partition: Partition) -> bool {
     topology
         .spouts()
@@ -200,6 +203,7 @@ impl CaptureProcess {
         let (committed, _) = self.durable.get();
         let (now, durable) = (cx.elapsed(), *committed as usize);
         let (arrived, next) = self.capture.arrived(now);
+        // After a start, rebuild the database by executing the durable transactions again.
         if !core::mem::replace(&mut self.has_recovered, true) {
             cx.detail(&CaptureReport::Recovered { transactions: durable });
             self.publish(durable, cx);
@@ -214,7 +218,9 @@ impl CaptureProcess {
             faults.extend(self.requests.drain(..).map(stored));
             self.durable.write((arrived.max(durable) as u64, faults), cx);
         }
-        if let Some(next) = next.filter(|_| !self.is_timer_set) {
+        if let Some(next) = next
+            && !self.is_timer_set
+        {
             self.is_timer_set = true;
             cx.set_timer(Lane(0), next.since(now).max(LINGER), COMMIT_TIMER);
         }
@@ -275,6 +281,7 @@ impl CaptureProcess {
         }
     }
 
+    /// Answers the waiting fetches that have events or have reached their deadline.
     fn serve_fetches(&mut self, cx: &mut Cx) {
         let CaptureProcess { waiting, published, log, replies, .. } = self;
         waiting.retain(|(conn, client, fetch, deadline)| {

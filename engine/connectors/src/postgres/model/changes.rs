@@ -19,29 +19,39 @@ use super::table::{ColumnSchema, ReplicaIdentity, TableId, TableSchema};
 pub enum ChangeEvent {
     /// Start of a committed transaction.
     Begin,
+    /// End of a committed transaction.
     Commit,
     /// Start of a transaction that was prepared under this name.
     BeginPrepare(SmolStr),
     /// End of a transaction that was prepared under this name.
     Prepare(SmolStr),
+    /// The transaction that was prepared under this name is committed.
     CommitPrepared(SmolStr),
+    /// The transaction that was prepared under this name is rolled back.
     RollbackPrepared(SmolStr),
+    /// An insert, update or delete of one row.
     Row(RowChange),
+    /// A `TRUNCATE` of one or more tables.
     Truncate {
         /// Names of the tables that were truncated together.
         tables: Vec<SmolStr>,
         /// Whether `CASCADE` was given, so that referencing tables are included.
         cascade: bool,
+        /// Whether `RESTART IDENTITY` was given.
         restart_identity: bool,
     },
 }
 
+/// A change of one row, as a subscriber receives it.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RowChange {
+    /// Name of the table that the change is published as.
     pub table: SmolStr,
+    /// Id of that table.
     pub table_id: TableId,
     /// Index in the table of each column of `old` and `new`.
     pub columns: Vec<usize>,
+    /// Whether the row was inserted, updated or deleted.
     pub kind: ChangeKind,
     /// Replica identity of the old row; `None` for an insert, or an update that keeps the key.
     pub old: Option<OldRow>,
@@ -158,6 +168,8 @@ impl ChangeReader {
         }
     }
 
+    /// Converts a logged row change to a message, applying replica identity, row filters and column
+    /// list. Returns `None` if it is not published.
     fn decode_row(
         &self,
         schema: &DatabaseSchema,
@@ -184,19 +196,21 @@ impl ChangeReader {
             new.map(|(_, row)| map_columns(table, target, row.values.clone(), unchanged_toast));
         let accepts = |row: &MappedRow| {
             let filters = published.filters(kind);
-            filters.is_none_or(|all| all.iter().any(|filter| (filter.accepts)(&row.values)))
+            filters.is_none_or(|row_filters| {
+                row_filters.iter().any(|filter| (filter.accepts)(&row.values))
+            })
         };
         let (kind, old, new) = apply_row_filter(kind, old, new, accepts)?;
         let columns = published.publications[0].columns(published.as_table, target);
-        let pick = |values: &[Value]| columns.iter().map(|at| values[*at].clone()).collect();
+        let pick = |values: &[Value]| columns.iter().map(|index| values[*index].clone()).collect();
         let old = old.map(|(is_whole, row)| match is_whole {
             true => OldRow::Whole(pick(&row.values)),
             false => OldRow::Key(pick(&row.values)),
         });
-        let value = |row: &MappedRow, at: &usize| {
-            (!row.unchanged_toast.contains(at)).then(|| row.values[*at].clone())
+        let value = |row: &MappedRow, index: &usize| {
+            (!row.unchanged_toast.contains(index)).then(|| row.values[*index].clone())
         };
-        let new = new.map(|row| columns.iter().map(|at| value(&row, at)).collect());
+        let new = new.map(|row| columns.iter().map(|index| value(&row, index)).collect());
         let (table, new) = (target.name.clone(), new.unwrap_or_default());
         let table_id = published.as_table;
         Some(ChangeEvent::Row(RowChange { table, table_id, columns, kind, old, new }))
@@ -215,15 +229,15 @@ fn old_identity(
         return Some((true, values));
     }
     let key = table.identity_key()?;
-    let is_unchanged = |at: &usize| {
-        let is_equal = new.is_some_and(|new| new.values.get(*at) == values.get(*at));
-        is_equal && !old.toasted.contains(at)
+    let is_unchanged = |index: &usize| {
+        let is_equal = new.is_some_and(|new| new.values.get(*index) == values.get(*index));
+        is_equal && !old.toasted.contains(index)
     };
     if key.iter().all(is_unchanged) {
         return None;
     }
-    for (at, value) in values.iter_mut().enumerate() {
-        if !key.contains(&at) {
+    for (index, value) in values.iter_mut().enumerate() {
+        if !key.contains(&index) {
             *value = Value::Null;
         }
     }
@@ -242,15 +256,16 @@ fn map_columns(
         return MappedRow { values, unchanged_toast: unchanged_toast.to_vec() };
     }
     let source_index = |column: &ColumnSchema| {
-        table.columns.iter().position(|own| own.name == column.name && !own.is_dropped)
+        table.columns.iter().position(|source| source.name == column.name && !source.is_dropped)
     };
     let source_indexes: Vec<Option<usize>> = target.columns.iter().map(source_index).collect();
-    let is_untouched =
-        |at: &usize| source_indexes[*at].is_some_and(|own| unchanged_toast.contains(&own));
+    let is_untouched = |index: &usize| {
+        source_indexes[*index].is_some_and(|source| unchanged_toast.contains(&source))
+    };
     MappedRow {
         values: source_indexes
             .iter()
-            .map(|at| at.map_or(Value::Null, |at| values[at].clone()))
+            .map(|index| index.map_or(Value::Null, |index| values[index].clone()))
             .collect(),
         unchanged_toast: (0..source_indexes.len()).filter(is_untouched).collect(),
     }
@@ -276,7 +291,7 @@ fn apply_row_filter(
         (true, false) => Some((ChangeKind::Delete, old, None)),
         (false, true) => {
             let values = after.values.clone();
-            let is_unknown = |at: &usize| before.values[*at] == Value::Null;
+            let is_unknown = |index: &usize| before.values[*index] == Value::Null;
             let unchanged_toast =
                 after.unchanged_toast.iter().copied().filter(is_unknown).collect();
             Some((ChangeKind::Insert, None, Some(MappedRow { values, unchanged_toast })))

@@ -16,9 +16,12 @@ pub struct ChangeLog {
     pub entries: Vec<LoggedTransaction>,
 }
 
+/// A log entry: one step of a transaction, with the transaction's changes.
 #[derive(Clone, Debug)]
 pub struct LoggedTransaction {
+    /// Id of the transaction.
     pub id: DatabaseTransaction,
+    /// The step that this entry records.
     pub step: TransactionStep,
     /// Changes of the transaction. The commit or rollback of a prepared transaction repeats them.
     pub changes: Arc<[LoggedChange]>,
@@ -26,12 +29,16 @@ pub struct LoggedTransaction {
     pub schema: Arc<DatabaseSchema>,
 }
 
+/// A step of a transaction that is written to the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TransactionStep {
+    /// Committed in one phase.
     Committed,
     /// Prepared under this name: the transaction can be committed even after a crash.
     Prepared(SmolStr),
+    /// The transaction that was prepared under this name is committed.
     CommittedPrepared(SmolStr),
+    /// The transaction that was prepared under this name is rolled back.
     RolledBackPrepared(SmolStr),
 }
 

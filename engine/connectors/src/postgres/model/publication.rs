@@ -33,6 +33,7 @@ pub struct Publication {
     pub namespaces: Vec<SmolStr>,
     /// Tables that are published by name.
     pub tables: Vec<PublishedTable>,
+    /// Kinds of changes that are published (the `publish` parameter).
     pub kinds: Vec<ChangeKind>,
     /// Whether a partition's changes are published as those of its topmost published ancestor
     /// (`publish_via_partition_root`).
@@ -41,8 +42,10 @@ pub struct Publication {
     pub with_generated: bool,
 }
 
+/// A table that a publication lists by name, with its column list and row filter.
 #[derive(Clone, Debug)]
 pub struct PublishedTable {
+    /// Id of the table.
     pub table: TableId,
     /// Published columns; `None` for all.
     pub columns: Option<Vec<usize>>,
@@ -52,6 +55,7 @@ pub struct PublishedTable {
 
 type RowPredicate = dyn Fn(&[Value]) -> bool + Send + Sync;
 
+/// The `WHERE` condition of a published table.
 #[derive(Clone)]
 pub struct RowFilter {
     /// Columns that the condition reads.
@@ -93,16 +97,17 @@ impl Publication {
             || self.entry(id).is_some()
     }
 
+    /// Returns the indexes of a table's published columns.
     pub(super) fn columns(&self, id: TableId, table: &TableSchema) -> Vec<usize> {
         let listed = self.entry(id).and_then(|entry| entry.columns.as_ref());
-        let is_published = |at: &usize| {
-            let column = &table.columns[*at];
+        let is_published = |index: &usize| {
+            let column = &table.columns[*index];
             let by_default = match column.generated {
                 GeneratedColumn::None => true,
                 GeneratedColumn::Stored => self.with_generated,
                 GeneratedColumn::Virtual => false,
             };
-            !column.is_dropped && listed.map_or(by_default, |listed| listed.contains(at))
+            !column.is_dropped && listed.map_or(by_default, |listed| listed.contains(index))
         };
         (0..table.columns.len()).filter(is_published).collect()
     }

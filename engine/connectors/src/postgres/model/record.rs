@@ -13,10 +13,12 @@ use stormglass_sim::units::Text;
 
 use super::publication::ChangeKind;
 
+/// One statement of the application, as parsed from an input record.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ChangeRecord {
     /// Number of the transaction that made the change.
     pub transaction: u64,
+    /// Whether the statement inserts, updates or deletes a row.
     pub kind: ChangeKind,
     /// Old key of a delete, or of an update that changes the key.
     pub old_key: Option<Value>,

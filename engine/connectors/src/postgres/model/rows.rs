@@ -17,6 +17,7 @@ pub struct DatabaseTransaction(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RowId(pub(super) u64);
 
+/// The values of one row version.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DatabaseRow {
     /// Values by column. Columns added after the row was written may be missing.
@@ -35,25 +36,29 @@ impl DatabaseRow {
     /// Creates a row whose `toasted` columns are already out of line. Compresses the largest other
     /// values or moves them out of line until the row is small enough.
     pub(super) fn new(table: &TableSchema, values: Vec<Value>, mut toasted: Vec<usize>) -> Self {
-        let size = |(at, value)| {
-            if toasted.contains(&at) { TOAST_POINTER_SIZE } else { Value::size(value) }
+        let size = |(column, value)| {
+            if toasted.contains(&column) { TOAST_POINTER_SIZE } else { Value::size(value) }
         };
         let mut sizes: Vec<u64> = values.iter().enumerate().map(size).collect();
         let mut compressed = Vec::new();
         while ROW_HEADER_SIZE + sizes.iter().sum::<u64>() > TOAST_THRESHOLD {
-            let can_shrink = |at: &usize| {
-                table.columns[*at].storage != ColumnStorage::Inline
-                    && sizes[*at] > TOAST_POINTER_SIZE
+            let can_shrink = |column: &usize| {
+                table.columns[*column].storage != ColumnStorage::Inline
+                    && sizes[*column] > TOAST_POINTER_SIZE
             };
-            let Some(at) = (0..sizes.len()).filter(can_shrink).max_by_key(|at| sizes[*at]) else {
+            let Some(column) =
+                (0..sizes.len()).filter(can_shrink).max_by_key(|column| sizes[*column])
+            else {
                 break;
             };
-            if table.columns[at].storage == ColumnStorage::Compressed && !compressed.contains(&at) {
-                compressed.push(at);
-                sizes[at] = compressed_size(&values[at]);
+            if table.columns[column].storage == ColumnStorage::Compressed
+                && !compressed.contains(&column)
+            {
+                compressed.push(column);
+                sizes[column] = compressed_size(&values[column]);
             } else {
-                toasted.push(at);
-                sizes[at] = TOAST_POINTER_SIZE;
+                toasted.push(column);
+                sizes[column] = TOAST_POINTER_SIZE;
             }
         }
         toasted.cold_sort();
@@ -86,7 +91,8 @@ pub(super) struct StoredVersion {
 
 impl StoredVersion {
     pub(super) fn is_visible_to(&self, transaction: DatabaseTransaction) -> bool {
-        self.written_by.is_none_or(|by| by == transaction) && self.deleted_by != Some(transaction)
+        self.written_by.is_none_or(|writer| writer == transaction)
+            && self.deleted_by != Some(transaction)
     }
 }
 
@@ -107,7 +113,8 @@ pub(super) fn key_of(columns: &[usize], values: &[Value]) -> Option<Vec<Value>> 
     if columns.is_empty() {
         return None;
     }
-    let value = |at: &usize| values.get(*at).filter(|value| **value != Value::Null).cloned();
+    let value =
+        |column: &usize| values.get(*column).filter(|value| **value != Value::Null).cloned();
     columns.iter().map(value).collect()
 }
 
@@ -139,8 +146,8 @@ impl Heap {
     /// Returns the versions that match the row `values` in unique key number `key`.
     pub(super) fn lookup(&self, key: usize, values: &[Value]) -> &[RowId] {
         let Some((columns, index)) = self.indexes.get(key) else { return &[] };
-        let found = key_of(columns, values).and_then(|values| index.get(&values));
-        found.map_or(&[], Vec::as_slice)
+        let ids = key_of(columns, values).and_then(|values| index.get(&values));
+        ids.map_or(&[], Vec::as_slice)
     }
 
     /// Asserts that each index lists exactly the versions, and one committed row per key at most.

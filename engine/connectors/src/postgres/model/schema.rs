@@ -12,7 +12,9 @@ use super::table::{ReplicaIdentity, TableId, TableSchema};
 /// Tables and publications. Each logged change refers to the schema at the time it was made.
 #[derive(Clone, Debug, Default)]
 pub struct DatabaseSchema {
+    /// Table definitions by id.
     pub tables: SortedMap<TableId, TableSchema>,
+    /// Publications by name.
     pub publications: SortedMap<SmolStr, Publication>,
 }
 
@@ -39,6 +41,7 @@ impl PublishedRelation<'_> {
 }
 
 impl DatabaseSchema {
+    /// Returns the id for a new table: one above the highest existing id.
     pub fn next_table(&self) -> TableId {
         TableId(self.tables.iter().next_back().map_or(0, |(last, _)| last.0 + 1))
     }

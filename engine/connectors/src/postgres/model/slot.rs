@@ -15,6 +15,7 @@ pub struct ReplicationSlot {
 }
 
 impl ReplicationSlot {
+    /// Creates a slot that starts at log entry `position`.
     pub const fn new(position: usize) -> ReplicationSlot {
         ReplicationSlot { confirmed: position, restart: position, checkpoints: Vec::new() }
     }

@@ -13,6 +13,7 @@ use super::schema::DatabaseSchema;
 use super::table::{ColumnSchema, ForeignKey, ReferentialAction, TableId, TableSchema};
 use super::transactions::{Database, DatabaseError};
 
+/// A running statement, through which a transaction reads and writes rows.
 #[derive(Debug)]
 pub struct Statement<'a> {
     database: &'a mut Database,
@@ -116,8 +117,8 @@ impl Statement<'_> {
         toasted: Vec<usize>,
     ) -> Result<RowVersion, DatabaseError> {
         let schema = self.table(table)?;
-        let is_missing = |(at, column): (usize, &ColumnSchema)| {
-            let is_null = values.get(at).is_none_or(|value| *value == Value::Null);
+        let is_missing = |(index, column): (usize, &ColumnSchema)| {
+            let is_null = values.get(index).is_none_or(|value| *value == Value::Null);
             column.is_required && !column.is_dropped && is_null
         };
         if schema.columns.iter().enumerate().any(is_missing) {
@@ -197,12 +198,12 @@ impl Statement<'_> {
     ) -> Result<RowId, DatabaseError> {
         let old = self.delete_visible(table, id, ChangeKind::Update)?;
         let mut values = self.table(table)?.pad_row(&old.values);
-        for (at, value) in set {
-            *values.get_mut(*at).ok_or(DatabaseError::Unknown)? = value.clone();
+        for (index, value) in set {
+            *values.get_mut(*index).ok_or(DatabaseError::Unknown)? = value.clone();
         }
-        let is_set = |column: &usize| set.iter().any(|(at, _)| at == column);
+        let is_set = |column: &usize| set.iter().any(|(index, _)| index == column);
         let unchanged_toast: Vec<usize> =
-            old.toasted.iter().copied().filter(|at| !is_set(at)).collect();
+            old.toasted.iter().copied().filter(|index| !is_set(index)).collect();
         let (new_id, new) = self.write(table, values, unchanged_toast.clone())?;
         self.record_change(table, Some((id, old)), Some((new_id, new)), unchanged_toast);
         Ok(new_id)
@@ -251,6 +252,7 @@ impl Statement<'_> {
             }
         }
         loop {
+            // Add the tables that reference a truncated one, until none is left.
             let refers = |(id, table): &(&TableId, &TableSchema)| {
                 !truncated.contains(id)
                     && table.foreign_keys.iter().any(|key| truncated.contains(&key.table))
@@ -343,7 +345,7 @@ impl Statement<'_> {
                     continue;
                 }
                 (ReferentialAction::Cascade, Some(new)) => {
-                    key.referenced_columns.iter().map(|at| new.values[*at].clone()).collect()
+                    key.referenced_columns.iter().map(|index| new.values[*index].clone()).collect()
                 }
                 (ReferentialAction::SetNull, _) => alloc::vec![Value::Null; key.columns.len()],
             };

@@ -10,9 +10,12 @@ use stormglass_api::value::Value;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct TableId(pub u32);
 
+/// Definition of a table.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TableSchema {
+    /// The PostgreSQL schema that contains the table, such as `public`.
     pub namespace: SmolStr,
+    /// Name of the table, without its namespace.
     pub name: SmolStr,
     /// Columns of the table. A dropped column keeps its index.
     pub columns: Vec<ColumnSchema>,
@@ -23,6 +26,7 @@ pub struct TableSchema {
     pub primary_key: Option<usize>,
     /// Columns that identify an old row to change readers.
     pub identity: ReplicaIdentity,
+    /// References from this table to other tables.
     pub foreign_keys: Vec<ForeignKey>,
     /// Whether changes are not logged, so that rows do not survive a crash.
     pub is_unlogged: bool,
@@ -32,8 +36,10 @@ pub struct TableSchema {
     pub partition_of: Option<TableId>,
 }
 
+/// Definition of a column.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ColumnSchema {
+    /// Name of the column.
     pub name: SmolStr,
     /// Value of the column in rows that were written before it was added.
     pub initial: Value,
@@ -43,11 +49,15 @@ pub struct ColumnSchema {
     pub zero: Value,
     /// Whether the column is `NOT NULL`.
     pub is_required: bool,
+    /// Whether the column was dropped. It keeps its index.
     pub is_dropped: bool,
+    /// How large values are stored.
     pub storage: ColumnStorage,
+    /// Whether and how the value is computed from other columns.
     pub generated: GeneratedColumn,
 }
 
+/// TOAST strategy of a column: how its large values are stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ColumnStorage {
     /// Always in the row (`PLAIN`, and `MAIN`).
@@ -61,6 +71,7 @@ pub enum ColumnStorage {
 /// Whether and how a column is computed from other columns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum GeneratedColumn {
+    /// An ordinary column.
     #[default]
     None,
     /// Computed on write and stored.
@@ -79,6 +90,7 @@ pub enum ReplicaIdentity {
     Key(usize),
     /// The whole row.
     Full,
+    /// No identity: updates and deletes cannot be published.
     Nothing,
 }
 
@@ -87,10 +99,13 @@ pub enum ReplicaIdentity {
 pub struct ForeignKey {
     /// Referencing columns.
     pub columns: Vec<usize>,
+    /// The referenced table.
     pub table: TableId,
     /// Referenced columns, in the same order as `columns`.
     pub referenced_columns: Vec<usize>,
+    /// Action when the referenced row is deleted (`ON DELETE`).
     pub on_delete: ReferentialAction,
+    /// Action when the referenced key changes (`ON UPDATE`).
     pub on_update: ReferentialAction,
 }
 
@@ -102,6 +117,7 @@ pub enum ReferentialAction {
     Refuse,
     /// The referencing row is updated or deleted too.
     Cascade,
+    /// The referencing columns are set to null.
     SetNull,
 }
 

@@ -1,4 +1,8 @@
 //! The transactions of a database.
+//!
+//! This is an in-memory model of PostgreSQL. A write adds a row version or marks one as deleted,
+//! and records that in the transaction's undo log. A commit makes those changes visible and appends
+//! them to the change log, from which the database recovers and subscribers read.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -41,11 +45,15 @@ impl fmt::Display for DatabaseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             DatabaseError::Unknown => write!(f, "there is no such transaction, savepoint or table"),
-            DatabaseError::Failed => write!(f, "a statement failed before: undo the transaction"),
-            DatabaseError::Locked(by) => write!(f, "transaction {} has locked the row", by.0),
-            DatabaseError::Duplicate => write!(f, "a unique key has these values already"),
-            DatabaseError::NullViolation => write!(f, "a column that is never null has no value"),
-            DatabaseError::ForeignKeyViolation => write!(f, "a foreign key would refer to nothing"),
+            DatabaseError::Failed => {
+                write!(f, "an earlier statement failed: roll back the transaction")
+            }
+            DatabaseError::Locked(holder) => {
+                write!(f, "transaction {} has locked the row", holder.0)
+            }
+            DatabaseError::Duplicate => write!(f, "duplicate value in a unique key"),
+            DatabaseError::NullViolation => write!(f, "a `NOT NULL` column has no value"),
+            DatabaseError::ForeignKeyViolation => write!(f, "a foreign key is violated"),
             DatabaseError::NoIdentity => write!(f, "the published table lacks a replica identity"),
         }
     }
@@ -72,6 +80,7 @@ struct OpenTransaction {
 /// An in-memory database with its change log.
 #[derive(Clone, Debug, Default)]
 pub struct Database {
+    /// Planted bugs that are enabled in the model.
     pub bugs: BugSwitches,
     schema: Arc<DatabaseSchema>,
     heaps: SortedMap<TableId, Heap>,
@@ -156,10 +165,13 @@ impl Database {
         &self.log
     }
 
-    /// Takes a checkpoint. The slot can give up the log before it, unless a transaction is writing.
+    /// Takes a database checkpoint. The slot can release the log before it, unless a transaction is
+    /// writing.
     pub fn checkpoint(&mut self) {
         let is_quiet = self.open.values().all(|open| open.changes.is_empty());
-        if let Some(slot) = self.slot.as_mut().filter(|_| is_quiet) {
+        if let Some(slot) = self.slot.as_mut()
+            && is_quiet
+        {
             slot.on_checkpoint(self.log.entries.len());
         }
     }
@@ -190,6 +202,7 @@ impl Database {
         Some(&committed.row.values)
     }
 
+    /// Returns the current tables and publications.
     pub fn schema(&self) -> &Arc<DatabaseSchema> {
         &self.schema
     }
@@ -205,8 +218,8 @@ impl Database {
         change: impl FnOnce(&mut DatabaseSchema),
     ) -> Result<(), DatabaseError> {
         let before = Arc::clone(&self.schema);
-        if let Some(by) = transaction {
-            self.writable(by)?.undo.push(Undo::Schema(before));
+        if let Some(id) = transaction {
+            self.writable(id)?.undo.push(Undo::Schema(before));
         }
         let mut schema = (*self.schema).clone();
         change(&mut schema);
@@ -225,6 +238,7 @@ impl Database {
         }
     }
 
+    /// Begins a transaction (`BEGIN`), and returns its id.
     pub fn begin(&mut self) -> DatabaseTransaction {
         let id = DatabaseTransaction(self.next_transaction);
         self.next_transaction += 1;
@@ -265,10 +279,10 @@ impl Database {
     ) -> Result<(), DatabaseError> {
         let open = self.open.get_mut(&transaction).ok_or(DatabaseError::Unknown)?;
         let index = open.savepoints.iter().rposition(|(other, _)| other == name);
-        let at = index.ok_or(DatabaseError::Unknown)?;
-        open.savepoints.truncate(at + 1);
+        let position = index.ok_or(DatabaseError::Unknown)?;
+        open.savepoints.truncate(position + 1);
         open.has_failed = false;
-        let (_, mark) = open.savepoints[at];
+        let (_, mark) = open.savepoints[position];
         self.undo(transaction, mark);
         Ok(())
     }
@@ -283,8 +297,8 @@ impl Database {
         name: &str,
     ) -> Result<(), DatabaseError> {
         let open = self.writable(transaction)?;
-        let at = open.savepoints.iter().rposition(|(other, _)| other == name);
-        open.savepoints.truncate(at.ok_or(DatabaseError::Unknown)?);
+        let position = open.savepoints.iter().rposition(|(other, _)| other == name);
+        open.savepoints.truncate(position.ok_or(DatabaseError::Unknown)?);
         Ok(())
     }
 
@@ -331,6 +345,8 @@ impl Database {
         Ok(())
     }
 
+    /// Commits a prepared transaction (`COMMIT PREPARED`).
+    ///
     /// # Errors
     /// If no transaction is prepared under that name.
     pub fn commit_prepared(&mut self, name: &str) -> Result<(), DatabaseError> {
@@ -342,6 +358,8 @@ impl Database {
         Ok(())
     }
 
+    /// Rolls back a prepared transaction (`ROLLBACK PREPARED`).
+    ///
     /// # Errors
     /// If no transaction is prepared under that name.
     pub fn rollback_prepared(&mut self, name: &str) -> Result<(), DatabaseError> {
@@ -354,8 +372,9 @@ impl Database {
     }
 
     fn find_prepared(&self, name: &str) -> Result<DatabaseTransaction, DatabaseError> {
-        let found = self.open.iter().find(|(_, open)| open.prepared_name.as_deref() == Some(name));
-        found.map(|(id, _)| *id).ok_or(DatabaseError::Unknown)
+        let prepared =
+            self.open.iter().find(|(_, open)| open.prepared_name.as_deref() == Some(name));
+        prepared.map(|(id, _)| *id).ok_or(DatabaseError::Unknown)
     }
 
     /// Makes a transaction's changes visible and logs them.
@@ -365,6 +384,7 @@ impl Database {
             || open.undo.iter().any(|undo| matches!(undo, Undo::Schema(_)));
         let changes = open.changes.as_slice().into();
         self.make_visible(id);
+        // An empty transaction is not logged, unless it was prepared.
         if has_effect || step != TransactionStep::Committed {
             self.write_log(id, step, changes);
         }
@@ -387,7 +407,9 @@ impl Database {
             match undo {
                 Undo::Written(table, row) => {
                     let version = self.heaps.get_mut(&table).and_then(|heap| heap.get_mut(row));
-                    version.into_iter().for_each(|version| version.written_by = None);
+                    if let Some(version) = version {
+                        version.written_by = None;
+                    }
                 }
                 Undo::Deleted(table, row) => {
                     self.heaps.entry(table).or_default().remove(row);
@@ -414,7 +436,9 @@ impl Database {
                 }
                 Undo::Deleted(table, row) => {
                     let version = self.heaps.get_mut(&table).and_then(|heap| heap.get_mut(row));
-                    version.into_iter().for_each(|version| version.deleted_by = None);
+                    if let Some(version) = version {
+                        version.deleted_by = None;
+                    }
                 }
                 Undo::Schema(schema) => self.set_schema(&schema),
             }

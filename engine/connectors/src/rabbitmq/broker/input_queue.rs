@@ -1,4 +1,7 @@
 //! An input queue: its records from arrival until they are done, and the tasks that consume them.
+//!
+//! A record is *done* once it is acknowledged or dead-lettered. A `Root` identifies a record by
+//! partition and offset. To *settle* a record is to acknowledge or requeue it.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -30,14 +33,16 @@ use crate::rabbitmq::storage::done_records::DoneRecords;
 pub(super) struct QueueDeclaration {
     pub(super) component: ComponentId,
     pub(super) partitions: Range<u16>,
-    /// The partition whose reader alone consumes the queue, unless all tasks of the component do.
+    /// Partition whose reader is the queue's only consumer; `None` if all tasks of the component
+    /// consume it.
     pub(super) exclusive: Option<Partition>,
     pub(super) settings: QueueSettings,
     /// Maximum number of unacknowledged records per task.
     pub(super) prefetch: Option<u32>,
     /// Whether a record is removed when it is sent.
     pub(super) is_auto_ack: bool,
-    /// Whether it gets records before its first consumer. Not so for a spout that an upgrade adds.
+    /// Whether the queue receives records before it has a consumer. False for a spout that an
+    /// upgrade adds.
     pub(super) is_bound: bool,
 }
 
@@ -130,7 +135,9 @@ impl InputQueue {
         let mut held: Vec<_> =
             records.iter().filter_map(|root| unacked.remove_entry(root)).collect();
         let acknowledges = matches!(settlement, Settlement::Acknowledge(_));
-        if let Some(last) = held.iter().map(|(_, tag)| *tag).max().filter(|_| acknowledges)
+        // Planted bug: also acknowledge all earlier deliveries.
+        if let Some(last) = held.iter().map(|(_, tag)| *tag).max()
+            && acknowledges
             && unacked.values().any(|tag| *tag < last)
             && cx.bug(bugs::ACKNOWLEDGED_UP_TO)
         {
@@ -165,7 +172,8 @@ impl InputQueue {
             gone.iter().filter(|consumer| !consumer.unacked.is_empty())
         {
             if cx.bug(bugs::HELD_RECORDS_DROPPED) {
-                // The freed credit must bring no record to a consumer that is gone.
+                // Cancel all departing consumers first, so that freed credit delivers no record to
+                // one of them.
                 gone.iter().rev().for_each(|other| self.queue.cancel(other.id, cx.elapsed()));
                 let tags: Vec<DeliveryTag> = unacked.values().copied().collect();
                 self.queue.acknowledge(*id, &tags, cx.elapsed());
@@ -197,8 +205,8 @@ impl InputQueue {
         cx: &mut Cx,
     ) {
         let now = cx.elapsed();
-        while let Some((arrival, at)) = self.next_arrival(log).filter(|(next, _)| *next <= now) {
-            let root = self.next[at];
+        while let Some((arrival, index)) = self.next_arrival(log).filter(|(next, _)| *next <= now) {
+            let root = self.next[index];
             let is_done = done.contains(self.component, root)
                 && !(redelivered_until.is_some() && cx.bug(bugs::ACKNOWLEDGEMENT_FORGOTTEN));
             let record = log.partitions[usize::from(root.partition().0)].record(root.offset());
@@ -215,7 +223,7 @@ impl InputQueue {
                 }
                 self.give_up(root, cx);
             }
-            self.next[at] = Root::new(root.partition(), root.offset() + 1);
+            self.next[index] = Root::new(root.partition(), root.offset() + 1);
         }
         self.queue.expire(now);
         self.drain_events(cx);
@@ -239,7 +247,7 @@ impl InputQueue {
         }
     }
 
-    /// Makes a dead letter of a record for which even the empty queue has no room.
+    /// Dead-letters a record that would not fit even into the empty queue.
     fn give_up(&mut self, root: Root, cx: &mut Cx) {
         self.newly_done.push(root);
         let (component, reason) = (self.component, DeathReason::MaxLength);
@@ -271,8 +279,8 @@ impl InputQueue {
 
     /// Returns the arrival time of the next record and the index of its partition.
     fn next_arrival(&self, log: &InputLog) -> Option<(Instant, usize)> {
-        let arrival = |(at, next): (usize, &Root)| {
-            Some((log.partitions[usize::from(next.partition().0)].arrival(next.offset())?, at))
+        let arrival = |(index, next): (usize, &Root)| {
+            Some((log.partitions[usize::from(next.partition().0)].arrival(next.offset())?, index))
         };
         self.next.iter().enumerate().filter_map(arrival).min()
     }
@@ -319,6 +327,8 @@ impl InputQueue {
     ) {
         let (component, is_auto_ack) = (self.component, self.is_auto_ack);
         let Some(TaskConsumer { unsent, removing, .. }) = self.consumer(conn) else { return };
+        // With automatic acks, records are first acknowledged, and are sent by a later call once
+        // their removal is durable.
         let records = if removing.is_empty() {
             let next: Vec<Root> = unsent.drain(..unsent.len().min(limit as usize)).collect();
             if is_auto_ack && !next.is_empty() {

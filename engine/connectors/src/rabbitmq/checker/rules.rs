@@ -1,4 +1,9 @@
-//! The messages of one queue as its reports give them, and the rules for each step.
+//! The RabbitMQ checker's model of one queue, rebuilt from the broker's reports, and the rules that
+//! each step must follow.
+//!
+//! A `Root` identifies a record by partition and offset. A message is *ready* while it waits in the
+//! queue, and *held* while a consumer has it unacknowledged. A *step* is one broker event or one
+//! offered record, with its consequences.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +14,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::rabbitmq::model::settings::{QueueKind, QueueOverflow, QueueSettings};
 
-/// A record that comes to a queue, and the queue's answer.
+/// A record offered to a queue, and the queue's answer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Offer {
     pub(crate) root: Root,
@@ -28,14 +33,18 @@ pub(crate) enum Admission {
 
 /// The parts of the sentence "`action` `root`, though `objection`".
 #[derive(Clone, Copy, Debug)]
-pub(super) struct BrokenRule {
+pub(super) struct RuleViolation {
     pub(super) action: &'static str,
     pub(super) root: Root,
     pub(super) objection: &'static str,
 }
 
-fn broken<T>(action: &'static str, root: Root, objection: &'static str) -> Result<T, BrokenRule> {
-    Err(BrokenRule { action, root, objection })
+fn violation<T>(
+    action: &'static str,
+    root: Root,
+    objection: &'static str,
+) -> Result<T, RuleViolation> {
+    Err(RuleViolation { action, root, objection })
 }
 
 /// Place in the order of delivery. Messages that come in the same step share it.
@@ -57,7 +66,7 @@ struct KnownMessage {
 #[derive(Clone, Debug, Default)]
 pub(super) struct QueueRules {
     settings: QueueSettings,
-    /// Last record of each partition that the queue has had. Outlives restarts.
+    /// Last record of each partition that the queue has accepted. Outlives restarts.
     accepted: SortedMap<Partition, Root>,
     ready: BTreeMap<Root, KnownMessage>,
     ready_order: BTreeSet<(Rank, Root)>,
@@ -100,21 +109,23 @@ impl QueueRules {
         self.step.is_nack = true;
     }
 
-    pub(super) fn on_event_ended(&self) -> Result<(), BrokenRule> {
+    /// Checks that the queue has not kept a head message that it should have dropped or expired.
+    pub(super) fn on_event_ended(&self) -> Result<(), RuleViolation> {
         let Some(&(first, head)) = self.ready_order.first() else { return Ok(()) };
         let mut heads = self.ready_order.iter().take_while(|(rank, _)| *rank == first);
         if self.drops_head() && self.is_fuller_than(100) {
-            broken("kept", head, "its queue is over the limit")
+            violation("kept", head, "its queue is over the limit")
         } else if heads
             .all(|(_, root)| self.ready.get(root).is_some_and(|head| self.has_expired(head)))
         {
-            broken("kept", head, "it has expired")
+            violation("kept", head, "it has expired")
         } else {
             Ok(())
         }
     }
 
-    pub(super) fn on_offered(&mut self, offer: Offer) -> Result<(), BrokenRule> {
+    /// Checks that the queue was right to accept or refuse a record, and adds an accepted one.
+    pub(super) fn on_offered(&mut self, offer: Offer) -> Result<(), RuleViolation> {
         let Offer { root, bytes, arrival, admission } = offer;
         self.begin_step();
         let is_full =
@@ -122,10 +133,10 @@ impl QueueRules {
         let is_draining = self.is_quorum() && self.has_overflowed;
         match admission {
             Admission::Refused if self.accepted.get(&root.partition()) >= Some(&root) => {
-                broken("refused", root, "its queue had accepted it")
+                violation("refused", root, "its queue had accepted it")
             }
             Admission::Refused if self.drops_head() || !(is_full || is_draining) => {
-                broken("refused", root, "its queue can take it")
+                violation("refused", root, "its queue has room for it")
             }
             Admission::Refused => {
                 let never_fits = is_full && self.ready.is_empty();
@@ -134,10 +145,10 @@ impl QueueRules {
                 Ok(())
             }
             Admission::Accepted if is_full && !self.drops_head() => {
-                broken("accepted", root, "its queue is full")
+                violation("accepted", root, "its queue is full")
             }
             Admission::Accepted if self.must_drain && !self.drops_head() => {
-                broken("accepted", root, "its queue has not drained to 80% of its limit")
+                violation("accepted", root, "its queue has not drained to 80% of its limit")
             }
             Admission::Accepted | Admission::Restored => {
                 let last = self.accepted.entry(root.partition()).or_insert(root);
@@ -153,26 +164,27 @@ impl QueueRules {
         }
     }
 
-    pub(super) fn on_delivered(&mut self, root: Root, returns: u32) -> Result<(), BrokenRule> {
+    pub(super) fn on_delivered(&mut self, root: Root, returns: u32) -> Result<(), RuleViolation> {
         let message = self.take("delivered", root)?;
         self.held.insert(root, message);
         self.has_overflowed &= self.is_fuller_than(80);
         if self.has_overtaken(&message) {
-            broken("delivered", root, "another record was next")
+            violation("delivered", root, "another record was next")
         } else if message.is_over_limit {
-            broken("delivered", root, "it is over the delivery limit")
+            violation("delivered", root, "it is over the delivery limit")
         } else if message.returns != returns {
-            broken("miscounted the returns of", root, "it has reported each")
+            violation("miscounted the requeues of", root, "it reported each one")
         } else {
             Ok(())
         }
     }
 
-    pub(super) fn on_returned(&mut self, root: Root) -> Result<(), BrokenRule> {
+    pub(super) fn on_returned(&mut self, root: Root) -> Result<(), RuleViolation> {
         let Some(message) = self.held.remove(&root) else {
-            return broken("took back", root, "no task held it");
+            return violation("took back", root, "no task held it");
         };
-        // Returns are reported before the deliveries between them, which hides the lowest level.
+        // Requeues are reported before the deliveries between them, so the queue's lowest fill
+        // level is unknown.
         self.must_drain = false;
         let (step, limit) = (self.step.number, self.settings.delivery_limit);
         let rank = match self.settings.kind {
@@ -186,14 +198,14 @@ impl QueueRules {
         Ok(())
     }
 
-    pub(super) fn on_settled(&mut self, root: Root) -> Result<(), BrokenRule> {
+    pub(super) fn on_settled(&mut self, root: Root) -> Result<(), RuleViolation> {
         match self.held.remove(&root) {
             Some(_) => Ok(()),
-            None => broken("acknowledged", root, "no task held it"),
+            None => violation("acknowledged", root, "no task held it"),
         }
     }
 
-    pub(super) fn on_died(&mut self, root: Root, reason: DeathReason) -> Result<(), BrokenRule> {
+    pub(super) fn on_died(&mut self, root: Root, reason: DeathReason) -> Result<(), RuleViolation> {
         if reason == DeathReason::MaxLength && self.step.refused == Some(root) {
             return Ok(());
         }
@@ -206,7 +218,7 @@ impl QueueRules {
             DeathReason::Expired => Some("it has not expired"),
             DeathReason::MaxLength => self.objection_to_drop(&message),
         };
-        objection.map_or(Ok(()), |objection| broken("removed", root, objection))
+        objection.map_or(Ok(()), |objection| violation("removed", root, objection))
     }
 
     /// Checks a drop for a limit. A quorum queue reports those of one step in reverse order.
@@ -236,9 +248,9 @@ impl QueueRules {
         self.has_overflowed |= self.is_fuller_than(100);
     }
 
-    fn take(&mut self, action: &'static str, root: Root) -> Result<KnownMessage, BrokenRule> {
+    fn take(&mut self, action: &'static str, root: Root) -> Result<KnownMessage, RuleViolation> {
         let Some(message) = self.ready.remove(&root) else {
-            return broken(action, root, "it did not wait in its queue");
+            return violation(action, root, "it did not wait in its queue");
         };
         self.ready_order.remove(&(message.rank, root));
         self.ready_bytes -= message.bytes;
@@ -254,16 +266,19 @@ impl QueueRules {
         self.settings.overflow == QueueOverflow::DropHead
     }
 
+    /// Whether a message that has left the queue was behind one that is still ready.
     fn has_overtaken(&self, message: &KnownMessage) -> bool {
         self.ready_order.first().is_some_and(|(next, _)| *next < message.rank)
     }
 
-    /// RabbitMQ counts in milliseconds, so each message lives for at least one.
+    /// Whether a message's time to live has passed. RabbitMQ counts in milliseconds, so each
+    /// message lives for at least one.
     fn has_expired(&self, message: &KnownMessage) -> bool {
         let ttl = self.settings.message_ttl;
         ttl.is_some_and(|ttl| self.now.since(message.arrival) >= ttl.max(Span::millis(1)))
     }
 
+    /// Whether the ready messages exceed this percentage of the length limit or the size limit.
     fn is_fuller_than(&self, percent: u64) -> bool {
         let exceeds = |amount: u64, max: u64| amount * 100 > max.saturating_mul(percent);
         self.settings.max_length.is_some_and(|max| exceeds(self.ready.len() as u64, max.into()))

@@ -1,4 +1,4 @@
-//! Histories of one queue that keep or break its rules.
+//! Tests of the queue checker on histories that follow or violate its rules.
 
 use stormglass_api::ids::Root;
 use stormglass_cluster::observation::queue::DeathReason::{DeliveryLimit, Expired, MaxLength};

@@ -61,8 +61,9 @@ impl<H> Consumers<H> {
         let has_lower_priority = |other: &ConsumerId| {
             self.all.iter().any(|consumer| consumer.id == *other && consumer.priority < priority)
         };
-        let at = self.rotation.iter().position(has_lower_priority).unwrap_or(self.rotation.len());
-        self.rotation.insert(at, id);
+        let index =
+            self.rotation.iter().position(has_lower_priority).unwrap_or(self.rotation.len());
+        self.rotation.insert(index, id);
         true
     }
 
@@ -133,10 +134,10 @@ impl<H> Consumers<H> {
 
     /// Removes a consumer and returns its unacknowledged messages in delivery order.
     pub(super) fn leave(&mut self, id: ConsumerId) -> Vec<H> {
-        let Some(at) = self.all.iter().position(|consumer| consumer.id == id) else {
+        let Some(index) = self.all.iter().position(|consumer| consumer.id == id) else {
             return Vec::new();
         };
-        let removed = self.all.remove(at);
+        let removed = self.all.remove(index);
         self.deactivate(id);
         removed.unacked.into_values().collect()
     }

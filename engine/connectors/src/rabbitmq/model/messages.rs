@@ -1,4 +1,7 @@
 //! Messages of a queue and the requests that it serves.
+//!
+//! This is a model of RabbitMQ's classic and quorum queues, without I/O. Each request leaves its
+//! effects as `QueueEvent`s for the caller to take.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -19,6 +22,7 @@ pub struct ConsumerId(pub u32);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct DeliveryTag(pub u64);
 
+/// Properties with which a message is published.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct MessageProperties {
     /// Higher values are delivered first, if the queue has priorities.
@@ -27,12 +31,14 @@ pub struct MessageProperties {
     pub ttl: Option<Span>,
     /// Size in bytes.
     pub size: u64,
+    /// Initial requeue count; nonzero marks the message as redelivered.
     pub requeues: u32,
 }
 
 /// A message that a consumer receives.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QueueDelivery<M> {
+    /// Content of the message.
     pub message: M,
     /// Number of earlier requeues; nonzero for a redelivery.
     pub requeues: u32,
@@ -43,11 +49,14 @@ pub struct QueueDelivery<M> {
 pub enum QueueEvent<M> {
     /// A consumer receives a message and holds it until it is settled.
     Delivered(ConsumerId, DeliveryTag, QueueDelivery<M>),
+    /// A message is removed without being acknowledged, for this reason.
     DeadLettered(M, DeathReason),
+    /// The site of a planted bug was reached.
     BugReached(PlantedBug),
 }
 
-/// Position of a waiting message as (lane, sequence number). Lower positions are delivered first.
+/// Position of a waiting message as (lane, sequence number). Lower positions are delivered first. A
+/// lane is a priority class: in a classic queue, a higher message priority has a lower lane.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Position(u8, u64);
 
@@ -83,6 +92,7 @@ pub struct Queue<M> {
 }
 
 impl<M: Clone> Queue<M> {
+    /// Creates an empty queue without consumers.
     pub fn new(settings: QueueSettings) -> Self {
         Queue {
             settings,
@@ -104,13 +114,16 @@ impl<M: Clone> Queue<M> {
         Queue { max_priority, ..self }
     }
 
+    /// Enables planted bugs.
     #[must_use]
     pub fn with_bugs(self, switches: BugSwitches) -> Self {
         Queue { switches, ..self }
     }
 
     fn bug(&mut self, bug: PlantedBug) -> bool {
-        self.events.extend(self.switches.reports(bug).then_some(QueueEvent::BugReached(bug)));
+        if self.switches.reports(bug) {
+            self.events.push(QueueEvent::BugReached(bug));
+        }
         self.switches.has(bug)
     }
 
@@ -124,6 +137,7 @@ impl<M: Clone> Queue<M> {
         self.waiting.len()
     }
 
+    /// Whether no message is waiting. Unacknowledged messages do not count.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }

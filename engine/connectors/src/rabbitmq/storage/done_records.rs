@@ -1,4 +1,4 @@
-//! Records that are acknowledged or dead-lettered, for each component and partition.
+//! The set of acknowledged or dead-lettered records, by component and partition.
 
 use alloc::vec::Vec;
 
@@ -42,8 +42,8 @@ impl DoneRecords {
 
     /// Returns the offset of the oldest record that is not done, in each partition of a spout.
     pub(crate) fn oldest(&self, component: ComponentId) -> Vec<(Partition, u64)> {
-        let own = self.0.iter().filter(|((owner, _), _)| *owner == component);
-        own.map(|((_, partition), done)| (*partition, done.lowest)).collect()
+        let partitions = self.0.iter().filter(|((owner, _), _)| *owner == component);
+        partitions.map(|((_, partition), done)| (*partition, done.lowest)).collect()
     }
 
     pub(super) fn mark(&mut self, component: ComponentId, root: Root) {
@@ -53,9 +53,10 @@ impl DoneRecords {
         if offset < *lowest {
             return;
         }
-        if let Err(at) = above.binary_search(&offset) {
-            above.insert(at, offset);
+        if let Err(index) = above.binary_search(&offset) {
+            above.insert(index, offset);
         }
+        // Advance `lowest` over the offsets that now follow it without a gap.
         let consecutive =
             above.iter().zip(*lowest..).take_while(|(done, next)| *done == next).count();
         above.drain(..consecutive);

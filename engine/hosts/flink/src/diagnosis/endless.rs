@@ -1,4 +1,8 @@
-//! The rows that only the end of a sample releases. A real topic has no such end.
+//! Finds rows that are emitted only because the sample input ends. A real topic never ends, so in
+//! production these rows would wait for a watermark.
+//!
+//! A source is *silent* if it emits records but no watermark. A *spare* task is a source task
+//! without a partition, which holds the watermark back.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +10,7 @@ use stormglass_api::component::Record;
 use stormglass_api::time::END;
 
 use super::Diagnosis;
-use super::reference::LASTING;
+use super::reference::WITHOUT_TTL;
 use crate::cluster::ClusterHost;
 use crate::input::InputPartition;
 use crate::local_run::LocalRun;
@@ -29,6 +33,7 @@ pub(super) fn waiting_rows(host: &ClusterHost) -> Result<Vec<Diagnosis>, HostFai
     let (mut partitions, mut open) = (host.partitions.clone(), BTreeSet::new());
     for partition in partitions.iter_mut().filter(|partition| partition.split.end > 0) {
         if graph.chains[partition.chain].source.as_ref().is_some_and(|source| source.is_endless) {
+            // The source waits for a record that never comes.
             partition.split.end += 1;
             open.insert(partition.chain);
         }
@@ -41,21 +46,25 @@ pub(super) fn waiting_rows(host: &ClusterHost) -> Result<Vec<Diagnosis>, HostFai
     let mut run = read_and_pause(host, &partitions)?;
     let has_time = Vec::from_iter(graph.sinks.iter().map(|sink| has_event_time(&run, sink.chain)));
     let silent = Vec::from_iter(graph.sinks.iter().map(|sink| silent_source(&run, sink.chain)));
-    let (last, first): (Vec<usize>, Vec<usize>) =
+    // Count each sink's rows three times: with all sources open, after the final watermarks of the
+    // sources that are not silent, and after those of the silent ones.
+    let (silent_sources, other_sources): (Vec<usize>, Vec<usize>) =
         open.iter().copied().partition(|chain| silent.contains(&Some(*chain)));
-    let before = end_and_count(&mut run, &[])?;
-    let movable = end_and_count(&mut run, &first)?;
-    let all = end_and_count(&mut run, &last)?;
-    let rows_after = |earlier: &[u64], at: usize| {
-        let (sink, rows) = (graph.sinks[at].name.clone(), all[at].saturating_sub(earlier[at]));
-        (rows > 0).then_some(ReleasedRows { sink, rows, all: all[at] })
+    let while_open = end_and_count(&mut run, &[])?;
+    let without_silent = end_and_count(&mut run, &other_sources)?;
+    let all = end_and_count(&mut run, &silent_sources)?;
+    let rows_after = |earlier: &[u64], index: usize| {
+        let (sink, rows) =
+            (graph.sinks[index].name.clone(), all[index].saturating_sub(earlier[index]));
+        (rows > 0).then_some(ReleasedRows { sink, rows, all: all[index] })
     };
-    let mut found = Vec::new();
-    for (at, source) in silent.into_iter().enumerate() {
-        found.extend(rows_after(&before, at).map(Diagnosis::Released));
-        let stuck = source.zip(rows_after(&movable, at));
-        found.extend(stuck.map(|(chain, rows)| Diagnosis::NoWatermarks { chain, rows }));
+    let mut findings = Vec::new();
+    for (index, source) in silent.into_iter().enumerate() {
+        findings.extend(rows_after(&while_open, index).map(Diagnosis::Released));
+        let stuck = source.zip(rows_after(&without_silent, index));
+        findings.extend(stuck.map(|(chain, rows)| Diagnosis::NoWatermarks { chain, rows }));
     }
+    // Repeat the run with each source's spare tasks, to see whether they stop a sink's event time.
     for chain in open {
         let spare = partitions_of_spare_tasks(host, chain);
         if spare.is_empty() {
@@ -63,22 +72,23 @@ pub(super) fn waiting_rows(host: &ClusterHost) -> Result<Vec<Diagnosis>, HostFai
         }
         let mut run = read_and_pause(host, &[partitions.clone(), spare].concat())?;
         let written = end_and_count(&mut run, &[])?;
-        for (at, sink) in graph.sinks.iter().enumerate() {
-            if has_time[at] && !has_event_time(&run, sink.chain) {
-                let stuck = rows_after(&written, at);
-                found.extend(stuck.map(|rows| Diagnosis::SpareTasks { chain, rows }));
+        for (index, sink) in graph.sinks.iter().enumerate() {
+            if has_time[index] && !has_event_time(&run, sink.chain) {
+                let stuck = rows_after(&written, index);
+                findings.extend(stuck.map(|rows| Diagnosis::SpareTasks { chain, rows }));
             }
         }
     }
-    Ok(found)
+    Ok(findings)
 }
 
+/// Reads all records without faults, and then lets the `PAUSES_MS` pass.
 fn read_and_pause(
     host: &ClusterHost,
     partitions: &[InputPartition],
 ) -> Result<LocalRun, HostFailure> {
     // A timer fires late in a pause, and must still find its state.
-    let mut run = LocalRun::read_calmly(host, partitions, LASTING)?;
+    let mut run = LocalRun::read_without_faults(host, partitions, WITHOUT_TTL)?;
     for pause in PAUSES_MS {
         run.session.delay += pause;
         run.jump_to(run.now + pause)?;
@@ -86,7 +96,8 @@ fn read_and_pause(
     Ok(run)
 }
 
-/// Returns an open, empty partition for each task of a source that waits for one on a cluster.
+/// Returns an open, empty partition for each source task that would have no partition, and would
+/// stay active, on a cluster.
 fn partitions_of_spare_tasks(host: &ClusterHost, chain: usize) -> Vec<InputPartition> {
     let reader = &host.session.job().graph.chains[chain];
     let Some(source) = reader.source.as_ref().filter(|source| source.awaits_partitions) else {
@@ -106,8 +117,9 @@ fn partitions_of_spare_tasks(host: &ClusterHost, chain: usize) -> Vec<InputParti
 fn has_event_time(run: &LocalRun, chain: usize) -> bool {
     let inputs = &run.session.job().graph.chains[chain].inputs;
     inputs.iter().flat_map(|input| run.tasks(*input)).all(|task| {
-        let turns = run.session.turns.iter().filter(|turn| turn.call.task == *task);
-        let mut sent = turns.flat_map(|turn| &turn.answer).flat_map(|answer| &answer.sent);
+        let exchanges = run.session.exchanges.iter().filter(|exchange| exchange.call.task == *task);
+        let mut sent =
+            exchanges.flat_map(|exchange| &exchange.answer).flat_map(|answer| &answer.sent);
         sent.any(|element| element.watermark.is_some())
     })
 }
@@ -130,11 +142,13 @@ fn silent_source(run: &LocalRun, chain: usize) -> Option<usize> {
     chains[chain].inputs.iter().find_map(|&input| {
         let (mut ended, mut sending) = (BTreeSet::new(), BTreeSet::new());
         let tasks = run.tasks(input);
-        for turn in run.session.turns.iter().filter(|turn| tasks.contains(&turn.call.task)) {
-            for element in turn.answer.iter().flat_map(|answer| &answer.sent) {
+        for exchange in
+            run.session.exchanges.iter().filter(|exchange| tasks.contains(&exchange.call.task))
+        {
+            for element in exchange.answer.iter().flat_map(|answer| &answer.sent) {
                 match element.watermark {
-                    None => sending.insert(turn.call.task),
-                    Some(END) => ended.insert(turn.call.task),
+                    None => sending.insert(exchange.call.task),
+                    Some(END) => ended.insert(exchange.call.task),
                     Some(_) => return None,
                 };
             }

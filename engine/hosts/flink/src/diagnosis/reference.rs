@@ -1,5 +1,9 @@
-//! The job without a cluster, as in an IDE: one process, state on the heap, and each record through
-//! all operators before the next. No seed has a part in it, so a campaign runs it once.
+//! The reference run: the job without a cluster or faults, as in an IDE. It has one process and
+//! heap state, and each record passes through all operators before the next. It does not depend on
+//! the seed, so a campaign runs it once.
+//!
+//! Variants of it are computed on demand: *traced*, with each operator's outputs; *shifted*, with
+//! another clock and other random numbers; and *restarted*, with evenly spaced restarts.
 
 #![allow(clippy::disallowed_types, reason = "the cache changes no result")]
 
@@ -23,24 +27,26 @@ use crate::session::Session;
 
 /// Number of checkpoints after the input. An operator behind a committer needs the second.
 const FINAL_CHECKPOINTS: u64 = 2;
-/// Number of restarts that show whether the loss of an operator reaches a sink.
+/// Number of restarts used to test whether an operator's lost state affects a sink.
 const RESTARTS: usize = 20;
-pub(super) const CALM: SessionMode = SessionMode { is_traced: false, ..IDEAL };
-pub(super) const LASTING: SessionMode = SessionMode { keeps_state: true, ..CALM };
+pub(super) const UNTRACED: SessionMode = SessionMode { is_traced: false, ..IDEAL };
+pub(super) const WITHOUT_TTL: SessionMode = SessionMode { keeps_state: true, ..UNTRACED };
 
+/// The most recent reference run, which is reused while the job and its input are the same.
 static LAST: Mutex<Option<Arc<Reference>>> = Mutex::new(None);
 
 #[derive(Debug)]
 pub(super) struct Reference {
-    /// By partition.
+    /// The input records, by partition. With `stored`, the lookup table records, they identify the
+    /// input.
     records: Vec<Vec<Record>>,
     stored: Arc<[(i64, SourceRecord)]>,
     session: Session,
     pub(super) results: Results,
-    /// The rows that wait for a watermark, come behind one, or depend on a time to live.
+    /// Findings about rows that wait for a watermark, are late, or depend on state TTL.
     pub(super) event_time: Vec<Diagnosis>,
     traced: OnceLock<Result<Replay, HostFailure>>,
-    /// The results with another clock and other chance, unless that run has failed.
+    /// The results with a shifted clock and different random numbers, unless that run failed.
     shifted: OnceLock<Option<Results>>,
     restarted: OnceLock<Option<Replay>>,
 }
@@ -52,15 +58,15 @@ impl Reference {
         let records: Vec<Vec<Record>> =
             partitions.iter().map(|input| input.log.records().collect()).collect();
         let last = || LAST.lock().expect("nothing panics with the lock");
-        let fits = |known: &Arc<Reference>| {
-            known.session.job().number == job.number
-                && known.records == records
-                && known.stored == stored
+        let fits = |cached: &Arc<Reference>| {
+            cached.session.job().number == job.number
+                && cached.records == records
+                && cached.stored == stored
         };
-        if let Some(known) = last().clone().filter(fits) {
-            return Ok(known);
+        if let Some(cached) = last().clone().filter(fits) {
+            return Ok(cached);
         }
-        let mut run = LocalRun::read_calmly(host, partitions, CALM)?;
+        let mut run = LocalRun::read_without_faults(host, partitions, UNTRACED)?;
         let results = run.finish()?;
         let session = run.session;
         session.verify()?;
@@ -75,36 +81,38 @@ impl Reference {
         Ok(reference)
     }
 
-    /// Returns the results with another clock and other chance.
+    /// Returns the results with a shifted clock and different random numbers.
     pub(super) fn shifted(&self, host: &ClusterHost) -> Option<&Results> {
         let shifted = self.shifted.get_or_init(|| {
             let (epoch, partitions) = (host.epoch + CLOCK_SHIFT, &host.partitions);
-            let mut run = LocalRun::new(host.session.job(), CALM, epoch);
+            let mut run = LocalRun::new(host.session.job(), UNTRACED, epoch);
             run.read(host, partitions, &arrivals(partitions), epoch).ok()?;
             run.finish().ok()
         });
         shifted.as_ref()
     }
 
-    /// Whether restarts, in the order of this run, change an operator's output but not a sink's.
+    /// Whether restarts, with this run's record order, change an operator's output but not a
+    /// sink's.
     pub(super) fn absorbs(&self, host: &ClusterHost, at: OperatorAt, sink: OperatorAt) -> bool {
         let restarted = self.restarted.get_or_init(|| {
-            let session = interrupted(host, CALM, RESTARTS, 0).ok()?.session;
-            Replay::as_it_ran(&session, &Vec::from_iter(0..session.turns.len())).ok()
+            let session = interrupted(host, UNTRACED, RESTARTS, 0).ok()?.session;
+            Replay::as_it_ran(&session, &Vec::from_iter(0..session.exchanges.len())).ok()
         });
-        restarted.as_ref().zip(self.traced().ok()).is_some_and(|(other, calm)| {
-            other[at].output() != calm[at].output() && other[sink].output() == calm[sink].output()
+        restarted.as_ref().zip(self.traced().ok()).is_some_and(|(other, baseline)| {
+            other[at].output() != baseline[at].output()
+                && other[sink].output() == baseline[sink].output()
         })
     }
 
     pub(super) fn traced(&self) -> Result<&Replay, HostFailure> {
         let replay =
-            || Replay::as_it_ran(&self.session, &Vec::from_iter(0..self.session.turns.len()));
+            || Replay::as_it_ran(&self.session, &Vec::from_iter(0..self.session.exchanges.len()));
         self.traced.get_or_init(replay).as_ref().map_err(Clone::clone)
     }
 }
 
-/// Reads the input with restarts at equal distances, each after an outage in milliseconds.
+/// Reads the input with evenly spaced restarts, each after an outage in milliseconds.
 fn interrupted(
     host: &ClusterHost,
     mode: SessionMode,
@@ -112,8 +120,8 @@ fn interrupted(
     outage: i64,
 ) -> Result<LocalRun, HostFailure> {
     let mut run = LocalRun::new(host.session.job(), mode, host.epoch);
-    let (all, mut epoch) = (arrivals(&host.partitions), host.epoch);
-    for piece in all.chunks(all.len().div_ceil(restarts + 1).max(1)) {
+    let (all_arrivals, mut epoch) = (arrivals(&host.partitions), host.epoch);
+    for piece in all_arrivals.chunks(all_arrivals.len().div_ceil(restarts + 1).max(1)) {
         run.read(host, &host.partitions, piece, epoch)?;
         run.checkpoint()?;
         run.now += outage;
@@ -123,10 +131,11 @@ fn interrupted(
     Ok(run)
 }
 
-/// Compares an outage of the shortest time to live with the same one, in which state does not age.
+/// Compares an outage as long as the shortest TTL with the same outage in which state does not age.
 fn expiring_rows(host: &ClusterHost, reference: &Reference) -> Option<Vec<Diagnosis>> {
-    let calm = &reference.session;
-    let ttl = calm.turns.iter().filter_map(|turn| turn.answer.as_ref().ok()?.ttl).min();
+    let baseline = &reference.session;
+    let ttl =
+        baseline.exchanges.iter().filter_map(|exchange| exchange.answer.as_ref().ok()?.ttl).min();
     let ttl = ttl.filter(|ttl| *ttl <= LONGEST_OUTAGE_MS)?;
     let remark = |sink: &str, effect: String| {
         let outage = Span::millis(ttl as u64);
@@ -135,30 +144,31 @@ fn expiring_rows(host: &ClusterHost, reference: &Reference) -> Option<Vec<Diagno
         Diagnosis::Remark { sink: sink.into(), text }
     };
     let rows = |mode| interrupted(host, mode, 1, ttl).map(|run| Results::of_rows(run.rows));
-    let (kept, mut all) = (rows(LASTING).ok()?, Vec::new());
-    let expired = match rows(CALM) {
+    let (unexpired, mut remarks) = (rows(WITHOUT_TTL).ok()?, Vec::new());
+    let expired = match rows(UNTRACED) {
         Err(failure) if failure.kind == HostFailureKind::Exception => {
-            let effect = format!("the job fails after one: {}", failure.message);
-            return Some(vec![remark(&calm.job().graph.name, effect)]);
+            let effect = format!("the job then fails: {}", failure.message);
+            return Some(vec![remark(&baseline.job().graph.name, effect)]);
         }
         rows => rows.ok()?,
     };
-    for (index, sink) in calm.job().graph.sinks.iter().enumerate() {
+    for (index, sink) in baseline.job().graph.sinks.iter().enumerate() {
         let volatile = reference.results.volatile_parts(reference.shifted(host)?, index);
         let (difference, _) =
-            expired.table(index, &volatile).difference_from(&kept.table(index, &volatile));
+            expired.table(index, &volatile).difference_from(&unexpired.table(index, &volatile));
         if !difference.is_empty() {
-            all.push(remark(&sink.name, format!("rows after one: {difference}")));
+            remarks.push(remark(&sink.name, format!("rows after the outage: {difference}")));
         }
     }
-    Some(all)
+    Some(remarks)
 }
 
+/// Returns a finding for each chain that has dropped late records.
 fn late_rows(session: &Session) -> Vec<Diagnosis> {
     let mut counts = vec![0; session.job().graph.chains.len()];
-    for turn in &session.turns {
-        let chain = session.deployment(turn.call.task).chain;
-        counts[chain] += turn.answer.as_ref().map_or(0, |answer| answer.late);
+    for exchange in &session.exchanges {
+        let chain = session.deployment(exchange.call.task).chain;
+        counts[chain] += exchange.answer.as_ref().map_or(0, |answer| answer.late);
     }
     let late = counts.into_iter().enumerate().filter(|(_, rows)| *rows > 0);
     late.map(|(chain, rows)| Diagnosis::Late { chain, rows }).collect()
@@ -179,7 +189,7 @@ pub(super) fn arrivals(partitions: &[InputPartition]) -> Vec<Arrival> {
 
 impl LocalRun {
     /// Starts the job of a host, and reads all records at their times.
-    pub(super) fn read_calmly(
+    pub(super) fn read_without_faults(
         host: &ClusterHost,
         partitions: &[InputPartition],
         mode: SessionMode,
@@ -189,14 +199,14 @@ impl LocalRun {
         Ok(run)
     }
 
-    /// Commits all output, and returns that since the last start.
+    /// Commits all output, and returns the results since the last start.
     pub(super) fn finish(&mut self) -> Result<Results, HostFailure> {
         for _ in 0..FINAL_CHECKPOINTS {
             self.checkpoint()?;
             self.advance_to(self.now + 1)?;
         }
         let first = self.tasks(0)[0] as usize;
-        Results::new(&self.session, &Vec::from_iter(first..self.session.turns.len()))
+        Results::new(&self.session, &Vec::from_iter(first..self.session.exchanges.len()))
     }
 
     /// Starts the tasks, and gives them these records. Their times count from `epoch`.
@@ -209,9 +219,9 @@ impl LocalRun {
     ) -> Result<(), HostFailure> {
         self.start_with(partitions)?;
         let mut stored = host.stored.iter().peekable();
-        for &(at, offset, index) in arrivals {
-            self.advance_to(epoch + at)?;
-            while let Some((_, record)) = stored.next_if(|(due, _)| *due <= at) {
+        for &(arrival_ms, offset, index) in arrivals {
+            self.advance_to(epoch + arrival_ms)?;
+            while let Some((_, record)) = stored.next_if(|(due, _)| *due <= arrival_ms) {
                 self.call(vec![(self.tasks(0)[0], TaskAction::Store(record.clone()))])?;
             }
             let partition = &partitions[index];

@@ -1,8 +1,13 @@
-//! Traced replays of a session: as it ran, and as its twin.
+//! Traced replays of a session: as it ran, and as its shadow run.
 //!
-//! The twin gets the calls that no restore has undone, in the same order, at the same times and
-//! with the same seeds. But its tasks are never restored: they keep their objects. An operator
-//! whose output differs from its twin's is therefore not a victim of order, clock or chance.
+//! The shadow run gets the calls that no restore has undone, in the same order, at the same times
+//! and with the same seeds. But its tasks are never restored: they keep their objects. So if an
+//! operator's output differs from that of its shadow operator, the cause is the restore, and not
+//! record order, the clock or random numbers.
+//!
+//! An *exchange* is one call with its answer, and the *surviving* exchanges are those that no
+//! restore has undone. The *substitutes* of a task attempt are the shadow tasks that receive its
+//! calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +18,7 @@ use crate::protocol::{
 };
 use crate::session::Session;
 
-/// The mode in which a job does what its author expects.
+/// The mode in which a job behaves as its author would see it in an IDE.
 pub(super) const IDEAL: SessionMode = SessionMode {
     uses_rocksdb: false,
     shares_statics_of_main: true,
@@ -23,27 +28,30 @@ pub(super) const IDEAL: SessionMode = SessionMode {
     keeps_state: false,
 };
 
+/// The position of an operator: its chain, and its index in that chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct OperatorAt {
     pub(super) chain: usize,
     pub(super) index: usize,
 }
 
+/// What one operator emitted and used in a replay, over all of its tasks.
 #[derive(Debug, Default)]
 pub(super) struct OperatorTrace {
     pub(super) outputs: Vec<OperatorOutput>,
-    /// Indexes of `outputs`, by the turn that has emitted them.
-    pub(super) turns: BTreeMap<usize, Vec<usize>>,
+    /// Indexes of `outputs`, by the exchange that has emitted them.
+    pub(super) exchanges: BTreeMap<usize, Vec<usize>>,
     pub(super) uses: BTreeSet<Influence>,
     pub(super) uses_at_start: BTreeSet<Influence>,
-    /// By the turn of the start, and by name.
+    /// The operator's fields after each task start, by the exchange of that start and the field
+    /// name.
     pub(super) fields: BTreeMap<(usize, String), OperatorField>,
     pub(super) altered_states: Vec<OperatorField>,
 }
 
 impl OperatorTrace {
-    pub(super) fn outputs_in(&self, turn: usize) -> impl Iterator<Item = &OperatorOutput> {
-        self.turns.get(&turn).into_iter().flatten().map(|index| &self.outputs[*index])
+    pub(super) fn outputs_in(&self, exchange: usize) -> impl Iterator<Item = &OperatorOutput> {
+        self.exchanges.get(&exchange).into_iter().flatten().map(|index| &self.outputs[*index])
     }
 
     pub(super) fn output(&self) -> Bag {
@@ -61,7 +69,7 @@ pub(super) struct Replay {
     pub(super) late: u64,
     /// The first exception by chain.
     pub(super) exceptions: BTreeMap<usize, HostFailure>,
-    /// `None` for the twin of a rescaled job, which is made of several sessions.
+    /// `None` for the shadow run of a rescaled job, which is made of several sessions.
     pub(super) files: Option<Vec<WrittenFile>>,
 }
 
@@ -74,12 +82,12 @@ impl std::ops::Index<OperatorAt> for Replay {
 
 /// Returns the number of tasks of a chain, if a savepoint has changed it.
 pub(super) fn rescaled_to(session: &Session, chain: usize) -> Option<u16> {
-    let [old, new] = [session.turns.first()?, session.turns.last()?]
-        .map(|turn| session.deployment(turn.call.task).parallelism[chain]);
+    let [old, new] = [session.exchanges.first()?, session.exchanges.last()?]
+        .map(|exchange| session.deployment(exchange.call.task).parallelism[chain]);
     (old != new).then_some(new)
 }
 
-/// The way of a twin through restores. At a rescale, all old tasks of a keyed chain by default
+/// How a shadow run handles restores. By default, at a rescale all old tasks of a keyed chain
 /// continue side by side for each new task. That is exact unless an operator combines several keys.
 #[derive(Debug, Default)]
 pub(super) struct AtRestore {
@@ -104,20 +112,20 @@ impl Replay {
         Replay { operators: operators.collect(), ..Replay::default() }
     }
 
-    /// Whether a chain has sent a higher watermark than all that it sends in another replay.
+    /// Whether a chain has sent a higher watermark than any that it sends in the `other` replay.
     pub(super) fn is_ahead(&self, other: &Replay, chain: usize) -> bool {
         self.watermarks.get(&chain) > other.watermarks.get(&chain)
     }
 
-    /// Repeats all turns, and keeps the traces of the `surviving` ones.
+    /// Repeats all exchanges, and keeps the traces of the `surviving` ones.
     pub(super) fn as_it_ran(session: &Session, surviving: &[usize]) -> Result<Replay, HostFailure> {
         let mut replay = Replay::empty(session);
         let mut again =
             Session::new(session.job(), SessionMode { is_traced: true, ..session.mode });
         again.call_all(&session.calls())?;
         for &index in surviving {
-            let answer = &again.turns[index].answer;
-            if let (Ok(_), Err(exception)) = (&session.turns[index].answer, answer) {
+            let answer = &again.exchanges[index].answer;
+            if let (Ok(_), Err(exception)) = (&session.exchanges[index].answer, answer) {
                 return Err(HostFailure {
                     kind: HostFailureKind::NotRepeatable,
 
@@ -130,9 +138,9 @@ impl Replay {
         Ok(replay)
     }
 
-    /// Runs the twin. An old task can continue only once, so a rescale takes a pass for each new
-    /// subtask.
-    pub(super) fn twin(
+    /// Performs the shadow run. An old task can continue only once, so a rescale takes a pass for
+    /// each new subtask.
+    pub(super) fn shadow(
         session: &Session,
         surviving: &[usize],
         mode: SessionMode,
@@ -142,34 +150,34 @@ impl Replay {
         let passes =
             (0..replay.operators.len()).filter_map(|chain| rescaled_to(session, chain)).max();
         for number in 0..passes.unwrap_or(1) {
-            let mut pass = TwinPass {
+            let mut pass = ShadowPass {
                 session,
                 at_restore,
                 number,
                 calls: Vec::new(),
                 recorded: Vec::new(),
-                stand_ins: BTreeMap::new(),
+                substitutes: BTreeMap::new(),
             };
-            surviving.iter().for_each(|index| pass.plan_turn(*index));
-            let mut twin = Session::new(session.job(), mode);
-            twin.call_all(&pass.calls)?;
-            for RecordedCall { turn, twin_turn, is_first } in pass.recorded {
-                let mut answer = twin.turns[twin_turn].answer.clone();
+            surviving.iter().for_each(|index| pass.plan_exchange(*index));
+            let mut shadow = Session::new(session.job(), mode);
+            shadow.call_all(&pass.calls)?;
+            for RecordedCall { exchange, shadow_exchange, is_first } in pass.recorded {
+                let mut answer = shadow.exchanges[shadow_exchange].answer.clone();
                 if let (false, Ok(TaskAnswer { trace: Some(trace), .. })) = (is_first, &mut answer)
                 {
-                    // All stand-ins answer an input without a key alike.
+                    // All substitutes give the same output for an unkeyed input.
                     trace.outputs.retain(|output| output.key.is_some());
                 }
-                replay.add(session, turn, answer);
+                replay.add(session, exchange, answer);
             }
-            replay.files = passes.is_none().then(|| twin.files()).transpose()?;
+            replay.files = passes.is_none().then(|| shadow.files()).transpose()?;
         }
         Ok(replay)
     }
 
     /// Adds an answer to the call that `session` has at `index`.
     fn add(&mut self, session: &Session, index: usize, answer: Result<TaskAnswer, HostFailure>) {
-        let call = &session.turns[index].call;
+        let call = &session.exchanges[index].call;
         let chain = session.deployment(call.task).chain;
         let trace = match answer {
             Ok(answer) => {
@@ -189,7 +197,7 @@ impl Replay {
         let operators = &mut self.operators[chain];
         for output in trace.outputs {
             let operator = &mut operators[output.operator];
-            operator.turns.entry(index).or_default().push(operator.outputs.len());
+            operator.exchanges.entry(index).or_default().push(operator.outputs.len());
             operator.outputs.push(output);
         }
         for used in trace.uses {
@@ -208,23 +216,24 @@ impl Replay {
     }
 }
 
-/// The tasks of the twin that take the calls of one attempt.
+/// The shadow tasks that receive the calls of one attempt.
 #[derive(Clone, Debug)]
-struct StandIns {
+struct Substitutes {
     tasks: Vec<u32>,
     /// False if an earlier pass has recorded the same calls.
     is_recorded: bool,
 }
 
-/// A call of the twin whose answer stands for that of `turn`.
+/// A call of the shadow run whose answer stands for that of `exchange`.
 struct RecordedCall {
-    turn: usize,
-    twin_turn: usize,
-    /// Whether it goes to the first of the stand-ins.
+    exchange: usize,
+    shadow_exchange: usize,
+    /// Whether it goes to the first of the substitutes.
     is_first: bool,
 }
 
-struct TwinPass<'a> {
+/// Builds the list of calls for one pass of a shadow run.
+struct ShadowPass<'a> {
     session: &'a Session,
     at_restore: &'a AtRestore,
     /// The new subtask that this pass follows in rescaled chains.
@@ -232,18 +241,20 @@ struct TwinPass<'a> {
     calls: Vec<TaskCall>,
     recorded: Vec<RecordedCall>,
     /// By the number of the attempt in `session`.
-    stand_ins: BTreeMap<u32, StandIns>,
+    substitutes: BTreeMap<u32, Substitutes>,
 }
 
-impl TwinPass<'_> {
-    fn plan_turn(&mut self, index: usize) {
-        let mut call = self.session.turns[index].call.clone();
+impl ShadowPass<'_> {
+    /// Adds the call of an exchange for each substitute of its task. A start from a snapshot
+    /// normally becomes a `Resume`.
+    fn plan_exchange(&mut self, index: usize) {
+        let mut call = self.session.exchanges[index].call.clone();
         if let TaskAction::Start(deployment) = &call.action {
-            let stand_ins = self.stand_ins_for(deployment);
+            let substitutes = self.substitutes_for(deployment);
             if self.at_restore.restarts_old_tasks && merges_keys(self.session, deployment.chain) {
-                self.plan_restarts(&call, deployment, &stand_ins);
+                self.plan_restarts(&call, deployment, &substitutes);
             }
-            self.stand_ins.insert(call.task, stand_ins);
+            self.substitutes.insert(call.task, substitutes);
             let is_failover = matches!(deployment.restore, RestoreFrom::Checkpoint { .. });
             if is_failover && self.at_restore.keeps_watermarks {
                 return;
@@ -253,27 +264,34 @@ impl TwinPass<'_> {
                 call.action = TaskAction::Resume(deployment.clone());
             }
         }
-        let StandIns { tasks, is_recorded } = &self.stand_ins[&call.task];
+        let Substitutes { tasks, is_recorded } = &self.substitutes[&call.task];
         for (nth, &task) in tasks.iter().enumerate() {
-            let recorded =
-                RecordedCall { turn: index, twin_turn: self.calls.len(), is_first: nth == 0 };
-            self.recorded.extend(is_recorded.then_some(recorded));
+            let recorded = RecordedCall {
+                exchange: index,
+                shadow_exchange: self.calls.len(),
+                is_first: nth == 0,
+            };
+            if *is_recorded {
+                self.recorded.push(recorded);
+            }
             self.calls.push(TaskCall { task, ..call.clone() });
         }
     }
 
+    /// Whether the shadow run really restores this task from the savepoint, instead of resuming old
+    /// tasks.
     fn is_restored(&self, new: &TaskDeployment) -> bool {
         matches!(new.restore, RestoreFrom::Savepoint { .. })
             && self.at_restore.restored_chains.contains(&new.chain)
     }
 
-    /// Restarts the stand-ins of a task that starts from a savepoint. They keep their numbers.
-    fn plan_restarts(&mut self, start: &TaskCall, new: &TaskDeployment, stand_ins: &StandIns) {
+    /// Restarts the substitutes of a task that starts from a savepoint. They keep their numbers.
+    fn plan_restarts(&mut self, start: &TaskCall, new: &TaskDeployment, substitutes: &Substitutes) {
         let RestoreFrom::Savepoint { snapshots } = &new.restore else { return };
         for &snapshot in snapshots {
             let owner = self.session.owner(snapshot);
-            let task = self.stand_ins[&owner].tasks[0];
-            if stand_ins.tasks.contains(&task) {
+            let task = self.substitutes[&owner].tasks[0];
+            if substitutes.tasks.contains(&task) {
                 let restore = RestoreFrom::Checkpoint { snapshot };
                 let old = TaskDeployment { restore, ..self.session.deployment(owner).clone() };
                 self.calls.push(TaskCall { task, action: TaskAction::Start(old), ..*start });
@@ -281,24 +299,28 @@ impl TwinPass<'_> {
         }
     }
 
-    fn stand_ins_for(&self, new: &TaskDeployment) -> StandIns {
+    /// Chooses the shadow tasks for a starting attempt: a new task, or those that took the
+    /// snapshots from which it is restored.
+    fn substitutes_for(&self, new: &TaskDeployment) -> Substitutes {
         let (session, is_first_pass) = (self.session, self.number == 0);
         let snapshots = match &new.restore {
             RestoreFrom::Nothing => {
-                return StandIns {
+                return Substitutes {
                     tasks: vec![self.calls.len() as u32],
                     is_recorded: is_first_pass,
                 };
             }
             RestoreFrom::Checkpoint { snapshot } => {
-                return self.stand_ins[&session.owner(*snapshot)].clone();
+                return self.substitutes[&session.owner(*snapshot)].clone();
             }
             RestoreFrom::Savepoint { snapshots } => snapshots,
         };
         if self.is_restored(new) {
             let tasks = Vec::from_iter(is_first_pass.then_some(self.calls.len() as u32));
-            return StandIns { tasks, is_recorded: true };
+            return Substitutes { tasks, is_recorded: true };
         }
+        // Each new task is followed in one pass only. It continues all old tasks of a rescaled
+        // keyed chain, and otherwise one of them.
         let is_rescaled = rescaled_to(session, new.chain).is_some();
         let is_followed = if is_rescaled { new.subtask == self.number } else { is_first_pass };
         let merges_keys = merges_keys(session, new.chain);
@@ -309,8 +331,8 @@ impl TwinPass<'_> {
                 && (merges_keys || old.subtask == new.subtask % old.parallelism[old.chain])
         };
         let old_tasks = snapshots.iter().map(|snapshot| session.owner(*snapshot)).filter(continues);
-        StandIns {
-            tasks: old_tasks.flat_map(|task| self.stand_ins[&task].tasks.clone()).collect(),
+        Substitutes {
+            tasks: old_tasks.flat_map(|task| self.substitutes[&task].tasks.clone()).collect(),
             is_recorded: true,
         }
     }

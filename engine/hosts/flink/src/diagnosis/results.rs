@@ -1,4 +1,7 @@
-//! The results of a session, and their differences.
+//! The rows, files and tables that a session has produced, and how to compare them.
+//!
+//! A *part* is a named field or word of a row. It is *volatile* if it depends on the clock or on
+//! random numbers, which a *shifted* run with another clock and other seeds reveals.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,7 +13,7 @@ use stormglass_runner::difference::{RowDifference, add_up, count_rows, subtract}
 use crate::protocol::{HostFailure, HostedRow, WrittenFile};
 use crate::session::Session;
 
-/// Number of copies of each text. No number is 0.
+/// A multiset of strings: the number of copies of each, which is never 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Bag(BTreeMap<String, i64>);
 
@@ -29,8 +32,8 @@ impl Bag {
         RowDifference::between(expected.copies(), self.copies(), |text| *text)
     }
 
-    /// Counts the texts that are missing and those that are too many. Also returns the first of
-    /// them, with their surplus (above 0) or missing copies.
+    /// Summarises the missing and extra strings. Also returns the first of them, each with its
+    /// number of extra (positive) or missing (negative) copies.
     pub(super) fn difference_from(&self, expected: &Bag) -> (String, Vec<(String, i64)>) {
         const MAX_TEXTS: usize = 50;
         let (mut counts, mut rows) = (Vec::new(), Vec::new());
@@ -38,7 +41,9 @@ impl Bag {
         for (word, sign) in [("missing", -1), ("too many", 1)] {
             let texts = surplus.iter().filter(|(_, copies)| copies.signum() == sign);
             let total: i64 = texts.clone().map(|(_, copies)| copies.abs()).sum();
-            counts.extend((total > 0).then(|| format!("{total} {word}")));
+            if total > 0 {
+                counts.push(format!("{total} {word}"));
+            }
             rows.extend(texts.take(MAX_TEXTS).map(|(text, copies)| (text.clone(), *copies)));
         }
         (counts.join(" and "), rows)
@@ -63,29 +68,31 @@ pub(super) fn last_by_key<'a>(
     Some(table)
 }
 
-/// Returns the lines of a sink's files; `None` if one of them is no text.
+/// Returns the lines of a sink's files; `None` if one of them is not text.
 pub(super) fn lines_of(files: &[WrittenFile], sink: usize) -> Option<Bag> {
-    let own = files.iter().filter(|file| file.sink == Some(sink));
-    let texts: Option<Vec<_>> = own.map(|file| file.lines.as_ref()).collect();
+    let sink_files = files.iter().filter(|file| file.sink == Some(sink));
+    let texts: Option<Vec<_>> = sink_files.map(|file| file.lines.as_ref()).collect();
     Some(texts?.into_iter().flatten().collect())
 }
 
-/// Returns the lines that the commits of a sink have published; `None` if a file is no text.
+/// Returns the lines that a sink has committed; `None` if a file is not text.
 ///
-/// A commit writes or renames a file. It can also leave a staged file in its place, and write an
-/// empty marker that is named after it, or its path as a line of a manifest.
+/// A commit writes or renames a file. It can also leave a staged file in place, and write an empty
+/// marker that is named after it, or add its path to a manifest.
 pub(super) fn published_lines(files: &[WrittenFile], sink: usize) -> Option<Bag> {
-    let own = files.iter().filter(|file| file.sink == Some(sink));
-    let (committed, staged): (Vec<_>, Vec<_>) = own.partition(|file| file.is_committed);
-    // Beside committed lines, an empty file is an empty part and no marker.
+    let sink_files = files.iter().filter(|file| file.sink == Some(sink));
+    let (committed, staged): (Vec<_>, Vec<_>) = sink_files.partition(|file| file.is_committed);
+    // Next to files with committed lines, an empty file is an empty part file, not a marker.
     let has_markers = committed.iter().all(|file| file.lines.as_ref().is_some_and(Vec::is_empty));
     let mut published: Vec<&String> = Vec::new();
     for file in committed {
         let (lines, stem) = (file.lines.as_ref()?, Path::new(&file.path).with_extension(""));
-        for marked in staged.iter().filter(|_| has_markers) {
-            let path = Path::new(&marked.path);
-            if path == stem || path.with_extension("") == stem {
-                published.extend(marked.lines.as_ref()?);
+        if has_markers {
+            for marked in staged.iter() {
+                let path = Path::new(&marked.path);
+                if path == stem || path.with_extension("") == stem {
+                    published.extend(marked.lines.as_ref()?);
+                }
             }
         }
         for line in lines {
@@ -107,17 +114,17 @@ pub(super) fn stages_files(files: &[WrittenFile], sink: usize) -> bool {
 
 #[derive(Debug)]
 pub(super) struct Results {
-    /// Of a script's table with a primary key, only the last row of each key.
+    /// For a script's table with a primary key, only the last row of each key.
     rows: Vec<HostedRow>,
     pub(super) files: Vec<WrittenFile>,
 }
 
 impl Results {
     pub(super) fn new(session: &Session, surviving: &[usize]) -> Result<Results, HostFailure> {
-        let answers = surviving.iter().flat_map(|index| &session.turns[*index].answer);
+        let answers = surviving.iter().flat_map(|index| &session.exchanges[*index].answer);
         let (graph, mut rows, mut upserts) = (&session.job().graph, Vec::new(), BTreeMap::new());
         for row in answers.flat_map(|answer| &answer.rows) {
-            match graph.sinks[row.sink].table.filter(|at| !graph.tables[*at].key.is_empty()) {
+            match graph.sinks[row.sink].table.filter(|table| !graph.tables[*table].key.is_empty()) {
                 Some(_) if row.key.is_some() => _ = upserts.insert((row.sink, &row.key), row),
                 _ => rows.push(row.clone()),
             }
@@ -147,8 +154,8 @@ impl Results {
         Bag(add_up(self.rows(sink).map(change)))
     }
 
-    /// Returns the parts of a sink in which alone it differs from a run with another clock and
-    /// other chance. There are none if the rest would not tell any rows apart.
+    /// Returns the fields of a sink's rows that alone account for its difference from the `shifted`
+    /// run. Empty if the remaining fields could not distinguish any rows.
     pub(super) fn volatile_parts(&self, shifted: &Results, sink: usize) -> Parts {
         let sides = [self, shifted].map(|run| run.rows(sink).flat_map(parts_of).collect());
         let parts = row_parts::differing(sides, true);
@@ -157,6 +164,7 @@ impl Results {
     }
 }
 
+/// Splits a row into its parts, each as a name and a text.
 fn parts_of(row: &HostedRow) -> Vec<(String, String)> {
     let key = row.key.as_deref().map_or(Value::Null, from_text);
     let mut parts = row_parts::of_row(&key, &from_text(&row.value));
@@ -164,6 +172,7 @@ fn parts_of(row: &HostedRow) -> Vec<(String, String)> {
     parts
 }
 
+/// Prints a row for comparison, with `*` for each part in `left_out`.
 fn text_without(row: &HostedRow, left_out: &Parts) -> String {
     let HostedRow { key, value, .. } = row;
     if left_out.is_empty() {
@@ -219,10 +228,10 @@ mod tests {
             let row = |value: &&str| HostedRow { value: value.to_string(), ..HostedRow::default() };
             Results { rows: values.iter().map(row).collect(), files: Vec::new() }
         };
-        let calm = results(&["a at 1", "b at 2"]);
-        let volatile = |shifted: &[&str]| calm.volatile_parts(&results(shifted), 0);
+        let baseline = results(&["a at 1", "b at 2"]);
+        let volatile = |shifted: &[&str]| baseline.volatile_parts(&results(shifted), 0);
         let parts = volatile(&["a at 8", "b at 9"]);
-        assert_eq!(calm.table(0, &parts), Bag::from_iter(["a at *", "b at *"]));
+        assert_eq!(baseline.table(0, &parts), Bag::from_iter(["a at *", "b at *"]));
         assert!(volatile(&["a at 8"]).is_empty() && volatile(&["c at 8", "d at 9"]).is_empty());
     }
 

@@ -1,10 +1,14 @@
-//! Mistakes of sinks that no twin shows: the settings of transactions, and writes of old attempts.
+//! Sink bugs that a shadow run cannot show: wrong Kafka transaction settings, and writes of zombie
+//! attempts.
+//!
+//! A shadow run replays a run without its restores (see `replay`). A zombie is an old task attempt
+//! that keeps running after its successor has started.
 
 use stormglass_sim::time::Span;
 
 use super::causes::Evidence;
 use super::replay::OperatorAt;
-use super::{Diagnosis, Mistake, SinkComparison};
+use super::{Diagnosis, RootCause, SinkComparison};
 use crate::cluster::ClusterHost;
 use crate::graph::{JobGraph, JobSink};
 use crate::protocol::{HostFailure, SessionMode};
@@ -12,22 +16,24 @@ use crate::session::Session;
 
 /// Returns the first Kafka sink whose transactions fail without any fault. A run cannot show that,
 /// because it has its own transactional ids and checkpoint interval.
-pub fn failing_transactions(host: &ClusterHost) -> Option<Mistake> {
+pub fn failing_transactions(host: &ClusterHost) -> Option<RootCause> {
     let graph = &host.session.job().graph;
     graph.sinks.iter().find_map(|sink| {
         let (cause, effect) = shared_prefix(graph, sink).or_else(|| short_timeout(graph, sink))?;
         let at = OperatorAt { chain: sink.chain, index: sink.operator };
-        Some(graph.mistake(at, cause, effect.into()))
+        Some(graph.root_cause(at, cause, effect.into()))
     })
 }
 
+/// Returns the cause and the effect, if another sink uses the same transactional id prefix on the
+/// same Kafka cluster.
 fn shared_prefix(graph: &JobGraph, sink: &JobSink) -> Option<(String, &'static str)> {
-    let own = sink.transactions.as_ref()?;
-    let prefix = own.id_prefix.as_ref()?;
+    let transactions = sink.transactions.as_ref()?;
+    let prefix = transactions.id_prefix.as_ref()?;
     let other = graph.sinks.iter().filter(|other| other.name != sink.name).find(|other| {
         other.transactions.as_ref().is_some_and(|other| {
-            other.id_prefix == own.id_prefix
-                && other.servers.iter().any(|server| own.servers.contains(server))
+            other.id_prefix == transactions.id_prefix
+                && other.servers.iter().any(|server| transactions.servers.contains(server))
         })
     })?;
     let option = sink.table.map_or("setTransactionalIdPrefix", |_| "sink.transactional-id-prefix");
@@ -39,6 +45,8 @@ fn shared_prefix(graph: &JobGraph, sink: &JobSink) -> Option<(String, &'static s
     Some((cause, "On Kafka such sinks fence each other, or the connector refuses to start them"))
 }
 
+/// Returns the cause and the effect, if the sink's transaction timeout does not exceed the
+/// checkpoint interval.
 fn short_timeout(graph: &JobGraph, sink: &JobSink) -> Option<(String, &'static str)> {
     let timeout = Span::millis(sink.transactions.as_ref()?.timeout_ms);
     let interval = Span::millis(graph.checkpoint_interval_ms?);
@@ -51,30 +59,31 @@ fn short_timeout(graph: &JobGraph, sink: &JobSink) -> Option<(String, &'static s
 }
 
 impl SinkComparison<'_> {
-    /// Judges the files of a session. If they are wrong, it is repeated without its zombies.
-    pub(super) fn judge_output(
+    /// Checks the files of a session. If they are wrong, repeats it with zombie attempts fenced.
+    pub(super) fn check_output(
         &self,
         session: &Session,
         evidence: &Evidence<'_>,
     ) -> Result<Vec<Diagnosis>, HostFailure> {
-        // A sink without a committer repeats lines also without zombies.
-        let is_usual = |found: &Diagnosis| match found {
-            Diagnosis::Damage { counts, has_committer, .. } => {
+        // A sink without a committer duplicates lines even without zombies.
+        let is_expected_finding = |found: &Diagnosis| match found {
+            Diagnosis::Anomalies { counts, has_committer, .. } => {
                 counts.missing + counts.changed == 0 && !has_committer
             }
             _ => !matches!(found, Diagnosis::Undecided(_)),
         };
-        let diagnosis = self.judge_files(&self.found.files, evidence);
-        if session.mode.fences_zombies || diagnosis.iter().all(is_usual) {
+        let diagnosis = self.check_files(&self.found.files, evidence);
+        if session.mode.fences_zombies || diagnosis.iter().all(is_expected_finding) {
             return Ok(diagnosis);
         }
         let mode = SessionMode { fences_zombies: true, ..session.mode };
         let mut fenced = Session::new(session.job(), mode);
         fenced.call_all(&session.calls())?;
         let files = fenced.files()?;
-        if !self.judge_files(&files, evidence).iter().all(is_usual) {
+        if !self.check_files(&files, evidence).iter().all(is_expected_finding) {
             return Ok(diagnosis);
         }
+        // Fencing removes the anomalies, so a zombie has caused them.
         let remedy = match self.has_table() {
             true => "let the table refuse an older version of a row",
             false => {
@@ -86,14 +95,14 @@ impl SinkComparison<'_> {
             "an old attempt wrote after its successor had started, as a paused or isolated worker \
              does; {remedy}, or exclude this with `--set topology.jar.zombies=false`"
         );
-        let mistake = match self.lines(&self.found.files).zip(self.lines(&files)) {
-            Some((found, right)) => self.wrong_output(cause, &found, &right),
+        let root_cause = match self.lines(&self.found.files).zip(self.lines(&files)) {
+            Some((found, expected)) => self.wrong_output(cause, &found, &expected),
             None => {
                 let effect = "One of its files is no longer text".into();
-                self.graph.mistake(self.operator(), cause, effect)
+                self.graph.root_cause(self.operator(), cause, effect)
             }
         };
-        Ok(vec![Diagnosis::Mistake(mistake)])
+        Ok(vec![Diagnosis::Bug(root_cause)])
     }
 }
 

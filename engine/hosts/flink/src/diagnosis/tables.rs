@@ -1,4 +1,7 @@
-//! The rows that a reader gets from the table of a sink.
+//! Checks the final contents of a table that a sink writes, such as a JDBC or Iceberg table.
+//!
+//! The table is compared with that of the fault-free run (the baseline), and with that of the
+//! shadow run, which replays this run's calls without its restores.
 
 use stormglass_jvm::row_parts::Parts;
 use stormglass_runner::difference::AnomalyCounts;
@@ -8,6 +11,7 @@ use super::results::{Bag, Results};
 use super::{Diagnosis, SinkComparison};
 use crate::graph::JobSinkKind;
 
+/// Masks the columns `parts` in each row of a table.
 fn without(table: &Bag, parts: &Parts) -> Bag {
     Results::of_lines(table).table(0, parts)
 }
@@ -18,87 +22,101 @@ impl SinkComparison<'_> {
         files.any(|file| file.is_table && file.sink == Some(self.sink))
     }
 
-    /// Returns the parts of its table that follow the clock or chance.
-    fn volatile_columns(&self, calm: &Bag) -> Parts {
+    /// Returns the table's nondeterministic columns, such as timestamps and random ids.
+    fn volatile_columns(&self, baseline: &Bag) -> Parts {
         let shifted = self.reference.shifted(self.host).and_then(|run| self.lines(&run.files));
-        Results::of_lines(calm).volatile_parts(&Results::of_lines(&shifted.unwrap_or_default()), 0)
+        Results::of_lines(baseline)
+            .volatile_parts(&Results::of_lines(&shifted.unwrap_or_default()), 0)
     }
 
-    /// Whether it takes other rows than without faults, and yet has the same table. Parts that
-    /// follow the clock or chance count for neither.
+    /// Whether the sink's input differs from the fault-free run's, but its table does not.
+    /// Nondeterministic fields are ignored in both.
     pub(super) fn absorbs_other_rows(&self) -> bool {
         if !self.has_table() || self.has_same_rows() || self.unread_output().is_some() {
             return false;
         }
-        let [found, calm] = [self.found, &self.reference.results]
+        let [found, baseline] = [self.found, &self.reference.results]
             .map(|results| self.lines(&results.files).unwrap_or_default());
-        let (parts, [taken, taken_calmly]) =
-            (self.volatile_columns(&calm), self.tables(&self.volatile_parts()));
-        taken != taken_calmly && without(&found, &parts) == without(&calm, &parts)
+        let (parts, [input, baseline_input]) =
+            (self.volatile_columns(&baseline), self.tables(&self.volatile_parts()));
+        input != baseline_input && without(&found, &parts) == without(&baseline, &parts)
     }
 
-    /// Judges a table that differs from the one without faults. That one is right if the sink has
-    /// taken the same rows, and their order does not matter. Otherwise the twin's is right.
-    pub(super) fn judge_table(&self, tables: [Bag; 2], evidence: &Evidence<'_>) -> Vec<Diagnosis> {
+    /// Checks a table that differs from the fault-free one. The fault-free table is the expected
+    /// one if the sink received the same rows and their order does not matter. Otherwise the shadow
+    /// run's table is.
+    pub(super) fn check_table(&self, tables: [Bag; 2], evidence: &Evidence<'_>) -> Vec<Diagnosis> {
         let sink = || self.name().to_string();
         let parts = self.volatile_columns(&tables[1]);
         let stable = |table: Bag| without(&table, &parts);
-        let ([found, calm], twin) = (tables.map(stable), self.lines_of_twin(evidence).map(stable));
-        let [taken, taken_calmly] = self.tables(&self.volatile_parts());
-        let appends = calm.size() == taken_calmly.size();
+        let ([found, baseline], shadow) =
+            (tables.map(stable), self.lines_of_shadow(evidence).map(stable));
+        let [input, baseline_input] = self.tables(&self.volatile_parts());
+        // A table with one row for each input row is taken to be append-only.
+        let appends = baseline.size() == baseline_input.size();
         let has_same_order = || {
             self.reference
                 .traced()
-                .is_ok_and(|calm| self.has_same_final_table(&evidence.actual, calm))
+                .is_ok_and(|baseline| self.has_same_final_table(&evidence.actual, baseline))
         };
 
-        let mut all = Vec::new();
+        let mut findings = Vec::new();
         if !parts.is_empty() {
-            all.push(Diagnosis::Volatile { sink: sink(), parts });
+            findings.push(Diagnosis::Volatile { sink: sink(), parts });
         }
-        all.push(match twin {
-            _ if found == calm => return all,
-            _ if appends && taken == taken_calmly && found.compare(&calm).unexpected.is_empty() => {
-                self.table_damage(&found, &calm)
+        findings.push(match shadow {
+            _ if found == baseline => return findings,
+            _ if appends
+                && input == baseline_input
+                && found.compare(&baseline).unexpected.is_empty() =>
+            {
+                // With the same input, an append-only table has lost or duplicated rows.
+                self.table_anomalies(&found, &baseline)
             }
-            Some(twin) if found == twin => {
+            Some(shadow) if found == shadow => {
                 let cause = "its table depends on the order of rows and checkpoints".into();
                 Diagnosis::Continues { sink: sink(), cause }
             }
-            Some(twin) if twin == calm || twin.size() != found.size() => {
-                self.table_damage(&found, &twin)
+            Some(shadow) if shadow == baseline || shadow.size() != found.size() => {
+                // Record order does not explain the difference from the shadow's table.
+                self.table_anomalies(&found, &shadow)
             }
-            None if taken == taken_calmly && has_same_order() => self.table_damage(&found, &calm),
-            None if found.size() == if appends { taken.size() } else { calm.size() } => {
-                let reason = "its rows differ from those without faults, as order can make them; \
-                              only their number is checked";
+            None if input == baseline_input && has_same_order() => {
+                self.table_anomalies(&found, &baseline)
+            }
+            None if found.size() == if appends { input.size() } else { baseline.size() } => {
+                let reason = "its rows differ from the fault-free run, possibly because of record \
+                              order; only their number is checked";
                 Diagnosis::Unread { sink: sink(), reason: reason.into() }
             }
             _ => Diagnosis::Undecided(format!(
-                "the table of {} differs from that without faults, by order or by a restore: {}",
+                "the table of {} differs from the fault-free run, because of record order or a \
+                 restore: {}",
                 sink(),
-                found.difference_from(&calm).0
+                found.difference_from(&baseline).0
             )),
         });
-        all
+        findings
     }
 
-    fn table_damage(&self, found: &Bag, right: &Bag) -> Diagnosis {
-        let rows = found.compare(right);
+    /// Counts the missing, changed and duplicated rows. A missing row and an unexpected one
+    /// together count as one changed row.
+    fn table_anomalies(&self, found: &Bag, expected: &Bag) -> Diagnosis {
+        let rows = found.compare(expected);
         let changed = rows.missing.len().min(rows.unexpected.len()) as u64;
         let missing = rows.missing.len() as u64 - changed;
         let repeated = rows.surplus().count() as u64 - changed;
         let cause = match self.kind() == JobSinkKind::Committing {
-            true if missing > 0 => "after a restore it does not commit all rows that it takes",
-            true => "it has committed rows that a restore gives it again",
-            false if missing > 0 => self.cause_of_damage(true),
+            true if missing > 0 => "after a restore it does not commit all rows that it receives",
+            true => "it committed rows that are replayed after a restore",
+            false if missing > 0 => self.cause_of_anomalies(true),
             false if changed > 0 => {
-                "a restore repeats its writes or loses some; let each set the whole row of a \
-                 primary key, and flush them at a checkpoint"
+                "a restore repeats its writes or loses some; upsert whole rows by primary key, and \
+                 flush them at a checkpoint"
             }
-            false => "a restore repeats its writes; let each set the whole row of a primary key",
+            false => "a restore repeats its writes; upsert whole rows by primary key",
         };
-        let counts = AnomalyCounts { expected: right.size() as u64, missing, changed, repeated };
-        self.damage(counts, self.wrong_output(cause.into(), found, right))
+        let counts = AnomalyCounts { expected: expected.size() as u64, missing, changed, repeated };
+        self.anomalies(counts, self.wrong_output(cause.into(), found, expected))
     }
 }

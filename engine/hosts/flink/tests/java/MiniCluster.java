@@ -69,7 +69,7 @@ import stormglass.sandbox.Sandbox;
  * </pre>
  *
  * `tests/flink/speed.py` compiles and starts it. A case is a line of JSON: `spec` (a JobSpec),
- * `topics` (the lines of each, which go in turns to `partitions` partitions), and optionally
+ * `topics` (the lines of each, which go round-robin to `partitions` partitions), and optionally
  * `timestamp` (the field of a line that has it), `backend`, `replays_all` (also finite sources are
  * replayed), `pause_ms` (after each replayed record) and `timed_runs` (each with one failure).
  * Its answer has `rows` by sink and `cpu_seconds` by timed run, or `error`.
@@ -318,7 +318,7 @@ public final class MiniCluster {
         return array.isArray() ? List.of(JSON.convertValue(array, String[].class)) : List.of();
     }
 
-    /** Stands around the factory of a sink's writer, and then around the writer. */
+    /** A proxy for the factory of a sink's writer, and then for the writer. */
     private record Tap(int sink, Object target) implements InvocationHandler, Serializable {
         Object proxy() {
             return Proxy.newProxyInstance(

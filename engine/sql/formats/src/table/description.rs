@@ -11,6 +11,7 @@ use stormglass_sql_functions::types::SqlType;
 /// The kinds of changes that a table contains or accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ChangelogMode {
+    /// Only inserts: the table is append-only.
     #[default]
     Insert,
     /// Upserts and deletes by primary key.
@@ -22,14 +23,14 @@ pub enum ChangelogMode {
 /// The family of a table's connector. No connector contacts the address in its options.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Names)]
 pub enum TableConnector {
-    /// No connector: the records are those of a scenario's topic.
+    /// No connector: the table reads a topic of the scenario.
     #[default]
     Scenario,
-    /// A topic of inserts, or of changes if its format has them.
+    /// A Kafka topic of inserts, or of changes if the format is a changelog format.
     Kafka,
     /// A topic of upserts and tombstones by primary key.
     UpsertKafka,
-    /// A table of a database. It is read once, looked up, or written: with a key, as upserts.
+    /// A database table. It is scanned once, looked up, or written (as upserts, if it has a key).
     Jdbc,
     /// The change log of a database: `mysql-cdc`, `postgres-cdc` and others.
     Cdc,
@@ -37,22 +38,24 @@ pub enum TableConnector {
     Filesystem,
     /// Paimon, Iceberg, Hudi, Delta Lake, Fluss, or a table of a catalog.
     TableFormat,
-    /// Rows that are generated as the options `fields.*` describe.
+    /// `datagen` or `faker`: rows are generated according to the `fields.*` options.
     Generator,
     /// A sink that shows each change as a line.
     Print,
     /// A sink that accepts all changes.
     Blackhole,
-    /// Stands in as a log or, with a primary key, as an upsert table.
+    /// Any other connector. A stub replaces it: an append-only log or, with a primary key, an
+    /// upsert table.
     Unknown,
 }
 
 impl TableConnector {
+    /// Whether this is `kafka` or `upsert-kafka`.
     pub fn is_kafka(self) -> bool {
         matches!(self, TableConnector::Kafka | TableConnector::UpsertKafka)
     }
 
-    /// Whether `FOR SYSTEM_TIME AS OF` a processing time can look rows up in such a table.
+    /// Whether a look-up join (`FOR SYSTEM_TIME AS OF` a processing time) can read such a table.
     pub fn supports_lookup(self) -> bool {
         use TableConnector::*;
         matches!(self, Scenario | Jdbc | TableFormat | Generator | Unknown)
@@ -65,15 +68,24 @@ pub enum ColumnOrigin {
     /// A field of the record's key or value.
     Physical,
     /// A property of the record, such as `timestamp`. A virtual one is not written.
-    Metadata { key: String, is_virtual: bool },
+    Metadata {
+        /// The metadata key: the string after `FROM`, or else the name of the column.
+        key: String,
+        /// Whether the column is declared `VIRTUAL`, so that an `INSERT` does not write it.
+        is_virtual: bool,
+    },
     /// An expression over other columns.
     Computed,
 }
 
+/// A column of a declared table.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ColumnDescription {
+    /// The name as declared; case-sensitive.
     pub name: String,
+    /// The declared type, or the type of the expression of a computed column.
     pub ty: SqlType,
+    /// Whether the column is physical, metadata or computed.
     pub origin: ColumnOrigin,
     /// Whether the column is declared `NOT NULL`, or is in the primary key.
     pub is_not_null: bool,
@@ -94,19 +106,22 @@ pub struct TableFormat {
     pub name: &'static str,
     /// Prefix of the format's options, such as `value.json.`.
     pub prefix: String,
-    /// Whether a plain decimal is written without trailing zeros, as by Flink 1.20.
+    /// Whether a plain decimal is written without trailing zeros, as in Flink 1.20.
     pub trims_decimals: bool,
 }
 
-/// An option after `WITH`. The value of a secret is replaced by stars.
+/// An option in the `WITH` clause. The value of a secret is replaced by asterisks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TableOption {
+    /// The key, without quotes.
     pub key: String,
+    /// The value, without quotes.
     pub value: String,
     /// Byte range of the key in the script.
     pub location: Range<usize>,
 }
 
+/// A table as `CREATE TABLE` declares it: columns, keys, watermark, connector and formats.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TableDescription {
     /// Name of the table's spout and topic; unique in the script.
@@ -115,33 +130,41 @@ pub struct TableDescription {
     pub declared_name: String,
     /// Byte range of the name in the script.
     pub location: Range<usize>,
+    /// All declared columns in order, including computed and metadata columns.
     pub columns: Vec<ColumnDescription>,
+    /// Indices of the primary key columns; empty if there is no primary key.
     pub key: Vec<usize>,
+    /// Indices of the `PARTITIONED BY` columns; empty if the table is not partitioned.
     pub partitioned_by: Vec<usize>,
     /// The event-time column, and the watermark delay in milliseconds.
     pub watermark: Option<(usize, i64)>,
+    /// The family that the `connector` option belongs to.
     pub connector: TableConnector,
-    /// Storage of the records: `kafka:TOPIC`, `file:PATH`, `jdbc:TABLE`, `print:IDENTIFIER`, or
-    /// else the names of the connector and the table.
+    /// Where the records are stored: `kafka:TOPIC`, `file:PATH`, `jdbc:TABLE`, `print:IDENTIFIER`,
+    /// or else the connector name and the table name.
     pub place: String,
-    /// The place with its address or database. Tables with equal storage have the same records.
+    /// `place` together with its address or database. Tables with equal `storage` share their
+    /// records.
     pub storage: String,
     /// Format of the values. `None` only for a scenario's table that reads exported CSV.
     pub format: Option<TableFormat>,
+    /// Format of the record keys (`key.format`); `None` if the keys hold no columns.
     pub key_format: Option<TableFormat>,
-    /// Changes that the table has as a source.
+    /// The kinds of changes that the table produces as a source.
     pub mode: ChangelogMode,
-    /// Changes that the table takes as a sink.
+    /// The kinds of changes that the table accepts as a sink.
     pub accepts: ChangelogMode,
+    /// The options in the `WITH` clause.
     pub options: Vec<TableOption>,
-    /// Sentences on the parts of the table that are replaced by stand-ins.
-    pub stand_ins: Vec<String>,
-    /// Whether the planner has added the table, whose only record starts literal rows.
+    /// One note for the user about each part of the table that is replaced by a stub.
+    pub stubs: Vec<String>,
+    /// Whether the planner added this table. Its only record triggers the emission of literal rows.
     pub is_internal: bool,
     /// Whether it is a materialized table that its catalog stores. Each checkpoint refreshes it.
     pub is_materialized: bool,
 }
 
+/// The option that sets a Kafka sink's transaction timeout, in milliseconds.
 pub const TRANSACTION_TIMEOUT: &str = "properties.transaction.timeout.ms";
 
 impl TableDescription {
@@ -162,17 +185,20 @@ impl TableDescription {
         }
     }
 
+    /// Returns the transaction timeout of an exactly-once Kafka sink. Returns `None` for any other
+    /// table, and if the option is unset or invalid.
     pub fn transaction_timeout(&self) -> Option<Span> {
         let millis: u32 = self.option(TRANSACTION_TIMEOUT)?.trim().parse().ok()?;
         (self.connector.is_kafka() && self.is_transactional()).then(|| Span::millis(millis.into()))
     }
 
+    /// Returns the value of the option with exactly this key, if it is set.
     pub fn option(&self, key: &str) -> Option<&str> {
         self.options.iter().find(|option| option.key == key).map(|option| option.value.as_str())
     }
 
-    /// Whether rows can be looked up: by the connector, or in a CSV file with the options of
-    /// Flink 1.10, which begin with `connector.`.
+    /// Whether the table supports look-up joins: through its connector, or as a CSV file declared
+    /// with the legacy `connector.*` options of Flink 1.10.
     pub fn supports_lookup(&self) -> bool {
         self.connector.supports_lookup() || self.option("connector.type") == Some("filesystem")
     }
@@ -198,6 +224,7 @@ impl TableDescription {
         SettingsError::new(self.location_of(key).clone(), message, help)
     }
 
+    /// Returns the error for an option with an invalid value. `help` says how to fix it.
     pub fn invalid(&self, key: &str, help: impl Into<String>) -> SettingsError {
         let message = format!("`{key}` cannot be '{}'", self.option(key).unwrap_or_default());
         self.error_at(key, &message, &help.into())

@@ -1,7 +1,7 @@
-//! The folders and lines of a `filesystem` table.
+//! The partition folders and the lines of a `filesystem` table.
 //!
-//! The columns of `PARTITIONED BY` are in the path of a file, and not in its lines. A record that
-//! is from no file has all columns.
+//! The `PARTITIONED BY` columns are stored in the path of a file, not in its lines. A record that
+//! does not come from a file contains all columns.
 
 use stormglass_api::component::{ComponentError, Outcome, Record};
 use stormglass_api::operators::changes::RowKind;
@@ -19,7 +19,7 @@ use crate::{DecodedRows, FormatColumn, error, print};
 /// The characters that Hive escapes in a path, besides control characters.
 const ESCAPED: &str = "\"#%'*/:=?\\{}[]^";
 
-/// Whether readers pass over a file or folder of this name.
+/// Whether a file source skips a file or folder with this name.
 pub fn is_hidden(name: &str) -> bool {
     name.starts_with(['.', '_'])
 }
@@ -53,19 +53,20 @@ impl Table {
     /// Returns the positions and the formats of the columns in a line.
     pub(super) fn line_columns(&self) -> (Vec<usize>, Vec<FormatColumn>) {
         let stored = self.parts.in_value.iter().copied().zip(self.stored.iter().cloned());
-        stored.filter(|(at, _)| !self.folder_columns().contains(at)).unzip()
+        stored.filter(|(position, _)| !self.folder_columns().contains(position)).unzip()
     }
 
-    /// Returns the value in the name of a folder that stands for null and for the empty text.
+    /// Returns the partition name that represents null and the empty string
+    /// (`partition.default-name`).
     fn default_partition(&self) -> &str {
         self.description.option("partition.default-name").unwrap_or("__DEFAULT_PARTITION__")
     }
 
-    /// Returns the name and the value of each folder of a row with all columns.
+    /// Returns the name and value of each partition column, given a row with all columns.
     pub(super) fn partition_of(&self, row: &[Value]) -> Vec<(&str, String)> {
-        let folder = |at: &usize| {
+        let folder = |column: &usize| {
             // Flink prints its internal values, so a date is a number of days.
-            let text = match (&row[*at], self.columns[*at].ty) {
+            let text = match (&row[*column], self.columns[*column].ty) {
                 (Value::Null, _) => String::new(),
                 (value, SqlType::Date | SqlType::Time(_)) => value.to_string(),
                 (value, SqlType::TimestampLtz(digits)) => {
@@ -74,12 +75,12 @@ impl Table {
                 (value, ty) => print::text(value, ty),
             };
             let text = if text.is_empty() { self.default_partition().into() } else { text };
-            (self.columns[*at].name.as_str(), text)
+            (self.columns[*column].name.as_str(), text)
         };
         self.folder_columns().iter().map(folder).collect()
     }
 
-    /// Splits a file into records. `path` begins below the table's folder.
+    /// Splits a file into records. `path` is relative to the table's folder.
     pub fn file_records(&self, path: &str, text: &str) -> Vec<Record> {
         if path.split('/').any(is_hidden) || path.matches('/').count() < self.folder_columns().len()
         {
@@ -89,6 +90,7 @@ impl Table {
         let path = format!("{}/{path}", folder.trim_end_matches('/'));
         let (mut lines, mut records) = (text.lines(), Vec::new());
         while let Some(mut row) = lines.next().map(String::from) {
+            // A quoted field can span several lines.
             while self.format.continues(&row)
                 && let Some(line) = lines.next()
             {
@@ -100,13 +102,14 @@ impl Table {
         records
     }
 
+    /// Returns the value that a path gives to a partition column.
     fn folder_value(&self, path: &str, column: usize) -> Option<String> {
         let mut folders = path.rsplit('/').filter_map(|folder| folder.split_once('='));
         let (_, value) = folders.find(|(name, _)| unescape(name) == self.columns[column].name)?;
         Some(unescape(value))
     }
 
-    /// Whether a record is from the folder of a null.
+    /// Whether a record comes from the default partition, which holds the nulls.
     pub fn is_in_default_partition(&self, record: &Record) -> bool {
         let value = |at: &usize| self.folder_value(path_of(record)?, *at);
         self.folder_columns().iter().filter_map(value).any(|text| text == self.default_partition())
@@ -114,16 +117,16 @@ impl Table {
 
     /// Appends the rows of a line. Only their physical columns have values.
     pub(super) fn decode_line(&self, path: &str, line: &Record, rows: &mut DecodedRows) -> Outcome {
-        let mut common = vec![Value::Null; self.columns.len()];
-        for &at in self.folder_columns().iter().filter(|at| self.used[**at]) {
-            let (name, ty) = (&self.columns[at].name, self.columns[at].ty);
+        let mut folder_row = vec![Value::Null; self.columns.len()];
+        for &position in self.folder_columns().iter().filter(|position| self.used[**position]) {
+            let (name, ty) = (&self.columns[position].name, self.columns[position].ty);
             let mismatch = |text: &str| ComponentError(format!("`{name}` is {ty}, not `{text}`"));
-            common[at] = match self.folder_value(path, at) {
+            folder_row[position] = match self.folder_value(path, position) {
                 None => return error(format!("its path has no folder `{name}=VALUE`")),
                 Some(text) if text == self.default_partition() => Value::Null,
                 Some(text) if ty.is_text() => text.into(),
                 Some(text) if ty.is_timestamp() => {
-                    // Java leaves out seconds of zero.
+                    // Java omits the seconds if they are zero.
                     let seconds = if text.matches(':').count() == 1 { ":00" } else { "" };
                     cast::parse(&(text.replace('T', " ") + seconds), ty)
                         .ok_or_else(|| mismatch(&text))?
@@ -134,8 +137,8 @@ impl Table {
         let (positions, columns) = self.line_columns();
         self.format.decode(&columns, line.value(), rows)?;
         for (_, row) in rows {
-            let values = std::mem::replace(row, common.clone());
-            positions.iter().zip(values).for_each(|(at, value)| row[*at] = value);
+            let values = std::mem::replace(row, folder_row.clone());
+            positions.iter().zip(values).for_each(|(position, value)| row[*position] = value);
         }
         Ok(())
     }

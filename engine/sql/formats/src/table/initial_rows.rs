@@ -42,6 +42,7 @@ impl Table {
             }
             for (kind, row) in decoded.drain(..) {
                 let key = pick(&row, &self.key);
+                // Without a key, `is_static` tells that only inserts have come so far.
                 let is_first = if key.is_empty() { initial.is_static } else { keys.insert(key) };
                 match is_first && kind == RowKind::Insert {
                     true => initial.rows.push(row),

@@ -1,4 +1,7 @@
 //! Metadata columns: properties of a record, or of the change event in its value.
+//!
+//! A `Root` is the position of a record: its partition and offset. A stub is a simplified
+//! replacement for an unsupported connector or format.
 
 use stormglass_api::component::{ComponentError, Record};
 use stormglass_api::ids::Root;
@@ -13,7 +16,7 @@ use crate::json::{JsonFormat, find_fields};
 use crate::text::TimestampStyle;
 
 const INSTANT: SqlType = SqlType::TimestampLtz(3);
-/// Header of a record with the path of its file.
+/// Name of the record header that holds the path of the record's file.
 pub(super) const PATH_HEADER: &str = "file.path";
 
 pub(super) fn path_of(record: &Record) -> Option<&str> {
@@ -21,17 +24,18 @@ pub(super) fn path_of(record: &Record) -> Option<&str> {
     str::from_utf8(path).ok()
 }
 
+/// Where the value of a metadata column comes from.
 #[derive(Clone, Debug)]
 enum Property {
     Timestamp,
-    /// With this number of topics. See [`TableDescription::topics`].
+    /// The partition, for a table with this number of topics. See [`TableDescription::topics`].
     Partition(usize),
     Topic(Vec<String>),
     Offset,
     Headers,
     FilePath,
     FileName,
-    /// A field of the change event, by its path. A time counts units of this many milliseconds.
+    /// A field of the change event: its path and, for a time, its unit in milliseconds.
     Event(&'static str, i64),
     Constant(Value),
 }
@@ -44,10 +48,11 @@ pub(super) struct MetadataColumn {
     property: Property,
     /// The type of the property, and that of the column.
     types: (SqlType, SqlType),
+    /// The session's time zone, if the property is an instant and the column holds local time.
     zone: Option<Zone>,
 }
 
-/// Returns the keys that a table has, each with its property and type.
+/// Returns the metadata keys that a table supports, each with its property and type.
 fn properties(table: &TableDescription) -> Vec<(String, Property, SqlType)> {
     use Property::{Constant, Event, Headers, Offset, Partition, Timestamp, Topic};
     const STRING: SqlType = SqlType::STRING;
@@ -109,8 +114,8 @@ pub(super) fn event_field<'a>(event: &'a str, path: &str) -> Option<&'a str> {
 }
 
 impl MetadataColumn {
-    /// Returns the metadata columns of a table. Where a stand-in lacks a key, a time is that of the
-    /// record, and a string is the key itself.
+    /// Returns the metadata columns of a table. If a stub does not know a key, a time column gets
+    /// the record's timestamp, and a string column gets the key itself.
     pub(super) fn all(
         table: &TableDescription,
         zone: Option<Zone>,
@@ -122,7 +127,7 @@ impl MetadataColumn {
             let (known, name, ty) = (properties(table), &column.name, column.ty);
             let (property, from) = match known.iter().find(|(known, ..)| known == key) {
                 Some((_, property, from)) => (property.clone(), *from),
-                None if is_kafka && table.stand_ins.is_empty() => {
+                None if is_kafka && table.stubs.is_empty() => {
                     let help = suggest(key, known.iter().map(|(key, ..)| key.as_str()), "keys");
                     let message = format!("`{name}` has the unknown metadata key '{key}'");
                     return Err(SettingsError::new(table.location.clone(), message, help));
@@ -133,6 +138,8 @@ impl MetadataColumn {
                 None if ty.is_text() => (Property::Constant(key.as_str().into()), ty),
                 None => (Property::Constant(Value::Null), ty),
             };
+            // Besides what `CAST` allows, an instant can be read as epoch milliseconds, and maps
+            // with string keys are interchangeable.
             let is_text_map = |ty| matches!(ty, SqlType::Map((key, _)) if key.is_text());
             let is_epoch = from == INSTANT && ty == SqlType::BigInt;
             if !(cast::can_cast(from, ty) || is_epoch || is_text_map(from) && is_text_map(ty)) {
@@ -147,6 +154,7 @@ impl MetadataColumn {
         Ok(columns)
     }
 
+    /// Returns the column's value for the record at `position`.
     pub(super) fn read(&self, record: &Record, position: Root) -> Result<Value, ComponentError> {
         let (from, to) = self.types;
         let partition = usize::from(position.partition().0);
@@ -177,7 +185,7 @@ impl MetadataColumn {
             *time = zone.to_local(*time);
         }
         cast::cast(&value, from, to)
-            .ok_or_else(|| ComponentError(format!("its metadata {value} is no {to}")))
+            .ok_or_else(|| ComponentError(format!("its metadata {value} is not a valid {to}")))
     }
 
     /// Returns the value of the property for a value of the column, unless it is null.
@@ -206,11 +214,13 @@ impl MetadataColumn {
         matches!(self.property, Property::Timestamp | Property::Headers)
     }
 
+    /// Whether the value comes from the producer's record, and not from the broker or the source.
     pub(super) fn is_from_producer(&self) -> bool {
         self.is_writable() || matches!(self.property, Property::Event(..))
     }
 
-    /// Converts a field of a line in JSON. A time can have either standard, or be milliseconds.
+    /// Converts a field of a JSON input line. A time can be in SQL or ISO 8601 form, or
+    /// milliseconds.
     pub(super) fn parse(&self, json: &str) -> Option<Value> {
         let (property_type, column_type) = self.types;
         let parse = |timestamps| {

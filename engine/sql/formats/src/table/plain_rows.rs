@@ -1,4 +1,4 @@
-//! Rows in JSON that do not depend on the format of their table, for tests.
+//! Reads test rows that are written as plain JSON, whatever the format of their table.
 
 use stormglass_api::component::{Outcome, Record};
 use stormglass_api::operators::changes::RowKind;
@@ -19,7 +19,7 @@ use crate::{FormatColumn, RowFormat, error};
 const OLD_ROW: &str = "row_before";
 
 impl TableCodec<'_> {
-    /// Encodes an object with a field for each column in the formats of the table.
+    /// Encodes a JSON object, which has one field per column, as a record in the table's formats.
     ///
     /// # Errors
     /// If a field is unknown or does not fit its column, or the table cannot have such a change.
@@ -76,29 +76,35 @@ impl Table {
         Ok(row)
     }
 
+    /// Checks that a field names a column whose value a test row can set.
     fn check_settable(&self, field: &str) -> Outcome {
         let columns = &self.description.columns;
-        let Some(at) = columns.iter().position(|column| column.name == field) else {
+        let Some(position) = columns.iter().position(|column| column.name == field) else {
             let help = suggest(field, columns.iter().map(|column| column.name.as_str()), "columns");
             return error(format!("table `{}` has no column `{field}`: {help}", self.name));
         };
-        if columns[at].origin == ColumnOrigin::Computed {
+        if columns[position].origin == ColumnOrigin::Computed {
             return error(format!("`{field}` is a computed column: remove the field"));
         }
-        if self.parts.metadata.iter().any(|column| column.at == at && !column.is_from_producer()) {
+        if self
+            .parts
+            .metadata
+            .iter()
+            .any(|column| column.at == position && !column.is_from_producer())
+        {
             return error(format!("`{field}` is metadata that the source sets: remove the field"));
         }
         Ok(())
     }
 }
 
-/// Refuses a value that Flink's JSON format accepts, but changes.
+/// Rejects a value that Flink's JSON format would accept but round or truncate.
 fn check_exact(path: &str, json: &str, ty: SqlType) -> Outcome {
     match ty {
         _ if json == "null" => Ok(()),
-        SqlType::Array(element) => elements(json)?
-            .enumerate()
-            .try_for_each(|(at, item)| check_exact(&format!("{path}[{}]", at + 1), item, *element)),
+        SqlType::Array(element) => elements(json)?.enumerate().try_for_each(|(index, item)| {
+            check_exact(&format!("{path}[{}]", index + 1), item, *element)
+        }),
         SqlType::Map((_, item)) => all_fields(json)?
             .into_iter()
             .try_for_each(|(key, value)| check_exact(&format!("{path}[{key}]"), value, *item)),
@@ -117,6 +123,7 @@ fn check_exact(path: &str, json: &str, ty: SqlType) -> Outcome {
     }
 }
 
+/// Returns advice if a scalar value would lose information in this type.
 fn remedy_for_loss(json: &str, ty: SqlType) -> Option<&'static str> {
     let text = json.trim_matches('"');
     let digits = fraction_digits(text);

@@ -1,4 +1,8 @@
 //! Conversion between the records and the rows of a table.
+//!
+//! The *stored* columns are those in a record's value. The others (`elsewhere`) come from its key
+//! or its metadata, or are computed. A `Root` is the position of a record: its partition and
+//! offset.
 
 use stormglass_api::component::csv::CsvFields;
 use stormglass_api::component::{ComponentError, Outcome, Record};
@@ -19,11 +23,10 @@ use crate::json::{JsonFormat, find_fields};
 use crate::text::TimestampStyle;
 use crate::{DecodedRows, FormatColumn, RowFormat, error, print};
 
-/// Returns the kind of change with a name such as `+I`.
+/// Parses a row kind such as `+I`.
 pub(super) fn kind_named(name: &Value) -> Outcome<RowKind> {
     let name = name.as_str().unwrap_or_default();
-    RowKind::named(name)
-        .ok_or_else(|| ComponentError(format!("`{name}` is none of +I, -U, +U, -D")))
+    RowKind::named(name).ok_or_else(|| ComponentError(format!("`{name}` is not +I, -U, +U or -D")))
 }
 
 pub(super) fn pick(row: &[Value], columns: &[usize]) -> Vec<Value> {
@@ -32,6 +35,10 @@ pub(super) fn pick(row: &[Value], columns: &[usize]) -> Vec<Value> {
 
 impl Table {
     /// Replaces `rows` by the rows of a record, with all declared columns.
+    ///
+    /// # Errors
+    /// If the record does not match the table's formats or column types, a computed column fails,
+    /// or a column that needs a value is null.
     pub fn decode(
         &self,
         record: &Record,
@@ -72,7 +79,7 @@ impl Table {
             && self.folder_columns().is_empty()
     }
 
-    /// A shortcut for [`Table::decode`] outside of a task. See [`RowFormat::scan`].
+    /// A fast path for [`Table::decode`] outside of a task. See [`RowFormat::scan`].
     #[inline]
     pub fn scan_row(&self, record: &Record, values: &mut Vec<Value>) -> Option<()> {
         let start = values.len();
@@ -83,7 +90,10 @@ impl Table {
         self.complete(record, RowKind::Insert, &mut values[start..], &FixedEnvironment).ok()
     }
 
-    /// Returns the error of [`Table::decode`], if a record has one.
+    /// Checks that a record can be decoded, and discards its rows.
+    ///
+    /// # Errors
+    /// The error of [`Table::decode`].
     pub fn check_record(&self, record: &Record) -> Outcome {
         self.decode(record, Root(0), &FixedEnvironment, &mut Vec::new())
     }
@@ -102,13 +112,13 @@ impl Table {
             .err()
     }
 
-    /// Returns the path of a record's file, if it has the values of columns.
+    /// Returns the path of a record's file, if the path holds partition columns.
     #[inline]
     fn partitioned_path<'a>(&self, record: &'a Record) -> Option<&'a str> {
         self.folder_columns().first().and_then(|_| path_of(record))
     }
 
-    /// Returns the metadata columns that have a value in a row in JSON, each with that field.
+    /// Returns the metadata columns that a JSON row sets, each with its field.
     fn given_metadata<'a>(
         &'a self,
         line: &'a str,
@@ -127,6 +137,7 @@ impl Table {
             return self.decode_line(path, record, rows);
         }
         let mut value = record.value();
+        // If several tables share the topic, the first CSV field names the record's table.
         if self.topic_tables.len() > 1 {
             let mut fields = CsvFields::new(&record.text);
             if fields.next().flatten().as_deref() != Some(self.name.as_str()) {
@@ -134,6 +145,7 @@ impl Table {
             }
             value = Some(fields.rest().as_bytes());
         }
+        // A value that is the record's text is known to be UTF-8, and needs no second check.
         match value == Some(record.text.as_bytes()) {
             true => self.format.decode_text(&self.stored, &record.text, rows)?,
             false => self.format.decode(&self.stored, value, rows)?,
@@ -146,7 +158,7 @@ impl Table {
                 }
             }
             row.reserve_exact(self.parts.elsewhere.len());
-            self.parts.elsewhere.iter().for_each(|at| row.insert(*at, Value::Null));
+            self.parts.elsewhere.iter().for_each(|position| row.insert(*position, Value::Null));
         }
         self.parts.key.as_ref().map_or(Ok(()), |part| self.decode_key(part, record, rows))
     }
@@ -159,7 +171,8 @@ impl Table {
         decoded.map_err(|why| ComponentError(format!("in its key, {why}")))?;
         let is_upsert = self.mode == ChangelogMode::Upsert;
         let Some((_, key)) = keys.pop() else {
-            // Flink also drops such a record of other tables, which is a defect.
+            // An upsert table drops a record without a key. Flink does so for other tables too,
+            // which is a defect that is not imitated.
             rows.retain(|_| !is_upsert);
             return Ok(());
         };
@@ -167,9 +180,9 @@ impl Table {
         if is_tombstone {
             *rows = vec![(RowKind::Delete, vec![Value::Null; self.columns.len()])];
         }
-        for (at, value) in part.positions.iter().zip(key) {
-            if is_tombstone || self.parts.elsewhere.contains(at) {
-                rows.iter_mut().for_each(|(_, row)| row[*at] = value.clone());
+        for (position, value) in part.positions.iter().zip(key) {
+            if is_tombstone || self.parts.elsewhere.contains(position) {
+                rows.iter_mut().for_each(|(_, row)| row[*position] = value.clone());
             }
         }
         Ok(())
@@ -184,36 +197,37 @@ impl Table {
         row: &mut [Value],
         environment: &dyn Environment,
     ) -> Outcome {
-        for at in self.parts.elsewhere.iter().copied().filter(|at| self.used[*at]) {
-            if let Some(computed) = &self.computed[at] {
-                row[at] = computed.eval_in(row, environment)?;
+        for column in self.parts.elsewhere.iter().copied().filter(|column| self.used[*column]) {
+            if let Some(computed) = &self.computed[column] {
+                row[column] = computed.eval_in(row, environment)?;
             }
         }
         // A delete in an upsert table needs only the key.
         let is_tombstone = self.mode == ChangelogMode::Upsert && !kind.adds();
-        if let Some(at) = self.required_time().filter(|at| row[*at] == Value::Null) {
+        if let Some(column) = self.required_time().filter(|column| row[*column] == Value::Null) {
             if !is_tombstone {
-                return self.refuse_null(at, "its event time", record, row);
+                return self.refuse_null(column, "its event time", record, row);
             }
-            // A time before all others moves no watermark, and ends no version of the row.
-            row[at] = Value::Int(0);
+            // A time before all others neither advances the watermark nor ends a row version.
+            row[column] = Value::Int(0);
         }
         if self.key.is_empty() && self.not_null.is_empty() {
             return Ok(());
         }
         let is_scenario = self.description.connector == TableConnector::Scenario;
         let is_full_row = !is_tombstone && (is_scenario || kind.adds());
-        let declared = self.not_null.iter().filter(|_| is_full_row).map(|at| (at, "NOT NULL"));
-        // The key of a record identifies the row, whatever its value has.
+        let declared =
+            self.not_null.iter().filter(|_| is_full_row).map(|column| (column, "NOT NULL"));
+        // The record's key identifies the row, whatever its value contains.
         let key = self.key.iter().filter(|_| self.parts.key.is_none());
-        let mut required = key.map(|at| (at, "in the PRIMARY KEY")).chain(declared);
-        if let Some((at, rule)) = required.find(|(at, _)| row[**at] == Value::Null) {
-            return self.refuse_null(*at, rule, record, row);
+        let mut required = key.map(|column| (column, "in the PRIMARY KEY")).chain(declared);
+        if let Some((column, rule)) = required.find(|(column, _)| row[**column] == Value::Null) {
+            return self.refuse_null(*column, rule, record, row);
         }
         Ok(())
     }
 
-    /// Whether the table's sink writes in a format that the script names, and not in a stand-in.
+    /// Whether the table's sink writes in a format that the script names, and not in a substitute.
     pub fn writes_records(&self) -> bool {
         let keys = ["format", "value.format", "format.type"];
         let named = keys.into_iter().find_map(|key| self.description.option(key));
@@ -222,13 +236,20 @@ impl Table {
 
     /// Returns the record that [`Table::decode`] turns into this change. `row` has all declared
     /// columns.
+    ///
+    /// # Errors
+    /// If a format cannot represent the row.
     pub fn encode(&self, kind: RowKind, row: &[Value]) -> Outcome<Record> {
-        if let Some((at, codes)) = self.change_codes.as_ref().filter(|_| kind != RowKind::Insert) {
-            // Without codes of its own, an update is a delete and an insert.
-            let alike = codes.iter().filter(|(other, _)| other.adds() == kind.adds());
-            let code = alike.min_by_key(|(other, _)| *other != kind);
+        // The table expresses the kind of a change as a code in one column, so every change is
+        // written as an insert.
+        if let Some((code_column, codes)) = self.change_codes.as_ref()
+            && kind != RowKind::Insert
+        {
+            // If there are no codes for updates, an update becomes a delete and an insert.
+            let same_direction = codes.iter().filter(|(other, _)| other.adds() == kind.adds());
+            let code = same_direction.min_by_key(|(other, _)| *other != kind);
             let mut row = row.to_vec();
-            row[*at] = code.map_or(Value::Null, |(_, code)| code.clone());
+            row[*code_column] = code.map_or(Value::Null, |(_, code)| code.clone());
             return self.encode(RowKind::Insert, &row);
         }
         let mut stored = pick(row, &self.parts.in_value);
@@ -244,6 +265,9 @@ impl Table {
     }
 
     /// Returns the records that a producer writes for an update, with or without the old row.
+    ///
+    /// # Errors
+    /// If a format cannot represent one of the rows.
     pub fn encode_update(&self, old: Option<&[Value]>, new: &[Value]) -> Outcome<Vec<Record>> {
         let stored = |row| pick(row, &self.parts.in_value);
         if let Some(event) =
@@ -266,8 +290,10 @@ impl Table {
     ) -> Outcome<Record> {
         let (metadata, mut fields) = (&self.parts.metadata, serde_json::Value::Null);
         metadata.iter().for_each(|column| column.write_to_event(&row[column.at], &mut fields));
-        if let Some(event) = value.as_mut().filter(|_| fields.is_object()) {
-            // The fields go before the first of the event's own, inside any envelope.
+        if let Some(event) = value.as_mut()
+            && fields.is_object()
+        {
+            // Insert the fields before the event's own fields, inside the envelope if there is one.
             let envelope = br#"{"schema":null,"payload":"#;
             let start = if event.starts_with(envelope) { envelope.len() } else { 0 };
             let fields = fields.to_string().into_bytes();
@@ -285,6 +311,9 @@ impl Table {
     }
 
     /// Returns the record that a sink writes for a change of the written columns.
+    ///
+    /// # Errors
+    /// If a format cannot represent the row.
     pub fn write(&self, kind: RowKind, values: &[Value]) -> Outcome<Record> {
         let written = self.written_columns();
         if self.description.connector == TableConnector::Print {
@@ -311,13 +340,13 @@ fn from_published(value: &Value, ty: SqlType) -> Option<Value> {
         (Value::Str(text), _) => cast::parse(text, ty),
         (Value::Float(number), _) => Some(cast::from_float(*number, ty)),
         (Value::List(items), _) => {
-            let item = |(at, item): (usize, &Value)| match ty {
+            let item = |(index, item): (usize, &Value)| match ty {
                 SqlType::Map((key, value)) => {
                     let pair = item.items().iter().zip([*key, *value]);
                     let pair = pair.map(|(part, ty)| from_published(part, ty));
                     pair.collect::<Option<Vec<_>>>().map(cast::list)
                 }
-                _ => from_published(item, ty.item_type(at)),
+                _ => from_published(item, ty.item_type(index)),
             };
             items.iter().enumerate().map(item).collect::<Option<Vec<_>>>().map(cast::list)
         }
@@ -348,8 +377,8 @@ impl TableCodec<'_> {
         let (table, written) = (self.0, self.0.written_columns());
         let kind = kind_named(tuple.first().unwrap_or(&Value::Null))?;
         let mut values = Vec::new();
-        for (at, value) in written.iter().zip(&tuple[1..]) {
-            let (name, ty) = (&table.columns[*at].name, table.columns[*at].ty);
+        for (position, value) in written.iter().zip(&tuple[1..]) {
+            let (name, ty) = (&table.columns[*position].name, table.columns[*position].ty);
             let mismatch = || ComponentError(format!("`{name}` is {ty}, not {value}"));
             values.push(from_published(value, ty).ok_or_else(mismatch)?);
         }
@@ -366,7 +395,7 @@ impl TableCodec<'_> {
     }
 
     /// Returns the first error in a record's value that `ignore-parse-errors` hides, and whether
-    /// the record is dropped. Otherwise it has nulls in place of its bad fields.
+    /// the record is dropped. If it is kept, its bad fields are null.
     pub fn ignored_error(&self, record: &Record) -> Option<(ComponentError, bool)> {
         let (error, mut rows) = (self.0.ignored_error(record)?, Vec::new());
         self.0.decode_stored(record, &mut rows).ok()?;
@@ -378,7 +407,7 @@ impl TableCodec<'_> {
         self.0.parts.strict.is_some() || !self.0.parts.metadata.is_empty()
     }
 
-    /// Returns the metadata columns that do not get the value of the record's field of their name.
+    /// Returns the metadata columns whose value differs from the record's field of the same name.
     pub fn ignored_metadata(&self, record: &Record, position: Root) -> Vec<&str> {
         let given = self.0.given_metadata(&record.text).filter(|(column, field)| {
             self.0.format_name == Some("json")

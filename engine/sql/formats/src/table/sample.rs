@@ -1,4 +1,5 @@
-//! Reads a user's records before a run: their times, and the columns that do not fit them.
+//! Inspects a user's records before a run: finds their timestamps, and diagnoses columns that do
+//! not match the data.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +19,7 @@ use super::metadata::event_field;
 use crate::error;
 use crate::json::names_in;
 
-/// Maximum number of records whose names of fields or units of time are examined.
+/// Maximum number of records that are examined for field names and time units.
 const EXAMINED_RECORDS: usize = 200;
 const MAX_LISTED_FIELDS: usize = 5;
 const MAX_NESTED_FIELDS: usize = 3;
@@ -26,7 +27,7 @@ const UNKNOWN_CAUSE: &str = "its field is null, or has another name or type";
 /// The step of a path that leads to all elements of an array.
 const ANY_ELEMENT: usize = usize::MAX;
 
-/// Multiplier and divisor that correct a number, and its mistake.
+/// Multiplier and divisor that correct a number, and a description of its error.
 const WRONG_UNITS: [(i64, i64, &str); 3] = [
     (1, 1_000, "1,000 times too large, as if milliseconds were read as seconds"),
     (1_000, 1, "1,000 times too small, as if seconds were read as milliseconds"),
@@ -56,35 +57,36 @@ impl Table {
         Some(row)
     }
 
-    /// Returns the time at which Debezium has written a change event, in milliseconds since 1970.
+    /// Returns the time at which Debezium wrote a change event, in milliseconds since 1970.
     pub fn change_time(&self, record: &Record) -> Option<i64> {
         self.format.has_changes().then(|| event_field(&record.text, "ts_ms"))??.parse().ok()
     }
 
-    /// Returns each column that the job needs and that is null in all rows, with the likely cause.
-    /// Of a column with nested rows, it returns the first few such fields.
+    /// Returns each column that the job needs but that is null in all rows, with the likely cause.
+    /// For a column with nested rows, returns the first few such fields.
     pub fn empty_columns(
         &self,
         records: &mut dyn Iterator<Item = Record>,
     ) -> Vec<(String, String)> {
-        let mut empty = Vec::from_iter((0..self.columns.len()).filter(|at| {
-            self.description.columns[*at].origin == ColumnOrigin::Physical
-                && self.used[*at]
-                && !self.irrelevant.contains(at)
+        let mut empty = Vec::from_iter((0..self.columns.len()).filter(|column| {
+            self.description.columns[*column].origin == ColumnOrigin::Physical
+                && self.used[*column]
+                && !self.irrelevant.contains(column)
         }));
         let mut nested = Vec::new();
-        for at in &empty {
+        for column in &empty {
             NestedField::collect(
-                self.columns[*at].ty,
-                &[*at],
-                &self.columns[*at].name,
+                self.columns[*column].ty,
+                &[*column],
+                &self.columns[*column].name,
                 &mut nested,
             );
         }
+        // Cross off each column and nested field that has a value in some row.
         let mut examined = Vec::new();
         for record in records {
             let Some(row) = self.added_row(&record) else { continue };
-            empty.retain(|at| row[*at] == Value::Null);
+            empty.retain(|column| row[*column] == Value::Null);
             let row = cast::list(row);
             nested.retain(|field| !has_value(&row, &field.path));
             if empty.is_empty() && nested.is_empty() {
@@ -94,11 +96,12 @@ impl Table {
                 examined.push(record);
             }
         }
-        let explain = |at: &usize| {
-            let cause = self.missing_field(*at, &examined);
+        let explain = |column: &usize| {
+            let cause = self.missing_field(*column, &examined);
             let cause = cause.unwrap_or(UNKNOWN_CAUSE.into());
-            (self.columns[*at].name.clone(), cause)
+            (self.columns[*column].name.clone(), cause)
         };
+        // Report a nested field only if nothing that contains it is reported.
         let outermost = nested.iter().filter(|field| {
             let is_above = |other: &NestedField| {
                 other.path != field.path && field.path.starts_with(&other.path)
@@ -111,21 +114,23 @@ impl Table {
         empty.iter().filter(|_| !examined.is_empty()).map(explain).chain(fields).collect()
     }
 
-    /// Describes the fields that records have in place of a column; `None` if one has its field.
-    fn missing_field(&self, at: usize, records: &[Record]) -> Option<String> {
-        let (name, mut fields) = (&self.columns[at].name, BTreeSet::new());
+    /// Describes the fields that the records have instead of a column. Returns `None` if any record
+    /// has the column's field.
+    fn missing_field(&self, column_index: usize, records: &[Record]) -> Option<String> {
+        let (name, mut fields) = (&self.columns[column_index].name, BTreeSet::new());
         for value in records.iter().filter_map(Record::value) {
             fields.extend(self.format.field_names(value)?);
         }
-        if fields.contains(name) || !self.parts.in_value.contains(&at) {
+        if fields.contains(name) || !self.parts.in_value.contains(&column_index) {
             return None;
         }
         fields.retain(|field| self.columns.iter().all(|column| column.name != *field));
         Some(no_such_field(name, &fields))
     }
 
-    /// Returns each column whose numbers become times in the wrong unit, with the mistake. Besides
-    /// the computed columns, it examines `expressions` over the rows of the table.
+    /// Returns each column whose numbers are converted to times with the wrong unit, and a
+    /// description of the error. Examines the computed columns and `expressions`, which are over
+    /// the table's rows.
     pub fn misread_times(
         &self,
         expressions: &[Expression],
@@ -134,21 +139,24 @@ impl Table {
         let records = records.take(EXAMINED_RECORDS);
         let rows = Vec::from_iter(records.filter_map(|record| self.added_row(&record)));
         let computed = self.computed.iter().zip(&self.used).filter(|(_, is_used)| **is_used);
-        let all = computed.filter_map(|(computed, _)| computed.as_ref()).chain(expressions);
-        all.filter_map(|expression| self.misread_time(expression, &rows)).collect()
+        let candidates = computed.filter_map(|(computed, _)| computed.as_ref()).chain(expressions);
+        candidates.filter_map(|expression| self.misread_time(expression, &rows)).collect()
     }
 
+    /// Finds the outermost conversion with a wrong unit in an expression. Returns the column that
+    /// it reads, and the problem.
     fn misread_time(&self, expression: &Expression, rows: &[Vec<Value>]) -> Option<(&str, String)> {
         let Node::Call(_, args) = &expression.node else { return None };
-        let Some(mistake) = wrong_unit(expression, rows) else {
+        let Some(problem) = wrong_unit(expression, rows) else {
             return args.iter().find_map(|arg| self.misread_time(arg, rows));
         };
         let remedy = "TO_TIMESTAMP_LTZ(n, 3) takes milliseconds, TO_TIMESTAMP_LTZ(n, 0) and \
             FROM_UNIXTIME(n) seconds";
         let column = &self.columns[self.first_operand(expression)?];
-        Some((column.name.as_str(), format!("{mistake}; {remedy}")))
+        Some((column.name.as_str(), format!("{problem}; {remedy}")))
     }
 
+    /// Returns the first column that an expression reads.
     fn first_operand(&self, expression: &Expression) -> Option<usize> {
         (0..self.columns.len()).find(|at| expression.reads_column(&|other| other == *at))
     }
@@ -167,12 +175,13 @@ impl Table {
         error(format!("`{}` is {rule}, but has no value{cause}", self.columns[at].name))
     }
 
-    fn cause_of_null(&self, at: usize, record: &Record, row: &[Value]) -> Option<String> {
-        let Some(computed) = &self.computed[at] else {
-            return self.missing_field(at, std::slice::from_ref(record));
+    /// Explains why a column is null. For a computed column, follows its first operand.
+    fn cause_of_null(&self, column_index: usize, record: &Record, row: &[Value]) -> Option<String> {
+        let Some(computed) = &self.computed[column_index] else {
+            return self.missing_field(column_index, std::slice::from_ref(record));
         };
-        if let Some((column, mistake)) = self.misread_time(computed, &[row.to_vec()]) {
-            return Some(format!("`{column}` is {mistake}"));
+        if let Some((column, problem)) = self.misread_time(computed, &[row.to_vec()]) {
+            return Some(format!("`{column}` is {problem}"));
         }
         let operand = self.first_operand(computed)?;
         match row[operand] {
@@ -187,7 +196,7 @@ impl Table {
 
 /// A field of a `ROW` in a column.
 struct NestedField {
-    /// Positions, from that of the column on.
+    /// The index of the column, followed by the field index at each level.
     path: Vec<usize>,
     /// The names along the path, with dots between them.
     name: String,
@@ -195,22 +204,24 @@ struct NestedField {
 }
 
 impl NestedField {
-    fn collect(ty: SqlType, path: &[usize], name: &str, all: &mut Vec<NestedField>) {
+    /// Appends all row fields within a type, at any depth.
+    fn collect(ty: SqlType, path: &[usize], name: &str, fields: &mut Vec<NestedField>) {
         match ty {
             SqlType::Array(element) => {
-                Self::collect(*element, &[path, &[ANY_ELEMENT]].concat(), name, all)
+                Self::collect(*element, &[path, &[ANY_ELEMENT]].concat(), name, fields)
             }
             SqlType::Row(row) => {
-                for (at, (field, ty)) in row.fields.iter().enumerate() {
-                    let (path, name) = ([path, &[at]].concat(), format!("{name}.{field}"));
-                    Self::collect(*ty, &path, &name, all);
-                    all.push(NestedField { path, name, row });
+                for (index, (field, ty)) in row.fields.iter().enumerate() {
+                    let (path, name) = ([path, &[index]].concat(), format!("{name}.{field}"));
+                    Self::collect(*ty, &path, &name, fields);
+                    fields.push(NestedField { path, name, row });
                 }
             }
             _ => {}
         }
     }
 
+    /// Explains why the field is always null, from the names that the records have at its place.
     fn cause(&self, records: &[Record]) -> String {
         let mut names = self.name.rsplit('.');
         let (name, parent) = names.next().zip(names.next()).unwrap_or_default();
@@ -248,7 +259,7 @@ fn names_below(json: &Json, parent: &str) -> Vec<String> {
     }
 }
 
-/// Describes a missing field by the `unread` ones beside it.
+/// Describes a missing field, with hints from the `unread` fields of the same object.
 fn no_such_field(name: &str, unread: &BTreeSet<String>) -> String {
     let listed = unread.iter().take(MAX_LISTED_FIELDS).map(|field| format!("`{field}`"));
     let hint = match nearest(name, unread.iter().map(String::as_str)) {
@@ -262,7 +273,7 @@ fn no_such_field(name: &str, unread: &BTreeSet<String>) -> String {
     format!("there is no field `{name}`{hint}")
 }
 
-/// Returns the mistake of a call that turns a number into a time, if another unit makes most of the
+/// Returns the error of a call that turns a number into a time, if another unit makes most of the
 /// times plausible.
 fn wrong_unit(call: &Expression, rows: &[Vec<Value>]) -> Option<&'static str> {
     let Node::Call(operation @ Operation::Function(_), args) = &call.node else { return None };
@@ -278,10 +289,10 @@ fn wrong_unit(call: &Expression, rows: &[Vec<Value>]) -> Option<&'static str> {
         let time = Expression::call(operation.clone(), args, call.ty).eval(row);
         time.is_ok_and(|time| time.as_int().is_some_and(is_plausible_time))
     };
-    WRONG_UNITS.into_iter().find_map(|(multiplier, divisor, mistake)| {
+    WRONG_UNITS.into_iter().find_map(|(multiplier, divisor, problem)| {
         let corrected = numbers
             .iter()
             .filter(|(number, row)| is_plausible(number.saturating_mul(multiplier) / divisor, row));
-        (corrected.count() * 2 > numbers.len()).then_some(mistake)
+        (corrected.count() * 2 > numbers.len()).then_some(problem)
     })
 }

@@ -13,8 +13,8 @@ enum ScanLimit {
     Timestamp(i64),
 }
 
-/// The first record that is read, and the first that is not. All records are written after the job
-/// has started, so the modes without a value set no limit.
+/// The start (inclusive) and the end (exclusive) of a scan. All records are written after the job
+/// has started, so scan modes that take no offset or timestamp set no limit.
 #[derive(Clone, Debug)]
 pub(super) struct ScanRange([Option<ScanLimit>; 2]);
 
@@ -28,6 +28,8 @@ fn parse_offsets(text: &str) -> Option<SortedMap<u16, u64>> {
 }
 
 impl ScanLimit {
+    /// Reads the limit from the options under `prefix`. `other_modes` are the valid modes that set
+    /// no limit.
     fn of(
         table: &TableDescription,
         prefix: &str,
@@ -49,6 +51,8 @@ impl ScanLimit {
         limit.map(Some).map_err(|help| table.invalid(&key, help))
     }
 
+    /// Whether the record at a partition and offset is at or past the limit. `None` if its
+    /// partition has no limit.
     fn is_reached(&self, position: Root, timestamp: i64) -> Option<bool> {
         Some(match self {
             ScanLimit::Offsets(offsets) => {
@@ -72,7 +76,7 @@ impl ScanRange {
         Ok((start.is_some() || end.is_some()).then_some(ScanRange([start, end])))
     }
 
-    /// Whether a record is read. A limit in time applies to each record's own timestamp.
+    /// Whether the scan reads a record. A time limit is compared with the record's own timestamp.
     pub(super) fn contains(&self, position: Root, timestamp: i64) -> bool {
         let ScanRange([start, end]) = self;
         let is_reached =
@@ -82,12 +86,14 @@ impl ScanRange {
 }
 
 impl TableDescription {
-    /// Returns the topics in a table's place. They take turns in the partitions of the table.
+    /// Returns the topics that [`TableDescription::place`] names. The table's partitions are
+    /// assigned to them round-robin.
     pub fn topics(place: &str) -> impl Iterator<Item = &str> {
         place.split_once(':').unwrap_or_default().1.split(';').map(str::trim)
     }
 
-    /// Whether a scan reads a record that is written before the job starts, or one after that.
+    /// Whether the scan reads a record that is written before the job starts or, if
+    /// `is_before_start` is false, after it.
     pub fn scans_record(&self, is_before_start: bool) -> bool {
         let key = if is_before_start { "scan.startup.mode" } else { "scan.bounded.mode" };
         match self.connector {

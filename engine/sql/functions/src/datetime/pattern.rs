@@ -24,6 +24,7 @@ const MONTHS: [&str; 12] = [
 const WEEKDAYS: [&str; 7] =
     ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
+/// The SQL function that uses a pattern, which decides its letters and its rules.
 #[derive(Clone, Copy, PartialEq)]
 pub enum PatternUse {
     /// `DATE_FORMAT`.
@@ -71,6 +72,7 @@ fn is_fixed(letter: char, width: usize) -> bool {
     }
 }
 
+/// Checks that a pattern letter is supported for this use, and is not repeated too often.
 fn check_field(letter: char, width: usize, usage: PatternUse) -> Result<(), String> {
     let known = match usage {
         PatternUse::Format => "yuYQMLwWdDEeaHkKhmsSAn",
@@ -80,7 +82,7 @@ fn check_field(letter: char, width: usize, usage: PatternUse) -> Result<(), Stri
     let max_width = match letter {
         _ if !known.contains(letter) => {
             return Err(format!(
-                "`{letter}` is none of the supported letters {known}; text needs quotes, as in \
+                "`{letter}` is not one of the supported letters {known}; text needs quotes, as in \
                  ''T'' within a literal"
             ));
         }
@@ -96,7 +98,7 @@ fn check_field(letter: char, width: usize, usage: PatternUse) -> Result<(), Stri
         _ => 2,
     };
     match width > max_width {
-        true => Err(format!("`{letter}` stands {width} times; write it at most {max_width} times")),
+        true => Err(format!("`{letter}` is repeated {width} times; the maximum is {max_width}")),
         false => Ok(()),
     }
 }
@@ -177,7 +179,7 @@ impl DatePattern {
         Some((self.resolve(&fields)?, offset))
     }
 
-    /// Whether a text fits, but has no year, and a day that its month lacks in 1970.
+    /// Whether a text matches, but has no year and names a day that does not exist in 1970.
     pub(crate) fn lacks_day(&self, text: &str) -> bool {
         let is_invalid = |fields: &Vec<(char, i64)>| self.resolve(fields).is_none();
         !self.has_letter('y')
@@ -188,17 +190,20 @@ impl DatePattern {
             })
     }
 
+    /// Matches a text against the pattern, and returns the letter and the value of each field.
+    /// Backtracks over optional parts.
     fn read_fields(&self, mut text: &str) -> Option<Vec<(char, i64)>> {
-        let (mut fields, mut optional, mut at) = (Vec::new(), Vec::new(), 0);
-        while let Some(item) = self.items.get(at) {
+        let (mut fields, mut backtrack_points, mut index) = (Vec::new(), Vec::new(), 0);
+        while let Some(item) = self.items.get(index) {
             if let PatternItem::Optional(end) = *item {
-                optional.push((end, text, fields.len()));
+                backtrack_points.push((end, text, fields.len()));
             }
-            (at, text) = match self.read_item(at, text, &mut fields) {
-                Some(rest) => (at + 1, rest),
+            (index, text) = match self.read_item(index, text, &mut fields) {
+                Some(rest) => (index + 1, rest),
                 None => {
                     // The innermost optional part is absent.
-                    let &(end, rest, count) = optional.iter().rfind(|(end, ..)| *end > at)?;
+                    let &(end, rest, count) =
+                        backtrack_points.iter().rfind(|(end, ..)| *end > index)?;
                     fields.truncate(count);
                     (end, rest)
                 }
@@ -210,11 +215,11 @@ impl DatePattern {
     /// Reads the item with this index, and returns the rest of the text.
     fn read_item<'a>(
         &self,
-        at: usize,
+        index: usize,
         text: &'a str,
         fields: &mut Vec<(char, i64)>,
     ) -> Option<&'a str> {
-        let (letter, (value, length)) = match self.items[at] {
+        let (letter, (value, length)) = match self.items[index] {
             PatternItem::Optional(_) => return Some(text),
             PatternItem::Literal(letter) => return text.strip_prefix(letter),
             PatternItem::Field('X' | 'x' | 'Z', _) => {
@@ -224,7 +229,7 @@ impl DatePattern {
             }
             PatternItem::Field(letter, width) => match names(letter, width) {
                 Some(names) => (letter, self.read_name(text, names, width)?),
-                None => (letter, self.read_number(text, letter, width, &self.items[at + 1..])?),
+                None => (letter, self.read_number(text, letter, width, &self.items[index + 1..])?),
             },
         };
         fields.push((letter, value));
@@ -239,8 +244,8 @@ impl DatePattern {
         };
         let widths = if self.is_lenient { [4, 3] } else { [width; 2] };
         (1..).zip(names).find_map(|(value, name)| {
-            let found = widths.map(|width| abbreviate(name, width)).into_iter().find(starts)?;
-            Some((value, found.len()))
+            let matched = widths.map(|width| abbreviate(name, width)).into_iter().find(starts)?;
+            Some((value, matched.len()))
         })
     }
 
@@ -253,6 +258,7 @@ impl DatePattern {
         following: &[PatternItem],
     ) -> Option<(i64, usize)> {
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+        // The widths of the numeric fields that follow without a separator, as in `yyyyMMdd`.
         let mut adjacent = following.iter().map_while(|item| match *item {
             PatternItem::Field(letter, width) if names(letter, width).is_none() => {
                 (self.is_lenient || is_fixed(letter, width)).then_some(width)
@@ -291,7 +297,8 @@ impl DatePattern {
         let (year, month, day) = (get("yu"), get("ML"), get("d"));
         let new_year = days_from_civil(year.unwrap_or(1970), 1, 1)? * DAY;
         let date = match (get("D"), month.unwrap_or(1) - 1, day.unwrap_or(1) - 1) {
-            // A week-based year means its first week to `SimpleDateFormat`, and else nothing.
+            // `SimpleDateFormat` reads a week-based year as its first week. `DateTimeFormatter`
+            // ignores it.
             _ if self.is_lenient && get("Y").is_some() => {
                 let sunday = Unit::Week.round(days_from_civil(get("Y")?, 1, 1)? * DAY, false)?;
                 sunday + (get("E").unwrap_or(1) - 1) * DAY
@@ -301,6 +308,7 @@ impl DatePattern {
             // The 31st of a shorter month is its last day.
             (None, months, days) => add_months(new_year + days * DAY, months)?,
         };
+        // In strict parsing each field must be in range, and agree with the resolved date.
         let is_valid = |&(letter, value): &(char, i64)| match letter {
             'd' if year.is_none() => field_value('d', date) == value,
             'd' => (1..=31).contains(&value),
@@ -317,6 +325,7 @@ impl DatePattern {
     }
 }
 
+/// Returns the field of a timestamp that a pattern letter stands for. Named values count from 1.
 fn field_value(letter: char, timestamp: i64) -> i64 {
     let get = |unit: Unit| unit.extract(timestamp);
     // A week begins on Sunday and belongs to the year of its Saturday.

@@ -35,6 +35,7 @@ pub(crate) fn parse_offset(text: &str) -> Option<i32> {
     (hours <= 18 && minutes < 60).then_some(sign * (hours * 3_600 + minutes * 60) as i32)
 }
 
+/// Converts milliseconds to a `jiff` timestamp, clamped to its range.
 fn timestamp(milliseconds: i64) -> Timestamp {
     let limit = if milliseconds < 0 { Timestamp::MIN } else { Timestamp::MAX };
     Timestamp::from_millisecond(milliseconds).unwrap_or(limit)
@@ -69,7 +70,9 @@ impl Zone {
     /// Like [`Zone::find`], but case matters, as for Java's `ZoneId`.
     pub(crate) fn find_exactly(name: &str) -> Option<Zone> {
         let is_exact = |zone: &Zone| {
-            zone.0.iana_name().is_none_or(|own| own == name || !own.eq_ignore_ascii_case(name))
+            zone.0
+                .iana_name()
+                .is_none_or(|canonical| canonical == name || !canonical.eq_ignore_ascii_case(name))
         };
         Zone::find(name).filter(is_exact)
     }
@@ -107,19 +110,21 @@ impl Zone {
         local - i64::from(offset.seconds()) * 1_000
     }
 
-    /// Returns the last instant at which clocks show `local` or an earlier time.
+    /// Returns the last instant at which the local time is at most `local`.
     pub(crate) fn last_instant(self, local: i64) -> i64 {
-        let with = |offset: Offset| local - i64::from(offset.seconds()) * 1_000;
+        let instant_with = |offset: Offset| local - i64::from(offset.seconds()) * 1_000;
         match self.offset_of(local) {
-            AmbiguousOffset::Unambiguous { offset } => with(offset),
-            AmbiguousOffset::Fold { after, .. } => with(after),
+            AmbiguousOffset::Unambiguous { offset } => instant_with(offset),
+            AmbiguousOffset::Fold { after, .. } => instant_with(after),
             AmbiguousOffset::Gap { after, .. } => {
-                let change = self.0.following(timestamp(with(after))).next();
-                change.map_or(with(after), |change| change.timestamp().as_millisecond() - 1)
+                let change = self.0.following(timestamp(instant_with(after))).next();
+                change.map_or(instant_with(after), |change| change.timestamp().as_millisecond() - 1)
             }
         }
     }
 
+    /// Returns the UTC offset of a local time: two offsets if a clock change skips it (a gap) or
+    /// repeats it (a fold).
     fn offset_of(self, local: i64) -> AmbiguousOffset {
         self.0.to_ambiguous_timestamp(Offset::UTC.to_datetime(timestamp(local))).offset()
     }

@@ -1,4 +1,6 @@
 //! Functions of the type `BITMAP`.
+//!
+//! A bitmap is stored as a list of distinct integers, sorted as unsigned 32-bit numbers.
 
 use stormglass_api::value::Value;
 
@@ -23,11 +25,11 @@ pub(crate) fn is_member_type(ty: SqlType) -> bool {
 
 /// Combines two bitmaps. `keeps` receives whether a member is in the first and in the second.
 fn combine(args: &[Argument], keeps: fn(bool, bool) -> bool) -> Result<Value, String> {
-    let both = [0, 1].map(|at| Vec::from_iter(members(&args[at].0)));
-    let is_in = |at: usize, member: &u32| both[at].binary_search(member).is_ok();
-    let mut all = both.concat();
-    all.retain(|member| keeps(is_in(0, member), is_in(1, member)));
-    Ok(build(all))
+    let bitmaps = [0, 1].map(|side| Vec::from_iter(members(&args[side].0)));
+    let is_in = |side: usize, member: &u32| bitmaps[side].binary_search(member).is_ok();
+    let mut result = bitmaps.concat();
+    result.retain(|member| keeps(is_in(0, member), is_in(1, member)));
+    Ok(build(result))
 }
 
 const BITMAPS: TypeRule =

@@ -1,5 +1,11 @@
-//! Functions of arrays, maps and rows. In their table, `a` stands for the arguments, each a value
-//! with its type, and `t` for the types alone.
+//! Functions of arrays, maps and rows. In the function table, `a` is the arguments, each a value
+//! with its type, and `t` is the types alone.
+//!
+//! A `strict` function returns null for any null argument without being called; a `lenient` one
+//! handles nulls itself. Both are declared with a name, the minimum and maximum number of
+//! arguments, a rule that returns the result type (`None` for invalid arguments), and a body.
+//!
+//! At run time a map is a list of `[key, value]` entries.
 
 use stormglass_api::grouping::java::hash_code;
 use stormglass_api::value::Value;
@@ -34,6 +40,7 @@ fn elements(args: &[Argument]) -> impl DoubleEndedIterator<Item = Value> {
     args[0].0.items().iter().cloned()
 }
 
+/// Returns null if the first argument is null, and otherwise the result of `function`.
 fn unless_null(args: &[Argument], function: impl FnOnce() -> Value) -> Result<Value, String> {
     Ok(if args[0].0 == Value::Null { Value::Null } else { function() })
 }
@@ -52,7 +59,7 @@ fn sorted(args: &[Argument]) -> Vec<Value> {
 
 /// `ARRAY_SORT`: nulls are the smallest values, unless the third argument places them.
 fn sort(args: &[Argument]) -> Value {
-    let flag = |at: usize| args.get(at).map(|(flag, _)| *flag == Value::Bool(true));
+    let flag = |index: usize| args.get(index).map(|(flag, _)| *flag == Value::Bool(true));
     let (mut values, ascending) = (sorted(args), flag(1).unwrap_or(true));
     if !ascending {
         values.reverse();
@@ -259,18 +266,19 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
             let between_pairs = Regex::with_positions(pattern.unwrap_or(","))?;
             let equals = Regex::with_positions("=")?;
             Ok(std::sync::Arc::new(move |a| {
-                let given =
+                let key_separator =
                     a.get(2).map(|_| Regex::with_positions(string_arg(a, 2))).transpose()?;
                 let mut pairs = between_pairs.split(string_arg(a, 0), usize::MAX)?;
                 // Java's `split` drops empty parts at the end.
                 while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
                 let mut map: Vec<(Value, Value)> = Vec::new();
                 for pair in pairs {
-                    let parts = given.as_ref().unwrap_or(&equals).split(pair, 2)?;
+                    let parts = key_separator.as_ref().unwrap_or(&equals).split(pair, 2)?;
                     let value = parts.get(1).map_or(Value::Null, |&part| part.into());
                     map.push((parts[0].into(), value));
                 }
-                // The order is that of a `HashMap` with just enough buckets.
+                // The order is that of a Java `HashMap` with just enough buckets for its load
+                // factor of 3/4.
                 let buckets = (map.len() * 4).div_ceil(3).next_power_of_two();
                 map.cold_sort_by_key(|(key, _)| {
                     let hash = hash_code(key) as u32;

@@ -1,6 +1,9 @@
 //! Functions that read and build JSON texts and values of the type `VARIANT`.
 //!
-//! The parser turns the clauses of these functions into further arguments.
+//! The parser turns the clauses of these functions into further arguments. The path functions get
+//! the JSON text, the path, and two arguments each for `ON EMPTY` and `ON ERROR`: the default
+//! result, and whether to fail instead. In the function table, `a` is the arguments and `t` their
+//! types.
 
 use std::fmt::Write as _;
 
@@ -42,11 +45,13 @@ fn quote_as_ascii(text: &str) -> String {
 /// `PARSE_JSON`. The second argument allows repeated keys.
 fn parse_variant(args: &[Argument], _: SqlType) -> Result<Value, String> {
     let given = string_arg(args, 0);
-    let json = document(given).ok_or_else(|| format!("'{given}' is no JSON"))?;
+    let json = document(given).ok_or_else(|| format!("'{given}' is not valid JSON"))?;
     let mut normalizer = Normalizer { number: text::variant_number, has_repeated_key: false };
     let variant = normalizer.write(json, text::MAX_LEVELS);
     if normalizer.has_repeated_key && !matches!(args, [_, (Value::Bool(true), _)]) {
-        return Err(format!("'{given}' has a key twice; PARSE_JSON(text, TRUE) takes the last"));
+        return Err(format!(
+            "'{given}' has a duplicate key; PARSE_JSON(text, TRUE) keeps the last"
+        ));
     }
     text_result(variant)
 }
@@ -63,12 +68,14 @@ pub const VARIANT_ITEM: ScalarFunction = strict(
         let json = string_arg(a, 0);
         let item = match a[1].0.as_str() {
             Some(key) if json.starts_with('{') => text::member(json, key),
-            Some(key) => return Err(format!("the VARIANT {json} is no object, so has no '{key}'")),
+            Some(key) => {
+                return Err(format!("the VARIANT {json} is not an object, so has no '{key}'"));
+            }
             None if json.starts_with('[') => {
                 let at = usize::try_from(int_arg(a, 1).saturating_sub(1)).ok();
                 at.and_then(|at| elements(json).get(at).copied())
             }
-            None => return Err(format!("the VARIANT {json} is no array, so has no elements")),
+            None => return Err(format!("the VARIANT {json} is not an array, so has no elements")),
         };
         Ok(item.map_or(Value::Null, Value::from))
     },
@@ -85,8 +92,11 @@ fn at_path(
         if args[0].0 == Value::Null {
             return Ok(Value::Null);
         }
-        let found = path.find(string_arg(args, 0)).and_then(|json| result(args, json, path.miss()));
-        found.or_else(|miss| match args[miss as usize + 1].0 {
+        let outcome =
+            path.find(string_arg(args, 0)).and_then(|json| result(args, json, path.miss()));
+        // Apply `ON EMPTY` or `ON ERROR`. The discriminant of `miss` is the index of its default
+        // result.
+        outcome.or_else(|miss| match args[miss as usize + 1].0 {
             Value::Bool(true) => {
                 let (json, path) = (string_arg(args, 0), string_arg(args, 1));
                 Err(format!("'{json}' has no such value at '{path}'"))
@@ -138,6 +148,7 @@ fn to_json(value: &Value, ty: SqlType) -> String {
     }
 }
 
+/// Lets a path function be called with null arguments, since its default results may be null.
 const fn lenient_at_path(function: ScalarFunction) -> ScalarFunction {
     ScalarFunction { is_strict: false, ..function }
 }
@@ -212,7 +223,7 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
         "" => Ok(Value::Null),
         given => match document(given) {
             Some(json) => text_result(text::normalize(json)),
-            None => Err(format!("'{given}' is no JSON")),
+            None => Err(format!("'{given}' is not valid JSON")),
         },
     }),
     lenient("JSON_OBJECT", (0, MANY), TEXT_TO_TEXT, |a, _| {

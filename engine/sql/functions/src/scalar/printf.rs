@@ -16,7 +16,8 @@ struct Specifier<'a> {
     conversion: char,
 }
 
-/// Gives null for an invalid format, and for an argument of the wrong type.
+/// Formats the arguments by the first one. Returns null for an invalid format, and for an argument
+/// of the wrong type.
 pub(super) fn printf(args: &[Argument], _: SqlType) -> Result<Value, String> {
     let Some(mut rest) = args[0].0.as_str() else { return Ok(Value::Null) };
     let (mut text, mut consumed, mut position) = (String::new(), 0, 0);
@@ -32,6 +33,8 @@ pub(super) fn printf(args: &[Argument], _: SqlType) -> Result<Value, String> {
             '%' => Some("%".into()),
             'n' => Some("\n".into()),
             _ => {
+                // Choose the argument: `<` repeats the previous one, `n$` names one, and otherwise
+                // it is the next in order.
                 if !specifier.has('<') {
                     consumed += usize::from(specifier.position.is_none());
                     position = specifier.position.unwrap_or(consumed);
@@ -58,6 +61,7 @@ fn take_number(text: &mut &str) -> Option<usize> {
 }
 
 impl<'a> Specifier<'a> {
+    /// Parses the specifier that follows a `%`, and advances `text` past it.
     fn read(text: &mut &'a str) -> Option<Self> {
         let mut ahead = *text;
         let position = take_number(&mut ahead).filter(|_| take(&mut ahead, "$") == "$");
@@ -75,6 +79,7 @@ impl<'a> Specifier<'a> {
         self.flags.contains(flag)
     }
 
+    /// Whether Java allows these flags and this precision for the conversion.
     fn is_valid(&self) -> bool {
         let (flags, takes_precision) = match self.conversion {
             's' | 'S' | 'b' | 'B' => ("<-", true),
@@ -88,6 +93,7 @@ impl<'a> Specifier<'a> {
         };
         self.flags.chars().all(|flag| flags.contains(flag))
             && (takes_precision || self.precision.is_none())
+            // `-` and `0` exclude each other and need a width. `+` and space exclude each other.
             && self.flags.matches(['-', '0']).count() <= self.width.min(1)
             && self.flags.matches(['+', ' ']).count() <= 1
     }
@@ -98,8 +104,10 @@ impl<'a> Specifier<'a> {
         if self.has('-') { text + &padding } else { padding + &text }
     }
 
+    /// Formats an argument, without justification. Returns `None` if its type does not fit the
+    /// conversion.
     fn convert(&self, (value, ty): &Argument) -> Option<String> {
-        // Flink passes its internal values: a date is a number, and a decimal is none.
+        // Flink passes its internal values, so a date is a number but a decimal is not.
         let ty = if matches!(ty, SqlType::Date | SqlType::Time(_)) { SqlType::Int } else { *ty };
         let text = match (self.conversion.to_ascii_lowercase(), value, ty) {
             ('b', ..) => (!matches!(value, Value::Null | Value::Bool(false))).to_string(),
@@ -142,12 +150,13 @@ impl<'a> Specifier<'a> {
         let (units, scale) = decimal::parse_wide(&format!("{:e}", number.abs()))?;
         // The digits of the number up to this place after the point.
         let digits_to = |place: i32| {
-            let kept = decimal::rescale(units, scale, place.min(scale)).unwrap_or_default();
-            kept.to_string() + &"0".repeat((place - scale).max(0) as usize)
+            let rounded = decimal::rescale(units, scale, place.min(scale)).unwrap_or_default();
+            rounded.to_string() + &"0".repeat((place - scale).max(0) as usize)
         };
         let (kind, precision) = (self.conversion.to_ascii_lowercase(), self.precision.unwrap_or(6));
         let places = if kind == 'g' { precision.max(1) - 1 } else { precision } as i32;
         let mut exponent = units.to_string().len() as i32 - 1 - scale;
+        // Rounding can carry into a new digit, as from 9.99 to 10.0.
         exponent += i32::from(digits_to(places - exponent).len() as i32 > places + 1);
         let (places, shift) = match kind {
             'f' => (places, None),
@@ -163,6 +172,7 @@ impl<'a> Specifier<'a> {
         Some(self.signed(number.is_sign_negative(), text))
     }
 
+    /// Adds the sign, thousands separators and zero padding that the flags ask for.
     fn signed(&self, is_negative: bool, mut digits: String) -> String {
         let mut ungrouped = digits.bytes().take_while(u8::is_ascii_digit).count();
         while self.has(',') && ungrouped > 3 {

@@ -1,4 +1,6 @@
-//! Functions of URLs, encodings and single characters.
+//! Scalar SQL functions for URLs, encodings, hashes and single characters. In the function table,
+//! `a` is the arguments and `t` their types. A `strict` function returns null for any null argument
+//! without being called; a `lenient` one handles nulls itself.
 
 use std::fmt::Write as _;
 
@@ -136,7 +138,7 @@ fn charset_arg(args: &[Argument]) -> Result<Charset, String> {
         }
         other => {
             let known = "UTF-8, UTF-16, UTF-16BE, UTF-16LE, US-ASCII, ISO-8859-1";
-            return Err(format!("the character set '{other}' is none of {known}"));
+            return Err(format!("the character set '{other}' is not one of {known}"));
         }
     })
 }
@@ -186,7 +188,7 @@ fn parse_address(text: &str) -> Option<i64> {
     Some(u32::from_be_bytes(bytes).into())
 }
 
-/// `HASH_CODE`: Java's `hashCode` of Flink's internal value. That of a text loses its sign.
+/// `HASH_CODE`: Java's `hashCode` of Flink's internal value. For a string, the absolute value.
 fn hash_code((value, ty): &Argument) -> i32 {
     let add = |hash: i32, part: i32| hash.wrapping_mul(31).wrapping_add(part);
     match (value, ty) {
@@ -222,15 +224,16 @@ fn overlay(args: &[Argument]) -> String {
     if !(1..=units.clone().count() as i64).contains(&start) {
         return text.to_string();
     }
-    let kept = start as usize - 1;
-    let rest = units.clone().skip(kept.saturating_add(length as usize)).filter(|_| length > 0);
-    from_utf16(units.take(kept).chain(new).chain(rest))
+    let prefix_length = start as usize - 1;
+    let rest =
+        units.clone().skip(prefix_length.saturating_add(length as usize)).filter(|_| length > 0);
+    from_utf16(units.take(prefix_length).chain(new).chain(rest))
 }
 
-/// Whether the first argument is a text that is not empty, and whose characters all pass a test.
-/// Converts a decimal digit of any script that fits Java's `char`. `char::is_numeric` also takes
-/// fractions and Roman numerals.
+/// Converts a decimal digit of any script to ASCII, if it fits in Java's `char`. `char::is_numeric`
+/// would also accept fractions and Roman numerals.
 fn ascii_digit(letter: char) -> Option<char> {
+    // The code point of the digit zero in each script. The other nine digits follow it.
     const ZEROS: [u32; 37] = [
         0x30, 0x660, 0x6f0, 0x7c0, 0x966, 0x9e6, 0xa66, 0xae6, 0xb66, 0xbe6, 0xc66, 0xce6, 0xd66,
         0xde6, 0xe50, 0xed0, 0xf20, 0x1040, 0x1090, 0x17e0, 0x1810, 0x1946, 0x19d0, 0x1a80, 0x1a90,
@@ -240,7 +243,7 @@ fn ascii_digit(letter: char) -> Option<char> {
     ZEROS.iter().find_map(|zero| char::from_digit(u32::from(letter).checked_sub(*zero)?, 10))
 }
 
-/// Cuts bytes off at the length in the second argument, and pads them with zeros if the third is
+/// Truncates bytes to the length in the second argument, and pads them with zeros if the third is
 /// true.
 pub const FIT_BYTES: ScalarFunction = strict(
     "CAST AS BINARY",
@@ -255,8 +258,9 @@ pub const FIT_BYTES: ScalarFunction = strict(
     },
 );
 
-fn consists_of(args: &[Argument], test: fn(char) -> bool) -> Result<Value, String> {
-    Ok((!string_arg(args, 0).is_empty() && string_arg(args, 0).chars().all(test)).into())
+/// Whether the first argument is a non-empty string whose characters are all allowed.
+fn consists_of(args: &[Argument], is_allowed: fn(char) -> bool) -> Result<Value, String> {
+    Ok((!string_arg(args, 0).is_empty() && string_arg(args, 0).chars().all(is_allowed)).into())
 }
 
 pub(super) const FUNCTIONS: &[ScalarFunction] = &[
@@ -289,7 +293,9 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
     strict("FROM_BASE64", (1, 1), BYTES_TO_TEXT, |a, _| {
         match BASE64_DECODER.decode(bytes_arg(a)) {
             Ok(bytes) => text_result(String::from_utf8_lossy(&bytes)),
-            Err(_) => Err(format!("'{}' is no Base64", String::from_utf8_lossy(bytes_arg(a)))),
+            Err(_) => {
+                Err(format!("'{}' is not valid Base64", String::from_utf8_lossy(bytes_arg(a))))
+            }
         }
     }),
     strict(
@@ -388,7 +394,7 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
                 cast::parse_double(text.trim()).is_some()
                     || String::from_iter(ascii).parse::<i64>().is_ok()
             }
-            // As in Flink, a `DECIMAL` is none.
+            // As in Flink, this is false for a `DECIMAL`.
             (value, ty) => *value != Value::Null && (ty.is_integer() || ty.is_float()),
         }))
     }),

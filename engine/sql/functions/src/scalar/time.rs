@@ -1,4 +1,8 @@
 //! Functions that convert between texts, local times and instants.
+//!
+//! The simulation keeps times in milliseconds. A *fine* time is one for which Flink keeps more
+//! digits; the last functions here detect where that makes a difference. In the function table, `a`
+//! is the arguments and `t` their types.
 
 use std::sync::Arc;
 
@@ -16,21 +20,23 @@ use crate::decimal;
 use crate::expression::{Expression, Node, Operation};
 use crate::types::SqlType;
 
-/// Compiles a function that parses a text. An offset in the text is subtracted; without one, the
-/// zone in the optional third argument is.
+/// Compiles a function that parses a string to an instant. It uses the UTC offset in the string if
+/// there is one, and otherwise the zone in the optional third argument.
 fn parser(pattern: Option<&str>, usage: PatternUse) -> Result<CompiledFn, String> {
     let Some(pattern) = pattern else {
         return Ok(Arc::new(|args| {
             let text = string_arg(args, 0);
             let instant = datetime::parse_loose_timestamp(text, false);
-            instant.map(Value::Int).ok_or_else(|| format!("'{text}' is no timestamp"))
+            instant.map(Value::Int).ok_or_else(|| format!("'{text}' is not a timestamp"))
         }));
     };
     let pattern = DatePattern::new(pattern, usage)?;
     Ok(Arc::new(move |args| {
         let (text, is_strict) = (string_arg(args, 0), usage == PatternUse::Parse);
         if pattern.lacks_day(text) {
-            return Err(format!("'{text}' is no day of 1970: the pattern needs the year as yyyy"));
+            return Err(format!(
+                "'{text}' is not a day in 1970: the pattern needs the year as yyyy"
+            ));
         }
         // Java's `ZoneId` lacks these names of the zone database.
         if is_strict && matches!(string_arg(args, 2), "EST" | "HST" | "MST" | "ROC") {
@@ -158,6 +164,8 @@ pub fn fine_time_arguments(expr: &Expression) -> Option<&[Expression]> {
         Operation::Function(function) => {
             matches!(function.name(), "TO_TIMESTAMP" | "TO_TIMESTAMP_LTZ")
                 && (has_fine_type(expr)
+                    // A float, a pattern or a variable precision can give finer digits than the
+                    // type says.
                     || args[0].ty.is_float()
                     || args
                         .get(1)
@@ -168,6 +176,7 @@ pub fn fine_time_arguments(expr: &Expression) -> Option<&[Expression]> {
     is_fine.then_some(&args[..])
 }
 
+/// Whether an expression is a timestamp with a precision above milliseconds.
 pub fn has_fine_type(expr: &Expression) -> bool {
     matches!(expr.ty, SqlType::Timestamp(4..) | SqlType::TimestampLtz(4..))
 }
@@ -175,7 +184,7 @@ pub fn has_fine_type(expr: &Expression) -> bool {
 /// Whether a call cuts off digits of a time that Flink keeps, even beyond the result's type.
 pub fn cuts_time(expr: &Expression, row: &[Value]) -> bool {
     let Some(args) = fine_time_arguments(expr) else { return false };
-    let value = |at: usize| args.get(at).and_then(|arg| arg.eval(row).ok());
+    let value = |index: usize| args.get(index).and_then(|arg| arg.eval(row).ok());
     let (Some(first), Ok(Value::Int(_))) = (value(0), expr.eval(row)) else { return false };
     let is_fine = |text: &str| datetime::fine_times(text).next().is_some();
     match (first, value(1)) {
@@ -184,8 +193,13 @@ pub fn cuts_time(expr: &Expression, row: &[Value]) -> bool {
             let fits = DatePattern::new(&pattern, PatternUse::Parse)
                 .is_ok_and(|pattern| pattern.parse(&text).is_some());
             let is_instant = matches!(expr.ty, SqlType::TimestampLtz(_));
-            let mut further = text.bytes().rev().take(usize::from(pattern_precision(&pattern) - 3));
-            if fits { is_instant && further.any(|digit| digit != b'0') } else { is_fine(&text) }
+            let mut finer_digits =
+                text.bytes().rev().take(usize::from(pattern_precision(&pattern) - 3));
+            if fits {
+                is_instant && finer_digits.any(|digit| digit != b'0')
+            } else {
+                is_fine(&text)
+            }
         }
         (Value::Str(text), _) => is_fine(&text),
         (number, digits) => {

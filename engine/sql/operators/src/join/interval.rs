@@ -1,4 +1,6 @@
-//! Interval join.
+//! Interval join: buffers the rows of both sides until the watermark shows that they can no longer
+//! match. `side` is 0 for the left input and 1 for the right. An outer join *keeps* a side: it
+//! emits that side's unmatched rows, padded with nulls, when they expire.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -25,6 +27,8 @@ const CLEANUP_TIMERS: &[ValueState; 2] =
     &[ValueState::new(2, SqlCell::LeftCleanup.name()), ValueState::new(3, "right-cleanup")];
 
 /// Joins rows with equal keys whose times are within given bounds.
+///
+/// As in `TimeIntervalJoin` of Flink 2.3.
 #[derive(Clone, PartialEq, Debug)]
 pub struct IntervalJoin {
     pub spec: JoinSpec,
@@ -61,9 +65,9 @@ impl IntervalJoin {
         cx.bolt.put(CLEANUP_TIMERS[side], at.into());
     }
 
-    /// Calls `visit` with the time and the values of each buffered row of a side. It appends its
-    /// output, and returns whether the row has matched. Removes the rows up to `expired`, emits all
-    /// output, and returns the earliest time that is left.
+    /// Calls `visit` with the time and values of each buffered row of a side; `visit` appends its
+    /// output and returns whether the row has matched. Then removes the rows up to `expired`, emits
+    /// all output, and returns the earliest remaining time.
     #[inline]
     fn sweep(
         &self,
@@ -78,6 +82,7 @@ impl IntervalJoin {
         let (stride, mut earliest) = (PREFIX + self.spec.widths[side], None);
         cx.with_buffer(|cx, output| {
             cx.try_update_list(&ROWS[side], |buffered| {
+                // Compact the list in place: move each row that remains down to `kept_end`.
                 let (mut kept_end, mut start) = (0, 0);
                 while let (before, rest) = buffered.split_at_mut(start)
                     && let Some([Value::Int(time), Value::Bool(has_matched), row @ ..]) =
@@ -129,12 +134,13 @@ impl StreamOperator for IntervalJoin {
             }
             return Ok(());
         };
+        // The times that a matching row of the other side can have.
         let (from, to) = (time - self.upper_bounds[other], time + self.upper_bounds[side]);
         let (mut has_match, can_match) = (false, spec.can_match(side, row));
         let expired = self.expired_until(other, watermark);
-        self.sweep(other, expired, cx, |at, candidate, output| {
+        self.sweep(other, expired, cx, |candidate_time, candidate, output| {
             let matches = can_match
-                && (from..=to).contains(&at)
+                && (from..=to).contains(&candidate_time)
                 && spec.matches(side, row, candidate, output)?;
             if matches {
                 has_match = true;
@@ -147,6 +153,7 @@ impl StreamOperator for IntervalJoin {
             let kind = if has_effect { LateKind::Processed } else { LateKind::Dropped };
             cx.bolt.late(kind, time, row);
         }
+        // Buffer the row if a match can still arrive. Otherwise its result is final.
         if watermark < to {
             let has_match = has_match && !cx.bolt.bug(bugs::EARLIER_PARTNER_FORGOTTEN);
             let is_first = cx.update_list(&ROWS[side], |buffered| {

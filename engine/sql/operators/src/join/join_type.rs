@@ -1,4 +1,4 @@
-//! The types of joins.
+//! Join types: inner, outer, semi and anti.
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum JoinType {

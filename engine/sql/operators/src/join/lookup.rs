@@ -1,7 +1,7 @@
 //! Look-up join (`FOR SYSTEM_TIME AS OF` a processing time).
 //!
-//! The second input has the changes of the table. One task applies them to a copy of the table, and
-//! answers the look-ups from that copy. A change of the table emits nothing.
+//! The second input is the table's changelog. One task applies its changes to a copy of the table,
+//! and answers the look-ups from that copy. A change of the table emits nothing.
 //!
 //! The rows that exist before the job starts belong to the operator, not to its state. No look-up
 //! waits for them, and no fault loses them.
@@ -25,12 +25,13 @@ use crate::state::SqlCell;
 const TABLE: ValueState = ValueState::new(0, "table");
 /// `[look-up key, rows, time of writing, time of access]` lists, least recently used first.
 pub const CACHE: ValueState = ValueState::new(1, SqlCell::Cache.name());
-/// `[left row, rows]` lists: the answers that live left rows have got.
+/// `[left row, rows]` lists: the look-up result of each live left row.
 const ANSWERS: ValueState = ValueState::new(2, "answers");
-/// One entry: the number of changes of the table. Without it, `TABLE` lacks the initial rows.
+/// One entry: the number of table changes so far. While it is unset, `TABLE` does not yet contain
+/// the initial rows.
 const CHANGES: ValueState = ValueState::new(3, "changes");
 
-/// Flink's partial look-up cache. Times are in milliseconds.
+/// Flink's partial look-up cache (`DefaultLookupCache` in Flink 2.3). Times are in milliseconds.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct LookupCache {
     pub max_rows: usize,
@@ -41,7 +42,7 @@ pub struct LookupCache {
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct LookupJoin {
-    /// Number of columns of each side. A row's further columns only route it.
+    /// Number of columns of each side. Any extra columns are only used for routing.
     pub widths: [usize; 2],
     /// The look-up key, over the columns of each side.
     pub keys: [Vec<Expression>; 2],
@@ -49,7 +50,8 @@ pub struct LookupJoin {
     pub on: Option<Expression>,
     pub is_outer: bool,
     pub cache: Option<LookupCache>,
-    /// Whether a retraction gets the answer that its row got, in place of a new one.
+    /// Whether a retraction reuses the look-up result of the row that it retracts, instead of
+    /// looking it up again.
     pub remembers_answers: bool,
     /// The entries of `TABLE` before its first change.
     pub initial: Arc<[Value]>,
@@ -64,8 +66,8 @@ const VALUE: usize = 1;
 const WRITTEN_AT: usize = 2;
 const READ_AT: usize = 3;
 
-fn part(entry: &Value, at: usize) -> &Value {
-    &unpack_row(entry)[at]
+fn part(entry: &Value, position: usize) -> &Value {
+    &unpack_row(entry)[position]
 }
 
 /// Returns the positions of the rows with a look-up key.
@@ -80,7 +82,8 @@ impl LookupJoin {
         Ok(pack_row(&key.collect::<Result<Vec<_>, _>>()?))
     }
 
-    /// Sets the initial rows. A row whose key fails is reported when it arrives as a change.
+    /// Sets the initial rows. A row whose key cannot be evaluated is reported when it arrives as a
+    /// change.
     pub fn with_rows(self, rows: &[Vec<Value>]) -> LookupJoin {
         let entry = |row: &Vec<Value>| Some(pack_row(&[self.key(1, row).ok()?, pack_row(row)]));
         let mut entries: Vec<Value> = rows.iter().filter_map(entry).collect();
@@ -88,22 +91,24 @@ impl LookupJoin {
         LookupJoin { initial: entries.into(), ..self }
     }
 
+    /// Handles a change of the table. The first change copies the initial rows into state.
     fn on_change(&self, change: RowKind, row: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        // The row is among the initial ones already. Only report a key that cannot be evaluated.
         if self.is_static {
             return self.key(1, row).map(drop);
         }
-        let earlier = cx.update_list(&CHANGES, |count| {
-            let earlier = count.pop().and_then(|count| count.as_int()).unwrap_or(0);
-            count.push((earlier + 1).into());
-            earlier as usize
+        let earlier_changes = cx.update_list(&CHANGES, |count| {
+            let earlier_changes = count.pop().and_then(|count| count.as_int()).unwrap_or(0);
+            count.push((earlier_changes + 1).into());
+            earlier_changes as usize
         });
         cx.update_list(&TABLE, |table| {
-            if earlier == 0 {
+            if earlier_changes == 0 {
                 *table = self.initial.to_vec();
             }
             match self.primary_key.is_empty() {
                 // The initial rows arrive as changes too. With a key, each replaces itself.
-                true if earlier < self.initial.len() => Ok(()),
+                true if earlier_changes < self.initial.len() => Ok(()),
                 // An update of a row with a primary key is atomic.
                 false if change == RowKind::UpdateBefore => Ok(()),
                 _ => self.change_table(change, row, table),
@@ -111,6 +116,7 @@ impl LookupJoin {
         })
     }
 
+    /// Removes the row that a change replaces or retracts, and inserts the new row, if any.
     fn change_table(&self, change: RowKind, row: &[Value], table: &mut Vec<Value>) -> Outcome {
         let is_replaced = |entry: &Value| {
             let old = unpack_row(part(entry, VALUE));
@@ -141,10 +147,13 @@ impl LookupJoin {
     /// Returns the list of the rows with this key, from the cache if possible.
     fn look_up(&self, key: Value, cx: &mut OperatorContext<'_>) -> Value {
         let table = if cx.list(&CHANGES).is_empty() { &self.initial[..] } else { cx.list(&TABLE) };
-        let found = table[range_of(table, &key)].iter();
-        let mut rows = pack_row(&found.map(|entry| part(entry, VALUE).clone()).collect::<Vec<_>>());
+        let table_entries = table[range_of(table, &key)].iter();
+        let mut rows =
+            pack_row(&table_entries.map(|entry| part(entry, VALUE).clone()).collect::<Vec<_>>());
         let Some(cache) = self.cache else { return rows };
         let now = cx.processing_time();
+        // Evict expired entries. A cached answer, even a stale one, replaces the table's, and
+        // becomes the most recently used.
         cx.update_list(&CACHE, |entries| {
             let age = |entry: &Value, at| now - part(entry, at).as_int().unwrap_or(0);
             entries.retain(|entry| {

@@ -1,4 +1,7 @@
 //! Event-time temporal join (`FOR SYSTEM_TIME AS OF`).
+//!
+//! `side` 0 has the left rows, which wait for the watermark. `side` 1 has the versions of the right
+//! table.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -23,6 +26,8 @@ const TIMER: ValueState = ValueState::new(2, "timer");
 
 /// Joins each left row with the version valid at its event time, once the watermark reaches that
 /// time.
+///
+/// As in `TemporalRowTimeJoinOperator` of Flink 2.3.
 #[derive(Clone, PartialEq, Debug)]
 pub struct TemporalJoin {
     pub spec: JoinSpec,
@@ -32,7 +37,7 @@ pub struct TemporalJoin {
     pub times: [usize; 2],
 }
 
-/// Returns the first versions, up to one whose time is not wanted.
+/// Returns the leading versions whose times satisfy `is_wanted`.
 fn versions_while(versions: &[Value], is_wanted: impl Fn(i64) -> bool) -> &[[Value; 3]] {
     let (versions, _) = versions.as_chunks::<3>();
     &versions[..versions.partition_point(|[time, ..]| is_wanted(time.as_int().unwrap_or(0)))]
@@ -49,32 +54,34 @@ impl StreamOperator for TemporalJoin {
         if side == 1 && change == RowKind::UpdateBefore {
             return Ok(());
         }
-        let Some(at) = row[self.times[side]].as_int() else {
+        let Some(event_time) = row[self.times[side]].as_int() else {
             if side == 0 && self.outer {
                 cx.emit(change, &self.spec.concat(0, row, None))?;
             }
             return Ok(());
         };
-        let entry = [at.into(), encode_kind(change), pack_row(row)];
-        if at <= cx.watermark() {
-            cx.bolt.late(LateKind::Processed, at, row);
+        let entry = [event_time.into(), encode_kind(change), pack_row(row)];
+        if event_time <= cx.watermark() {
+            cx.bolt.late(LateKind::Processed, event_time, row);
         }
         let mut entries = cx.take_list(&ROWS[side]);
         if side == 0 {
             entries.extend(entry);
         } else {
             // The new version replaces one with the same time.
-            let start = versions_while(&entries, |time| time < at).as_flattened().len();
-            let end = versions_while(&entries, |time| time <= at).as_flattened().len();
+            let start = versions_while(&entries, |time| time < event_time).as_flattened().len();
+            let end = versions_while(&entries, |time| time <= event_time).as_flattened().len();
             entries.splice(start..end, entry);
         }
         cx.put_list(&ROWS[side], entries);
         // One timer, for the earliest row, is enough.
         let timer = cx.bolt.get(TIMER).and_then(Value::as_int);
-        if timer.is_none_or(|timer| at < timer) {
-            timer.into_iter().for_each(|timer| cx.delete_timer(timer));
-            cx.bolt.put(TIMER, at.into());
-            cx.set_timer(at);
+        if timer.is_none_or(|timer| event_time < timer) {
+            if let Some(timer) = timer {
+                cx.delete_timer(timer);
+            }
+            cx.bolt.put(TIMER, event_time.into());
+            cx.set_timer(event_time);
         }
         Ok(())
     }
@@ -82,15 +89,18 @@ impl StreamOperator for TemporalJoin {
     fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let watermark = cx.watermark();
         let (waiting, mut versions) = (cx.take_list(&ROWS[0]), cx.take_list(&ROWS[1]));
-        let (mut kept, mut next) = (Vec::new(), None);
+        let (mut still_waiting, mut next_timer) = (Vec::new(), None);
         for entry @ [time, kind, row] in waiting.as_chunks().0 {
-            let (at, left_row) = (time.as_int().unwrap_or(0), unpack_row(row));
-            if at > watermark {
-                next = Some(next.map_or(at, |next: i64| next.min(at)));
-                kept.extend_from_slice(entry);
+            let (event_time, left_row) = (time.as_int().unwrap_or(0), unpack_row(row));
+            if event_time > watermark {
+                next_timer = Some(
+                    next_timer.map_or(event_time, |next_timer: i64| next_timer.min(event_time)),
+                );
+                still_waiting.extend_from_slice(entry);
                 continue;
             }
-            let valid = match versions_while(&versions, |time| time <= at) {
+            // The latest version up to the row's time is valid, unless it is a delete.
+            let valid = match versions_while(&versions, |time| time <= event_time) {
                 [.., [_, kind, version]] if decode_kind(kind).adds() => Some(unpack_row(version)),
                 _ => None,
             };
@@ -107,13 +117,15 @@ impl StreamOperator for TemporalJoin {
             }
         }
         // Keep the version that is valid at the watermark, and drop older ones.
-        let old = versions_while(&versions, |time| time <= watermark).len();
-        let valid = usize::from(old > 0 && !cx.bolt.bug(bugs::VALID_VERSION_DROPPED));
-        versions.drain(..3 * (old - valid));
-        cx.put_list(&ROWS[0], kept);
+        let past_versions = versions_while(&versions, |time| time <= watermark).len();
+        let valid = usize::from(past_versions > 0 && !cx.bolt.bug(bugs::VALID_VERSION_DROPPED));
+        versions.drain(..3 * (past_versions - valid));
+        cx.put_list(&ROWS[0], still_waiting);
         cx.put_list(&ROWS[1], versions);
-        cx.bolt.put(TIMER, next.map_or(Value::Null, Value::Int));
-        next.into_iter().for_each(|next| cx.set_timer(next));
+        cx.bolt.put(TIMER, next_timer.map_or(Value::Null, Value::Int));
+        if let Some(next_timer) = next_timer {
+            cx.set_timer(next_timer);
+        }
         Ok(())
     }
 }

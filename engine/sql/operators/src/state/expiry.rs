@@ -1,7 +1,7 @@
 //! Time to live (`table.exec.state.ttl`), in processing time. Expiry emits nothing.
 //!
-//! [`KeyTtl`] gives all state of a key one clock. Joins, top-Ns and aggregates also have a clock
-//! for each entry. Expired state is deleted at its next access.
+//! [`KeyTtl`] gives all state of a key one deadline. Joins, top-Ns and aggregates also have a
+//! deadline for each entry. Expired state is deleted at its next access.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ pub struct KeyTtl {
     pub renewal: Renewal,
 }
 
-/// Returns the time of the wall clock, in nanoseconds, at which an entry written now expires.
+/// Returns the wall-clock time, in nanoseconds, at which an entry written now expires.
 pub(crate) fn deadline_after(ttl: Span, cx: &mut OperatorContext<'_>) -> i64 {
     cx.bolt.stamp().saturating_add_unsigned(ttl.0)
 }
@@ -43,6 +43,7 @@ pub(crate) fn has_passed(deadline: &Value, now: i64) -> bool {
     deadline.as_int().is_some_and(|deadline| deadline <= now)
 }
 
+/// Tells the checkers that state of the operator's input `side` has expired.
 pub(crate) fn report_expiry(side: usize, cx: &mut OperatorContext<'_>) {
     cx.bolt.late(LateKind::ExpiredState(side as u8), 0, &[]);
 }
@@ -73,6 +74,7 @@ impl Expiring {
         Expiring { operator, ttl, deadline }
     }
 
+    /// Moves the deadline of the current key, if its `Renewal` rule says so.
     fn renew(&self, cx: &mut OperatorContext<'_>) {
         let earliest = deadline_after(self.ttl.after, cx);
         let deadline = match (self.ttl.renewal, cx.bolt.get(self.deadline).and_then(Value::as_int))
@@ -111,14 +113,14 @@ impl StreamOperator for Expiring {
         Ok(())
     }
 
-    fn on_timer(&self, at: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_timer(&self, time: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         self.expire(cx);
         if self.ttl.renewal == Renewal::CleanupTimer
             && cx.bolt.get(self.deadline).and_then(Value::as_int).is_some()
         {
             self.renew(cx);
         }
-        self.operator.on_timer(at, key, cx)?;
+        self.operator.on_timer(time, key, cx)?;
         if self.ttl.renewal == Renewal::Output {
             self.renew(cx);
         }

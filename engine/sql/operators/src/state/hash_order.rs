@@ -1,7 +1,7 @@
 //! The order in which Flink's heap state returns the entries of a small map: that of a `HashMap`.
 //!
-//! It decides ties further down, and with them final tables. The order within a bucket is not
-//! imitated, nor the size of a map that has shrunk or was restored.
+//! This order breaks ties in downstream operators, and so affects the final tables. The order
+//! within a bucket is not imitated, nor the size of a map that has shrunk or was restored.
 
 use stormglass_api::grouping::java::murmur_words;
 use stormglass_api::value::Value;
@@ -24,21 +24,25 @@ pub fn bucket(hash: u32, entries: usize) -> usize {
 pub fn row_hash(row: &[Value], columns: &[(usize, SqlType)]) -> u32 {
     // The kind of the row takes 8 bits before the null bits.
     let header = (columns.len() + 8).div_ceil(64);
+    // Build the row's binary layout in 8-byte words: the header, one slot per field, and then the
+    // variable-length data, to which a slot points by its offset (high half) and length.
     let mut words = vec![0_u64; header + columns.len()];
-    for (field, (at, ty)) in columns.iter().enumerate() {
+    for (field, (column, ty)) in columns.iter().enumerate() {
         let offset = (words.len() as u64 * 8) << 32;
-        let slot = match (&row[*at], ty) {
+        let slot = match (&row[*column], ty) {
             (Value::Null, SqlType::Decimal(19.., _)) => {
                 words.extend([0; 2]);
                 offset
             }
             (value, SqlType::Decimal(19.., _)) => {
                 let units = decimal::unpack(value);
+                // The leading bytes that Java's `BigInteger.toByteArray` omits.
                 let spare = (units.max(!units).leading_zeros() as usize - 1) / 8;
                 let bytes = &units.to_be_bytes()[spare..];
                 words.extend(bytes.chunks(8).map(word).chain([0]).take(2));
                 offset | bytes.len() as u64
             }
+            // A short string is stored in its slot, with a flag and its length in the top byte.
             (Value::Str(text), _) if text.len() < 8 => {
                 word(text.as_bytes()) | (0x80 | text.len() as u64) << 56
             }
@@ -53,7 +57,7 @@ pub fn row_hash(row: &[Value], columns: &[(usize, SqlType)]) -> u32 {
             (value, _) => (*value == Value::Bool(true)).into(),
         };
         words[header + field] = slot;
-        words[(field + 8) / 64] |= u64::from(row[*at] == Value::Null) << ((field + 8) % 64);
+        words[(field + 8) / 64] |= u64::from(row[*column] == Value::Null) << ((field + 8) % 64);
     }
     murmur_words(42, words.iter().flat_map(|word| [*word as u32, (word >> 32) as u32]))
 }

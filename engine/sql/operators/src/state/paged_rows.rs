@@ -8,6 +8,7 @@ use stormglass_sql_functions::aggregate::list_mut;
 
 use crate::bolt::{pack_row, unpack_row};
 
+/// Number of rows above which a page is split in half.
 const PAGE_ROWS: usize = 64;
 
 /// The position of a row, or the end. A change of the rows makes it invalid.
@@ -93,7 +94,7 @@ impl PagedRows<'_> {
         })
     }
 
-    /// Returns the first row whose index `find` returns, given the values of its page.
+    /// Calls `find` with the values of each page, until it returns the index of a row in that page.
     #[inline]
     pub(crate) fn find_by_page(
         &self,
@@ -103,7 +104,8 @@ impl PagedRows<'_> {
             .find_map(|page| Some(RowCursor { page, start: find(self.page(page))? * self.width }))
     }
 
-    /// Returns the first position from `first` on whose row is not before the wanted one.
+    /// Binary search: returns the first position at or after `first` for whose row `is_before` is
+    /// false.
     #[inline]
     pub fn search(&self, first: RowCursor, is_before: impl Fn(&[Value]) -> bool) -> RowCursor {
         let ends_before =
@@ -182,10 +184,13 @@ impl PagedRows<'_> {
     pub fn truncate(&mut self, rows: usize) {
         let RowCursor { page, start } = self.nth(rows);
         self.pages.truncate(page + usize::from(start > 0));
-        self.pages.get_mut(page).into_iter().for_each(|last| list_mut(last).truncate(start));
+        if let Some(last) = self.pages.get_mut(page) {
+            list_mut(last).truncate(start);
+        }
     }
 }
 
+/// Returns all rows of a cell's pages, in order.
 pub fn rows_in(pages: &[Value], width: usize) -> impl DoubleEndedIterator<Item = &[Value]> {
     pages.iter().flat_map(move |page| unpack_row(page).chunks(width))
 }

@@ -1,9 +1,9 @@
 //! A hash table of rows in one cell of state, which remembers the order of their arrival.
 //!
 //! The cell is a list: the number of arrivals, the number of rows, and pages of equally many
-//! buckets. So a change to a shared cell copies little. A bucket has the values of each distinct
-//! row, followed by its arrival number. A row with copies has a sorted list of numbers there, which
-//! can begin with nulls.
+//! buckets. A change to a shared cell therefore copies only one page. A bucket has the values of
+//! each distinct row, followed by its arrival number. A row with duplicates has a sorted list of
+//! arrival numbers instead, which can begin with nulls.
 
 use stormglass_api::value::{Value, fingerprint, push_row};
 use stormglass_sql_functions::aggregate::list_mut;
@@ -11,6 +11,7 @@ use stormglass_sql_functions::aggregate::list_mut;
 use crate::bolt::{pack_row, unpack_row};
 use crate::sort::{Order, compare_rows};
 
+// The positions of the two counters in the cell, and the number of values before the pages.
 const ARRIVALS: usize = 0;
 const COUNT: usize = 1;
 const HEADER: usize = 2;
@@ -23,7 +24,7 @@ const PAGE_BUCKETS: usize = 128;
 pub(crate) struct RowIndex<'a> {
     pub(crate) cell: &'a mut Vec<Value>,
     pub(crate) width: usize,
-    /// The columns that identify a row. With `None` all do, and a row can have copies.
+    /// The columns that identify a row. With `None`, all columns do, and a row can have duplicates.
     pub(crate) key: Option<&'a [usize]>,
 }
 
@@ -33,16 +34,16 @@ impl RowIndex<'_> {
     }
 
     /// Adds to a number in the header, and returns the sum.
-    fn increase(&mut self, at: usize, by: i64) -> i64 {
+    fn increase(&mut self, position: usize, amount: i64) -> i64 {
         if self.cell.is_empty() {
             self.cell.extend([0.into(), 0.into(), pack_row(&[pack_row(&[])])]);
         }
-        let sum = self.cell[at].as_int().unwrap_or(0) + by;
-        self.cell[at] = sum.into();
+        let sum = self.cell[position].as_int().unwrap_or(0) + amount;
+        self.cell[position] = sum.into();
         sum
     }
 
-    /// Returns a positive number above all that it has returned.
+    /// Returns the next arrival number. The numbers are positive and increase.
     pub(crate) fn next_arrival(&mut self) -> i64 {
         self.increase(ARRIVALS, 1)
     }
@@ -52,13 +53,14 @@ impl RowIndex<'_> {
         let (row, key) = (&row[..self.width], self.key);
         let mix = |hash: u64, at: &usize| hash.rotate_left(7) ^ fingerprint(&row[*at..=*at]);
         let hash = key.map_or_else(|| fingerprint(row), |key| key.iter().fold(0, mix));
+        // The low half of the hash selects the page, and the high half the bucket.
         let page = choose(&mut self.cell[HEADER..], hash as u32);
         let bucket = choose(page, (hash >> 32) as u32);
-        let found = bucket.chunks(row.len() + 1).position(|entry| match key {
+        let entry_index = bucket.chunks(row.len() + 1).position(|entry| match key {
             Some(key) => key.iter().all(|at| entry[*at] == row[*at]),
             None => entry.starts_with(row),
         });
-        (bucket, found.map(|at| at * (row.len() + 1)))
+        (bucket, entry_index.map(|at| at * (row.len() + 1)))
     }
 
     pub(crate) fn insert(&mut self, numbered: &[Value]) {
@@ -66,11 +68,11 @@ impl RowIndex<'_> {
         let (width, number) = (self.width, &numbered[self.width]);
         match self.find(numbered) {
             (bucket, None) => push_row(bucket, numbered),
-            (bucket, Some(at)) => {
-                if let Value::Int(only) = bucket[at + width] {
-                    bucket[at + width] = pack_row(&[only.into()]);
+            (bucket, Some(start)) => {
+                if let Value::Int(only) = bucket[start + width] {
+                    bucket[start + width] = pack_row(&[only.into()]);
                 }
-                let numbers = list_mut(&mut bucket[at + width]);
+                let numbers = list_mut(&mut bucket[start + width]);
                 let place = numbers.partition_point(|other| other.as_int() < number.as_int());
                 numbers.insert(place, number.clone());
             }
@@ -81,16 +83,18 @@ impl RowIndex<'_> {
     /// Removes the first copy of the row with the same key, and appends it to `numbered`.
     pub(crate) fn remove(&mut self, row: &[Value], numbered: &mut Vec<Value>) {
         let width = self.width;
-        let (bucket, Some(at)) = self.find(row) else { return };
-        if let Value::Int(_) = bucket[at + width] {
-            numbered.extend(bucket.drain(at..=at + width));
+        let (bucket, Some(start)) = self.find(row) else { return };
+        if let Value::Int(_) = bucket[start + width] {
+            numbered.extend(bucket.drain(start..=start + width));
         } else {
-            push_row(numbered, &bucket[at..at + width]);
-            let numbers = list_mut(&mut bucket[at + width]);
+            push_row(numbered, &bucket[start..start + width]);
+            let numbers = list_mut(&mut bucket[start + width]);
+            // Replace the first number with a null instead of shifting the rest. The nulls are
+            // dropped once they are half of the list.
             let first = numbers.partition_point(|number| *number == Value::Null);
             numbered.push(std::mem::replace(&mut numbers[first], Value::Null));
             if first + 1 == numbers.len() {
-                bucket.drain(at..=at + width);
+                bucket.drain(start..=start + width);
             } else if 2 * first >= numbers.len() {
                 numbers.drain(..=first);
             }
@@ -99,6 +103,7 @@ impl RowIndex<'_> {
         self.resize();
     }
 
+    /// Rehashes all rows if the number of buckets is off by more than a factor of two.
     fn resize(&mut self) {
         let wanted = self.len() / BUCKET_ROWS + 1;
         let buckets = (self.cell.len() - HEADER) * unpack_row(&self.cell[HEADER]).len();

@@ -13,6 +13,8 @@ use crate::sort::{Order, compare_rows};
 /// Number of values that follow the row of a tie: its count and its deadline.
 pub const TIE_SUFFIX: usize = 2;
 
+/// The state of one key during a change. `rows` has all rows in order. `ties` has one entry for
+/// each tie: a row, its count and its deadline. `limit` is N.
 pub(crate) struct TiedRows<'a> {
     pub(crate) order: &'a [Order],
     pub(crate) limit: usize,
@@ -62,30 +64,35 @@ impl TiedRows<'_> {
         if self.ties.get(place).is_none_or(|tie| compare_rows(order, tie, row).is_ne()) {
             self.ties.insert(place, &entry(0));
         }
-        let own = find(&self.ties);
-        let (mut tie, mut ahead) = (RowCursor::default(), 0);
-        while tie < own && ahead <= self.limit {
-            (tie, ahead) = (self.ties.skip(tie, 1), ahead + self.count(tie));
+        let row_tie = find(&self.ties);
+        // Count the rows in earlier ties, stopping beyond the limit.
+        let (mut tie, mut rows_ahead) = (RowCursor::default(), 0);
+        while tie < row_tie && rows_ahead <= self.limit {
+            (tie, rows_ahead) = (self.ties.skip(tie, 1), rows_ahead + self.count(tie));
         }
-        let (mut count, tied) = (self.count(own), self.read(own));
+        let (mut count, tied) = (self.count(row_tie), self.read(row_tie));
         if adds {
-            self.shift(true, row, ahead + count, own, Vec::new());
+            self.shift(true, row, rows_ahead + count, row_tie, Vec::new());
             self.rows.insert(self.range_of(row).end, row);
             count += 1;
         } else {
-            if let Some(at) = tied.iter().position(|other| other == row).filter(|_| count > 0) {
-                self.shift(false, row, ahead + at, own, tied[at + 1..].to_vec());
+            if let Some(at) = tied.iter().position(|other| other == row)
+                && count > 0
+            {
+                self.shift(false, row, rows_ahead + at, row_tie, tied[at + 1..].to_vec());
             }
             if let Some(at) = self.rows.find(self.range_of(row), |other| other == row) {
                 self.rows.remove(at, &mut Vec::new());
             }
-            let is_read = ahead < self.limit.saturating_add(self.is_numbered.into());
+            // If Flink reads the tie and finds that its rows have expired, it drops the whole
+            // count.
+            let is_read = rows_ahead < self.limit.saturating_add(self.is_numbered.into());
             count = if is_read && tied.is_empty() { 0 } else { count.saturating_sub(1) };
         }
         if count == 0 && self.range_of(row).is_empty() {
-            self.ties.remove(own, &mut Vec::new());
+            self.ties.remove(row_tie, &mut Vec::new());
         } else {
-            self.ties.replace(own, &entry(count));
+            self.ties.replace(row_tie, &entry(count));
         }
     }
 
@@ -103,6 +110,9 @@ impl TiedRows<'_> {
         if !adds && !self.is_numbered {
             (self.emit)(Delete, row, start);
         }
+        // Walk the following ties up to the limit. With row numbers each rank gets an update, and
+        // `carried` is the row that moves on to the next rank. Without them, only the row at the
+        // limit enters or leaves.
         let (mut index, mut carried, mut count) = (start, row.to_vec(), rows.len());
         while index < self.limit {
             let free = self.limit - index;
@@ -115,7 +125,9 @@ impl TiedRows<'_> {
                 }
             } else {
                 // Flink fails if it lacks this row.
-                if let Some(last) = rows.get(free - 1).filter(|_| count >= free) {
+                if let Some(last) = rows.get(free - 1)
+                    && count >= free
+                {
                     (self.emit)(if adds { Delete } else { Insert }, last, self.limit - 1);
                 }
                 index += count;
@@ -125,6 +137,7 @@ impl TiedRows<'_> {
                 break;
             }
             count = self.count(next);
+            // Read the next tie only where Flink does, because a read removes expired rows.
             let is_read = count > 0 && (adds || self.is_numbered || index + count >= self.limit);
             rows = if is_read { self.read(next) } else { Vec::new() };
             if is_read && rows.is_empty() {

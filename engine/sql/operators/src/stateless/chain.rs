@@ -1,8 +1,8 @@
 //! The stateless steps that follow an operator or a spout, compiled to stages.
 //!
 //! Consecutive steps that select, append or compute columns become one stage, as in Flink's `Calc`.
-//! It has a tuple for each kind of change, and overwrites only the values that depend on the row.
-//! So a row needs no allocation and no destructor.
+//! A stage keeps one output tuple per row kind, and overwrites only the values that depend on the
+//! row, so a row needs no allocation and no destructor.
 
 use std::sync::Arc;
 
@@ -47,7 +47,8 @@ enum Stage {
     LookUp { rows: Arc<[Vec<Value>]>, on: Option<Expression>, join_type: JoinType, width: usize },
 }
 
-/// Builds a tuple from a row. The fields take effect in their order.
+/// Builds an output tuple from a row. It applies `windows`, `outputs`, `constraints` and `format`
+/// in this order; `writes` is derived from them.
 #[derive(Debug, Default)]
 struct Calc {
     /// The time column and its windows, if each window gets a tuple.
@@ -58,8 +59,8 @@ struct Calc {
     writes: Writes,
 }
 
-/// The outputs of a [`Calc`] by kind, each with its position in a tuple. A loop for each kind needs
-/// no jump table, which is predicted badly.
+/// The outputs of a [`Calc`], grouped by kind, each with its position in the tuple. One loop per
+/// kind avoids a jump table, which the processor predicts badly.
 #[derive(Debug, Default)]
 struct Writes {
     columns: Vec<(usize, usize)>,
@@ -72,6 +73,7 @@ struct Writes {
     len: usize,
 }
 
+/// The source of one output column.
 #[derive(Clone, Debug)]
 enum Output {
     Column(usize),
@@ -113,14 +115,18 @@ impl Calc {
         Calc { outputs: (0..width).map(Output::Column).collect(), ..Calc::default() }
     }
 
+    /// Whether no constraint or format follows the outputs, so that more steps can still be merged
+    /// in.
     fn ends_with_outputs(&self) -> bool {
         self.constraints.is_none() && self.format.is_none()
     }
 
-    /// Returns the outputs that also apply a projection. Expressions can fail or draw random
-    /// numbers, so this is `None` unless each would still be evaluated once, in the same order.
+    /// Merges a following projection into this stage, and returns the combined outputs. Expressions
+    /// can fail or draw random numbers, so this is `None` unless each would still be evaluated
+    /// once, in the same order.
     fn fused(&self, exprs: &[Expression]) -> Option<Vec<Output>> {
         let is_computed = |at: &usize| matches!(self.outputs[*at], Output::Computed(_));
+        // `pending` yields the computed outputs that the projection has not used yet.
         let (mut pending, mut fused) = ((0..self.outputs.len()).filter(is_computed), Vec::new());
         let source = |node: &Node, ty| match node {
             Node::Column(at) => Some(Expression::new(self.outputs[*at].as_leaf()?, ty)),
@@ -204,7 +210,7 @@ impl Calc {
         for (to, expr) in &self.writes.computed {
             tuple[*to].set(expr.eval_in(row, pass.environment)?);
         }
-        // Constraints and formats change values in place.
+        // Write the literals again, because constraints and formats change values in place.
         for (to, literal) in &self.writes.literals {
             tuple[*to].clone_from(literal);
         }
@@ -218,12 +224,12 @@ impl Calc {
         if let Some(encoder) = encoder {
             encoder.0.write(pass.change, values)?;
         }
-        for &(at, ty) in formatted {
-            match (values[at].as_int(), ty) {
+        for &(column, ty) in formatted {
+            match (values[column].as_int(), ty) {
                 (Some(time), SqlType::Timestamp(digits)) => {
-                    pass.times.format(time, digits, &mut values[at])
+                    pass.times.format(time, digits, &mut values[column])
                 }
-                _ => format_value(&mut values[at], ty),
+                _ => format_value(&mut values[column], ty),
             }
         }
         Ok(true)
@@ -252,19 +258,21 @@ impl StageBuilder {
             Step::Project(exprs) => return self.project(exprs),
             Step::Extend(more) => {
                 for expr in more {
-                    let kept = (0..self.width).map(|at| Expression::column(at, SqlType::Null));
-                    self.project(kept.chain([expr]).collect());
+                    let existing = (0..self.width).map(|at| Expression::column(at, SqlType::Null));
+                    self.project(existing.chain([expr]).collect());
                 }
                 return;
             }
             Step::Windows(time, windows) => {
-                let copies = |calc: &Calc| {
+                // Windows can join the previous stage only if that stage just copies values,
+                // including the time column.
+                let only_copies = |calc: &Calc| {
                     calc.windows.is_none()
                         && calc.ends_with_outputs()
                         && calc.outputs.iter().all(|output| output.as_leaf().is_some())
                         && matches!(calc.outputs[time], Output::Column(_))
                 };
-                let mut calc = self.take_calc(&copies);
+                let mut calc = self.take_calc(&only_copies);
                 let Output::Column(time) = calc.outputs[time] else { unreachable!("it is copied") };
                 calc.outputs.extend((0..3).map(Output::Window));
                 self.width += 3;
@@ -383,7 +391,7 @@ impl Chain {
         self.emit(decode_kind(&tuple[0]), &tuple[1..], out)
     }
 
-    /// Returns the rows that the steps make of an inserted row.
+    /// Returns the rows that the steps produce from an inserted row.
     pub fn rows(
         &mut self,
         row: &[Value],
@@ -424,11 +432,11 @@ impl ChainPass<'_> {
         emit: &mut dyn FnMut(&[Value]),
     ) -> Outcome {
         let (rest, environment) = (&stages[1..], self.environment);
-        let (own, tuples) = tuples.split_first_mut().expect("each stage has tuples");
+        let (stage_tuples, tuples) = tuples.split_first_mut().expect("each stage has tuples");
         match &stages[0] {
             Stage::Calc(calc) => {
                 let mut calculate = |window: &[i64]| -> Outcome {
-                    match calc.build(self, row, window, own)? {
+                    match calc.build(self, row, window, stage_tuples)? {
                         Some(tuple) if rest.is_empty() => emit(tuple),
                         Some(tuple) => self.apply(rest, &tuple[1..], tuples, emit)?,
                         None => {}
@@ -457,7 +465,7 @@ impl ChainPass<'_> {
                 })
             }
             Stage::LookUp { rows, on, join_type, width } => {
-                let (joined, mut has_match) = (own, false);
+                let (joined, mut has_match) = (stage_tuples, false);
                 clear_row(joined);
                 push_row(joined, row);
                 for other in rows.iter() {

@@ -1,4 +1,5 @@
-//! `TO_CHANGELOG` and `FROM_CHANGELOG`: between the kind of a change and a code in a column.
+//! `TO_CHANGELOG` and `FROM_CHANGELOG`, which convert between the row kind and an operation code in
+//! a column.
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
@@ -25,16 +26,16 @@ impl ChangeCodes {
 impl StreamOperator for ChangeCodes {
     fn on_row(&self, input: InputChange<'_>, cx: &mut OperatorContext<'_>) -> Outcome {
         let InputChange { change, row, .. } = input;
-        let Some(found) = self.read_from.map(|at| &row[at]) else {
+        let Some(row_code) = self.read_from.map(|column| &row[column]) else {
             let Some((_, code)) = self.codes.iter().find(|(kind, _)| *kind == change) else {
                 return Ok(());
             };
             return cx.emit(RowKind::Insert, &[row, std::slice::from_ref(code)].concat());
         };
-        match self.codes.iter().find(|(_, code)| code == found) {
+        match self.codes.iter().find(|(_, code)| code == row_code) {
             Some((kind, _)) => cx.emit(*kind, row),
             None => Err(ComponentError(format!(
-                "FROM_CHANGELOG has no code {found}: filter such rows, or add it to `op_mapping`"
+                "FROM_CHANGELOG has no code {row_code}: filter such rows, or add it to `op_mapping`"
             ))),
         }
     }

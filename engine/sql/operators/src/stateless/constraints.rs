@@ -36,15 +36,15 @@ impl SinkConstraints {
             drops_nulls,
             lengths,
             needs_whole_rows: declared
-                .any(|(at, column)| column.is_not_null && !table.key.contains(&at)),
+                .any(|(index, column)| column.is_not_null && !table.key.contains(&index)),
         })
     }
 
     /// Checks a row, and trims or pads its strings. Returns false if the row is to be dropped.
     pub(crate) fn enforce(&self, row: &mut [Value]) -> Outcome<bool> {
         let table = &self.table;
-        let is_missing = |(at, column): &&(usize, ColumnDescription)| {
-            column.is_not_null && row[*at] == Value::Null
+        let is_missing = |(index, column): &&(usize, ColumnDescription)| {
+            column.is_not_null && row[*index] == Value::Null
         };
         match self.columns.iter().find(is_missing) {
             Some(_) if self.drops_nulls => return Ok(false),
@@ -57,9 +57,9 @@ impl SinkConstraints {
             None if self.lengths == LengthEnforcer::Ignore => return Ok(true),
             None => {}
         }
-        for (at, ColumnDescription { name, ty, .. }) in &self.columns {
+        for (index, ColumnDescription { name, ty, .. }) in &self.columns {
             let (SqlType::Char(limit) | SqlType::Varchar(limit)) = *ty else { continue };
-            let Some(text) = row[*at].as_str() else { continue };
+            let Some(text) = row[*index].as_str() else { continue };
             let (length, limit) = (text.chars().count(), limit as usize);
             if length == limit || length < limit && matches!(ty, SqlType::Varchar(_)) {
                 continue;
@@ -71,7 +71,7 @@ impl SinkConstraints {
                 )));
             }
             let fitted: String = text.chars().chain(std::iter::repeat(' ')).take(limit).collect();
-            row[*at] = fitted.into();
+            row[*index] = fitted.into();
         }
         Ok(true)
     }

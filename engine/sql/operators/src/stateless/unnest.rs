@@ -35,7 +35,9 @@ impl Unnest {
                 other => joined.push(other.clone()),
             }
             joined.resize(width - usize::from(self.has_ordinality), Value::Null);
-            joined.extend(self.has_ordinality.then_some(Value::Int(position)));
+            if self.has_ordinality {
+                joined.push(Value::Int(position));
+            }
             if self.on.as_ref().map_or(Ok(true), |on| on.holds(&joined))? {
                 has_match = true;
                 emit(joined)?;

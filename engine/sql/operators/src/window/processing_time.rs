@@ -1,4 +1,7 @@
 //! Aggregation over windows in processing time.
+//!
+//! The state is a flat list of *entries*, each the arrival time, the kind and the row of one
+//! change.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +30,7 @@ const ROWS: ValueState = ValueState::new(0, SqlCell::Rows.name());
 /// clock reaches its end.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ClockAggregate {
-    /// Number of input columns. A row's further columns only route it.
+    /// Number of input columns. Any extra columns are only used for routing.
     pub width: usize,
     pub shape: ClockShape,
     /// Steps from a row with its time and window to the input of the aggregates.
@@ -50,8 +53,9 @@ impl ClockAggregate {
                 .map(|(start, end)| [start, end, window_deadline(end, windows.zone) + 1])
                 .collect(),
             ClockShape::Sessions(gap) => {
-                let ends_session = |at: &usize| time(at + 1) >= time(*at) + gap;
-                let first = (0..index).rfind(ends_session).map_or(0, |at| at + 1);
+                // A session ends at an entry that is followed by a pause of at least the gap.
+                let ends_session = |entry: &usize| time(entry + 1) >= time(*entry) + gap;
+                let first = (0..index).rfind(ends_session).map_or(0, |entry| entry + 1);
                 let newest = entries.len() / 3 - 1;
                 let end = time((index..newest).find(ends_session).unwrap_or(newest)) + gap;
                 vec![[time(first), end, end]]
@@ -71,6 +75,7 @@ impl StreamOperator for ClockAggregate {
         let entry = [now.into(), encode_kind(change), pack_row(&row[..self.width])];
         let first_end = self.windows(&entry, 0).iter().map(|&[.., closes]| closes).min();
         let Some(first_end) = first_end else { return Ok(()) };
+        // A row that extends a session replaces its timer.
         if let ClockShape::Sessions(gap) = self.shape
             && let Some(last) = cx.list(&ROWS).chunks_exact(3).next_back().map(time_of)
             && now < last + gap
@@ -83,17 +88,20 @@ impl StreamOperator for ClockAggregate {
     }
 
     fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
-        let (entries, mut kept, mut next) = (cx.take_list(&ROWS), Vec::new(), i64::MAX);
+        let (entries, mut remaining, mut next_closing) =
+            (cx.take_list(&ROWS), Vec::new(), i64::MAX);
         let mut chain = None;
         let mut groups = BTreeMap::<Vec<Value>, (i64, Vec<Value>)>::new();
+        // Aggregate each entry into the windows that close now, and keep it if it also belongs to a
+        // later one.
         for (index, entry @ [_, kind, row]) in entries.as_chunks().0.iter().enumerate() {
             let windows = self.windows(&entries, index);
             let closings = windows.iter().map(|&[.., closes]| closes);
             if let Some(end) = closings.filter(|end| *end > at).min() {
-                next = next.min(end);
-                kept.extend_from_slice(entry);
+                next_closing = next_closing.min(end);
+                remaining.extend_from_slice(entry);
             }
-            // The windows that end in an hour that clocks skip close together.
+            // Windows that end in an hour skipped by daylight saving time close together.
             let mut rows = Vec::new();
             for [start, end, _] in windows.into_iter().filter(|&[.., closes]| closes == at) {
                 let added = [time_of(entry), start, end, at - 1].map(Value::Int);
@@ -110,13 +118,13 @@ impl StreamOperator for ClockAggregate {
                 self.calls.update(states, &row, adds)?;
             }
         }
-        if !kept.is_empty() && cx.bolt.bug(bugs::SHARED_ROWS_PURGED) {
-            kept.clear();
+        if !remaining.is_empty() && cx.bolt.bug(bugs::SHARED_ROWS_PURGED) {
+            remaining.clear();
         }
-        if !kept.is_empty() {
-            cx.bolt.set_processing_timer(next);
+        if !remaining.is_empty() {
+            cx.bolt.set_processing_timer(next_closing);
         }
-        cx.put_list(&ROWS, kept);
+        cx.put_list(&ROWS, remaining);
         for (key, (_, states)) in groups.into_iter().filter(|(_, (count, _))| *count != 0) {
             cx.emit(RowKind::Insert, &[key, self.calls.results(&states)].concat())?;
         }
@@ -124,6 +132,7 @@ impl StreamOperator for ClockAggregate {
     }
 }
 
+/// The kind of processing-time window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ClockShape {
     Fixed(WindowAssigner),

@@ -68,10 +68,10 @@ impl StreamOperator for SessionWindows {
         Ok(())
     }
 
-    fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_timer(&self, time: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let mut open = Vec::new();
         for session @ [start, end, changes] in cx.take_list(&OPEN_SESSIONS).as_chunks().0 {
-            if *end > Value::Int(at + 1) {
+            if *end > Value::Int(time + 1) {
                 open.extend_from_slice(session);
                 continue;
             }

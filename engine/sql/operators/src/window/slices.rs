@@ -1,8 +1,8 @@
 //! Aggregation over windows in event time, with state per key and slice.
 //!
-//! A summary has a time, a number of rows, and the accumulator of each call. A state has the values
-//! of its summaries in one list. Hopping windows merge a constant number of summaries on average,
-//! as in the algorithm Two-Stacks (Tangwongsan, Hirzel and Schneider, 2017).
+//! A *summary* is a partial aggregate: a time, a row count, and the accumulator of each call. A
+//! state cell stores its summaries in one flat list. Hopping windows merge a constant number of
+//! summaries on average, as in the algorithm Two-Stacks (Tangwongsan, Hirzel and Schneider, 2017).
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
@@ -19,17 +19,21 @@ use crate::state::paged_rows::partition_point;
 
 /// The summary of each slice, sorted by their ends.
 const SLICES: ValueState = ValueState::new(0, SqlCell::Slices.name());
+/// The end of the next window to emit.
 const NEXT_END: ValueState = ValueState::new(1, "next-end");
-/// A cache for hopping windows, split at an earlier window end, the pivot. First comes the summary
-/// of the slices from the pivot to the last emitted end, then an empty one with the pivot's time.
-/// For each older slice, newest first, follows the summary from it to the pivot.
+/// A cache for hopping windows, split at an earlier window end called the pivot. It holds the
+/// summary of the slices from the pivot to the last emitted end, then an empty summary with the
+/// pivot's time, and then, for each older slice from newest to oldest, the summary from that slice
+/// to the pivot.
 const MERGED: ValueState = ValueState::new(2, "merged");
 
-/// Positions in a summary, after its time.
+/// Positions in a summary. Its time is at position 0.
 const ROW_COUNT: usize = 1;
 const ACCUMULATORS: usize = 2;
 
 /// Adds each row to its slice, and emits a window when the watermark reaches its end.
+///
+/// The slices are those of `SliceAssigners` in Flink 2.3.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SliceAggregate {
     pub slicing: Slicing,
@@ -74,7 +78,7 @@ impl SliceAggregate {
 
     #[inline(never)]
     fn search_until<'a>(&self, slices: &'a [Value], time: i64) -> &'a [Value] {
-        let is_before = |at: usize| time_of(&slices[at * self.width()..]) <= Some(time);
+        let is_before = |index: usize| time_of(&slices[index * self.width()..]) <= Some(time);
         &slices[..partition_point(slices.len() / self.width(), is_before) * self.width()]
     }
 
@@ -105,6 +109,8 @@ impl SliceAggregate {
     /// Writes the summary of a hopping window to the empty buffer `window`.
     fn hop(&self, end: i64, window: &mut Vec<Value>, cx: &mut OperatorContext<'_>) -> Outcome {
         let (start, width, merged) = (self.slicing.start(end), self.width(), cx.list(&MERGED));
+        // If the cache covers the window's start, only the slices since the last emitted end are
+        // new. Otherwise rebuild it.
         match time_of(merged) {
             Some(emitted) if emitted < end && Some(start) <= time_of(&merged[width..]) => {
                 let slices = self.until(cx.list(&SLICES), end);
@@ -113,6 +119,8 @@ impl SliceAggregate {
             _ => self.move_pivot(end, cx)?,
         }
         let start = start - i64::from(cx.bolt.bug(bugs::OLD_SLICE_MERGED));
+        // Add the new slices to the first summary, and drop the summaries that start before the
+        // window. The window is the oldest remaining summary merged with the first.
         cx.try_update_list(&MERGED, |merged| {
             merged[0].set(end.into());
             self.merge(merged, window)?;
@@ -155,9 +163,9 @@ impl SliceAggregate {
         let mut merged = Vec::with_capacity(2 * width + slices.len());
         (0..2).for_each(|_| self.push_empty(end, &mut merged));
         for slice in slices.rchunks(width) {
-            let at = merged.len();
+            let offset = merged.len();
             self.push_empty(0, &mut merged);
-            let (newer, summary) = merged.split_at_mut(at);
+            let (newer, summary) = merged.split_at_mut(offset);
             summary.clone_from_slice(self.last(newer));
             summary[0].clone_from(&slice[0]);
             self.merge(summary, slice)?;
@@ -191,6 +199,7 @@ impl SliceAggregate {
         }
     }
 
+    /// Stores the end of the next window to emit, and sets its timer.
     fn schedule(&self, end: Option<i64>, cx: &mut OperatorContext<'_>) {
         cx.bolt.update(&NEXT_END, &mut |next| next.set(end.map_or(Value::Null, Value::Int)));
         if let Some(end) = end {
@@ -239,7 +248,7 @@ impl StreamOperator for SliceAggregate {
 
     fn on_timer(&self, at: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let (slicing, mut next) = (&self.slicing, next_end(cx));
-        // The windows that end in an hour that clocks skip have the same deadline.
+        // Windows that end in an hour skipped by daylight saving time have the same deadline.
         while let Some(end) = next.filter(|end| slicing.deadline(*end) <= at) {
             cx.with_buffer(|cx, window| {
                 match slicing.is_shared() && !slicing.windows.is_cumulative {
@@ -257,6 +266,8 @@ impl StreamOperator for SliceAggregate {
             })?;
             let slices = cx.list(&SLICES);
             let count = self.until(slices, end).len();
+            // If the emitted slices also belong to a later window, that one is next. Otherwise drop
+            // them, and skip to the next slice.
             if time_of(self.last(&slices[..count])).is_some_and(|last| slicing.last_end(last) > end)
             {
                 let with_rows = time_of(&slices[count..]);

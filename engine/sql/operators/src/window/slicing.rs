@@ -8,6 +8,7 @@ use stormglass_sql_functions::datetime::zone::window_deadline;
 
 use super::WindowAssigner;
 
+/// The columns `window_start`, `window_end` and `window_time`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bound {
     Start,
@@ -19,7 +20,7 @@ pub enum Bound {
 #[derive(Clone, PartialEq, Debug)]
 pub struct Slicing {
     pub windows: WindowAssigner,
-    /// The grouping columns that are no window bounds.
+    /// The grouping columns other than the window bounds.
     pub partition: Vec<usize>,
     /// Per grouping column: the bound that it holds.
     pub key_bounds: Vec<Option<Bound>>,
@@ -44,6 +45,7 @@ impl Slicing {
         window_deadline(end, self.windows.zone)
     }
 
+    /// Returns the start of the window with this end.
     pub(crate) fn start(&self, end: i64) -> i64 {
         let WindowAssigner { size, offset, is_cumulative, .. } = self.windows;
         if is_cumulative { end - 1 - (end - 1 - offset).rem_euclid(size) } else { end - size }

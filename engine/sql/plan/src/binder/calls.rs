@@ -15,16 +15,17 @@ fn refuse<T>(name: &str, location: &TextRange, message: &str, help: &str) -> Sql
     fail_at(location, format!("{name} {message}"), help)
 }
 
-/// Refuses aggregates, which a hook binds where they can stand, and their clauses.
+/// Rejects aggregate calls and their clauses. Where aggregates are allowed, a hook binds them
+/// first.
 fn check_scalar(name: &str, call: &FunctionCall, location: &TextRange) -> SqlResult {
     let (message, help) = match Aggregate::find(name) {
         Some(_) if call.over.is_some() => {
-            ("with OVER cannot stand here", "select it in a query below, and use its column")
+            ("with OVER is not allowed here", "select it in a subquery, and use its column")
         }
         Some((function, ..)) if function.is_ranking() => ("needs OVER", "add OVER (ORDER BY ...)"),
         Some(_) => (
-            "is an aggregate and cannot stand here",
-            "aggregates stand in SELECT, HAVING and ORDER BY, and are not nested",
+            "is an aggregate and is not allowed here",
+            "aggregates belong in SELECT, HAVING and ORDER BY, and are not nested",
         ),
         None if call.over.is_some() || call.filter.is_some() || call.distinct => {
             ("is not an aggregate function", "remove OVER, FILTER and DISTINCT")
@@ -42,7 +43,7 @@ fn as_unit(expr: &Expr) -> Option<Unit> {
 }
 
 impl Binder<'_> {
-    /// Binds a call. Some functions take units or conditions, which are no plain values.
+    /// Binds a call. Some functions take units or conditions instead of plain values.
     pub(super) fn bind_call(
         &self,
         call: &FunctionCall,
@@ -57,11 +58,14 @@ impl Binder<'_> {
         match (name.as_str(), &call.args[..]) {
             ("CURRENT_WATERMARK", args) => self.bind_current_watermark(args, location),
             ("TIMESTAMPDIFF", [first, from, to]) => {
-                let unit = unit(first, "begins with a unit")?;
+                let unit = unit(first, "needs a time unit as its first argument")?;
                 Ok(timestamp_diff(unit, self.bind_time(name, from)?, self.bind_time(name, to)?))
             }
             ("TIMESTAMPADD", [first, count, time]) => {
-                let (unit, count) = (unit(first, "begins with a unit")?, self.bind_expr(count)?);
+                let (unit, count) = (
+                    unit(first, "needs a time unit as its first argument")?,
+                    self.bind_expr(count)?,
+                );
                 if !count.ty.is_integer() {
                     let message = format!("adds a whole number, not {}", count.ty);
                     return refuse(name, location, &message, CAST_HELP);
@@ -72,7 +76,7 @@ impl Binder<'_> {
                 refuse(name, location, "takes 3 arguments", "write TIMESTAMPDIFF(SECOND, from, to)")
             }
             ("FLOOR" | "CEIL" | "CEILING", [time, to]) => {
-                let unit = unit(to, "rounds a time to a unit")?;
+                let unit = unit(to, "needs a time unit after TO")?;
                 Ok(round_time(self.bind_time(name, time)?, unit, name != "FLOOR"))
             }
             ("IF", [condition, yes, no]) => {
@@ -85,11 +89,12 @@ impl Binder<'_> {
     }
 
     fn bind_current_watermark(&self, args: &[Expr], location: &TextRange) -> SqlResult<Expression> {
-        let at = self.scope.0.iter().rposition(|(_, column)| column.role == Role::Watermark);
-        if let ([time], Some(at)) = (&self.bind_all(args)?[..], at)
+        let watermark_column =
+            self.scope.0.iter().rposition(|(_, column)| column.role == Role::Watermark);
+        if let ([time], Some(watermark_column)) = (&self.bind_all(args)?[..], watermark_column)
             && self.role(time) == Role::Rowtime
         {
-            return Ok(self.scope.column(at));
+            return Ok(self.scope.column(watermark_column));
         }
         let message = "CURRENT_WATERMARK takes one column: an event time with watermarks";
         let help = "declare WATERMARK FOR it, and call the function in SELECT or WHERE";
@@ -113,7 +118,7 @@ impl Binder<'_> {
         args: Vec<Expression>,
         location: &TextRange,
     ) -> SqlResult<Expression> {
-        let count = format!("has {} arguments", args.len());
+        let wrong_count = format!("has the wrong number of arguments ({})", args.len());
         match (name, &args[..]) {
             ("MOD", [a, b]) => {
                 self.build_arithmetic(Arithmetic::Remainder, a.clone(), b.clone(), location)
@@ -145,9 +150,9 @@ impl Binder<'_> {
                 let ty = args[0].ty;
                 Ok(Expression::call(Operation::Coalesce, args, ty))
             }
-            ("IF", _) => refuse(name, location, &count, "it takes 3"),
-            ("COALESCE", _) => refuse(name, location, &count, "it takes at least 1"),
-            ("MOD" | "NULLIF" | "IFNULL", _) => refuse(name, location, &count, "it takes 2"),
+            ("IF", _) => refuse(name, location, &wrong_count, "it takes 3"),
+            ("COALESCE", _) => refuse(name, location, &wrong_count, "it takes at least 1"),
+            ("MOD" | "NULLIF" | "IFNULL", _) => refuse(name, location, &wrong_count, "it takes 2"),
             _ => match self.build_special_call(name, &args, location)? {
                 Some(call) => Ok(call),
                 None => self.build_scalar_call(name, args, location),
@@ -166,14 +171,14 @@ impl Binder<'_> {
                 "TUMBLE" | "HOP" | "SESSION" | "CUMULATE" => {
                     "write FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND))"
                 }
-                _ => "check its arguments and its place, or let Flink take the script: --flink DIR",
+                _ => "check its arguments and position, or run the script on Flink: --flink DIR",
             };
             return fail_at(location, format!("the function {name} is not supported here"), help);
         };
         self.build_function(function, args, location)
     }
 
-    /// Checks the arguments of a scalar function.
+    /// Checks and coerces the arguments of a scalar function, and builds its call.
     pub(super) fn build_function(
         &self,
         function: &'static ScalarFunction,
@@ -182,7 +187,7 @@ impl Binder<'_> {
     ) -> SqlResult<Expression> {
         let (name, (min, max)) = (function.name, function.arity);
         if !(min..=max).contains(&args.len()) {
-            let message = format!("{name} has {} arguments", args.len());
+            let message = format!("{name} has the wrong number of arguments ({})", args.len());
             let help = match min == max {
                 true => format!("it takes {min}"),
                 false => format!("it takes {min} to {max}"),
@@ -195,18 +200,21 @@ impl Binder<'_> {
             _ => args,
         };
         let types: Vec<SqlType> = args.iter().map(|arg| arg.ty).collect();
-        let Some((taken, mut ty)) = function.signature(&types) else {
+        let Some((arg_types, mut ty)) = function.signature(&types) else {
             let types: Vec<String> = types.iter().map(ToString::to_string).collect();
             let message = format!("{name} cannot take ({})", types.join(", "));
             return fail_at(location, message, CAST_HELP);
         };
-        let typed = args.into_iter().zip(taken).map(|(arg, ty)| arg.typed_if_null(ty));
+        let typed = args.into_iter().zip(arg_types).map(|(arg, ty)| arg.typed_if_null(ty));
         let mut args: Vec<Expression> = typed.collect();
+        // Calendar fields are those of the session's zone, so convert an instant to local time
+        // first.
         if function.reads_local_time()
             && let SqlType::TimestampLtz(digits) = args[0].ty
         {
             args[0] = args[0].clone().cast(SqlType::Timestamp(digits));
         }
+        // A literal second argument narrows the result type of some functions.
         let digits_wanted = args.get(1).and_then(Expression::int_literal);
         match (name, types.first().copied().unwrap_or(SqlType::Null), digits_wanted) {
             ("ROUND" | "TRUNCATE", SqlType::Decimal(digits, scale), Some(places))
@@ -232,6 +240,7 @@ fn round_time(time: Expression, unit: Unit, up: bool) -> Expression {
     Expression::call(Operation::RoundTime { unit, up }, vec![time], rounded_type).cast(ty)
 }
 
+/// Builds `TIMESTAMPDIFF`: the difference in milliseconds or months, divided by the unit's length.
 fn timestamp_diff(unit: Unit, from: Expression, to: Expression) -> Expression {
     if unit == Unit::Millisecond {
         // As in Flink, only whole seconds count.

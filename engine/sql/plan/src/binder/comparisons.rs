@@ -1,4 +1,4 @@
-//! Binds comparisons, and tests of texts against patterns.
+//! Binds comparisons and pattern matches (`LIKE`, `SIMILAR TO`).
 
 use stormglass_sql_functions::expression::{AT_LEAST, AT_MOST, EQUAL, Expression, Operation};
 use stormglass_sql_functions::scalar;
@@ -8,6 +8,8 @@ use stormglass_sql_syntax::{Expr, SqlResult, TextRange, error_at, fail_at};
 use super::{Binder, CAST_HELP, fold_constants, special_calls};
 
 impl Binder<'_> {
+    /// Binds a comparison operator. `orders` is its result if `a` is less than, equal to, or
+    /// greater than `b`.
     pub(super) fn bind_comparison(
         &self,
         orders: [bool; 3],
@@ -17,32 +19,36 @@ impl Binder<'_> {
     ) -> SqlResult<Expression> {
         let [if_less, if_equal, if_greater] = orders;
         let is_equality = if_less == if_greater;
-        if let Some(equal) = special_calls::equal_fields(a, b).filter(|_| is_equality) {
+        // Row constructors are compared field by field.
+        if let Some(equal) = special_calls::equal_fields(a, b)
+            && is_equality
+        {
             let equal = self.bind_expr(&equal)?;
             return Ok(if if_equal { equal } else { equal.negated() });
         }
         let mut both = vec![self.bind_expr(a)?, self.bind_expr(b)?];
-        for (at, other) in [(0, both[1].ty), (1, both[0].ty)] {
-            // As in Flink, a text is converted to a time, but to a number only for an order.
-            if !both[at].ty.is_text() {
+        for (index, other) in [(0, both[1].ty), (1, both[0].ty)] {
+            // As in Flink, a string is converted to a time for any comparison, but to a number only
+            // for `<`, `<=`, `>` and `>=`.
+            if !both[index].ty.is_text() {
                 continue;
             } else if is_equality && other.is_number() {
-                let message = format!("{other} and {} cannot be equal", both[at].ty);
-                let mistake = Box::new(error_at(location, message, CAST_HELP));
-                let text = vec![both[at].clone()];
-                both[at] = Expression::call(Operation::TextAsNumber(mistake), text, other);
+                let message = format!("{other} and {} cannot be compared", both[index].ty);
+                let error = Box::new(error_at(location, message, CAST_HELP));
+                let text = vec![both[index].clone()];
+                both[index] = Expression::call(Operation::TextAsNumber(error), text, other);
                 continue;
             }
             let converts = other.is_number() || other.is_timestamp() || other == SqlType::Date;
-            if converts && both[at].as_literal().is_none() {
+            if converts && both[index].as_literal().is_none() {
                 let cast = Operation::Cast { is_try: is_equality };
-                both[at] = Expression::call(cast, vec![both[at].clone()], other);
+                both[index] = Expression::call(cast, vec![both[index].clone()], other);
             }
         }
         let rule = if is_equality { SqlType::equality_type } else { SqlType::comparison_type };
         let both = self.coerce_with(rule, both, location)?;
         if !is_equality && both[0].ty.is_opaque() {
-            let message = format!("{} has no order", both[0].ty);
+            let message = format!("{} values cannot be ordered", both[0].ty);
             return fail_at(location, message, "convert it to a string first");
         }
         Ok(Expression::predicate(Operation::Compare(orders), both))
@@ -80,10 +86,10 @@ impl Binder<'_> {
         location: &TextRange,
     ) -> SqlResult<Expression> {
         let mut times = args.to_vec();
-        for at in [1, 3] {
-            if matches!(args[at].ty, SqlType::Interval | SqlType::Months) {
-                let (start, length) = (args[at - 1].clone(), args[at].clone());
-                times[at] = self.build_arithmetic(Arithmetic::Plus, start, length, location)?;
+        for index in [1, 3] {
+            if matches!(args[index].ty, SqlType::Interval | SqlType::Months) {
+                let (start, length) = (args[index - 1].clone(), args[index].clone());
+                times[index] = self.build_arithmetic(Arithmetic::Plus, start, length, location)?;
             }
         }
         let times = self.coerce(times, location)?;
@@ -91,10 +97,11 @@ impl Binder<'_> {
         if !ty.is_time() {
             return fail_at(location, format!("OVERLAPS cannot take {ty}"), CAST_HELP);
         }
-        // The ends of a period can be in either order.
-        let end = |period: &[Expression], at: usize| {
+        // The ends of a period can be in either order: `end` returns the earlier one for 0, and the
+        // later one for 1.
+        let end = |period: &[Expression], index: usize| {
             let is_ordered = Expression::predicate(AT_MOST, period.to_vec());
-            let args = vec![is_ordered, period[at].clone(), period[1 - at].clone()];
+            let args = vec![is_ordered, period[index].clone(), period[1 - index].clone()];
             Expression::call(Operation::Case, args, ty)
         };
         let reaches = |a, b| Expression::predicate(AT_LEAST, vec![end(a, 1), end(b, 0)]);

@@ -12,47 +12,55 @@ impl Binder<'_> {
     /// Binds a column, which may follow its table and be followed by fields.
     pub(super) fn bind_name(&self, parts: &[Ident], location: &TextRange) -> SqlResult<Expression> {
         let columns = || self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
-        let is_column = |at: usize| {
-            let table = at.checked_sub(1).map(|before| &parts[before].name);
+        // Whether the part at this index names a column: of the table before it, if any, and of
+        // type `ROW` if more parts follow.
+        let is_column = |index: usize| {
+            let table = index.checked_sub(1).map(|before| &parts[before].name);
             columns().any(|(qualifier, column)| {
-                column.name == parts[at].name
+                column.name == parts[index].name
                     && table.is_none_or(|table| qualifier.as_ref() == Some(table))
-                    && (at + 1 == parts.len() || matches!(column.ty, SqlType::Row(_)))
+                    && (index + 1 == parts.len() || matches!(column.ty, SqlType::Row(_)))
             })
         };
         // `a.b` is the column `b` of a table if possible, and else a field of the column `a`.
-        let column = [1, 0].into_iter().find(|at| *at < parts.len() && is_column(*at));
-        let (name, fields) = parts.split_at(column.map_or(parts.len(), |at| at + 1));
+        let column = [1, 0].into_iter().find(|index| *index < parts.len() && is_column(*index));
+        let (name, fields) = parts.split_at(column.map_or(parts.len(), |index| index + 1));
         fields.iter().try_fold(self.bind_column(name, location)?, special_calls::field)
     }
 
+    /// Resolves `column` or `table.column`. Tries this query's columns, the outer query's, a
+    /// function without parentheses, and a unique field of a `ROW` column.
     fn bind_column(&self, parts: &[Ident], location: &TextRange) -> SqlResult<Expression> {
         let (last, qualifiers) = parts.split_last().expect("a name has a part");
         if qualifiers.len() > 1 {
-            let message = "a column has one name before it: that of its table";
+            let message = "a column can be qualified only by its table";
             return fail_at(location, message, or_use_flink(&format!("write TABLE.{}", last.name)));
         }
         let (name, table) = (&last.name, qualifiers.last().map(|table| table.name.as_str()));
         let find = |scope: &Scope| {
-            let help = format!("name the table, too: TABLE.{name}");
+            let help = format!("qualify it with its table: TABLE.{name}");
             scope.find(table, name).map_err(|why| error_at(location, why, help))
         };
-        if let Some(at) = find(self.scope)? {
-            return Ok(self.scope.column(at));
+        if let Some(index) = find(self.scope)? {
+            return Ok(self.scope.column(index));
         }
         if let Some(outer) = self.outer
-            && let Some(at) = find(outer)?
+            && let Some(index) = find(outer)?
         {
-            return Ok(Expression::new(Node::Outer(at), outer.0[at].1.ty));
+            return Ok(Expression::new(Node::Outer(index), outer.0[index].1.ty));
         }
-        if let Some(call) = special_calls::bare_function(name).filter(|_| table.is_none()) {
+        if let Some(call) = special_calls::bare_function(name)
+            && table.is_none()
+        {
             return Ok(call);
         }
         // As in Flink, a field of a `ROW` column is found without the name of that column.
-        let mut fields = self.scope.0.iter().enumerate().filter_map(|(at, (qualifier, column))| {
-            let field = special_calls::field(Expression::column(at, column.ty), parts.last()?);
-            field.ok().filter(|_| table.is_none() || qualifier.as_deref() == table)
-        });
+        let mut fields =
+            self.scope.0.iter().enumerate().filter_map(|(index, (qualifier, column))| {
+                let field =
+                    special_calls::field(Expression::column(index, column.ty), parts.last()?);
+                field.ok().filter(|_| table.is_none() || qualifier.as_deref() == table)
+            });
         if let (Some(field), None) = (fields.next(), fields.next()) {
             return Ok(field);
         }

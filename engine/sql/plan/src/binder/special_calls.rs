@@ -1,5 +1,8 @@
-//! Calls that are bound to a combination of other operations: fields and elements, the clock,
-//! random values, and instants from texts.
+//! Binds calls that expand to other operations: field and element access, clock functions, random
+//! values, and parsing of instants.
+//!
+//! Some names here are not SQL functions. The parser represents special syntax as calls with names
+//! such as `[]`, `AS BINARY`, `IS JSON` and `RETURNING SCALAR`.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::environment::Reading;
@@ -11,6 +14,8 @@ use stormglass_sql_syntax::{Expr, ExprKind, Ident, SqlResult, TextRange, fail_at
 use super::{Binder, CAST_HELP, fold_constants};
 
 const INSTANT: SqlType = SqlType::TimestampLtz(3);
+/// The operator `=`, given as its results for less, equal and greater.
+const EQUALS: [bool; 3] = [false, true, false];
 
 /// Returns the function with this name, if it needs no parentheses.
 pub(super) fn bare_function(name: &str) -> Option<Expression> {
@@ -25,13 +30,14 @@ pub(super) fn bare_function(name: &str) -> Option<Expression> {
     }))
 }
 
+/// Builds `row.name`.
 pub(super) fn field(row: Expression, name: &Ident) -> SqlResult<Expression> {
     let SqlType::Row(ty) = row.ty else {
         let message = format!("{} has no field `{}`", row.ty, name.name);
         return fail_at(&name.location, message, "only a ROW has fields");
     };
-    let at = name.position_in(ty.fields.iter().map(|(name, _)| name.as_str()), "field")?;
-    Ok(Expression::call(Operation::Field(at), vec![row], ty.fields[at].1))
+    let position = name.position_in(ty.fields.iter().map(|(name, _)| name.as_str()), "field")?;
+    Ok(Expression::call(Operation::Field(position), vec![row], ty.fields[position].1))
 }
 
 /// Rewrites `(a, b) = (c, d)` to `a = c AND b = d`, which treats nulls as SQL does.
@@ -45,12 +51,12 @@ pub(super) fn equal_fields(a: &Expr, b: &Expr) -> Option<Expr> {
     let expr = |kind| Expr { kind, location: a.location.start..b.location.end };
     let (a, b) = fields(a).zip(fields(b)).filter(|(a, b)| a.len() == b.len())?;
     let pairs = a.iter().zip(b).map(|(a, b)| Box::new([a.clone(), b.clone()]));
-    let equal = pairs.map(|pair| expr(ExprKind::Compare([false, true, false], pair)));
+    let equal = pairs.map(|pair| expr(ExprKind::Compare(EQUALS, pair)));
     equal.reduce(|all, next| expr(ExprKind::And(Box::new([all, next]))))
 }
 
 impl Binder<'_> {
-    /// Returns `None` if the call is an ordinary one.
+    /// Expands a call to other operations. Returns `None` if it is an ordinary function call.
     pub(super) fn build_special_call(
         &self,
         name: &str,
@@ -60,6 +66,7 @@ impl Binder<'_> {
         let call = |name: &str, args: Vec<Expression>| {
             fold_constants(self.build_scalar_call(name, args, location)?, location)
         };
+        // A `Reading` is a value from the environment of the run, such as a random number.
         let read = |reading, ty| Expression::call(Operation::Read(reading), Vec::new(), ty);
         let function =
             |function, args: &[Expression]| self.build_function(function, args.to_vec(), location);
@@ -84,14 +91,16 @@ impl Binder<'_> {
                 args.resize_with(args.len().max(2), default_pattern);
                 let seconds =
                     call("EPOCH", vec![function(&time::PARSE_INSTANT_LENIENTLY, &args)?])?;
-                // A text that does not fit gives the smallest number.
+                // A null argument gives NULL, but a string that does not match the pattern gives
+                // the smallest BIGINT.
                 let literal = |value: Value| Expression::literal(value, SqlType::BigInt);
-                let test = |arg| Expression::predicate(Operation::IsNull, vec![arg]);
-                let is_null =
-                    Expression::predicate(Operation::Or, args.into_iter().map(test).collect());
-                let either = vec![seconds, literal(i64::MIN.into())];
-                let either = Expression::call(Operation::Coalesce, either, SqlType::BigInt);
-                self.build_case(vec![is_null, literal(Value::Null), either], location)?
+                let is_null = |arg| Expression::predicate(Operation::IsNull, vec![arg]);
+                let has_null =
+                    Expression::predicate(Operation::Or, args.into_iter().map(is_null).collect());
+                let choices = vec![seconds, literal(i64::MIN.into())];
+                let seconds_or_min =
+                    Expression::call(Operation::Coalesce, choices, SqlType::BigInt);
+                self.build_case(vec![has_null, literal(Value::Null), seconds_or_min], location)?
             }
             ("TO_TIMESTAMP_LTZ", [text, ..]) if text.ty.is_text() => {
                 let pattern = args.get(1).and_then(Expression::as_literal).and_then(Value::as_str);
@@ -111,7 +120,8 @@ impl Binder<'_> {
                 )?
             }
             ("TRANSLATE3", _) => call("TRANSLATE", args.to_vec())?,
-            // Flink also writes the label and the value to the output of the worker.
+            // `PRINT` only returns its value here. Flink also writes it to the output of the
+            // worker.
             ("PRINT", [label, value]) if label.ty.is_text() => value.clone(),
             ("OVERLAPS", [_, _, _, _]) => self.build_overlaps(args, location)?,
             ("MAP", [_, _, ..]) if args.len().is_multiple_of(2) => {
@@ -121,11 +131,17 @@ impl Binder<'_> {
             }
             ("MAP", _) => {
                 let help = "write MAP[key, value, key, value]";
-                return fail_at(location, format!("MAP has {} arguments", args.len()), help);
+                return fail_at(
+                    location,
+                    format!("MAP has the wrong number of arguments ({})", args.len()),
+                    help,
+                );
             }
             ("[]", [collection, index]) => {
                 self.build_item(collection.clone(), index.clone(), location)?
             }
+            // `CAST(.. AS BINARY(n))` truncates or pads to n bytes, and `VARBINARY(n)` only
+            // truncates.
             ("AS VARBINARY", [bytes]) => bytes.clone(),
             ("AS BINARY" | "AS VARBINARY", [bytes, length @ ..]) => {
                 let length =
@@ -134,6 +150,7 @@ impl Binder<'_> {
                 function(&text::FIT_BYTES, &[bytes.clone(), length, pads])?
             }
             ("IS JSON", _) => function(&json::IS_JSON, args)?,
+            // The `RETURNING` clauses of `JSON_VALUE` and `JSON_QUERY`.
             ("RETURNING SCALAR", _) => function(&json::RETURNED, args)?,
             ("RETURNING ARRAY", _) => function(&json::JSON_ELEMENTS, args)?,
             (
@@ -141,9 +158,7 @@ impl Binder<'_> {
                 | "ARRAY_REMOVE",
                 [array @ Expression { ty: SqlType::Array(element), .. }, value],
             ) => {
-                // The column only stands for the type of the elements.
-                let both = vec![Expression::column(0, **element), value.clone()];
-                let value = self.coerce(both, location)?.remove(1);
+                let value = self.coerce_against(value.clone(), **element, location)?;
                 call(name, vec![array.clone().cast(SqlType::array(value.ty)), value])?
             }
             (_, []) => return Ok(bare_function(name)),
@@ -151,19 +166,32 @@ impl Binder<'_> {
         }))
     }
 
-    /// Converts the arguments of `PERCENTILE` to the two that its accumulator takes.
+    /// Casts `value` to the common type of its own type and `ty`.
+    fn coerce_against(
+        &self,
+        value: Expression,
+        ty: SqlType,
+        location: &TextRange,
+    ) -> SqlResult<Expression> {
+        // `coerce` works on expressions, so a dummy column represents `ty`.
+        Ok(self.coerce(vec![Expression::column(0, ty), value], location)?.remove(1))
+    }
+
+    /// Converts the arguments of `PERCENTILE(value, percentages, frequency)` to the two that its
+    /// accumulator takes: the value, in a row with the frequency if there is one, and the
+    /// percentages.
     pub(crate) fn percentile_arguments(
         &self,
         mut args: Vec<Expression>,
         location: &TextRange,
     ) -> SqlResult<Vec<Expression>> {
-        let given = args.remove(1);
-        let ty = match given.ty {
+        let percentages = args.remove(1);
+        let ty = match percentages.ty {
             SqlType::Array(element) if element.is_number() => SqlType::array(SqlType::Double),
             ty if ty.is_number() => SqlType::Double,
             ty => return fail_at(location, format!("a percentage cannot be {ty}"), CAST_HELP),
         };
-        let fractions = fold_constants(given.cast(ty), location)?;
+        let fractions = fold_constants(percentages.cast(ty), location)?;
         let is_fraction = |value: &Value| matches!(value, Value::Float(0.0..=1.0));
         let is_valid = fractions.as_literal().is_some_and(|value| match value {
             Value::List(all) => all.iter().all(is_fraction),
@@ -179,7 +207,7 @@ impl Binder<'_> {
             Some(ty) => {
                 return fail_at(
                     location,
-                    format!("a frequency is an integer, not {ty}"),
+                    format!("the frequency must be an integer, not {ty}"),
                     CAST_HELP,
                 );
             }
@@ -194,7 +222,8 @@ impl Binder<'_> {
         index: Expression,
         location: &TextRange,
     ) -> SqlResult<Expression> {
-        // The elements of a stand-in are texts.
+        // An undeclared user function is replaced by a stub whose result has no type. Treat an
+        // untyped operand as a map or an array of strings, depending on the index.
         let collection = collection.typed_if_null(if index.ty.is_text() {
             SqlType::map(STRING, STRING)
         } else {
@@ -205,7 +234,11 @@ impl Binder<'_> {
                 return field(collection, &Ident::new(name, location));
             }
             (SqlType::Variant, None) if index.ty.is_text() => {
-                return fail_at(location, "the key of a VARIANT is a literal", "write ['name']");
+                return fail_at(
+                    location,
+                    "the key of a VARIANT must be a literal",
+                    "write ['name']",
+                );
             }
             (SqlType::Variant, _) => {
                 return self.build_function(&json::VARIANT_ITEM, vec![collection, index], location);
@@ -215,8 +248,7 @@ impl Binder<'_> {
                 return fail_at(location, "positions in an array count from 1", help);
             }
             (SqlType::Map((key, value)), _) => {
-                let index =
-                    self.coerce(vec![Expression::column(0, *key), index], location)?.remove(1);
+                let index = self.coerce_against(index, *key, location)?;
                 match key.is_text() && index.ty.is_text() {
                     true => vec![collection, index],
                     false => vec![collection.cast(SqlType::map(index.ty, *value)), index],

@@ -1,4 +1,9 @@
 //! Maps Flink's connectors and their options to the kinds of tables that can be simulated.
+//!
+//! A table's *place* says where its records are, such as `kafka:TOPIC`. Its *storage* is the place
+//! together with its address, and tables with equal storage share their records. A table without a
+//! connector reads the topics of the *scenario*, the file that describes a test. An unsupported
+//! connector or format is replaced by a *stub*.
 
 use stormglass_sim::settings::{nearest, suggest};
 use stormglass_sim::time::Span;
@@ -20,7 +25,7 @@ const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
 const TRANSACTION_PREFIX: &str = "sink.transactional-id-prefix";
 /// Options of a table without a connector.
 const SCENARIO_OPTIONS: [&str; 4] = ["topic", "format", "changelog-mode", IDLE_TIMEOUT];
-/// The names of the connectors of each family. A first `*` matches any beginning.
+/// The connector names of each family. A leading `*` matches any prefix.
 pub const CONNECTORS: [(TableConnector, &[&str]); 9] = [
     (Kafka, &["kafka"]),
     (UpsertKafka, &["upsert-kafka"]),
@@ -35,13 +40,13 @@ pub const CONNECTORS: [(TableConnector, &[&str]); 9] = [
     (Print, &["print"]),
     (Blackhole, &["blackhole"]),
 ];
-/// The formats that need no stand-in.
+/// The formats that need no substitute.
 pub const FORMATS: [&str; 6] =
     ["csv", "json", "debezium-json", "canal-json", "maxwell-json", "raw"];
 
 /// Hudi's option for the primary key.
 pub const RECORD_KEY: &str = "hoodie.datasource.write.recordkey.field";
-/// Options that take effect with any connector. A final `*` matches any rest.
+/// Options that take effect with any connector. A trailing `*` matches any suffix.
 const TAKES_EFFECT: &str = "connector connector.type format format.type value.format update-mode \
     topic path table-name print-identifier scan.watermark.idle-timeout \
     lookup.partial-cache.* lookup.cache.max-rows lookup.cache.ttl \
@@ -89,7 +94,7 @@ const KNOWN: [(&[TableConnector], &str); 6] = [
 /// Function from the name of a topic to the name of the format that its records have, if known.
 pub type TopicFormats<'a> = dyn Fn(&str) -> Option<&'static str> + 'a;
 
-/// The circumstances in which a table is declared.
+/// The context in which a table is declared.
 #[derive(Clone, Copy)]
 pub struct Declaration<'a> {
     /// Unique name of the table in the topology.
@@ -103,6 +108,7 @@ pub struct Declaration<'a> {
     pub session: &'a Session,
 }
 
+/// Whether a space-separated list contains a key. A trailing `*` matches any suffix.
 fn is_listed(list: &str, key: &str) -> bool {
     list.split(' ')
         .any(|entry| entry.strip_suffix('*').map_or(entry == key, |prefix| key.starts_with(prefix)))
@@ -134,14 +140,16 @@ pub(super) fn connect(
     // The tables of a scenario's query read its topics.
     let connector = written.or(declaration.catalog_type).filter(|_| declaration.scenario.is_none());
     let connector = connector.map(str::to_ascii_lowercase);
-    let is_own = |option: &TableOption| {
+    let is_scenario_option = |option: &TableOption| {
         let format = option.key.split('.').next().unwrap_or_default();
         SCENARIO_OPTIONS.contains(&option.key.as_str()) || FORMATS.contains(&format)
     };
     table.connector = match &connector {
         Some(_) if written.is_none() => TableConnector::TableFormat,
         Some(connector) => kind_of(connector),
-        None if declaration.scenario.is_some() || table.options.iter().all(is_own) => Scenario,
+        None if declaration.scenario.is_some() || table.options.iter().all(is_scenario_option) => {
+            Scenario
+        }
         None => Unknown,
     };
     let connector = connector.unwrap_or_else(|| "table".into());
@@ -155,25 +163,30 @@ pub(super) fn connect(
         All => "a log of changes",
     };
     if matches!(table.connector, Unknown | TableConnector::TableFormat | Cdc) {
-        table.stand_ins.push(format!("{role} stands in for the connector '{connector}'"));
+        table.stubs.push(format!("{role} replaces the connector '{connector}'"));
     }
     for format in table.format.iter_mut().chain(&mut table.key_format) {
         format.trims_decimals = declaration.session.version == FlinkVersion::V1_20;
     }
     let mut notes = check_options(table, declaration.session.version)?;
-    let stand_in = |text: &String| ScriptNote {
+    let stub = |text: &String| ScriptNote {
         topic: NoteTopic::TablePart(text.clone()),
-        ..note(table, ScriptNoteKind::StandIn, &table.location, text)
+        ..note(table, ScriptNoteKind::Stub, &table.location, text)
     };
-    notes.extend(table.stand_ins.iter().map(stand_in));
+    notes.extend(table.stubs.iter().map(stub));
     Ok(notes)
 }
 
-fn note(table: &TableDescription, kind: ScriptNoteKind, at: &TextRange, text: &str) -> ScriptNote {
-    kind.at(at, format!("table `{}`: {text}", table.declared_name))
+fn note(
+    table: &TableDescription,
+    kind: ScriptNoteKind,
+    location: &TextRange,
+    text: &str,
+) -> ScriptNote {
+    kind.at(location, format!("table `{}`: {text}", table.declared_name))
 }
 
-/// Returns a URL without its user and its parameters, which tell no two databases apart.
+/// Returns a URL without its user and its parameters, which do not identify the database.
 fn without_login(address: &str) -> String {
     let Some((scheme, rest)) = address.split_once("//") else { return address.into() };
     let rest = rest.split('?').next().unwrap_or(rest);
@@ -195,11 +208,13 @@ fn locate(table: &mut TableDescription, connector: &str, database: &str) {
     let entry = |option: &TableOption| format!("{}={}", option.key, without_login(&option.value));
     let mut address: Vec<_> = table.options.iter().filter(is_address).map(entry).collect();
     address.sort();
-    address.extend(table.option(key).is_none().then(|| database.to_string()));
+    if table.option(key).is_none() {
+        address.push(database.to_string());
+    }
     table.storage = format!("{} {}", table.place, address.join(" "));
 }
 
-/// Returns the format that an option names, or the format that stands in for it.
+/// Returns the format that an option names, or its substitute.
 fn format_of(table: &mut TableDescription, key: &str) -> SqlResult<Option<TableFormat>> {
     let Some(written) = table.option(key).map(str::to_ascii_lowercase) else { return Ok(None) };
     let side = key.strip_suffix("format").unwrap_or_default();
@@ -215,9 +230,9 @@ fn format_of(table: &mut TableDescription, key: &str) -> SqlResult<Option<TableF
     let change_formats = ["debezium", "canal", "maxwell", "ogg", "changelog", "cdc"];
     let has_changes = change_formats.iter().any(|word| written.contains(word));
     let name = if has_changes { "debezium-json" } else { "json" };
-    let text = format!("{name} stands in for the format '{written}'");
-    if !table.stand_ins.contains(&text) {
-        table.stand_ins.push(text);
+    let text = format!("{name} replaces the format '{written}'");
+    if !table.stubs.contains(&text) {
+        table.stubs.push(text);
     }
     Ok(Some(format(name)))
 }
@@ -253,10 +268,12 @@ fn choose_formats(table: &mut TableDescription, declaration: Declaration<'_>) ->
     Ok(())
 }
 
+/// Whether a format is one of the changelog formats, whose names all end in `-json`.
 fn has_changes(format: Option<&TableFormat>) -> bool {
     format.is_some_and(|format| format.name.ends_with("-json"))
 }
 
+/// Sets the kinds of changes that the table produces as a source, and accepts as a sink.
 fn choose_modes(table: &mut TableDescription) -> SqlResult {
     let by_format = if has_changes(table.format.as_ref()) { All } else { Insert };
     let by_key = if table.key.is_empty() || by_format == All { by_format } else { Upsert };
@@ -271,7 +288,7 @@ fn choose_modes(table: &mut TableDescription) -> SqlResult {
         TableConnector::TableFormat | Unknown => (by_key, by_key),
         Generator | Print | Blackhole => (Insert, All),
     };
-    // Without a key, the changes that an unknown system takes are not known. Iceberg takes all.
+    // Without a key, nothing says which changes an unknown system accepts. Iceberg accepts all.
     if (table.connector == Unknown || table.place.starts_with("iceberg:")) && table.key.is_empty() {
         table.accepts = All;
     }
@@ -295,9 +312,11 @@ fn scenario_mode(table: &TableDescription, has_changes: bool) -> SqlResult<Chang
 fn check_rules(table: &TableDescription) -> SqlResult {
     let name = &table.declared_name;
     let refuse = |message: String, help: &str| fail_at(&table.location, message, help);
-    let is_derived = |at: &&usize| table.columns[**at].origin != ColumnOrigin::Physical;
-    if let Some(at) = table.key.iter().find(is_derived).filter(|_| table.connector != Scenario) {
-        let column = &table.columns[*at].name;
+    let is_derived = |position: &&usize| table.columns[**position].origin != ColumnOrigin::Physical;
+    if let Some(position) = table.key.iter().find(is_derived)
+        && table.connector != Scenario
+    {
+        let column = &table.columns[*position].name;
         let message = format!("the PRIMARY KEY of `{name}` has `{column}`, which is not stored");
         return refuse(message, "use physical columns, not computed or metadata columns");
     }
@@ -310,22 +329,22 @@ fn check_rules(table: &TableDescription) -> SqlResult {
     };
     match table.connector {
         Kafka if !table.key.is_empty() && table.mode == Insert => refuse(
-            format!("`{name}` has a PRIMARY KEY, which 'kafka' cannot keep with this format"),
-            "remove the key, or use 'upsert-kafka' or a format with changes, like 'debezium-json'",
+            format!("`{name}` has a PRIMARY KEY, which 'kafka' does not support with this format"),
+            "remove the key, or use 'upsert-kafka' or a changelog format, like 'debezium-json'",
         ),
         UpsertKafka if table.key.is_empty() => refuse(
             format!("`{name}` has no PRIMARY KEY, which 'upsert-kafka' needs"),
             "add PRIMARY KEY (column) NOT ENFORCED",
         ),
         UpsertKafka if has_changes(table.format.as_ref()) => {
-            Err(table.invalid("value.format", "'upsert-kafka' needs a format without changes"))
+            Err(table.invalid("value.format", "'upsert-kafka' needs an insert-only format"))
         }
         Kafka | UpsertKafka if has_changes(table.key_format.as_ref()) => {
-            Err(table.invalid("key.format", "a key needs a format without changes"))
+            Err(table.invalid("key.format", "a key needs an insert-only format"))
         }
         UpsertKafka if is_positive("sink.buffer-flush.max-rows") != is_positive(interval) => {
             refuse(
-                format!("`{name}` has only one of the two options of a sink's buffer"),
+                format!("`{name}` sets only one of the two sink buffer options"),
                 "set both `sink.buffer-flush.max-rows` and `sink.buffer-flush.interval` above 0",
             )
         }
@@ -347,6 +366,7 @@ fn check_options(table: &TableDescription, version: FlinkVersion) -> SqlResult<V
     let (mut notes, mut passed_over) = (Vec::new(), Vec::new());
     for option in &table.options {
         let key = option.key.as_str();
+        // The planner knows the watermark options even if the connector's own options are unknown.
         let is_of_planner = known.is_empty() && key.starts_with("scan.watermark.");
         let known = if is_of_planner { &[WATERMARK_OPTIONS] } else { &known[..] };
         if is_format_option(table, key) {
@@ -362,6 +382,8 @@ fn check_options(table: &TableDescription, version: FlinkVersion) -> SqlResult<V
             let format = table.option(&format!("{side}format"));
             format.is_some_and(|format| key.starts_with(&format!("{side}{format}.")))
         });
+        // Any option is accepted for a connector without a list, and for the legacy
+        // `connector.type` syntax unless Flink 2.3 is chosen.
         let is_known = known.is_empty()
             || version != FlinkVersion::V2_3 && table.option("connector.type").is_some()
             || key == "connector"
@@ -390,8 +412,8 @@ fn check_options(table: &TableDescription, version: FlinkVersion) -> SqlResult<V
     Ok(notes)
 }
 
-/// Finds the option that an unknown key stands for: one of the format under another prefix, or one
-/// of the `known` that can change the result.
+/// Finds the option that an unknown key probably means: a format option under another prefix, or
+/// one of the `known` options that can change the result.
 fn misspelling(table: &TableDescription, key: &str, known: &[&str]) -> Option<IgnoredInput> {
     let of_format = table.format.as_ref().and_then(|format| {
         let (_, option) = key.split_once(&format!("{}.", format.name))?;
@@ -453,7 +475,7 @@ pub fn takes_effect(table: &TableDescription, key: &str) -> bool {
     }
 }
 
-/// Whether two declarations differ only in options that are passed over.
+/// Whether two declarations differ only in ignored options.
 pub fn is_equivalent(table: &TableDescription, other: &TableDescription) -> bool {
     let mut keys = table.options.iter().chain(&other.options).map(|option| &option.key);
     (&table.declared_name, &table.storage, &table.columns, &table.key)

@@ -36,7 +36,7 @@ pub enum FieldRule {
 pub enum TemplatePart {
     Pattern(Hir),
     Rule(FieldRule),
-    /// A method of faker that draws from a dictionary. Its name with a number stands in.
+    /// A faker method that picks from a dictionary. Its stub returns the method name and a number.
     Word(String),
 }
 
@@ -82,6 +82,8 @@ pub fn parse_regex(regex: &str) -> Option<Hir> {
 }
 
 impl FieldOptions {
+    /// Reads the options of the field at `path`. A faker expression takes precedence, then a
+    /// sequence, `max-past`, and a range.
     pub fn read(table: &TableDescription, path: &str, ty: SqlType) -> SqlResult<FieldOptions> {
         let key = |option: &str| format!("fields.{path}.{option}");
         // The expression of an array is that of its elements.
@@ -105,11 +107,16 @@ impl FieldOptions {
             let past = crate::settings::parse_duration(past);
             let past = past.ok_or_else(|| table.invalid(&key("max-past"), "write a duration"))?;
             Some(FieldRule::TimeOffset(-past.as_millis(), 0))
-        } else if let Some(bound) = min.or(max).filter(|_| ty.is_number()) {
+        } else if let Some(bound) = min.or(max)
+            && ty.is_number()
+        {
+            // Make up a bound that is not given.
             let min = min.unwrap_or(if bound > 0.0 { 0.0 } else { bound - 100.0 });
             let max = max.unwrap_or(bound + 100.0);
             if min > max || !(max - min).is_finite() {
-                return Err(table.invalid(&key("max"), "write a number from the minimum on"));
+                return Err(
+                    table.invalid(&key("max"), "write a number that is at least the minimum")
+                );
             }
             Some(FieldRule::Range(min, max, if ty.is_integer() { 0 } else { 2 }))
         } else {
@@ -133,11 +140,15 @@ fn faker(mut rest: &str) -> Result<Option<FieldRule>, &'static str> {
             letter == '}' && !is_quoted
         });
         let end = end.ok_or("close each `#{` with `}`")?;
-        parts.extend((!before.is_empty()).then(|| literal(before)));
+        if !before.is_empty() {
+            parts.push(literal(before));
+        }
         parts.push(faker_call(call[..end].trim()));
         rest = &call[end + 1..];
     }
-    parts.extend((!rest.is_empty()).then(|| literal(rest)));
+    if !rest.is_empty() {
+        parts.push(literal(rest));
+    }
     Ok(match &parts[..] {
         [TemplatePart::Word(_)] => None,
         [TemplatePart::Rule(rule)] => Some(rule.clone()),
@@ -145,6 +156,7 @@ fn faker(mut rest: &str) -> Result<Option<FieldRule>, &'static str> {
     })
 }
 
+/// Translates one faker call, the text inside `#{...}`. An unknown method becomes a `Word`.
 fn faker_call(call: &str) -> TemplatePart {
     let (name, args) = call.split_once(char::is_whitespace).unwrap_or((call, ""));
     let method = name.rsplit('.').next().unwrap_or(name).replace('_', "").to_ascii_lowercase();

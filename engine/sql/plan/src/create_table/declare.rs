@@ -28,9 +28,9 @@ pub fn declare_table(definition: &CreateTable, declaration: Declaration<'_>) -> 
     description.partitioned_by = indices(&definition.partitioned_by)?;
     (table.key, table.not_null) = (indices(&definition.key)?, indices(&definition.not_null)?);
     table.computed = computed;
-    for (at, (_, column_def)) in definition.columns.iter().enumerate() {
-        let column = &mut description.columns[at];
-        column.is_not_null = table.key.contains(&at) || table.not_null.contains(&at);
+    for (index, (_, column_def)) in definition.columns.iter().enumerate() {
+        let column = &mut description.columns[index];
+        column.is_not_null = table.key.contains(&index) || table.not_null.contains(&index);
         column.origin = match column_def {
             ColumnDef::Type(_) => ColumnOrigin::Physical,
             ColumnDef::Computed(_) => ColumnOrigin::Computed,
@@ -42,8 +42,8 @@ pub fn declare_table(definition: &CreateTable, declaration: Declaration<'_>) -> 
     if let Some((name, expr)) = &definition.watermark {
         declare_watermark(&mut table, name, expr)?;
         if expr.is_call_of("SOURCE_WATERMARK") {
-            let text = format!("the latest `{}` stands in for SOURCE_WATERMARK()", name.name);
-            description.stand_ins.push(text);
+            let text = format!("the latest `{}` replaces SOURCE_WATERMARK()", name.name);
+            description.stubs.push(text);
         }
     }
     table.description = Arc::new(TableDescription {
@@ -59,8 +59,7 @@ pub fn declare_table(definition: &CreateTable, declaration: Declaration<'_>) -> 
     Ok(table)
 }
 
-/// Reads the options of the connector and the formats. Returns notes on those that are passed
-/// over, and on stand-ins.
+/// Reads the connector and format options. Returns notes about ignored options and about stubs.
 pub fn connect_table(
     table: &mut Table,
     declaration: Declaration<'_>,
@@ -68,6 +67,8 @@ pub fn connect_table(
     let notes = connector::connect(Arc::make_mut(&mut table.description), declaration)?;
     table.mode = table.description.mode;
     table.idle_timeout = connector::idle_timeout(&table.description)?;
+    // In a scenario, `None` stands for its default topic, `input`. Otherwise each table has a topic
+    // with its own name.
     let topic = match declaration.scenario {
         Some(_) => table.description.option("topic").filter(|topic| *topic != "input"),
         None => Some(table.name.as_str()),
@@ -82,26 +83,26 @@ pub fn column_index(columns: &[Column], name: &Ident) -> SqlResult<usize> {
 }
 
 fn declare_watermark(table: &mut Table, name: &Ident, expr: &Expr) -> SqlResult {
-    let at = column_index(&table.columns, name)?;
+    let index = column_index(&table.columns, name)?;
     let delay = match expr.is_call_of("SOURCE_WATERMARK") {
         true => Some(0),
-        false => watermark_delay(&bind_over_columns(expr, &table.columns)?, at),
+        false => watermark_delay(&bind_over_columns(expr, &table.columns)?, index),
     };
     let Some(delay) = delay else {
         let help = format!("write {0} or {0} - INTERVAL '5' SECOND", name.name);
         return fail_at(&expr.location, "this watermark is not supported", or_use_flink(&help));
     };
     if delay > MAX_DELAY_MS {
-        let message = "this watermark is too far behind its time";
+        let message = "this watermark delay is too long";
         return fail_at(&expr.location, message, "write at most 100 years");
     }
-    let column = &mut table.columns[at];
+    let column = &mut table.columns[index];
     if !column.ty.is_timestamp() {
         let message = format!("`{}` is {}, not a TIMESTAMP(3)", column.name, column.ty);
-        return fail_at(&name.location, message, "event time is a TIMESTAMP(3)");
+        return fail_at(&name.location, message, "event time must be a TIMESTAMP(3)");
     }
     column.role = Role::Rowtime;
-    table.watermark = Some((at, delay));
+    table.watermark = Some((index, delay));
     Ok(())
 }
 
@@ -109,33 +110,36 @@ fn declare_watermark(table: &mut Table, name: &Ident, expr: &Expr) -> SqlResult 
 /// except the computed ones after it.
 fn declare_columns(definition: &CreateTable) -> SqlResult<(Vec<Column>, Vec<Option<Expression>>)> {
     let mut columns = Vec::new();
-    for (at, (name, column_def)) in definition.columns.iter().enumerate() {
-        if definition.columns[..at].iter().any(|(other, _)| other.name == name.name) {
+    for (index, (name, column_def)) in definition.columns.iter().enumerate() {
+        if definition.columns[..index].iter().any(|(other, _)| other.name == name.name) {
             let message =
-                format!("`{}` has a column `{}` already", definition.name.name, name.name);
+                format!("`{}` already has a column `{}`", definition.name.name, name.name);
             return fail_at(&name.location, message, "give it another name");
         }
         columns.push(match column_def {
             ColumnDef::Type(ty) | ColumnDef::Metadata { ty, .. } => Column::new(&name.name, *ty),
+            // An unnamed placeholder until the second pass, so that earlier expressions cannot
+            // refer to it.
             ColumnDef::Computed(_) => Column::new("", SqlType::Null),
         });
     }
     let mut computed = vec![None; columns.len()];
-    for (at, (name, column_def)) in definition.columns.iter().enumerate() {
+    for (index, (name, column_def)) in definition.columns.iter().enumerate() {
         match column_def {
             ColumnDef::Computed(expr) if expr.is_call_of("PROCTIME") => {
                 let column = Column::new(&name.name, SqlType::TimestampLtz(3));
-                columns[at] = column.with_role(Role::Proctime);
-                computed[at] = Some(Expression::null(SqlType::Null));
+                columns[index] = column.with_role(Role::Proctime);
+                computed[index] = Some(Expression::null(SqlType::Null));
             }
             ColumnDef::Computed(expr) => {
                 let mut bound = bind_over_columns(expr, &columns)?;
-                // A watermark tells the type of a user-defined function.
+                // A `WATERMARK` on the column determines the result type of a user-defined
+                // function.
                 if definition.watermark.as_ref().is_some_and(|(time, _)| time.name == name.name) {
                     bound = bound.typed_if_null(SqlType::Timestamp(3));
                 }
-                columns[at] = Column::new(&name.name, bound.ty);
-                computed[at] = Some(bound);
+                columns[index] = Column::new(&name.name, bound.ty);
+                computed[index] = Some(bound);
             }
             _ => {}
         }

@@ -16,13 +16,14 @@ const BULK_FORMATS: [&str; 4] = ["csv", "avro", "orc", "parquet"];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CommitTrigger {
-    /// The delay counts from the first row of a partition, on the clock.
+    /// The delay is measured in processing time, from the first row of the partition.
     ProcessTime,
-    /// The delay counts from the time in the name of a partition, on the watermark.
+    /// The delay is measured by the watermark, from the time in the partition's name.
     PartitionTime,
 }
 
-/// Times are in milliseconds, and sizes in bytes.
+/// The rolling and partition-commit policy of a file sink. Times are in milliseconds, and sizes in
+/// bytes.
 #[derive(Clone, Debug)]
 pub struct FilePolicy<'a> {
     table: &'a TableDescription,
@@ -42,6 +43,7 @@ pub struct FilePolicy<'a> {
 }
 
 impl<'a> FilePolicy<'a> {
+    /// Reads and validates the policy from a table's options, with Flink's defaults.
     pub fn of(table: &'a TableDescription) -> SqlResult<Self> {
         let lower = |key: &str| table.option(key).unwrap_or_default().to_ascii_lowercase();
         let millis = |key: &str, default: &str, min: i64| {
@@ -87,16 +89,19 @@ impl<'a> FilePolicy<'a> {
         let columns = self.table.partitioned_by.iter().copied();
         match self.table.option("partition.time-extractor.timestamp-pattern") {
             Some(pattern) => columns
-                .filter(|at| pattern.contains(&format!("${}", self.table.columns[*at].name)))
+                .filter(|column| {
+                    pattern.contains(&format!("${}", self.table.columns[*column].name))
+                })
                 .collect(),
             None => columns.take(1).collect(),
         }
     }
 
-    /// Returns the instant at which a partition begins; the highest if only a Java class knows it.
+    /// Returns the instant at which a partition begins, or the maximum if a custom Java class
+    /// extracts it.
     ///
     /// # Errors
-    /// The text that is no time.
+    /// Returns the text that could not be parsed as a time.
     pub fn partition_time(&self, partition: &[(&str, String)]) -> Result<i64, String> {
         let option = |key: &str| self.table.option(&format!("partition.time-extractor.{key}"));
         let fill =

@@ -1,4 +1,9 @@
 //! Physical planning of `GROUP BY`, `OVER` and session windows.
+//!
+//! Each `plan_*` method adds the bolt for one operator, and chains to it `steps`: the stateless
+//! steps that follow the operator. A result is *final* if it is emitted once, when its window
+//! closes. A *probe* is a plan that is built only to derive the changelog traits of a stream, and
+//! then discarded.
 
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::column::{Column, Role, has_window};
@@ -28,8 +33,8 @@ use crate::settings::FlinkVersion;
 
 /// Returns the window-end column, if `among` contains both the start and the end of a window.
 pub(super) fn window_end_column(columns: &[Column], among: &[usize]) -> Option<usize> {
-    let has = |role| among.iter().copied().find(|at| columns[*at].role == role);
-    has(Role::WindowStart).and(has(Role::WindowEnd))
+    let find_role = |role| among.iter().copied().find(|at| columns[*at].role == role);
+    find_role(Role::WindowStart).and(find_role(Role::WindowEnd))
 }
 
 /// Returns the direction in which the result of a call moves while rows are only added.
@@ -54,7 +59,8 @@ pub(super) fn hides_monotonicity(relation: &Relation) -> bool {
     }
 }
 
-/// Returns the calls of `MIN` and `MAX` for which no update of a row is worse than its old version.
+/// Returns the indices of the `MIN` and `MAX` calls whose argument only moves in the direction of
+/// the call when a row is updated, such as `MAX` over a growing count.
 fn monotonic_calls(
     child: &Relation,
     input: &ChangelogTraits,
@@ -62,17 +68,19 @@ fn monotonic_calls(
     calls: &[AggregateCall],
 ) -> Vec<usize> {
     use Monotonicity::{Constant, Count, Decreasing, Increasing};
-    let stays = |at: usize| input.monotonicity.get(at) == Some(&Constant) || is_constant(child, at);
-    let keeps_groups = input.has_updates && !input.has_deletes && keys.iter().copied().all(stays);
+    let is_unchanged =
+        |at: usize| input.monotonicity.get(at) == Some(&Constant) || is_constant(child, at);
+    let keeps_groups =
+        input.has_updates && !input.has_deletes && keys.iter().copied().all(is_unchanged);
     if !keeps_groups || hides_monotonicity(child) {
         return Vec::new();
     }
     let is_monotonic = |call: &AggregateCall| match trend(call) {
         _ if call.distinct || call.filter.is_some() => false,
-        own @ (Increasing | Decreasing) => match input.trend(&call.args[0]) {
-            Constant => (0..child.width()).all(stays),
-            Count => own == Increasing,
-            other => other == own,
+        direction @ (Increasing | Decreasing) => match input.trend(&call.args[0]) {
+            Constant => (0..child.width()).all(is_unchanged),
+            Count => direction == Increasing,
+            other => other == direction,
         },
         _ => false,
     };
@@ -80,6 +88,8 @@ fn monotonic_calls(
 }
 
 impl PhysicalPlanner<'_> {
+    /// Plans `GROUP BY`. With event-time windows among its keys, it emits final results. Otherwise
+    /// it updates its results as rows arrive.
     pub(super) fn plan_group(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
         let Operator::Group { keys, calls, ttl: hint, location, .. } = &relation.operator else {
             unreachable!("the relation is a group");
@@ -115,6 +125,8 @@ impl PhysicalPlanner<'_> {
         };
 
         let settings = &self.insert.settings;
+        // Mini-batches are ruled out where holding rows back could make them late for a later
+        // operator.
         let is_batched = !self.feeds_deadline(relation);
         let is_two_phase = is_batched
             && settings.mini_batch().is_some()
@@ -203,7 +215,7 @@ impl PhysicalPlanner<'_> {
         };
         if is_refused {
             let help = "GROUP BY window_start and window_end first, or use event time";
-            let message = "windows in processing time can only be aggregated";
+            let message = "processing-time windows can only be aggregated";
             return fail_at(&self.insert.location, message, help);
         }
         Ok(())
@@ -230,7 +242,7 @@ impl PhysicalPlanner<'_> {
             let time = (role == Role::Rowtime).then(|| order[0].column);
             self.event_time_calls.extend(time.map(|_| OverCallSite::new(location, view_path)));
             let over = OverTime { width: columns.len(), time, calls, frame: *frame }.into();
-            // A range of time limits the state by itself.
+            // A time range already bounds the state.
             let expires = frame.by_rows || frame.preceding.is_none();
             let ttl =
                 if expires { self.ttl(None, Some(location), StateContent::Frames) } else { None };
@@ -238,11 +250,11 @@ impl PhysicalPlanner<'_> {
             (expiring(over, ttl, Renewal::CleanupTimer), changes)
         } else if order.iter().any(|by| by.descending && columns[by.column].role == Role::Proctime)
         {
-            let help = "sort ascending, or limit ROW_NUMBER in a query around";
-            return fail_at(location, "OVER cannot go back in processing time", help);
+            let help = "sort ascending, or limit ROW_NUMBER in an outer query";
+            return fail_at(location, "OVER cannot sort by descending processing time", help);
         } else if frame.preceding.is_some() {
             let help = "sort by event time, or begin with UNBOUNDED PRECEDING";
-            return fail_at(location, "this window needs an order by time", help);
+            return fail_at(location, "a bounded frame must be ordered by a time attribute", help);
         } else {
             self.check_over_by_value(order, is_by_time, location)?;
             let over = OverValue { order: order.clone(), calls, by_rows: frame.by_rows };
@@ -270,7 +282,7 @@ impl PhysicalPlanner<'_> {
                 return Ok(());
             }
             [Order { descending: false, .. }] => "Flink 1.20 sorts OVER only by a time attribute",
-            _ => "OVER on a stream has one sort key, which ascends",
+            _ => "OVER on a stream needs exactly one ascending sort key",
         };
         self.refuse_as_flink(location, message, "sort by event time, or limit ROW_NUMBER")
     }

@@ -1,5 +1,5 @@
-//! Physical planning in batch mode, where only final rows leave an operator. They wait in one
-//! window over the whole input.
+//! Physical planning in batch mode, where an operator emits only final rows. Rows are buffered in
+//! one window that spans the whole input.
 
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::column::Column;
@@ -39,7 +39,8 @@ impl PhysicalPlanner<'_> {
         self.insert.settings.is_batch && relation.can_await_end()
     }
 
-    /// Whether an aggregate in batch mode has no windows of its own that close.
+    /// Whether an aggregate in batch mode emits its results at the end of the input, and not when
+    /// windows of its own close.
     pub(super) fn is_final_group(&self, group: &Relation) -> bool {
         let closes_windows =
             || group.windowing(self.tables).is_some() && self.follows_watermark(&group.inputs[0]);
@@ -63,7 +64,8 @@ impl PhysicalPlanner<'_> {
         Ok(Stream::new(name, changes, steps))
     }
 
-    /// Whether an operator in batch mode emits updates. A probe assumes so: that gives the same
+    /// Whether an operator in batch mode emits updates. A *probe*, which is a throwaway plan of the
+    /// operator, finds out. Inside a probe the answer is assumed to be yes: that gives the same
     /// traits, and nested probes would take exponential time.
     pub(super) fn needs_final_rows(&self, relation: &Relation) -> bool {
         let emits_updates = || {
@@ -75,6 +77,7 @@ impl PhysicalPlanner<'_> {
 
     /// Plans an operator, and a bolt that absorbs its updates.
     pub(super) fn plan_final_rows(&mut self, relation: &Relation, steps: &[Step]) -> PlanResult {
+        // If the plan is being explained, this reserves the operator's line in the output.
         let line = self.begin_line();
         let input = self.plan_changes(relation, &[append_end_of_input()])?;
         let name = self.add_row_counter(&input, &relation.columns, steps);
@@ -84,7 +87,7 @@ impl PhysicalPlanner<'_> {
             self.end_line(line, &format!("FinalRows in `{name}`: [I]"));
         }
         let ChangelogTraits { has_updates, follows_watermark, key, .. } = input.changes;
-        // Only for a streaming insert does the watermark pass the rows that wait.
+        // The watermark can only pass the buffered rows if the job also has a streaming insert.
         let can_be_late =
             has_updates && self.job.inserts.iter().any(|insert| !insert.settings.is_batch);
         let changes = ChangelogTraits { key, ..ChangelogTraits::inserts(relation.width()) }
@@ -93,7 +96,7 @@ impl PhysicalPlanner<'_> {
     }
 
     /// Counts the copies of each row, and emits those that are left at the end of the input. The
-    /// rows of `input` have these `columns`, and that from [`append_end_of_input`].
+    /// rows of `input` have these `columns`, followed by the column from [`append_end_of_input`].
     fn add_row_counter(&mut self, input: &Stream, columns: &[Column], steps: &[Step]) -> String {
         let width = columns.len();
         let keys = Vec::from_iter(0..width);

@@ -1,4 +1,7 @@
 //! Adds bolts to the topology, and subscribes them to their inputs.
+//!
+//! The *emitters* of a stream are the components that produce its rows. The first field of each
+//! tuple is `change`, the kind of the change, so column `i` is field `i + 1`.
 
 use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_sql_formats::table::description::TableConnector;
@@ -23,6 +26,7 @@ pub(super) struct BoltInput<'a> {
 }
 
 impl Stream {
+    /// Returns this stream as the input of a bolt, partitioned by the columns `keys`.
     pub(super) fn by<'a>(&'a self, keys: &'a [usize]) -> BoltInput<'a> {
         BoltInput { stream: self, keys }
     }
@@ -30,6 +34,7 @@ impl Stream {
 
 /// A bolt's subscription to one emitter of one of its inputs.
 struct Subscription<'a> {
+    /// Index of the input, such as 1 for the right side of a join.
     side: usize,
     emitter: String,
     keys: &'a [usize],
@@ -82,7 +87,7 @@ impl PhysicalPlanner<'_> {
         if self.is_single { 1 } else { self.insert.settings.parallelism.unwrap_or(PARALLELISM) }
     }
 
-    /// Whether a table has one of Flink's connectors.
+    /// Whether any table uses a Flink connector, rather than a topic of a scenario.
     pub(super) fn is_script(&self) -> bool {
         self.tables.iter().any(|table| table.description.connector != TableConnector::Scenario)
     }
@@ -118,8 +123,8 @@ impl PhysicalPlanner<'_> {
         };
         let is_script = self.is_script();
         let is_keyed = inputs.iter().any(|input| !input.keys.is_empty());
-        // Changes without a key stay in order only in a single task. So do the rows of a script,
-        // because Flink chains such steps to their source.
+        // Changes without a key stay in order only in a single task. A script's rows also get one
+        // task, because Flink chains such steps to their source.
         let needs_one_task = !is_keyed && (inputs[0].stream.changes.has_updates || is_script);
         let tasks = if needs_one_task { 1 } else { self.parallelism() };
         let component = self.topology.bolt(&name, definition.into_bolt(&fields), tasks);
@@ -139,7 +144,8 @@ impl PhysicalPlanner<'_> {
         name
     }
 
-    /// A bolt can subscribe to each emitter only once, so this adds a relay for a second use.
+    /// Returns a subscription for each emitter of each input. A bolt can subscribe to an emitter
+    /// only once, so a second use goes through a relay bolt.
     fn subscriptions<'k>(&mut self, inputs: &[BoltInput<'k>]) -> Vec<Subscription<'k>> {
         let mut subscriptions: Vec<Subscription<'k>> = Vec::new();
         for (side, input) in inputs.iter().enumerate() {

@@ -17,8 +17,8 @@ pub(super) fn name_list<'c>(
     relation: &Relation,
     columns: impl IntoIterator<Item = &'c usize>,
 ) -> String {
-    let name = |at: &usize| match relation.columns[*at].name.as_str() {
-        "" => format!("${at}"),
+    let name = |column: &usize| match relation.columns[*column].name.as_str() {
+        "" => format!("${column}"),
         name => name.to_string(),
     };
     format!("({})", columns.into_iter().map(name).collect::<Vec<_>>().join(", "))
@@ -33,6 +33,7 @@ impl PhysicalPlanner<'_> {
         Some(text.lines.len() - 1)
     }
 
+    /// Fills in the line that `begin_line` reserved, once the operator's inputs are planned.
     pub(super) fn end_line(&mut self, index: usize, line: &str) {
         if let Some(text) = &mut self.explanation {
             text.lines[index] += line;
@@ -49,12 +50,12 @@ impl PhysicalPlanner<'_> {
     ) -> String {
         let component = stream.emitters.join(", ");
         let name = match &relation.operator {
-            Operator::Table(at)
+            Operator::Table(table)
                 if self.stateful_bolts.iter().any(|bolt| bolt.name == component) =>
             {
-                format!("ChangelogNormalize of {}", self.tables[*at].name)
+                format!("ChangelogNormalize of {}", self.tables[*table].name)
             }
-            Operator::Table(at) => format!("Scan of {}", self.tables[*at].name),
+            Operator::Table(table) => format!("Scan of {}", self.tables[*table].name),
             Operator::Group { keys, .. } if stream.changes.follows_watermark => {
                 format!("WindowAggregate by {}", name_list(&relation.inputs[0], keys))
             }

@@ -1,4 +1,7 @@
 //! The physical plan of a job: its topology, and the facts about it that checks need.
+//!
+//! A component is a spout, bolt or sink of the topology. A relation is a tree of logical operators,
+//! and a step is a stateless operation that is chained after one.
 
 use std::sync::Arc;
 
@@ -19,7 +22,7 @@ use crate::settings::ScriptNote;
 #[derive(Debug)]
 pub struct PlannedJob {
     pub job: Job,
-    /// Has no reference for its results.
+    /// The topology, without an oracle for its results.
     pub topology: TopologyBuilder,
     pub notes: Vec<ScriptNote>,
     /// In the order of their names.
@@ -96,7 +99,7 @@ pub struct StatefulBolt {
     pub retracts: bool,
 }
 
-/// A property of a plan by which a sink can differ from what its query means.
+/// A property of a plan that can make a sink differ from the batch result of its query.
 #[derive(Clone, Debug)]
 pub struct Caveat {
     pub kind: CaveatKind,
@@ -111,14 +114,14 @@ pub enum CaveatKind {
     Expiry(ExpiringState),
     /// A value can differ between a row and its retraction.
     UnstableRetraction(UnstableValue),
-    /// The primary key of the sink, given as text, is no upsert key of the query, and no
-    /// materializer makes up for that.
+    /// The sink's primary key, given as text, is not an upsert key of the query, and no
+    /// materializer compensates for that.
     NoUpsertKey(Arc<TableDescription>, String),
     /// Several inserts with updates write to one table with a key.
     SharedSink(Arc<TableDescription>),
     /// A value in the key of a sink without transactions can differ in a replay.
     UnstableReplay(Arc<TableDescription>, UnstableValue),
-    /// A replay into a sink without transactions can form other mini-batches.
+    /// A replay into a non-transactional sink can form different mini-batches.
     ReplayedMiniBatch(Arc<TableDescription>),
 }
 
@@ -163,7 +166,7 @@ pub struct TracedOperator {
 #[derive(Clone, Debug)]
 pub struct Origin {
     pub component: String,
-    /// The operator in the words of SQL.
+    /// The name of the operator in SQL terms.
     pub operator: &'static str,
     pub place: OriginPlace,
 }

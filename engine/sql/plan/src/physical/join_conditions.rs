@@ -1,4 +1,4 @@
-//! Finds the keys, and the bounds in time, among the conditions of a join.
+//! Extracts equi-join keys and time bounds from the conditions of a join.
 
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
@@ -35,8 +35,8 @@ struct ShiftedTime {
 impl JoinConditions {
     pub(super) fn new(on: &[Expression], left_width: usize, as_of: Option<&AsOf>) -> Self {
         let mut conditions = JoinConditions::default();
-        for (at, condition) in on.iter().enumerate() {
-            let can_be_key = as_of.is_none_or(|as_of| as_of.keys.contains(&at));
+        for (index, condition) in on.iter().enumerate() {
+            let can_be_key = as_of.is_none_or(|as_of| as_of.keys.contains(&index));
             match as_equi_join(condition, left_width).filter(|_| can_be_key) {
                 Some((left, right, null_safe)) => {
                     conditions.keys[0].push(left);
@@ -79,6 +79,7 @@ impl JoinConditions {
             };
             times[a.side] = Some(a.column);
             times[b.side] = Some(b.column);
+            // `holds_if` tells whether the comparison holds for less, equal and greater.
             let (earlier, later, allows_equal) = match holds_if {
                 [true, equal, false] => (a, b, equal),
                 [false, equal, true] => (b, a, equal),

@@ -1,4 +1,8 @@
 //! Physical planning of joins of two streams, and of a stream with constant rows.
+//!
+//! `steps` are the stateless steps that follow the join and run in its bolt. A *clock join* is an
+//! interval join in processing time. A *probe* is a throwaway plan that only derives the changelog
+//! traits of a stream.
 
 use stormglass_api::state::cell::Ttl;
 use stormglass_sql_functions::column::{Column, Role};
@@ -75,13 +79,13 @@ fn as_constant_join<'r>(
     Some((right, vec![look_up, project_columns(relation, &swap)]))
 }
 
-/// Returns the step that takes each column of a relation from the index `source` of it.
+/// Returns the projection that reads each column `at` of a relation from input column `source(at)`.
 fn project_columns(relation: &Relation, source: &dyn Fn(usize) -> usize) -> Step {
     let columns = relation.columns.iter().enumerate();
     Step::Project(columns.map(|(at, column)| Expression::column(source(at), column.ty)).collect())
 }
 
-/// Refuses processing time in conditions that are no bounds of an interval.
+/// Rejects processing time in conditions other than the bounds of an interval join.
 fn check_clock_conditions(
     join: &Relation,
     on: &[Expression],
@@ -93,9 +97,8 @@ fn check_clock_conditions(
     if !keys.chain(residual).any(|condition| join.reads_proctime(condition)) {
         return Ok(());
     }
-    let message = "processing time in ON must limit the distance of both sides in both directions";
-    let help = "join rows that are not updated, ON a.time BETWEEN b.time - INTERVAL '1' MINUTE \
-                AND b.time";
+    let message = "a join on processing time needs a lower and an upper bound";
+    let help = "join append-only inputs ON a.time BETWEEN b.time - INTERVAL '1' MINUTE AND b.time";
     fail_at(location, message, help)
 }
 
@@ -130,6 +133,8 @@ impl PhysicalPlanner<'_> {
         let window_ends = conditions
             .window_ends(relation)
             .filter(|_| follows_watermark && relation.windowing(self.tables).is_some());
+        // Look for the time bounds of an interval join. This removes them from the conditions, so
+        // it works on a copy, which is adopted only if both inputs are append-only.
         let mut bounded = conditions.clone();
         let interval =
             match join_type.has_right_columns() && as_of.is_none() && window_ends.is_none() {
@@ -140,14 +145,15 @@ impl PhysicalPlanner<'_> {
         if !has_updates {
             conditions = bounded;
         } else if window_ends.is_some() || interval.is_some() {
-            self.refuse_updates("a join by windows or by an interval", location)?;
+            self.refuse_updates("a window join or interval join", location)?;
         }
         check_clock_conditions(relation, on, &conditions.residual, location)?;
         let (window_ends, interval) =
             if has_updates { (None, None) } else { (window_ends, interval) };
-        let longest = interval.as_ref().map(|bounds| bounds.upper[0].max(bounds.upper[1]));
+        let longest_interval = interval.as_ref().map(|bounds| bounds.upper[0].max(bounds.upper[1]));
 
-        // Computed keys are further columns of their side, which the first step removes.
+        // Computed keys are appended to the columns of their side, which shifts the right side's
+        // columns. A projection directly after the join removes them.
         let shifted = |at: usize| if at < left_width { at } else { at - left_width + left.width() };
         let mut columns = left.columns.clone();
         if join_type.has_right_columns() {
@@ -182,7 +188,11 @@ impl PhysicalPlanner<'_> {
             (.., Some(bounds)) => self.add_interval_join(&sides, &bounds),
             _ => self.add_unbounded_join(&sides),
         };
-        self.add_state(&bolt.name, relation, longest.or(bolt.follows_watermark.then_some(0)));
+        self.add_state(
+            &bolt.name,
+            relation,
+            longest_interval.or(bolt.follows_watermark.then_some(0)),
+        );
         let changes = ChangelogTraits::inserts(relation.width())
             .with_updates(bolt.has_updates)
             .following_watermark(bolt.follows_watermark);
@@ -243,7 +253,8 @@ impl PhysicalPlanner<'_> {
         let operator = if join_type.has_right_columns() {
             let join = RegularJoin { spec, join_type, sides: stored, takes_upserts };
             let (result, join) = (join.batch_result(), join.into());
-            // The delete of an upsert also removes the versions before it, so they cannot cancel.
+            // In a mini-batch, a row and its delete cancel out. That is wrong for upserts, where
+            // the delete also removes the earlier versions of the row.
             if takes_upserts || self.feeds_deadline(sides.relation) {
                 join
             } else {
@@ -268,14 +279,14 @@ impl PhysicalPlanner<'_> {
         let ttl = self.ttl(hints[side], Some(sides.location), StateContent::JoinSide(side));
         let has_updates = sides.streams[side].changes.has_updates;
         let all_columns = (0..inputs[side].width()).collect();
-        // The search plans probes, which must not search again.
+        // This check plans probes, which must not repeat the check.
         let is_unstable = has_updates
             && !self.is_probe
             && !self
                 .unstable_values(&inputs[side], &all_columns, Repetition::Retraction)
                 .is_empty();
-        // The search by key is slower than that by the whole row, which finds the same unless a
-        // retraction is left out, is lost, or differs from its row.
+        // Finding a row by its key is slower than by the whole row. Both find the same row unless a
+        // retraction is omitted, is lost, or differs from its row.
         let needs_key = |is_keyless: bool| {
             has_updates
                 && (drops_update_before(&sides.steps)
@@ -285,6 +296,8 @@ impl PhysicalPlanner<'_> {
         let key = self.upsert_keys().of_join_sides(inputs, on)[side].take();
         let mut stored = JoinSide::new(side, ttl.map(Ttl::new), None);
         stored.is_unstable = is_unstable;
+        // Find the key of Flink's state map, whose hash decides the order of matches: an upsert key
+        // if the join reads all of its columns, or else all columns that are read.
         if self.insert.target.is_some() {
             let start = side * inputs[0].width();
             let row: ColumnSet =

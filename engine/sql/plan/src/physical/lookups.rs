@@ -1,4 +1,7 @@
 //! Physical planning of look-up joins.
+//!
+//! The looked-up table is a second input of the join's bolt. Both inputs get a constant key, so
+//! that one task sees all rows and all changes of the table.
 
 use stormglass_sql_formats::table::description::{ChangelogMode, TableDescription};
 use stormglass_sql_functions::expression::Expression;
@@ -14,10 +17,11 @@ use crate::settings::parse_duration;
 
 /// Reads the options of a table's look-up cache, under their present or their older names.
 fn lookup_cache(table: &TableDescription) -> SqlResult<Option<LookupCache>> {
-    let find = |name: &str, older: &str| {
+    let find_option = |name: &str, older: &str| {
         let keys = [format!("lookup.partial-cache.{name}"), format!("lookup.cache.{older}")];
         keys.into_iter().find_map(|key| Some((table.option(&key)?, key)))
     };
+    // Parses an optional limit. A missing option means no limit.
     let limit = |option: Option<(&str, String)>, parse: fn(&str) -> Option<i64>, help| {
         let Some((value, key)) = option else { return Ok(i64::MAX) };
         parse(value).ok_or_else(|| table.invalid(&key, help))
@@ -26,10 +30,11 @@ fn lookup_cache(table: &TableDescription) -> SqlResult<Option<LookupCache>> {
         let parse = |text: &str| Some(parse_duration(text)?.as_millis());
         limit(option, parse, "write a duration such as '10 min'")
     };
-    let max_rows = limit(find("max-rows", "max-rows"), |text| text.parse().ok(), "write a number")?;
-    let is_on = match table.option("lookup.cache") {
+    let max_rows =
+        limit(find_option("max-rows", "max-rows"), |text| text.parse().ok(), "write a number")?;
+    let is_enabled = match table.option("lookup.cache") {
         Some(kind) if kind.eq_ignore_ascii_case("PARTIAL") => true,
-        // Passed over: each look-up sees the current rows.
+        // The full cache is not simulated: each look-up sees the current rows.
         Some(kind) if kind.eq_ignore_ascii_case("FULL") => false,
         Some(kind) if !kind.eq_ignore_ascii_case("NONE") => {
             let message = format!("the look-up cache '{kind}' is not supported");
@@ -37,14 +42,14 @@ fn lookup_cache(table: &TableDescription) -> SqlResult<Option<LookupCache>> {
         }
         _ => table.option("lookup.cache.max-rows").is_some() && max_rows > 0,
     };
-    let missing = find("cache-missing-key", "caching-missing-key");
+    let missing = find_option("cache-missing-key", "caching-missing-key");
     let cache = LookupCache {
         max_rows: max_rows.max(0) as usize,
-        expire_after_write: duration(find("expire-after-write", "ttl"))?,
-        expire_after_access: duration(find("expire-after-access", "expire-after-access"))?,
+        expire_after_write: duration(find_option("expire-after-write", "ttl"))?,
+        expire_after_access: duration(find_option("expire-after-access", "expire-after-access"))?,
         keeps_missing_keys: missing.is_none_or(|(value, _)| !value.eq_ignore_ascii_case("false")),
     };
-    Ok(is_on.then_some(cache))
+    Ok(is_enabled.then_some(cache))
 }
 
 impl PhysicalPlanner<'_> {
@@ -57,9 +62,12 @@ impl PhysicalPlanner<'_> {
         };
         let (table, takes_upserts) = (&self.tables[*at], drops_update_before(steps));
         let mut left_steps = constant_key();
-        left_steps.extend(takes_upserts.then_some(Step::DropUpdateBefore));
+        if takes_upserts {
+            left_steps.push(Step::DropUpdateBefore);
+        }
         let rows = self.plan(left, &left_steps)?;
         let table_changes = self.plan_scan(*at, &constant_key());
+        // The join does not wait for the watermarks of the table.
         self.untimed.extend(table_changes.emitters.clone());
         self.is_order_sensitive = true;
 
@@ -68,9 +76,10 @@ impl PhysicalPlanner<'_> {
         let finds_one_row = !table.key.is_empty() && table.key.iter().all(is_compared);
         let mut changes = rows.changes.with_columns_after(left.width(), relation.width());
         changes.key = changes.key.filter(|_| finds_one_row);
+        // In an inner join, an updated row can lose its match.
         changes.has_deletes |= changes.has_updates && !is_outer;
 
-        // As in Flink, `TRY_RESOLVE` sees no danger in front of a sink that deletes by key.
+        // As in Flink, `TRY_RESOLVE` reports no problem for a sink that deletes by key.
         let is_deleted_by_key = matches!(steps.last(), Some(Step::Format(..)))
             && self.target().is_some_and(|target| target.accepts == ChangelogMode::Upsert);
         let retracts_rows = changes.has_updates && !takes_upserts && !is_deleted_by_key;

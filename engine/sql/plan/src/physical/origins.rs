@@ -1,4 +1,4 @@
-//! The part of the script that each component computes, by which reports name it.
+//! Maps each component to the part of the script that it computes, so that reports can name it.
 
 use super::PhysicalPlanner;
 use super::facts::{Origin, OriginPlace};
@@ -7,8 +7,8 @@ use crate::relation::Operator;
 impl PhysicalPlanner<'_> {
     pub(super) fn record_operator_origins(&mut self, operator: &Operator) {
         let place = match operator {
-            Operator::Table(at) => {
-                OriginPlace::Table(self.tables[*at].description.declared_name.clone())
+            Operator::Table(table) => {
+                OriginPlace::Table(self.tables[*table].description.declared_name.clone())
             }
             _ => OriginPlace::Clause(operator.location().unwrap_or(&self.insert.location).clone()),
         };
@@ -17,13 +17,14 @@ impl PhysicalPlanner<'_> {
 
     /// Gives an origin to the components that were added since the last call.
     pub(super) fn record_origins(&mut self, operator: &'static str, place: &OriginPlace) {
+        // `fields` has an entry for each component, so equal lengths mean that none is new.
         if self.is_probe || self.origins.len() == self.fields.len() {
             return;
         }
         for name in self.fields.keys() {
-            if let Err(at) = self.origins.binary_search_by(|known| known.component.cmp(name)) {
+            if let Err(index) = self.origins.binary_search_by(|known| known.component.cmp(name)) {
                 let origin = Origin { component: name.clone(), operator, place: place.clone() };
-                self.origins.insert(at, origin);
+                self.origins.insert(index, origin);
             }
         }
     }

@@ -23,20 +23,21 @@ impl PhysicalPlanner<'_> {
         let child = &relation.inputs[0];
         let input = self.plan(child, &[])?;
         if input.changes.has_updates {
-            let help = "look for it in a table whose rows are not updated";
-            return fail_at(&(0..0), "this input of MATCH_RECOGNIZE changes later", help);
+            let help = "use an append-only table";
+            return fail_at(&(0..0), "the input of MATCH_RECOGNIZE updates or deletes rows", help);
         }
         if pattern.is_event_time {
             input.check_event_time("the input of MATCH_RECOGNIZE")?;
         }
         self.is_order_sensitive = true;
+        // The pattern bolt reads one component, so the branches of a union are merged first.
         let emitter = match &input.emitters[..] {
             [only] => only.clone(),
             _ => self.add_bolt("rows", PassThrough.into(), &[input.by(&[])], &child.columns, &[]),
         };
         let fields = self.fields[&emitter].clone();
         let (name, tasks) = (self.unique_name("match"), self.parallelism());
-        let keys: Vec<&str> = pattern.key_fields().map(|at| fields[at].as_str()).collect();
+        let keys: Vec<&str> = pattern.key_fields().map(|column| fields[column].as_str()).collect();
         self.topology.bolt(&name, pattern.pattern_bolt(&fields), tasks).fields(&emitter, &keys);
         self.fields.insert(name.clone(), pattern.output_fields(&fields));
         self.add_state(&name, relation, None);

@@ -1,4 +1,7 @@
 //! Physical planning of top-N, deduplication and sort.
+//!
+//! A ranking is *final* if it ranks the rows of a window and emits them once, when the window
+//! closes. A *probe* is a throwaway plan that only derives the changelog traits of a stream.
 
 use stormglass_api::state::cell::Ttl;
 use stormglass_sql_functions::column::Role;
@@ -52,15 +55,19 @@ pub fn rank_strategy(
         return RankStrategy::AppendOnly;
     }
     let Some(key) = &input.key else { return RankStrategy::Retract };
-    let trend = |by: &Order| input.monotonicity.get(by.column).copied();
-    let only_moves_up = |by: &Order| match trend(by) {
+    let trend = |sort_key: &Order| input.monotonicity.get(sort_key.column).copied();
+    // Whether an update can only improve the rank of a row. If so for all sort keys, a row outside
+    // the top N need not be stored.
+    let only_moves_up = |sort_key: &Order| match trend(sort_key) {
         Some(Constant) => true,
-        Some(Count | Increasing) => by.descending,
-        Some(Decreasing) => !by.descending,
+        Some(Count | Increasing) => sort_key.descending,
+        Some(Decreasing) => !sort_key.descending,
         _ => false,
     };
-    let falls_from_null =
-        |by: &Order| by.nulls_first && matches!(trend(by), Some(Increasing | Decreasing));
+    // The exception: a null that sorts first loses its rank when it gets a value.
+    let falls_from_null = |sort_key: &Order| {
+        sort_key.nulls_first && matches!(trend(sort_key), Some(Increasing | Decreasing))
+    };
     let stays_in_partition = partition.iter().all(|at| key.contains(at) || is_constant(child, *at));
     if input.has_deletes
         || hides_monotonicity(child)
@@ -77,7 +84,8 @@ pub fn rank_strategy(
     }
 }
 
-/// Whether a pattern, a sort or an OVER by event time reads a part of the query.
+/// Whether updates of `part` would reach an operator of `query` that accepts only inserts: a
+/// pattern, a sort, or an `OVER` by event time.
 fn must_only_insert(part: &Relation, query: &Relation) -> bool {
     query.any(&|above| {
         let is_rowtime = |by: &Order| above.inputs[0].columns[by.column].role == Role::Rowtime;
@@ -90,7 +98,7 @@ fn must_only_insert(part: &Relation, query: &Relation) -> bool {
     })
 }
 
-/// Whether the updates of a part reach an operator. An aggregation by windows ends them.
+/// Whether the updates of a subtree reach an operator. A window aggregation absorbs them.
 fn passes_updates(part: &Relation, to: &Relation) -> bool {
     let is_group = matches!(to.operator, Operator::Group { .. });
     to.operator == part.operator
@@ -114,21 +122,22 @@ impl PhysicalPlanner<'_> {
             unreachable!("the relation is a ranking");
         };
         let child = &relation.inputs[0];
-        let needs = self.ranks_upserts(child, partition, order).then_some(Step::DropUpdateBefore);
-        let input = self.plan(child, needs.as_slice())?;
+        let input_step =
+            self.ranks_upserts(child, partition, order).then_some(Step::DropUpdateBefore);
+        let input = self.plan(child, input_step.as_slice())?;
         self.is_order_sensitive = true;
         let ChangelogTraits { has_updates, follows_watermark, .. } = input.changes;
         let is_windowed = follows_watermark && relation.windowing(self.tables).is_some();
         if is_windowed && has_updates {
-            self.refuse_updates("a ranking by windows", location)?;
+            self.refuse_updates("a window top-N", location)?;
         }
         let window_end =
             window_end_column(&child.columns, partition).filter(|_| is_windowed && !has_updates);
         let is_final = window_end.is_some();
-        let role = |by: &Order| child.columns[by.column].role;
+        let role = |sort_key: &Order| child.columns[sort_key.column].role;
         // Processing times are unique, so later sort keys are irrelevant.
-        let by_clock = order.iter().position(|by| role(by) == Role::Proctime);
-        let order = &order[..by_clock.map_or(order.len(), |at| at + 1)];
+        let proctime_position = order.iter().position(|sort_key| role(sort_key) == Role::Proctime);
+        let order = &order[..proctime_position.map_or(order.len(), |at| at + 1)];
         let is_top_one = (*from, *to) == (1, 1);
 
         // Only the partition key stays constant when another row takes first place.
@@ -147,33 +156,36 @@ impl PhysicalPlanner<'_> {
         let mut awaits_first =
             self.job.version != FlinkVersion::V1_20 && self.insert.settings.mini_batch().is_none();
         let is_by_rowtime = relation.is_deduplication() && follows_watermark;
-        let is_by_time = is_by_rowtime || relation.is_deduplication() && by_clock.is_some();
+        let is_by_time =
+            is_by_rowtime || relation.is_deduplication() && proctime_position.is_some();
         if is_by_time && has_updates && self.job.version == FlinkVersion::V1_20 {
-            self.refuse_updates("a deduplication of Flink 1.20", location)?;
+            self.refuse_updates("a deduplication in Flink 1.20", location)?;
         }
         let keeps_first = is_by_rowtime
-            && by_clock.is_none()
+            && proctime_position.is_none()
             && !has_updates
             && !is_final
             && !order[0].descending;
         if keeps_first && !awaits_first && must_only_insert(relation, &self.insert.relation) {
             let message = "with mini-batches, and in Flink 1.20, this deduplication updates its \
-                           rows, but a later pattern, sort or OVER takes only inserts";
+                           rows, but a later pattern, sort or OVER accepts only inserts";
             self.refuse_as_flink(location, message, "order it by processing time")?;
             awaits_first = true;
         }
-        if let [by] = order
-            && (role(by) == Role::Proctime || is_by_rowtime && (by.descending || awaits_first))
+        // A top-1 of inserts by one time attribute needs only the simpler deduplication operator.
+        if let [sort_key] = order
+            && (role(sort_key) == Role::Proctime
+                || is_by_rowtime && (sort_key.descending || awaits_first))
             && is_top_one
             && !has_updates
             && !is_final
         {
-            if role(by) == Role::Rowtime && !by.descending {
+            if role(sort_key) == Role::Rowtime && !sort_key.descending {
                 self.event_time_calls.push(OverCallSite::new(location, view_path));
             }
-            let name = self.add_deduplication(relation, input.by(partition), by, steps);
+            let name = self.add_deduplication(relation, input.by(partition), sort_key, steps);
             let changes =
-                ChangelogTraits { has_updates: by.descending, follows_watermark, ..changes };
+                ChangelogTraits { has_updates: sort_key.descending, follows_watermark, ..changes };
             return Ok(Stream::new(name, changes, steps));
         }
 
@@ -181,9 +193,10 @@ impl PhysicalPlanner<'_> {
         let retracts = strategy == RankStrategy::Retract;
         let ttl =
             if is_final { None } else { self.ttl(None, Some(location), StateContent::Ranking) };
-        let newest_first = by_clock.is_some_and(|at| order[at].descending)
+        let newest_first = proctime_position.is_some_and(|at| order[at].descending)
             || is_final && is_by_rowtime && order[0].descending;
-        // Flink has no such top-N, so their rows expire only with their key.
+        // Flink has no equivalent of these top-N variants, so their rows expire only with their
+        // key.
         let is_own_variant =
             keeps_first || newest_first || matches!(strategy, RankStrategy::UpdateStoreAll(_));
         let top = TopN {
@@ -208,7 +221,7 @@ impl PhysicalPlanner<'_> {
     }
 
     /// Whether a top-N finds the old results of an aggregate by their key. As in Flink, it then
-    /// gets no `-U`. No trait depends on that, so a probe need not ask.
+    /// gets no `-U`. No changelog trait depends on the answer, so a probe skips the check.
     fn ranks_upserts(&self, child: &Relation, partition: &[usize], order: &[Order]) -> bool {
         !self.is_probe
             && is_projected_group(child)
@@ -223,12 +236,13 @@ impl PhysicalPlanner<'_> {
         &mut self,
         ranking: &Relation,
         input: BoltInput<'_>,
-        by: &Order,
+        sort_key: &Order,
         steps: &[Step],
     ) -> String {
         let (child, location) = (&ranking.inputs[0], ranking.operator.location());
-        let time = (child.columns[by.column].role == Role::Rowtime).then_some(by.column);
-        let (name, operator) = if by.descending {
+        let time =
+            (child.columns[sort_key.column].role == Role::Rowtime).then_some(sort_key.column);
+        let (name, operator) = if sort_key.descending {
             ("latest", self.keep_last_row(time, None, None, location))
         } else {
             let ttl = self.ttl(None, location, StateContent::FirstRows);

@@ -15,9 +15,10 @@ use super::PhysicalPlanner;
 use super::facts::{CaveatKind, ExpiringState, StateContent};
 use crate::relation::{Operator, Relation};
 
+/// A time to live that no run reaches, used when expiry is suspended.
 const TEN_YEARS: Span = Span::secs(3_650 * 86_400);
 
-/// Whether an operator can drop rows that a mini-batch holds behind the watermark.
+/// Whether an operator would drop rows that a mini-batch delays past the watermark.
 fn has_deadlines(relation: &Relation) -> bool {
     match &relation.operator {
         Operator::Step(step) => matches!(step, Step::Windows(..)),
@@ -37,7 +38,8 @@ pub(super) fn expiring(
 }
 
 impl PhysicalPlanner<'_> {
-    /// Returns the time to live of some state, and records its caveat.
+    /// Returns the time to live of some state, from its hint or else the settings. Records a
+    /// caveat, since expiry can make the result differ from the batch result.
     pub(super) fn ttl(
         &mut self,
         hint: Option<Span>,
@@ -51,7 +53,7 @@ impl PhysicalPlanner<'_> {
         Some(if self.job.suspends_expiry { ttl.max(TEN_YEARS) } else { ttl })
     }
 
-    /// Names the bolt of the state that got a time to live since the last bolt was added.
+    /// Assigns `bolt` to the state that was given a time to live since the last bolt was added.
     pub(super) fn assign_expiring_state(&mut self, bolt: &str) {
         for caveat in &mut self.caveats {
             if let CaveatKind::Expiry(state) = &mut caveat.kind
@@ -84,7 +86,8 @@ impl PhysicalPlanner<'_> {
         OperatorDefinition { batch: Some(BatchLimits { latency, size, result }), ..operator }
     }
 
-    /// A deduplication by event time writes only a row that it keeps, except in a mini-batch.
+    /// Returns which rows renew the state of a deduplication by event time. It writes state only
+    /// for a row that it keeps, except in a mini-batch.
     pub(super) fn renewal_by_event_time(&self) -> Renewal {
         self.insert.settings.mini_batch().map_or(Renewal::Output, |_| Renewal::EachRow)
     }
@@ -98,6 +101,8 @@ impl PhysicalPlanner<'_> {
         location: Option<&TextRange>,
     ) -> OperatorDefinition {
         let ttl = self.ttl(None, location, StateContent::LatestRows);
+        // With a time to live, unchanged rows are emitted again, so that downstream state is
+        // renewed.
         let repeats = ttl.is_some();
         let flink_table =
             upserts.filter(|table| table.description.connector != TableConnector::Scenario);

@@ -1,4 +1,7 @@
-//! Physical planning of the scans of tables.
+//! Physical planning of table scans.
+//!
+//! Each table has one spout. The stateless `steps` that follow a scan are *chained* to the spout if
+//! possible, which means that they run inside it. Otherwise they get a bolt of their own.
 
 use std::sync::Arc;
 
@@ -29,7 +32,7 @@ use crate::relation::{Operator, Relation, count_scans};
 use crate::settings::FlinkVersion;
 
 /// Whether a relation only applies stateless steps to a table with a primary key, whose records
-/// have both rows of an update.
+/// contain both the old and the new row of an update.
 pub(super) fn scans_change_events(relation: &Relation, tables: &[Table]) -> bool {
     match &relation.operator {
         Operator::Step(_) => scans_change_events(&relation.inputs[0], tables),
@@ -41,9 +44,11 @@ pub(super) fn scans_change_events(relation: &Relation, tables: &[Table]) -> bool
     }
 }
 
-/// Whether a step only appends columns, and emits exactly one row for each that has an event time
-/// in the column `time`. Warnings count a spout's tuples as records, and after an idle time the
-/// check of replays cannot tell adjacent tuples of one record apart.
+/// Whether a step only appends columns, and emits exactly one row per input row, with its event
+/// time still in the column `time`.
+///
+/// This matters because warnings count a spout's tuples as records, and after an idle period the
+/// replay check cannot tell adjacent tuples of one record apart.
 fn keeps_event_times(step: &Step, time: usize) -> bool {
     match step {
         Step::Windows(column, windows) => *column == time && windows.size == windows.step,
@@ -81,11 +86,11 @@ impl PhysicalPlanner<'_> {
             fail_at(location, format!("{} {rule}", codes.function()), help)
         };
         if self.insert.settings.is_batch {
-            return refuse("needs a stream", "SET 'execution.runtime-mode' = 'streaming'");
+            return refuse("needs streaming mode", "SET 'execution.runtime-mode' = 'streaming'");
         } else if reads_updates && emits_updates {
             return refuse(
-                "takes only inserts, but its table has updates",
-                "read a log of changes",
+                "accepts only inserts, but its table has updates",
+                "read an append-only table",
             );
         } else if codes.has_time && (reads_updates || emits_updates) {
             return refuse("cannot have both `on_time` and updates", "remove the argument");
@@ -120,6 +125,7 @@ impl PhysicalPlanner<'_> {
         }
         let input = self.plan_scan(table_index, &[]);
         let is_flink_table = table.description.connector != TableConnector::Scenario;
+        // A filter that directly follows the scan can run inside the normalization.
         let can_filter =
             is_flink_table && self.job.version != FlinkVersion::V1_20 || drops_update_before(steps);
         let (filter, later_steps) = match steps {
@@ -147,8 +153,9 @@ impl PhysicalPlanner<'_> {
         };
         let scans =
             self.job.inserts.iter().map(|insert| count_scans(&insert.relation, table_index));
-        // Other scans need the rows of the spout as they are, and watermarks need their times. In a
-        // script, the bolt of the steps puts the rows and watermarks of all partitions in order.
+        // Other scans need the spout's unchanged rows, and watermarks need their event times. In a
+        // script, the bolt that runs the steps also orders the rows and watermarks of all
+        // partitions.
         let keeps_watermarks = table.watermark.is_none_or(|(time, _)| {
             !self.is_script() && steps.iter().all(|step| keeps_event_times(step, time))
         });
@@ -168,7 +175,7 @@ impl PhysicalPlanner<'_> {
         Stream::new(name, changes, steps)
     }
 
-    /// Refuses a window that waits for the end of a table which need not end.
+    /// Rejects a window that can only fire at the end of a table that may be unbounded.
     pub(super) fn check_windows_fire(&self) -> SqlResult {
         for (at, Table { description: table, .. }) in self.tables.iter().enumerate() {
             if !is_bounded(table) && self.insert.lacks_watermark_of(at, self.tables) {
@@ -210,6 +217,8 @@ impl PhysicalPlanner<'_> {
             return name;
         }
         let mut fields = output_fields_after(table.columns.len(), steps);
+        // The table's columns are still the first fields here, so they keep their names. Appended
+        // fields are renamed if they collide with those.
         if steps.is_empty() || table.watermark.is_some() {
             fields.splice(1..=table.columns.len(), field_names(&table.columns));
             for at in 1 + table.columns.len()..fields.len() {
@@ -220,6 +229,7 @@ impl PhysicalPlanner<'_> {
         if steps.is_empty() {
             self.add_emitter(&name, &Relation::scan(table, table_index), &[]);
         }
+        // Rows can be cached only if no used column reads the clock or random numbers.
         let is_pure = unstable_columns(table).iter().all(|at| !table.used[*at]);
         let is_cached = is_pure && !self.sinks_change_events;
         let types = table.columns.iter().map(|column| column.ty).collect();
@@ -235,6 +245,7 @@ impl PhysicalPlanner<'_> {
         };
         let constant_time =
             self.needs_constant_time(table_index).then_some((table.columns.len(), MAX_DELAY_MS));
+        // Each spout has two tasks.
         let component = self.topology.spout(&name, spout, 2);
         if let Some((time, delay)) = table.watermark.or(constant_time) {
             // The engine subtracts a millisecond by itself.

@@ -1,4 +1,5 @@
-//! Physical planning of sinks: the steps in front of each, and the queries that it refuses.
+//! Physical planning of sinks: adds the steps before each sink, and rejects queries that the sink
+//! cannot accept.
 
 use std::sync::Arc;
 
@@ -32,11 +33,13 @@ impl<'a> PhysicalPlanner<'a> {
         let (insert, target) = (self.insert, self.target());
         let (query, columns) = (&insert.relation, &insert.relation.columns);
         self.check_windows_fire()?;
-        // The operators of this insert read and set these two while they are planned.
+        // Reset the two flags that the operators of this insert read and set while they are
+        // planned.
         self.sinks_change_events = insert.is_keyed && scans_change_events(query, self.tables);
         self.has_mini_batch = false;
         let format = self.format_step();
         let constraints = target.and_then(|table| insert.constraints(table));
+        // Whether the `NOT NULL` check drops rows instead of failing, which can lose an update.
         let drops_updates = insert.settings.drops_nulls
             && constraints.as_ref().is_some_and(|constraints| constraints.needs_whole_rows);
         let checks =
@@ -48,7 +51,7 @@ impl<'a> PhysicalPlanner<'a> {
         let stream = match (target, &key) {
             (Some(table), Some(key)) => self.plan_upserts(table, key, checks, format)?,
             _ if insert.on_conflict.is_some() => {
-                let message = "ON CONFLICT needs a table that takes upserts by a primary key";
+                let message = "ON CONFLICT needs an upsert table with a primary key";
                 let help = "remove the clause, or write to such a table, for example upsert-kafka";
                 return fail_at(&insert.location, message, help);
             }
@@ -59,7 +62,9 @@ impl<'a> PhysicalPlanner<'a> {
             }
             _ => {
                 let stream = self.plan(query, &steps)?;
-                if let Some(table) = target.filter(|_| stream.changes.has_updates) {
+                if let Some(table) = target
+                    && stream.changes.has_updates
+                {
                     self.check_accepts_updates(table)?;
                 }
                 let all_columns = (0..columns.len()).collect();
@@ -103,12 +108,14 @@ impl<'a> PhysicalPlanner<'a> {
         if times.len() < 2 || is_disabled {
             return Ok(());
         }
-        let message = format!("a sink takes one event time, not {}", name_list(relation, &times));
+        let message =
+            format!("a sink accepts one event-time column, not {}", name_list(relation, &times));
         self.refuse_as_flink(location, &message, "write CAST(... AS TIMESTAMP(3)) for all but one")
     }
 
-    /// Refuses a column of the result that unites an event time with a former one. Flink casts
-    /// only the times whose types differ before it optimizes the query.
+    /// Rejects a result column that is a union of an event-time attribute and a column that has
+    /// lost that attribute. Before it optimizes the query, Flink casts only the times whose types
+    /// differ.
     fn check_united_times(&mut self) -> SqlResult {
         let insert = self.insert;
         let is_mixed = |(part, at): (&Relation, usize)| {
@@ -139,12 +146,13 @@ impl<'a> PhysicalPlanner<'a> {
             TableConnector::Filesystem => "use the format 'debezium-json', or aggregate in windows",
             _ => "declare a PRIMARY KEY for it, or aggregate in windows",
         };
-        let message = format!("`{name}` takes only inserts, but the query updates or deletes rows");
+        let message =
+            format!("`{name}` accepts only inserts, but the query updates or deletes rows");
         fail_at(&self.insert.location, message, help)
     }
 
     /// Looks for retractions that can differ from their rows. The sink finds a row by the columns
-    /// `compared`; with `TRY_RESOLVE`, Flink demands that those `required` are deterministic.
+    /// `compared`; with `TRY_RESOLVE`, Flink demands that the columns `required` are deterministic.
     pub(super) fn check_retractions(
         &mut self,
         compared: &ColumnSet,
@@ -192,10 +200,14 @@ impl<'a> PhysicalPlanner<'a> {
             }
         }
         let has_updates = inputs.iter().any(|(_, input)| input.stream.changes.has_updates);
-        if let Some(table) = target.filter(|_| key.is_some() && inputs.len() > 1 && has_updates) {
+        if let Some(table) = target
+            && key.is_some()
+            && inputs.len() > 1
+            && has_updates
+        {
             self.add_caveat(CaveatKind::SharedSink(table.clone()), None);
         }
-        // A replay need not overwrite a row that a failed attempt has written.
+        // Whether a failed attempt can write a row that the replay does not overwrite.
         let has_transient_rows = inputs
             .iter()
             .any(|(_, input)| input.stream.changes.has_deletes || input.relation.uses_event_time());

@@ -1,4 +1,4 @@
-//! The columns that each component emits, for explanations.
+//! Names the columns that each component emits, for `stormglass explain`.
 
 use stormglass_api::topology::HIDDEN_FIELD;
 use stormglass_api::value::Value;
@@ -16,7 +16,7 @@ use crate::relation::{Operator, Relation};
 pub struct Stage {
     pub component: String,
     columns: Vec<Column>,
-    /// Per column: whether it is no part of the query, such as an unread column of a table.
+    /// For each column: whether it is not part of the query, such as an unread column of a table.
     hidden: Vec<bool>,
     /// Whether the values are formatted for a sink.
     is_formatted: bool,
@@ -59,12 +59,15 @@ impl Stage {
 
     /// Returns the name and the formatted value of a field. The first is the kind of the change.
     pub fn label(&self, field: usize, value: &Value) -> Option<(&str, Value)> {
-        let Some(at) = field.checked_sub(1) else { return Some(label_kind(value)) };
-        let (column, mut value) = (self.columns.get(at)?, value.clone());
+        let Some(index) = field.checked_sub(1) else { return Some(label_kind(value)) };
+        let (column, mut value) = (self.columns.get(index)?, value.clone());
         if !self.is_formatted {
             format_value(&mut value, column.ty);
         }
-        Some((if self.hidden.get(at) == Some(&true) { HIDDEN_FIELD } else { &column.name }, value))
+        Some((
+            if self.hidden.get(index) == Some(&true) { HIDDEN_FIELD } else { &column.name },
+            value,
+        ))
     }
 }
 
@@ -72,16 +75,18 @@ pub fn label_kind(value: &Value) -> (&'static str, Value) {
     ("change", value.as_int().map_or_else(|| value.clone(), |_| decode_kind(value).name().into()))
 }
 
+/// Returns for each column of a relation whether to hide it: an unread column of a table, or a
+/// constant that the planner has appended.
 fn hidden_columns(relation: &Relation, tables: &[Table]) -> Vec<bool> {
     let inputs =
         || Vec::from_iter(relation.inputs.iter().flat_map(|input| hidden_columns(input, tables)));
     let mut hidden = match &relation.operator {
-        Operator::Table(at) => tables[*at].used.iter().map(|is_used| !is_used).collect(),
-        Operator::Step(Step::Project(all)) => {
+        Operator::Table(index) => tables[*index].used.iter().map(|is_used| !is_used).collect(),
+        Operator::Step(Step::Project(exprs)) => {
             let input = inputs();
-            all.iter().map(|expr| expr.as_column().is_some_and(|at| input[at])).collect()
+            exprs.iter().map(|expr| expr.as_column().is_some_and(|index| input[index])).collect()
         }
-        // A constant key sends all rows to one task.
+        // The planner appends a literal as a constant key, to send all rows to one task.
         Operator::Step(Step::Extend(more)) => inputs()
             .into_iter()
             .chain(more.iter().map(|expr| matches!(expr.node, Node::Literal(_))))

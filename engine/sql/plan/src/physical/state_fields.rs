@@ -1,4 +1,5 @@
-//! The type and the meaning of each value in state. Flink compares only the types.
+//! Describes each value in operator state by its type and by the expression that it stores (its
+//! *meaning*). On restore, Flink compares only the types.
 
 use stormglass_api::value::{Value, fingerprint};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
@@ -6,9 +7,10 @@ use stormglass_sql_functions::cast;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::{Arithmetic, SqlType};
 
-/// Length from which a meaning is abbreviated. Through a chain of views it could double with each.
+/// Length above which a meaning is abbreviated. Each view in a chain could otherwise double it.
 const MAX_MEANING: usize = 120;
 
+/// The description of one value in operator state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StateField {
     /// An expression over the columns of source tables.
@@ -31,6 +33,8 @@ impl StateField {
         StateField { is_not_null, ..self }
     }
 
+    /// Describes the value of an expression over `row`. Operands of commutative operations are
+    /// sorted, so that `a + b` and `b + a` have the same meaning.
     pub fn of(expression: &Expression, row: &[StateField]) -> StateField {
         let ty = expression.ty;
         let (operation, args) = match &expression.node {
@@ -82,7 +86,7 @@ impl StateField {
                 format!("{}.{}", texts[0], row.fields[*at].0)
             }
             Operation::Function(function) => call(&name_of(function)),
-            Operation::StandIn(function) => call(&function.name),
+            Operation::Stub(function) => call(&function.name),
             Operation::Shift { .. } => call("IN_ZONE"),
             other => call(&name_of(other)),
         };
@@ -91,12 +95,13 @@ impl StateField {
             Operation::Case => fields.chunks(2).all(|chunk| chunk[chunk.len() - 1].is_not_null),
             Operation::Coalesce => fields.iter().any(|field| field.is_not_null),
             Operation::IsNull | Operation::Is(_) | Operation::IsDistinct => true,
-            Operation::Cast { is_try: true } | Operation::StandIn(_) => false,
+            Operation::Cast { is_try: true } | Operation::Stub(_) => false,
             _ => fields.iter().all(|field| field.is_not_null),
         };
         StateField::new(meaning, ty).not_null(is_not_null)
     }
 
+    /// Describes the result of an aggregate call over `row`.
     pub fn of_call(call: &AggregateCall, row: &[StateField]) -> StateField {
         let name = match call.function {
             Aggregate::Minimum | Aggregate::Maximum | Aggregate::Average => {
@@ -107,6 +112,7 @@ impl StateField {
         let mut args: Vec<_> = call.args.iter().map(|arg| StateField::of(arg, row)).collect();
         let counts = call.function == Aggregate::Count;
         let has_values = args.iter().all(|arg| arg.is_not_null);
+        // Counting a value that is never null is the same as `COUNT(*)`.
         if counts && has_values && !call.distinct {
             args = vec![StateField::new("*", "")];
         }
@@ -151,7 +157,7 @@ pub fn row_type(fields: &[StateField]) -> String {
     format!("({})", fields.iter().map(ty).collect::<Vec<_>>().join(", "))
 }
 
-/// The part of our accumulator of a call that is one field of Flink's accumulators.
+/// The part of a call's accumulator that corresponds to one field of Flink's accumulator row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum AccumulatorPart {
     Whole,
@@ -170,7 +176,9 @@ pub struct AccumulatorRow {
 }
 
 impl AccumulatorRow {
-    /// Lays out the calls that are `used`, by index.
+    /// Lays out the accumulators of the calls whose indices are in `used`. As in Flink, the sets of
+    /// `DISTINCT` calls come last, and `retracts` or `counts_rows` adds a hidden `COUNT(*)` unless
+    /// a call already provides one.
     pub fn new(
         calls: &[AggregateCall],
         used: &[usize],
@@ -203,7 +211,9 @@ impl AccumulatorRow {
                     layout.push(field(other, &ty, Whole));
                 }
             }
-            if let Some(arg) = call.args.first().filter(|_| call.distinct) {
+            if let Some(arg) = call.args.first()
+                && call.distinct
+            {
                 let meaning = format!("DISTINCT {}", StateField::of(arg, row).meaning);
                 let map = StateField::new(meaning, format!("SET<{}>", arg.ty));
                 maps.push((map, Some((at, DistinctValues))));
@@ -223,7 +233,8 @@ impl AccumulatorRow {
         self.distinct.len()
     }
 
-    /// Reads the accumulators of a group with `rows` rows, field by field, as those of `new`.
+    /// Converts the accumulator `states` of a group from this layout to `new`. Fields are matched
+    /// by position, as when Flink restores them. `rows` is the group's row count.
     pub fn convert(&self, new: &Self, rows: &Value, states: &[Value]) -> Vec<Value> {
         use AccumulatorPart::{Count, DistinctValues, Sum, Whole};
         if (&self.parts, &self.distinct) == (&new.parts, &new.distinct) {
@@ -232,11 +243,12 @@ impl AccumulatorRow {
         // The state of a sum is `[count, sum]`; that of a distinct call is `[own state, values]`.
         let item = |value: &Value, at: usize| value.items().get(at).cloned().unwrap_or(Value::Null);
         let read = |(at, part): (usize, AccumulatorPart)| {
-            let own = if self.distinct[at] { item(&states[at], 0) } else { states[at].clone() };
+            let call_state =
+                if self.distinct[at] { item(&states[at], 0) } else { states[at].clone() };
             match part {
-                Whole => own,
-                Count => item(&own, 0).as_int().unwrap_or(0).into(),
-                Sum => item(&own, 1),
+                Whole => call_state,
+                Count => item(&call_state, 0).as_int().unwrap_or(0).into(),
+                Sum => item(&call_state, 1),
                 DistinctValues => item(&states[at], 1),
             }
         };
@@ -245,13 +257,13 @@ impl AccumulatorRow {
             let (value, Some((at, part))) = (from.map_or(rows.clone(), read), *to) else {
                 continue;
             };
-            let before = converted[at].clone();
+            let assembled = converted[at].clone();
             converted[at] = match part {
                 Whole => value,
                 Sum if value != Value::Null => cast::list([1.into(), value]),
-                Count if before != Value::Null => cast::list([value, item(&before, 1)]),
+                Count if assembled != Value::Null => cast::list([value, item(&assembled, 1)]),
                 Sum | Count => Value::Null,
-                DistinctValues => cast::list([before, value]),
+                DistinctValues => cast::list([assembled, value]),
             };
         }
         converted

@@ -1,6 +1,8 @@
-//! Types of the state of an operator, which a job must keep to start from an older savepoint.
+//! Describes the state types of an operator, which must stay the same for a job to restore from an
+//! older savepoint.
 //!
-//! As in Flink, only positions and types decide that. The meanings show state that is misread.
+//! As in Flink, compatibility depends only on positions and types. The meaning of each field
+//! reveals state that is restored but misinterpreted.
 
 use stormglass_api::topology::StateTypes;
 use stormglass_sql_formats::table::Table;
@@ -42,8 +44,8 @@ pub(super) fn state_types(relation: &Relation, tables: &[Table]) -> StateTypes {
     StateTypes { key, layout, meanings }
 }
 
-/// Describes what the stored rows of a join have besides their columns: the keys that are computed,
-/// or a constant if there is no key.
+/// Describes what a join stores besides the columns of each row: the computed keys, or a constant
+/// if there is no key.
 fn added_keys(on: &[Expression], left_width: usize) -> String {
     let keys = JoinConditions::new(on, left_width, None).keys;
     let computed = |side: usize| keys[side].iter().filter(|key| key.as_column().is_none()).count();
@@ -63,7 +65,7 @@ fn fields(relation: &Relation, tables: &[Table]) -> Vec<StateField> {
     known
 }
 
-/// Describes the leading columns of a relation, whose origin is known.
+/// Describes those leading columns of a relation whose origin is known.
 fn known_fields(relation: &Relation, tables: &[Table]) -> Vec<StateField> {
     let input: Vec<_> = relation.inputs.iter().flat_map(|input| fields(input, tables)).collect();
     if let Some(exprs) = projection(relation) {

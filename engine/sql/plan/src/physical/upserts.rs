@@ -1,4 +1,8 @@
-//! Physical planning of the inserts into sinks that take upserts by a key.
+//! Physical planning of inserts into upsert sinks.
+//!
+//! The *upsert key* of a query identifies its rows across updates. If the sink's primary key does
+//! not contain it, several rows can share a primary key, and a *materializer* (Flink's
+//! `SinkUpsertMaterializer`) decides which of them the sink holds.
 
 use std::sync::Arc;
 
@@ -26,7 +30,7 @@ use crate::settings::{
     FlinkVersion, NoteTopic, ScriptNote, ScriptNoteKind, UpsertMaterialize, parse_duration,
 };
 
-/// Returns the primary key of a table among its written columns, if the table takes upserts.
+/// Returns the primary key of a table among its written columns, if the table accepts upserts.
 pub fn upsert_columns(table: &TableDescription) -> Option<Vec<usize>> {
     let index =
         |at: &usize| table.columns[..*at].iter().filter(|column| column.is_written()).count();
@@ -71,7 +75,8 @@ impl PhysicalPlanner<'_> {
         let (insert, query) = (self.insert, &self.insert.relation);
         let sink_key = ColumnSet::from_iter(key.to_vec());
         self.check_on_conflict(table, &sink_key)?;
-        // The sink relies on a key only if it is sound, and if Flink knows it.
+        // `query_keys` are the correct upsert keys. `flink_keys` are those that Flink derives, some
+        // of which are wrong. The sink relies on a key only if both agree.
         let query_keys = self.upsert_keys().of(query);
         let flink_keys = UpsertKeys { is_lenient: true, ..self.upsert_keys() }.of(query);
         let is_covered = |keys: &[ColumnSet]| keys.iter().any(|key| key.is_subset(&sink_key));
@@ -85,9 +90,11 @@ impl PhysicalPlanner<'_> {
             UpsertMaterialize::Force => has_updates || insert.keeps_first_row(),
         };
         let buffer = flush_interval(table);
+        // `format` runs in whichever stage is last: the query, the materializer or the buffer.
         let format_if = |is_last: bool| Vec::from_iter(is_last.then(|| format.clone()));
 
         let mut steps = checks;
+        // A sink whose key is exactly an upsert key needs no `-U`, if the query can omit it.
         if has_updates
             && query_keys.contains(&sink_key)
             && flink_keys.contains(&sink_key)
@@ -111,6 +118,7 @@ impl PhysicalPlanner<'_> {
         }
 
         if materializes {
+            // The materializer finds a retracted row by its upsert key, or else by all columns.
             let row = (0..query.width()).collect();
             self.check_retractions(&(&sink_key | query_keys.first().unwrap_or(&row)), &row)?;
         } else {
@@ -172,12 +180,12 @@ impl PhysicalPlanner<'_> {
             }
         }
         let keys = UpsertKeys { is_lenient: true, ..self.upsert_keys() }.of(query);
-        let is_exempt = on_conflict.is_some()
+        let skips_check = on_conflict.is_some()
             || settings.allows_missing_on_conflict
             || settings.is_batch
             || settings.upsert_materialize != UpsertMaterialize::Auto
             || self.job.version == FlinkVersion::V1_20;
-        if is_exempt || keys.iter().any(|key| key.is_subset(sink_key)) {
+        if skips_check || keys.iter().any(|key| key.is_subset(sink_key)) {
             return Ok(());
         }
         let found = match keys.first() {
@@ -197,7 +205,7 @@ impl PhysicalPlanner<'_> {
         Ok(())
     }
 
-    /// Looks for keys that a lost attempt writes to an upsert sink, and its replay does not.
+    /// Looks for keys that a failed attempt writes to an upsert sink but its replay does not.
     fn check_replay(&mut self, table: &Arc<TableDescription>, sink_key: &ColumnSet) {
         if self.has_mini_batch {
             self.add_caveat(CaveatKind::ReplayedMiniBatch(table.clone()), None);

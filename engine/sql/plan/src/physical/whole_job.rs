@@ -26,6 +26,8 @@ pub fn build_job(name: &str, job: &Job) -> SqlResult<PlannedJob> {
         planner.record_origins("INSERT", &OriginPlace::Clause(insert.location.clone()));
         sinks.entry(&insert.sink).or_default().push((insert, input));
     }
+    // If nothing depends on the order of rows and each sink only appends, declare that the outputs
+    // are the same in any order.
     let is_commutative = |(_, input): &(&Insert, SinkInput)| {
         !input.stream.changes.has_updates && input.key.is_none()
     };

@@ -1,4 +1,8 @@
-//! Queries with `GROUP BY` or aggregates.
+//! Plans queries with `GROUP BY` or aggregates.
+//!
+//! To *bind* an expression is to resolve its names and types. A correlated subquery is
+//! decorrelated: each of its `=` conditions with the outer query becomes an additional grouping
+//! key.
 
 use std::cell::RefCell;
 
@@ -25,6 +29,7 @@ use super::{EmptyGroup, Planner, SelectBlock, Subquery, check_uncorrelated, inde
 use crate::binder::{Binder, Scope};
 use crate::relation::{Operator, Relation, clear_time_roles};
 
+/// The bound keys by which a query groups its rows.
 struct GroupKeys {
     /// Keys of `GROUP BY`, followed by those that correlate the query with the outer one.
     exprs: Vec<Expression>,
@@ -40,25 +45,27 @@ impl GroupKeys {
     fn bind(select: &Select, on: &[Expression], binder: &Binder<'_>) -> SqlResult<Self> {
         // Per item of `GROUP BY`: the indices of its keys.
         let (mut exprs, mut item_keys) = (Vec::new(), Vec::new());
-        for by in &select.group {
+        for item in &select.group {
             let first = exprs.len();
-            if as_group_window(by).is_some() {
+            if as_group_window(item).is_some() {
                 exprs.extend(window_columns(binder.scope));
                 item_keys.push(first..exprs.len());
                 continue;
             }
-            let key = binder.bind_expr(by)?;
-            check_uncorrelated(&key, &by.location)?;
+            let key = binder.bind_expr(item)?;
+            check_uncorrelated(&key, &item.location)?;
             // Grouping sets share a key that is written twice.
-            let known = exprs.iter().position(|other| *other == key);
-            let at = known.filter(|_| select.grouping_sets.is_some()).unwrap_or(first);
-            exprs.extend((at == first).then_some(key));
+            let existing = exprs.iter().position(|other| *other == key);
+            let at = existing.filter(|_| select.grouping_sets.is_some()).unwrap_or(first);
+            if at == first {
+                exprs.push(key);
+            }
             item_keys.push(at..at + 1);
         }
         let keys_of = |set: &Vec<usize>| set.iter().flat_map(|at| item_keys[*at].clone()).collect();
         let sets = GroupingSets(match &select.grouping_sets {
             Some(_) if !on.is_empty() => {
-                let message = "grouping sets are not supported where a query depends on another";
+                let message = "grouping sets are not supported in a correlated subquery";
                 return fail_at(&select.location, message, or_use_flink("use a join"));
             }
             Some(sets) => sets.iter().map(keys_of).collect(),
@@ -67,8 +74,12 @@ impl GroupKeys {
         let mut keys = GroupKeys { written: exprs.len(), exprs, outer: Vec::new(), sets };
         for condition in on {
             let Some((outer, inner)) = split_correlation(condition) else {
-                let help = "only equality is possible here";
-                return fail_at(&select.location, "this query depends on another one", help);
+                let help = "correlate it only with `=`";
+                return fail_at(
+                    &select.location,
+                    "this correlated subquery has an unsupported condition",
+                    help,
+                );
             };
             keys.outer.push(outer.clone());
             keys.exprs.push(inner.clone());
@@ -84,6 +95,7 @@ impl GroupKeys {
         binder: &Binder<'_>,
     ) -> (Relation, Vec<usize>, Vec<Column>) {
         let (relation, mut keys) = self.sets.expand(relation, &self.exprs);
+        // Outside a window, a processing-time key is an ordinary value that is read from the clock.
         if !keys.iter().any(|key| binder.role(key) == Role::WindowEnd) {
             let times = keys.iter_mut().filter(|key| binder.role(key) == Role::Proctime);
             times.for_each(|key| *key = Expression::now());
@@ -93,6 +105,7 @@ impl GroupKeys {
             Some((_, column)) => column.clone(),
             None => Column::new("", key.ty),
         };
+        // Without keys, `with_keys` adds a constant key, which needs a column too.
         let mut columns = match keys.is_empty() {
             true => vec![Column::new("", SqlType::Int)],
             false => keys.iter().map(column).collect(),
@@ -110,7 +123,8 @@ impl GroupKeys {
         (self.written..).zip(&self.outer).map(is_equal).collect()
     }
 
-    /// Returns the row of each empty grouping set for an input without rows.
+    /// Returns the row that each empty grouping set yields for an empty input: `no_rows` with the
+    /// number of the set filled in.
     fn default_rows(&self, no_rows: &[Value]) -> Vec<Vec<Value>> {
         let empty_sets = (0_i64..).zip(&self.sets.0).filter(|(_, set)| set.is_empty());
         let row = |(number, _)| {
@@ -141,9 +155,9 @@ impl GroupBinder<'_> {
         {
             return Some(bind_aggregate(call, found, self.input).map(|call| self.add_call(call)));
         }
-        let stand_in = self.bind_user_aggregate(expr).map(Ok);
+        let stub = self.bind_user_aggregate(expr).map(Ok);
         let grouping = || self.keys.sets.bind_grouping(expr, &self.keys.exprs, self.input);
-        stand_in.or_else(grouping).or_else(|| self.bind_key(expr))
+        stub.or_else(grouping).or_else(|| self.bind_key(expr))
     }
 
     fn add_call(&self, call: AggregateCall) -> Expression {
@@ -151,21 +165,22 @@ impl GroupBinder<'_> {
         Expression::column(self.first_call + index_or_push(&mut self.calls.borrow_mut(), call), ty)
     }
 
-    /// A user-defined function of columns that are not grouped is an aggregate. Its stand-in takes
-    /// the number of values of each argument, which does not depend on their order.
+    /// Binds a user-defined function of ungrouped columns, which must be an aggregate. Its stub
+    /// receives the `COUNT` of each argument, so that the result does not depend on the order of
+    /// rows.
     fn bind_user_aggregate(&self, expr: &Expr) -> Option<Expression> {
         let ExprKind::UserCall(.., None) = &expr.kind else { return None };
         let (bound, keys) = (self.input.bind_expr(expr).ok()?, &self.keys.exprs);
         if keys.contains(&bound) || bound.is_correlated() || bound.over_keys(keys).is_some() {
             return None;
         }
-        let Node::Call(stand_in, args) = bound.node else { return None };
+        let Node::Call(stub, args) = bound.node else { return None };
         let count = |arg| self.add_call(AggregateCall::new(Aggregate::Count, arg, SqlType::BigInt));
-        Some(Expression::call(stand_in, args.into_iter().map(count).collect(), bound.ty))
+        Some(Expression::call(stub, args.into_iter().map(count).collect(), bound.ty))
     }
 
-    /// Whether this is a call whose mistake cannot lie in its arguments, such as that of an
-    /// aggregate that is not supported.
+    /// Whether this call's arguments are valid, so that any error is in the call itself, such as an
+    /// unsupported aggregate.
     fn has_valid_arguments(&self, expr: &Expr) -> bool {
         let ExprKind::Call(call) = &expr.kind else { return false };
         call.over.is_none() && call.args.iter().all(|arg| self.input.bind_expr(arg).is_ok())
@@ -176,10 +191,10 @@ impl GroupBinder<'_> {
         let name = if let ExprKind::Name(parts) = &expr.kind { parts.last() } else { None };
         let bound = match self.input.bind_expr(expr) {
             Ok(bound) => bound,
-            Err(mistake) => {
+            Err(error) => {
                 let is_window_property = (self.input.hook)(expr).is_some();
                 return (name.is_some() || is_window_property || self.has_valid_arguments(expr))
-                    .then_some(Err(mistake));
+                    .then_some(Err(error));
             }
         };
         if let Some(at) = self.keys.exprs.iter().position(|key| *key == bound) {
@@ -203,15 +218,16 @@ struct GroupClauses {
 }
 
 impl GroupClauses {
-    /// Returns the result for an outer row without rows in this query, unless `HAVING` rejects it.
+    /// Returns the result of this correlated subquery for an outer row that matches none of its
+    /// rows, or `None` if `HAVING` rejects that result.
     fn empty_group(
         &self,
         no_rows: &[Value],
         location: &TextRange,
     ) -> SqlResult<Option<EmptyGroup>> {
         if !self.subqueries.is_empty() || !self.overs.is_empty() {
-            let message = "aggregates that depend on the query around cannot be combined with \
-                           OVER or with a further query";
+            let message = "aggregates in a correlated subquery cannot be combined with OVER or \
+                           another subquery";
             return fail_at(location, message, "use a join");
         }
         let passes = self.having.as_ref().is_none_or(|having| having.holds(no_rows) == Ok(true));
@@ -219,6 +235,7 @@ impl GroupClauses {
         Ok(passes.then_some(EmptyGroup { value, has_having: self.having.is_some() }))
     }
 
+    /// Adds scalar subqueries, `HAVING`, `OVER` and the select list on top of `groups`.
     fn apply(mut self, groups: Relation, on: Vec<Expression>) -> SqlResult<Subquery> {
         let (relation, subquery_index) = self.subqueries.join_to(groups);
         let having =
@@ -242,7 +259,7 @@ impl Planner<'_> {
         for item in &select.items {
             if let SelectItem::Wildcard(_, location) = item {
                 let help = "name the columns of GROUP BY";
-                return fail_at(location, "* has columns without a group", help);
+                return fail_at(location, "* selects columns that are not grouped", help);
             }
         }
         let (relation, scope) = add_group_window(select, relation, block.scope)?;
@@ -257,6 +274,7 @@ impl Planner<'_> {
 
         let calls = groups.calls.take();
         let accumulators = Accumulators { calls: calls.clone().into(), has_retractions: false };
+        // The row of a group without input: null keys, and the initial result of each call.
         let mut no_rows = vec![Value::Null; key_indices.len()];
         no_rows.extend(accumulators.results(&accumulators.initial_states()));
         columns.extend(calls.iter().map(|call| Column::new("", call.ty)));
@@ -349,21 +367,21 @@ pub fn bind_aggregate(
         |what: &str, help: &str| fail_at(&call.name.location, format!("{name} {what}"), help);
     if !(min_args..=max_args).contains(&call.args.len()) {
         let help = format!("it takes {min_args} to {max_args}");
-        return refuse(&format!("has {} arguments", call.args.len()), &help);
+        return refuse(&format!("has the wrong number of arguments ({})", call.args.len()), &help);
     }
     let mut args = binder.bind_all(&call.args)?;
     if function.is_ranking() && (call.distinct || call.filter.is_some()) {
-        return refuse("takes neither DISTINCT nor FILTER", "remove it");
+        return refuse("supports neither DISTINCT nor FILTER", "remove it");
     }
     if function == Aggregate::ListAgg
         && args.get(1).is_some_and(|arg| arg.as_literal().and_then(Value::as_str).is_none())
     {
-        return refuse("has a fixed text as its separator", "write LISTAGG(column, ', ')");
+        return refuse("needs a string literal as its separator", "write LISTAGG(column, ', ')");
     }
     if let (Aggregate::Lag(_), Some(offset)) = (function, args.get(1)) {
         let offset = offset.int_literal();
         let Some(offset) = offset.and_then(|offset| u32::try_from(offset).ok()) else {
-            return refuse("looks a fixed number of rows back", "write LAG(column, 1)");
+            return refuse("needs a constant row offset", "write LAG(column, 1)");
         };
         function = Aggregate::Lag(offset as usize);
         args.remove(1);

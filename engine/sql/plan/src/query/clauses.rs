@@ -1,4 +1,7 @@
 //! Plans a query from its clauses: `WITH`, `SELECT`, `ORDER BY` and `LIMIT`.
+//!
+//! A `Subquery` is a planned query. Its first `width` columns are the selected ones, and `on` holds
+//! the conditions that correlate it with the outer query.
 
 use std::borrow::Cow;
 
@@ -57,11 +60,12 @@ impl Planner<'_> {
         Ok(Subquery { is_correlated: !subquery.on.is_empty(), ..subquery })
     }
 
+    /// Whether any table uses a Flink connector, rather than a topic of a scenario.
     fn is_script(&self) -> bool {
         self.tables.iter().any(|table| table.description.connector != TableConnector::Scenario)
     }
 
-    /// Returns the input of an operator that loses the order, which Flink does not sort.
+    /// Removes the sort from the input of an operator that does not preserve order, as Flink does.
     pub(super) fn unsorted(&self, mut relation: Relation) -> Relation {
         if self.is_script() && !self.is_bounded {
             relation.remove_final_sort();
@@ -69,7 +73,7 @@ impl Planner<'_> {
         relation
     }
 
-    /// Returns a subquery of a script without an `ORDER BY` that has no limit, which Flink ignores.
+    /// Removes an `ORDER BY` without a limit from a subquery of a script, because Flink ignores it.
     pub(super) fn without_void_order<'q>(&self, query: &'q Query) -> Cow<'q, Query> {
         match self.is_script()
             && !query.order.is_empty()
@@ -89,24 +93,28 @@ impl Planner<'_> {
                 split_correlation(condition).filter(|_| query.limit.is_some())
             else {
                 let help = "compare columns with `=`, and add LIMIT";
-                let message = "a query that depends on the one around cannot be sorted so";
+                let message = "a correlated subquery cannot be sorted like this";
                 return fail_at(&query.location, message, help);
             };
             partition_keys.push(inner_key.clone());
         }
+        // The extra columns can be dropped after the sort, unless correlated conditions read them.
         let width = if subquery.on.is_empty() { subquery.width } else { subquery.relation.width() };
         let (relation, partition) = subquery.relation.with_keys(partition_keys);
         let order = subquery.order.iter().zip(&query.order);
-        let order: Vec<Order> = order.map(|(at, by)| to_order(&relation, *at, by)).collect();
-        let is_time = |by: &Order| relation.columns[by.column].role == Role::Rowtime;
-        let by_event_time = order.first().is_some_and(|by| is_time(by) && !by.descending);
+        let order: Vec<Order> =
+            order.map(|(at, sort_key)| to_order(&relation, *at, sort_key)).collect();
+        let is_time = |sort_key: &Order| relation.columns[sort_key.column].role == Role::Rowtime;
+        let by_event_time =
+            order.first().is_some_and(|sort_key| is_time(sort_key) && !sort_key.descending);
         if query.limit.is_none() && !(self.is_bounded || by_event_time && query.offset == 0) {
-            let location = query.order.first().map_or(&query.location, |by| &by.expr.location);
+            let location =
+                query.order.first().map_or(&query.location, |sort_key| &sort_key.expr.location);
             let help = match query.offset {
                 0 => "add LIMIT, or sort by event time first, ascending",
                 _ => "OFFSET needs a LIMIT",
             };
-            return fail_at(location, "a stream without end cannot be sorted like this", help);
+            return fail_at(location, "an unbounded stream cannot be sorted like this", help);
         }
         let operator = match (query.limit, i64::from(query.offset)) {
             (None, 0) => Operator::Sort(order),
@@ -153,6 +161,7 @@ impl Planner<'_> {
             true => self.plan_aggregation(&block, relation, &on)?,
             false => self.plan_projection(&block, relation, on)?,
         };
+        // Record each `QUALIFY` whose `OVER` call is not in the select list.
         if let Some(condition) = &select.qualify
             && !select.items.iter().any(is_over_call)
         {
@@ -163,7 +172,7 @@ impl Planner<'_> {
             return Ok(subquery);
         }
         if !subquery.on.is_empty() {
-            let message = "DISTINCT is not supported where a query depends on the one around";
+            let message = "DISTINCT is not supported in a correlated subquery";
             return fail_at(&select.location, message, or_use_flink("use GROUP BY"));
         }
         if let Some((_, by)) =

@@ -1,4 +1,4 @@
-//! `FROM`: tables, sub-queries, windows, patterns and joins.
+//! Plans `FROM`: tables, subqueries, windows, patterns and joins.
 
 use stormglass_sim::settings::{nearest, suggest};
 use stormglass_sql_functions::column::{Column, Role};
@@ -25,6 +25,8 @@ struct FromItem<'q> {
 }
 
 impl Planner<'_> {
+    /// Joins the items of `FROM` from left to right. Returns the result with its scope: the names
+    /// by which expressions refer to its columns.
     pub(super) fn plan_from(&self, select: &Select) -> SqlResult<(Relation, Scope)> {
         let (mut relation, mut scope) = (Relation::one_row(), Scope::default());
         for (at, clause) in select.from.iter().enumerate() {
@@ -41,8 +43,11 @@ impl Planner<'_> {
                 }
             };
         }
+        // `CURRENT_WATERMARK` reads a hidden column, which is appended here.
         let time = relation.columns.iter().find(|column| column.role == Role::Rowtime);
-        if let Some(time) = time.filter(|_| select.reads_watermark) {
+        if let Some(time) = time
+            && select.reads_watermark
+        {
             let watermark = Column::new("", time.ty).with_role(Role::Watermark);
             scope.0.push((None, watermark.clone()));
             let columns = [relation.columns.clone(), vec![watermark]].concat();
@@ -66,7 +71,7 @@ impl Planner<'_> {
         let using = UsingColumns::bind(clause, &joined_scope, scope.0.len())?;
         let on = on.or_else(|| using.condition());
         if clause.keeps_right && !item.subquery.on.is_empty() {
-            let message = "a LATERAL query has no rows without a row on its left";
+            let message = "a LATERAL subquery cannot be in a RIGHT or FULL join";
             return fail_at(&clause.source.location, message, "use JOIN or LEFT JOIN");
         }
         let join_type = JoinType::keeping(clause.keeps_left, clause.keeps_right);
@@ -84,6 +89,8 @@ impl Planner<'_> {
         Ok(using.merge(joined, joined_scope))
     }
 
+    /// Plans one item of `FROM`. `left` is the scope of the items before it, which a `LATERAL`
+    /// subquery may read.
     fn plan_item<'q>(&self, source: &'q TableRef, left: Option<&Scope>) -> SqlResult<FromItem<'q>> {
         let (mut table_name, mut as_of) = (None, None);
         let subquery = match &source.kind {
@@ -109,7 +116,7 @@ impl Planner<'_> {
             }
             TableRefKind::Unnest { .. } => {
                 let help = "put it into a query: (SELECT ... FROM t CROSS JOIN UNNEST(...))";
-                return fail_at(&source.location, "UNNEST cannot stand here", help);
+                return fail_at(&source.location, "UNNEST is not allowed here", help);
             }
             TableRefKind::Changelog(table, call) => {
                 Subquery::uncorrelated(self.plan_changelog(table, call, &source.location)?)
@@ -142,6 +149,8 @@ impl Planner<'_> {
                 Ok(relation.clone())
             }
             (_, Some(ResolvedName { relation: Ok(relation), .. })) => Ok(Relation::clone(relation)),
+            // Report the catalog's error, unless the name looks like a misspelled common table
+            // expression.
             (_, Some(ResolvedName { is_qualified, relation: Err(error) }))
                 if *is_qualified || nearest(&name.name, self.view_names()).is_none() =>
             {

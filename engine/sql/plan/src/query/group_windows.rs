@@ -9,8 +9,8 @@ use crate::binder::Scope;
 use crate::relation::Relation;
 
 /// Matches the legacy group window syntax: `TUMBLE(time, ...)`, `HOP` or `SESSION` in `GROUP BY`.
-pub(super) fn as_group_window(by: &Expr) -> Option<&FunctionCall> {
-    let ExprKind::Call(call) = &by.kind else { return None };
+pub(super) fn as_group_window(group_item: &Expr) -> Option<&FunctionCall> {
+    let ExprKind::Call(call) = &group_item.kind else { return None };
     let names = ["TUMBLE", "HOP", "SESSION"];
     names.iter().any(|name| call.name.name.eq_ignore_ascii_case(name)).then_some(call)
 }
@@ -43,11 +43,11 @@ pub(super) fn bind_window_property(
         call.args.iter().map(|arg| binder.bind_expr(arg).ok()).collect::<Vec<_>>()
     };
     if !window.name.name.eq_ignore_ascii_case(kind) || args(window) != args(call) {
-        let message = format!("{name} names another window than GROUP BY");
+        let message = format!("{name} does not match the window in GROUP BY");
         return Some(fail_at(&expr.location, message, "give both the same kind and arguments"));
     }
     if part == "ROWTIME" && binder.role(&column) == Role::Proctime {
-        let message = "a window in processing time has no event time";
+        let message = "a processing-time window has no event time";
         return Some(fail_at(&expr.location, message, format!("write {kind}_PROCTIME")));
     }
     Some(Ok(column))
@@ -67,7 +67,7 @@ pub(super) fn add_group_window(
     }
     let Some((time, lengths)) = call.args.split_first() else {
         let help = "write TUMBLE(time, INTERVAL '10' SECOND)";
-        return fail_at(&call.name.location, "a window has a time and a length", help);
+        return fail_at(&call.name.location, "a window needs a time column and a length", help);
     };
     // Sessions are partitioned by the other grouping keys.
     let others = select.group.iter().filter(|by| as_group_window(by).is_none());

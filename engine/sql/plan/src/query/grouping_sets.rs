@@ -15,6 +15,8 @@ use crate::relation::Relation;
 /// The grouping sets of a query, as indices into its keys. A plain `GROUP BY` has one.
 pub(super) struct GroupingSets(pub(super) Vec<Vec<usize>>);
 
+/// Returns the condition that a copy belongs to the grouping set `number`. `column` holds the
+/// number of its set.
 fn is_set(column: usize, number: usize) -> Expression {
     let number = Expression::literal(number as i64, SqlType::Int);
     Expression::predicate(EQUAL, vec![Expression::column(column, SqlType::Int), number])
@@ -31,6 +33,7 @@ impl GroupingSets {
         if sets.len() == 1 {
             return (relation, keys.to_vec());
         }
+        // Wraps a key in a `CASE` that is null in the copies for the sets that lack the key.
         let masked = |(at, key): (usize, &Expression)| {
             let lacking = (0..sets.len()).filter(|set| !sets[*set].contains(&at));
             let lacking: Vec<Expression> = lacking.map(|set| is_set(set_column, set)).collect();
@@ -43,6 +46,7 @@ impl GroupingSets {
         };
         let keys = keys.iter().enumerate().map(masked);
         let keys = keys.chain([Expression::column(set_column, SqlType::Int)]).collect();
+        // A cross join with the constant set numbers makes the copies.
         let rows = (0..sets.len() as i64).map(|set| vec![Value::Int(set)]).collect();
         let join_type = JoinType::Inner;
         let columns = [relation.columns.clone(), vec![Column::new("", SqlType::Int)]].concat();

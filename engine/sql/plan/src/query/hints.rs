@@ -1,4 +1,4 @@
-//! The hint `STATE_TTL`.
+//! Applies the `STATE_TTL` hint to joins and aggregations.
 
 use stormglass_sim::settings::suggest;
 use stormglass_sim::time::Span;
@@ -42,9 +42,10 @@ impl Planner<'_> {
         let names = || select.from.iter().filter_map(|item| hint_name(&item.source));
         for (table, _) in self.session.state_ttl.get(&select.location.start).into_iter().flatten() {
             if !names().any(|name| name == table.name) {
-                let message = format!("the hint `STATE_TTL` names `{}`, not in FROM", table.name);
+                let message =
+                    format!("the hint `STATE_TTL` names `{}`, which is not in FROM", table.name);
                 let help = suggest(&table.name, names(), "names");
-                let help = format!("a table with an alias is named by that; {help}");
+                let help = format!("use a table's alias if it has one; {help}");
                 return fail_at(&table.location, message, help);
             }
         }

@@ -1,4 +1,8 @@
 //! Planning of `MATCH_RECOGNIZE`.
+//!
+//! Each pattern variable becomes a `Stage`. A value that an expression reads from other rows of the
+//! match, such as `LAST(A.price)`, becomes a `MatchRef`, which the expression sees as an extra
+//! column after those of the input.
 
 use std::cell::{Cell, RefCell};
 
@@ -33,9 +37,11 @@ impl Planner<'_> {
         let (relation, scope) = self.plan_source(table)?;
         let binder = scope.binder();
         let column = |by: &Expr| {
-            let help = "calculate it in a query below";
+            let help = "compute it in a subquery";
             let column = binder.bind_expr(by)?.as_column();
-            column.ok_or_else(|| error_at(&by.location, "PARTITION BY takes columns here", help))
+            column.ok_or_else(|| {
+                error_at(&by.location, "PARTITION BY accepts only columns here", help)
+            })
         };
         let partition = clause.partition.iter().map(column).collect::<Result<Vec<_>, _>>()?;
         let (time_column, time_role) = bind_order(&clause.order, &binder)?;
@@ -47,6 +53,7 @@ impl Planner<'_> {
         let mut measures = Vec::new();
         for (expr, name) in &clause.measures {
             let bound = pattern.bind(expr, None)?;
+            // A measure that is just `MATCH_ROWTIME()` remains a time attribute.
             let is_time =
                 matches!(&bound.refs[..], [MatchRef { selector: MatchSelector::Time, .. }])
                     && bound.expression.as_column().is_some();
@@ -71,8 +78,12 @@ fn bind_order(order: &[SortKey], binder: &Binder<'_>) -> SqlResult<(usize, Role)
             Ok((at, role))
         }
         _ => {
-            let help = "write ORDER BY and the column of the WATERMARK or of PROCTIME() alone";
-            fail_at(&order[0].expr.location, "a pattern follows time", help)
+            let help = "ORDER BY only the WATERMARK or PROCTIME() column, ascending";
+            fail_at(
+                &order[0].expr.location,
+                "MATCH_RECOGNIZE must be ordered by a time attribute",
+                help,
+            )
         }
     }
 }
@@ -98,7 +109,7 @@ fn check_variable(variable: &Variable, is_last: bool, earlier: &[&str]) -> SqlRe
     }
     if variable.max.is_some_and(|most| most == 0 || most < variable.min) {
         return refuse(
-            format!("`{}` takes no rows", name.name),
+            format!("`{}` matches no rows", name.name),
             "write {1,3} for one to three rows",
         );
     }
@@ -111,8 +122,8 @@ fn check_variable(variable: &Variable, is_last: bool, earlier: &[&str]) -> SqlRe
     }
     let repeats = !is_optional && variable.max != Some(variable.min);
     if is_last && repeats && !variable.reluctant {
-        let help = "put a `?` behind its quantifier, or another variable behind it";
-        return refuse(format!("`{}` is greedy and has no end", name.name), help);
+        let help = "add `?` after its quantifier, or another variable after it";
+        return refuse(format!("the last variable `{}` cannot be greedy", name.name), help);
     }
     Ok(())
 }
@@ -171,6 +182,8 @@ impl PatternBinder<'_> {
         let hook = |expr: &Expr| match &expr.kind {
             ExprKind::Call(call) => self.bind_call(call).transpose(),
             ExprKind::Name(_) => Some(self.bind_over_rows(expr).map(|(variable, value)| {
+                // In `DEFINE`, a column without a variable, or of the variable being defined, is
+                // that of the current row. Any other column is that of the last matched row.
                 let is_current = defining.is_some() && (variable.is_none() || variable == defining);
                 if is_current {
                     value
@@ -192,7 +205,7 @@ impl PatternBinder<'_> {
             let [variable, column] = &parts[..] else { return None };
             let at = self.names.iter().position(|name| *name == variable.name)?;
             if named_variable.replace(Some(at)).is_some_and(|other| other != at) {
-                let message = "this value has columns of two variables";
+                let message = "this expression reads columns of two pattern variables";
                 return Some(fail_at(&expr.location, message, "use one function for each"));
             }
             let (kind, location) = (ExprKind::Name(vec![column.clone()]), expr.location.clone());
@@ -215,7 +228,7 @@ impl PatternBinder<'_> {
         let aggregate = Aggregate::find(&name).filter(|(function, ..)| !function.is_ranking());
         Ok(Some(match (name.as_str(), &call.args[..]) {
             _ if call.over.is_some() => {
-                return fail_at(location, "OVER cannot stand in a pattern", "remove it");
+                return fail_at(location, "OVER cannot appear in a pattern", "remove it");
             }
             ("PREV" | "NEXT", _) => {
                 let help = "write LAST(A.column, 1) for the row before";

@@ -1,4 +1,4 @@
-//! Calls with `OVER`.
+//! Plans calls with an `OVER` clause.
 
 use std::cell::RefCell;
 use std::mem::discriminant;
@@ -35,7 +35,7 @@ impl OverWindow {
     fn is_same_window(&self, other: &OverWindow) -> bool {
         let order = |window: &OverWindow| -> Vec<(Expression, bool, bool)> {
             let order = window.order.iter();
-            order.map(|(by, key)| (by.clone(), key.descending, key.nulls_first)).collect()
+            order.map(|(expr, key)| (expr.clone(), key.descending, key.nulls_first)).collect()
         };
         (&self.partition, order(self), self.frame) == (&other.partition, order(other), other.frame)
     }
@@ -47,10 +47,10 @@ struct OverCall {
     location: TextRange,
 }
 
-/// The different calls with `OVER` of one query.
+/// The distinct `OVER` calls of one query.
 pub(super) struct OverCalls {
     calls: RefCell<Vec<OverCall>>,
-    /// Whether `LAG` converts its default. That of a stream in Flink 1.20.3 does not.
+    /// Whether `LAG` casts its default value. In streaming mode, Flink 1.20.3 does not.
     casts_default: bool,
 }
 
@@ -60,6 +60,8 @@ impl OverCalls {
         OverCalls { calls: RefCell::default(), casts_default }
     }
 
+    /// Rejects a numeric default of `LAG` whose type differs from the value's, where Flink would
+    /// not cast it.
     fn check_default(&self, call: &FunctionCall, binder: &Binder<'_>) -> SqlResult {
         let is_exact = !self.casts_default && call.name.name.eq_ignore_ascii_case("LAG");
         let ([value, _, default], true) = (&call.args[..], is_exact) else { return Ok(()) };
@@ -106,7 +108,7 @@ impl OverCalls {
         let calls = self.calls.take();
         if let Some(first) = calls.first() {
             if is_correlated {
-                let message = "OVER is not supported where a query depends on the one around";
+                let message = "OVER is not supported in a correlated subquery";
                 return fail_at(
                     &first.location,
                     message,
@@ -116,8 +118,12 @@ impl OverCalls {
             if let Some(other) =
                 calls.iter().find(|other| !other.window.is_same_window(&first.window))
             {
-                let help = "use one sub-query for each";
-                return fail_at(&other.location, "all OVER of a query have to be the same", help);
+                let help = "use one subquery for each";
+                return fail_at(
+                    &other.location,
+                    "all OVER windows of a query must be the same",
+                    help,
+                );
             }
             relation = over_operator(relation, &calls);
         }
@@ -137,11 +143,11 @@ fn over_operator(relation: Relation, calls: &[OverCall]) -> Relation {
     keys.extend(window.order.iter().map(|(key, _)| key.clone()));
     let (mut input, mut partition) = relation.with_keys(keys);
     let mut order = Vec::new();
-    for ((_, by), at) in window.order.iter().zip(partition.split_off(partition_len)) {
-        if by.expr.is_call_of("PROCTIME") {
+    for ((_, sort_key), at) in window.order.iter().zip(partition.split_off(partition_len)) {
+        if sort_key.expr.is_call_of("PROCTIME") {
             input.columns[at].role = Role::Proctime;
         }
-        order.push(to_order(&input, at, by));
+        order.push(to_order(&input, at, sort_key));
     }
     let calls: Vec<AggregateCall> = calls.iter().map(|over| over.call.clone()).collect();
     let mut columns = input.columns.clone();
@@ -164,7 +170,7 @@ fn resolve_window(over: &Over, named: &[(Ident, Over)]) -> SqlResult<Over> {
         || !over.order.is_empty() && !base.order.is_empty()
         || over.frame.is_some() && base.frame.is_some()
     {
-        let message = format!("this changes the window `{}`", name.name);
+        let message = format!("this overrides part of the window `{}`", name.name);
         return fail_at(&name.location, message, "add only an order or a frame that it lacks");
     }
     let order = [base.order, over.order.clone()].concat();
@@ -190,6 +196,7 @@ fn bind_over_call(
     let partition = over.partition.iter().map(bind).collect::<Result<Vec<_>, _>>()?;
     let mut order = Vec::new();
     for by in &over.order {
+        // `PROCTIME()` gets a placeholder column, which `over_operator` marks as processing time.
         let key = match by.expr.is_call_of("PROCTIME") {
             true => Expression::null(SqlType::TimestampLtz(3)),
             false => bind(&by.expr)?,
@@ -197,7 +204,7 @@ fn bind_over_call(
         order.push((key, by.clone()));
     }
     if order.is_empty() {
-        return refuse(format!("{name} needs an order"), "add ORDER BY after OVER");
+        return refuse(format!("{name} needs ORDER BY"), "add ORDER BY after OVER");
     }
     let (by_rows, start) = over.frame.clone().unwrap_or((false, None));
     let preceding = start.map(|start| bind_preceding(&start, by_rows, binder)).transpose()?;
@@ -208,7 +215,7 @@ fn bind_over_call(
 
 /// Binds the start of a frame: a number of rows or milliseconds.
 fn bind_preceding(preceding: &Expr, by_rows: bool, binder: &Binder<'_>) -> SqlResult<i64> {
-    // `CURRENT ROW`.
+    // The parser represents `CURRENT ROW` as a null literal.
     if matches!(preceding.kind, ExprKind::Null) {
         return Ok(0);
     }
@@ -218,6 +225,6 @@ fn bind_preceding(preceding: &Expr, by_rows: bool, binder: &Binder<'_>) -> SqlRe
     let number = bound.int_literal();
     number.filter(|number| bound.ty == ty && *number >= 0).ok_or_else(|| {
         let help = "write ROWS 2 PRECEDING or RANGE INTERVAL '2' SECOND PRECEDING";
-        error_at(&preceding.location, "a window cannot begin there", help)
+        error_at(&preceding.location, "invalid start of a window frame", help)
     })
 }

@@ -1,7 +1,7 @@
 //! The last step of binding, which needs the whole query and its session.
 //!
 //! It applies the session's time zone, reads the clock where processing time is used as a value,
-//! and gives the stand-ins of user-defined functions the types that their consumers expect.
+//! and gives the stubs of user-defined functions the types that their consumers expect.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -22,20 +22,21 @@ use crate::relation::{Operator, Relation};
 use crate::session::Session;
 use crate::settings::{IgnoredInput, ScriptNote, ScriptNoteKind};
 
+/// Rewrites the expressions of a bound query, and collects what must be reported about them.
 struct Resolver<'a> {
     session: &'a Session,
     /// `None` for UTC.
     zone: Option<Zone>,
     /// Name and type of each call of a user-defined function.
-    stand_ins: RefCell<Vec<(Ident, SqlType)>>,
-    /// Mistakes that old releases of Flink accept.
+    stubs: RefCell<Vec<(Ident, SqlType)>>,
+    /// Errors that older Flink releases do not report.
     tolerated: RefCell<Vec<SettingsError>>,
 }
 
 pub(crate) struct ResolvedQuery {
-    /// One for each stand-in.
+    /// One for each stub.
     pub(crate) notes: Vec<ScriptNote>,
-    pub(crate) stand_in_types: Vec<(Ident, SqlType)>,
+    pub(crate) stub_types: Vec<(Ident, SqlType)>,
 }
 
 /// Applies the time zone of a session to one expression.
@@ -57,26 +58,26 @@ pub(crate) fn resolve_query(
         let columns = query.columns.iter().map(plain).collect();
         *query = query.clone().step(Step::Project(Expression::columns(&query.columns)), columns);
     }
-    // A result that is only shown needs no type: its text shows the call.
+    // A result that is only displayed needs no type: it is a string that shows the call.
     if let Operator::Step(Step::Project(exprs)) = &query.operator {
         for (expression, column) in exprs.iter().zip(&mut query.columns) {
-            let is_stand_in = matches!(expression.node, Node::Call(Operation::StandIn(_), _))
+            let is_stub = matches!(expression.node, Node::Call(Operation::Stub(_), _))
                 || expression.as_column().is_some() && !session.functions.is_empty();
-            if is_stand_in && column.ty == SqlType::Null {
+            if is_stub && column.ty == SqlType::Null {
                 column.ty = SqlType::STRING;
             }
         }
     }
     let resolver = Resolver::new(session);
     let is_supported = resolver.relation(query);
-    let stand_in_types = resolver.stand_ins.borrow().clone();
+    let stub_types = resolver.stubs.borrow().clone();
     let notes = resolver.notes()?;
     if !is_supported {
         let message = "the clock and random values cannot be used in ON, OVER or MATCH_RECOGNIZE";
-        let help = "select them in a query below, and use its column";
+        let help = "select them in a subquery, and use its column";
         return fail_at(location, message, help);
     }
-    Ok(ResolvedQuery { notes, stand_in_types })
+    Ok(ResolvedQuery { notes, stub_types })
 }
 
 /// Resolves the computed columns of a table.
@@ -171,11 +172,13 @@ impl Resolver<'_> {
     fn new(session: &Session) -> Resolver<'_> {
         let name = session.settings.time_zone.as_deref().filter(|name| *name != "UTC");
         let zone = name.and_then(Zone::find);
-        Resolver { session, zone, stand_ins: RefCell::default(), tolerated: RefCell::default() }
+        Resolver { session, zone, stubs: RefCell::default(), tolerated: RefCell::default() }
     }
 
+    /// Returns a note for each stub and each tolerated error. Fails if the type of a stub is still
+    /// unknown, or if the session tolerates no errors.
     fn notes(self) -> SqlResult<Vec<ScriptNote>> {
-        let mut calls = self.stand_ins.into_inner();
+        let mut calls = self.stubs.into_inner();
         calls.sort_by_key(|(name, _)| name.location.start);
         calls.dedup();
         let note = |(Ident { name, location }, ty): (Ident, SqlType)| {
@@ -187,11 +190,11 @@ impl Resolver<'_> {
             }
             let class = self.session.functions.get(&function.to_lowercase()).unwrap_or(&name);
             let text = format!(
-                "the code of `{name}` ({class}) is not run: a stand-in computes a value of type \
+                "the code of `{name}` ({class}) is not run: a stub computes a value of type \
                  {ty} from the arguments"
             );
             let ignored = Some(IgnoredInput::Function(function.to_lowercase()));
-            Ok(ScriptNote { ignored, ..ScriptNoteKind::StandIn.at(&location, text) })
+            Ok(ScriptNote { ignored, ..ScriptNoteKind::Stub.at(&location, text) })
         };
         let tolerate = |error| {
             if self.session.is_lenient { self.session.version.tolerate(error) } else { Err(error) }
@@ -210,7 +213,8 @@ impl Resolver<'_> {
         is_supported
     }
 
-    // Not inlined, which keeps the frames of the recursion small.
+    // Resolves the top operator of `relation`, with the same result as `Self::relation`. It is not
+    // inlined, which keeps the frames of the recursion small.
     #[inline(never)]
     fn operator(&self, relation: &mut Relation) -> bool {
         if !self.session.functions.is_empty() {
@@ -282,10 +286,13 @@ impl Resolver<'_> {
         }
     }
 
+    /// Resolves the expressions of a step whose output has `columns`, and passes the expected types
+    /// down to the untyped columns of `input`.
     fn step(&self, step: &mut Step, columns: &[Column], input: &mut Relation) {
         if !matches!(step, Step::Project(_)) {
-            let kept = columns.iter().zip(&mut input.columns);
-            kept.filter(|(_, column)| column.ty == SqlType::Null)
+            let passed_through = columns.iter().zip(&mut input.columns);
+            passed_through
+                .filter(|(_, column)| column.ty == SqlType::Null)
                 .for_each(|(to, column)| column.ty = to.ty);
         }
         let mut resolve = |expression: &mut Expression| {
@@ -319,6 +326,7 @@ impl Resolver<'_> {
         }
     }
 
+    /// Returns the resolved form of an expression over `columns`.
     fn expression(&self, expression: &Expression, columns: &[Column]) -> Expression {
         let ty = expression.ty;
         let (operation, args) = match &expression.node {
@@ -330,7 +338,7 @@ impl Resolver<'_> {
             Node::Call(operation, args) => (operation.clone(), args),
             _ => return expression.clone(),
         };
-        // Operands without a type, which stand-ins are, take that of the result.
+        // Untyped operands, such as stub calls, take the type of the result.
         let passes_type = matches!(
             operation,
             Operation::Arithmetic(_) | Operation::Negate | Operation::Coalesce | Operation::Case
@@ -340,19 +348,21 @@ impl Resolver<'_> {
             _ => self.expression(arg, columns),
         };
         let mut args: Vec<Expression> = args.iter().map(resolve).collect();
-        if let Operation::TextAsNumber(mistake) = &operation {
-            self.tolerated.borrow_mut().push((**mistake).clone());
+        if let Operation::TextAsNumber(error) = &operation {
+            self.tolerated.borrow_mut().push((**error).clone());
             return Expression::call(Operation::Cast { is_try: true }, args, ty);
         }
-        if let Operation::StandIn(call) = &operation
+        if let Operation::Stub(call) = &operation
             && call.function.is_none()
         {
             let name = Ident::new(&call.name, &call.location);
-            self.stand_ins.borrow_mut().push((name, ty));
+            self.stubs.borrow_mut().push((name, ty));
         }
         let Some(zone) = self.zone.filter(|_| expression.needs_zone()) else {
             return Expression::call(operation, args, ty);
         };
+        // A function receives the zone as a last argument. Any other operation works on local
+        // times, so instants are converted before and after it.
         if let Operation::Function(_) = operation {
             args.push(Expression::literal(zone.name(), SqlType::STRING));
             return Expression::call(operation, args, ty);

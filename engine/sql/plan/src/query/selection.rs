@@ -1,4 +1,7 @@
-//! The select list with its `ORDER BY` and `QUALIFY`, and queries without aggregation.
+//! Plans the select list with its `ORDER BY` and `QUALIFY`, and queries without aggregation.
+//!
+//! A `Selection` is the bound select list. In a correlated subquery, `on` holds the conditions that
+//! refer to the outer query.
 
 use std::cell::RefCell;
 
@@ -21,6 +24,7 @@ pub(super) struct Selection {
     columns: Vec<Column>,
     /// Number of selected columns.
     width: usize,
+    /// For each `ORDER BY` key, its index in `exprs`.
     order: Vec<usize>,
     qualify: Vec<Expression>,
 }
@@ -45,24 +49,24 @@ impl Selection {
                 return Some(Ok(first.clone()));
             }
             let message = format!("several selected columns are called `{}`", name.name);
-            Some(fail_at(&expr.location, message, "name the table, too, or give the position"))
+            Some(fail_at(&expr.location, message, "qualify it with its table, or use its position"))
         };
         let hook = |expr: &Expr| selected(expr).or_else(|| (binder.hook)(expr));
-        let bind_key = |by: &SortKey| {
-            let ExprKind::Number(number) = &by.expr.kind else {
-                return Binder { hook: &hook, ..*binder }.bind_expr(&by.expr);
+        let bind_key = |sort_key: &SortKey| {
+            let ExprKind::Number(number) = &sort_key.expr.kind else {
+                return Binder { hook: &hook, ..*binder }.bind_expr(&sort_key.expr);
             };
             let item = number.parse::<usize>().ok().and_then(|at| exprs.get(at.checked_sub(1)?));
             item.cloned().ok_or_else(|| {
                 let help = format!("a number in ORDER BY is a position from 1 to {width}");
-                error_at(&by.expr.location, format!("there is no column {number}"), help)
+                error_at(&sort_key.expr.location, format!("there is no column {number}"), help)
             })
         };
         let keys = order.iter().map(bind_key).collect::<Result<Vec<_>, _>>()?;
         let mut selection =
             Selection { exprs, columns, width, order: Vec::new(), qualify: Vec::new() };
-        for (key, by) in keys.into_iter().zip(order) {
-            check_uncorrelated(&key, &by.expr.location)?;
+        for (key, sort_key) in keys.into_iter().zip(order) {
+            check_uncorrelated(&key, &sort_key.expr.location)?;
             let existing = selection.exprs.iter().position(|expr| *expr == key);
             selection.order.push(existing.unwrap_or(selection.exprs.len()));
             if existing.is_none() {
@@ -131,8 +135,8 @@ pub(super) fn bind_selection(block: &SelectBlock<'_>, binder: &Binder<'_>) -> Sq
             SelectItem::Wildcard(table, location) => {
                 let columns = expand_wildcard(table.as_ref(), binder.scope);
                 if columns.is_empty() {
-                    let help = "name a table that stands behind FROM";
-                    return fail_at(location, "there are no such columns", help);
+                    let help = "name a table in FROM";
+                    return fail_at(location, "this wildcard matches no columns", help);
                 }
                 selected.extend(columns);
             }
@@ -172,18 +176,20 @@ fn bind_item(
 fn expand_wildcard(table: Option<&Ident>, scope: &Scope) -> Vec<(Expression, Column)> {
     let mut selected = Vec::new();
     for (at, (qualifier, column)) in scope.0.iter().enumerate() {
-        let is_meant = match table {
+        let is_included = match table {
             Some(table) => qualifier.as_ref() == Some(&table.name),
+            // Of the columns that `USING` merges, `*` shows only the merged one.
             None => scope.merged(&column.name).is_none_or(|merged| merged == at),
         };
-        if is_meant && !column.name.is_empty() {
+        if is_included && !column.name.is_empty() {
             selected.push((Expression::column(at, column.ty), column.clone()));
         }
     }
     selected
 }
 
-/// Binds the conditions of `QUALIFY`. A name that no table has can be that of a selected column.
+/// Binds the conditions of `QUALIFY`. A name that is not a table column may refer to a selected
+/// column.
 fn bind_qualify(
     select: &Select,
     selection: &Selection,
@@ -205,6 +211,7 @@ fn bind_qualify(
     Ok(bound.conjuncts())
 }
 
+/// Binds `ORDER BY` over a finished relation, such as a `UNION`. It does not sort yet.
 pub(super) fn resolve_order(relation: Relation, order: &[SortKey]) -> SqlResult<Subquery> {
     if order.is_empty() {
         return Ok(Subquery::uncorrelated(relation));

@@ -1,4 +1,4 @@
-//! `UNION`, `INTERSECT` and `EXCEPT`.
+//! Plans `UNION`, `INTERSECT` and `EXCEPT`.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
@@ -43,28 +43,36 @@ fn plan_set_operation(
     left: Relation,
     right: Relation,
     operator: SetOperator,
-    all: bool,
+    keeps_duplicates: bool,
     location: &TextRange,
 ) -> SqlResult<Relation> {
     if left.width() != right.width() {
-        let message = format!("one side has {} columns, the other {}", left.width(), right.width());
+        let message = format!(
+            "the two sides have different numbers of columns: {} and {}",
+            left.width(),
+            right.width()
+        );
         return fail_at(location, message, "select the same columns on both sides");
     }
     let is_proctime = |column: &Column| column.role == Role::Proctime;
     let proctimes = |side: &Relation| side.columns.iter().map(is_proctime).collect::<Vec<_>>();
-    if (operator, all) != (SetOperator::Union, true) || proctimes(&left) != proctimes(&right) {
+    // Every operation except `UNION ALL` compares rows. The check also applies if the sides have
+    // processing times in different columns.
+    if (operator, keeps_duplicates) != (SetOperator::Union, true)
+        || proctimes(&left) != proctimes(&right)
+    {
         check_comparable(&left, location).and(check_comparable(&right, location))?;
     }
     let pairs = left.columns.iter().zip(&right.columns);
     let types = pairs.map(|(a, b)| {
         a.ty.operand_type(b.ty).ok_or_else(|| {
-            let message = format!("`{}` is {} here and {} there", a.name, a.ty, b.ty);
+            let message = format!("`{}` is {} on the left and {} on the right", a.name, a.ty, b.ty);
             error_at(location, message, "use CAST(... AS ...)")
         })
     });
     let types = types.collect::<Result<Vec<_>, _>>()?;
     let (left, right) = (cast_columns(left, &types), cast_columns(right, &types));
-    Ok(match (operator, all) {
+    Ok(match (operator, keeps_duplicates) {
         (SetOperator::Union, true) => union(left, right),
         (SetOperator::Union, false) => union(left, right).distinct(location),
         (SetOperator::Intersect, false) => {
@@ -135,7 +143,8 @@ fn plan_multiset(
 ) -> Relation {
     let width = left.width();
     let columns = left.columns.clone();
-    // The marks of a row sum to its count on each side, or to the difference of these counts.
+    // Each row gets marker columns that tell its side. Summed per distinct row, they give its count
+    // on each side for `INTERSECT`, or the difference of these counts for `EXCEPT`.
     let mark = |number: i64| Expression::literal(number, SqlType::BigInt);
     let column = |at: usize| Expression::column(at, SqlType::BigInt);
     let sum = |at| AggregateCall::new(Aggregate::Sum, column(at), SqlType::BigInt);

@@ -22,7 +22,7 @@ pub(super) fn check_size(relation: &Relation, location: &TextRange) -> SqlResult
             pending.extend(relation.inputs.iter().map(|input| (input, depth + 1)));
             continue;
         };
-        let message = format!("this query has more than {excess}, with those of its views");
+        let message = format!("this query has more than {excess}, including its views");
         return fail_at(location, message, "split it into several jobs");
     }
     Ok(())

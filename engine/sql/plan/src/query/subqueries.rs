@@ -1,4 +1,4 @@
-//! `WHERE`, and subqueries in expressions, which become joins.
+//! Plans `WHERE` and subqueries in expressions, which become joins.
 
 use std::cell::RefCell;
 
@@ -41,28 +41,31 @@ impl ScalarSubqueries {
     fn add(&self, subquery: Subquery, location: &TextRange) -> SqlResult<Expression> {
         check_one_column(&subquery, location)?;
         if !subquery.is_single_row {
-            let is_user_call =
-                |it: &Expression| matches!(it.node, Node::Call(Operation::StandIn(_), _));
+            let is_user_call = |expression: &Expression| {
+                matches!(expression.node, Node::Call(Operation::Stub(_), _))
+            };
             let has_user_call = |part: &Relation| match &part.operator {
-                Operator::Step(Step::Project(all)) => all.iter().any(is_user_call),
+                Operator::Step(Step::Project(exprs)) => exprs.iter().any(is_user_call),
                 _ => false,
             };
             let help = match subquery.relation.any(&has_user_call) {
                 true => "a user-defined aggregate needs its code: add --flink DIR --class-path JAR",
                 false => "select one aggregate, such as MAX(...), or add LIMIT 1",
             };
-            return fail_at(location, "this query can have several rows", help);
+            return fail_at(location, "this subquery can return several rows", help);
         }
         let columns = &subquery.relation.columns;
-        let (ty, at) = (columns[0].ty, SUBQUERY_BASE + 2 * self.0.borrow().len());
-        let mut value = Expression::column(at, ty);
+        let (ty, placeholder) = (columns[0].ty, SUBQUERY_BASE + 2 * self.0.borrow().len());
+        let mut value = Expression::column(placeholder, ty);
+        // The left join yields null without a match, but an aggregate such as `COUNT` has another
+        // result for no rows. Substitute that result.
         if let Some(empty) = subquery.empty.as_ref().filter(|empty| empty.value != Value::Null) {
             if empty.has_having {
-                let message = "HAVING is not supported here if it holds for no rows at all";
+                let message = "a HAVING that is true for an empty group is not supported here";
                 return fail_at(location, message, or_use_flink("use CASE WHEN instead"));
             }
             // The last column is an equi-join key, so it is null only without a match.
-            let last = Expression::column(at + 1, columns[columns.len() - 1].ty);
+            let last = Expression::column(placeholder + 1, columns[columns.len() - 1].ty);
             let is_missing = Expression::predicate(Operation::IsNull, vec![last]);
             let empty = Expression::literal(empty.value.clone(), ty);
             value = Expression::call(Operation::Case, vec![is_missing, empty, value], ty);
@@ -101,7 +104,7 @@ fn check_one_column(subquery: &Subquery, location: &TextRange) -> SqlResult {
     }
 }
 
-/// `IN (query)` or `EXISTS`.
+/// A condition `IN (query)` or `EXISTS`, possibly negated.
 struct SubqueryTest<'a> {
     /// The operand of `IN`.
     operand: Option<Expression>,
@@ -111,7 +114,7 @@ struct SubqueryTest<'a> {
 }
 
 impl<'a> SubqueryTest<'a> {
-    /// Returns `None` for any other condition.
+    /// Binds an `IN (query)` or `EXISTS` condition. Returns `None` for any other condition.
     fn bind(condition: &'a Expr, binder: &Binder<'_>) -> SqlResult<Option<Self>> {
         let (mut test, mut is_negated, location) = (condition, false, &condition.location);
         while let ExprKind::Not(negated) = &test.kind {
@@ -122,7 +125,9 @@ impl<'a> SubqueryTest<'a> {
             ExprKind::Exists(query) => (None, &**query),
             _ => return Ok(None),
         };
-        operand.iter().try_for_each(|operand| check_uncorrelated(operand, location))?;
+        if let Some(operand) = &operand {
+            check_uncorrelated(operand, location)?;
+        }
         Ok(Some(SubqueryTest { operand, query, is_negated, location }))
     }
 
@@ -173,9 +178,11 @@ impl Planner<'_> {
             }
             conditions.extend(bound.conjuncts());
         }
-        let (on, own): (Vec<_>, Vec<_>) =
+        let (on, uncorrelated): (Vec<_>, Vec<_>) =
             conditions.into_iter().partition(Expression::is_correlated);
-        let (deferred, plain): (Vec<_>, Vec<_>) = own.into_iter().partition(reads_subquery);
+        // Conditions that read a scalar subquery must wait until it is joined.
+        let (deferred, plain): (Vec<_>, Vec<_>) =
+            uncorrelated.into_iter().partition(reads_subquery);
 
         let width = relation.width();
         let (joined, new_index) = subqueries.join_to(relation.filter(plain));
@@ -198,8 +205,8 @@ impl Planner<'_> {
         let mut subquery = self.plan_subquery(test.query, Some(scope))?;
         subquery.relation = self.unsorted(subquery.relation);
         if subquery.empty.is_some() {
-            let message = "IN and EXISTS are not supported with aggregates that depend on the \
-                           query around and have no GROUP BY";
+            let message = "IN and EXISTS are not supported with a correlated aggregate without \
+                           GROUP BY";
             let help = "compare with the query's value: x = (SELECT ...)";
             return fail_at(test.location, message, help);
         }

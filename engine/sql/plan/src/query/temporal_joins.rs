@@ -1,4 +1,5 @@
-//! Joins with `FOR SYSTEM_TIME AS OF`: look-ups in processing time, and versions in event time.
+//! Plans joins with `FOR SYSTEM_TIME AS OF`: look-up joins in processing time, and temporal joins
+//! in event time.
 
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Node, Operation};
@@ -9,15 +10,15 @@ use super::{Planner, is_proctime};
 use crate::binder::{Binder, Scope};
 use crate::relation::{AsOf, Operator, Relation, as_equi_join};
 
-/// The places of errors in a join.
+/// The locations at which errors in a join are reported.
 struct Places<'a> {
     table: &'a TextRange,
     condition: &'a TextRange,
 }
 
 impl Planner<'_> {
-    /// Makes a join a look-up or a join with versions, as its `time` says. `scope` has the columns
-    /// of both sides.
+    /// Turns a join into a look-up join or a temporal join, depending on `time`. `scope` has the
+    /// columns of both sides.
     pub(super) fn make_temporal(
         &self,
         join: &mut Relation,
@@ -26,7 +27,7 @@ impl Planner<'_> {
         clause: &JoinClause,
     ) -> SqlResult {
         if clause.keeps_right {
-            let message = "versions are joined only with the rows on their left";
+            let message = "FOR SYSTEM_TIME AS OF cannot be in a RIGHT or FULL join";
             return fail_at(&clause.source.location, message, "use JOIN or LEFT JOIN");
         }
         let Operator::Join { on, as_of, location, .. } = &mut join.operator else {
@@ -38,7 +39,8 @@ impl Planner<'_> {
         let left = left_scope.binder();
         let column = left.bind_expr(time).ok().and_then(|time| time.as_column());
         let is_aggregated = column.is_some_and(|at| join.inputs[0].aggregates_proctime(at));
-        // Flink also takes the processing time of the table that is looked up.
+        // Processing time makes this a look-up join. Flink also accepts the processing time of the
+        // table that is looked up.
         if is_aggregated
             || is_proctime(time, &left).or_else(|_| is_proctime(time, &Binder { scope, ..left }))?
         {
@@ -50,7 +52,7 @@ impl Planner<'_> {
             let Some(column) =
                 bound.as_column().filter(|at| join.inputs[0].stems_from_rowtime(*at))
             else {
-                let help = "it is the column for which the left table has a WATERMARK";
+                let help = "use the WATERMARK column of the left table";
                 let message = "FOR SYSTEM_TIME AS OF needs the event time of the left table";
                 return fail_at(&time.location, message, help);
             };
@@ -99,10 +101,10 @@ impl Planner<'_> {
         let version_time = right.columns.iter().position(|column| column.role == Role::Rowtime);
         let version_time =
             version_time.or_else(|| (0..right.width()).find(|at| right.stems_from_rowtime(*at)));
-        let (Some(since), Some(key)) = (version_time, self.version_key(right)) else {
+        let (Some(right_time), Some(key)) = (version_time, self.version_key(right)) else {
             let help = "declare a WATERMARK and a PRIMARY KEY for it, or use a view that keeps the \
                         latest row of each key; a view selects both, and has no further WHERE";
-            return fail_at(places.table, "this table has no versions", help);
+            return fail_at(places.table, "this is not a versioned table", help);
         };
         let uncast_column = |expr: &Expression| match &expr.node {
             Node::Call(Operation::Cast { .. } | Operation::Coalesce, args) if args.len() == 1 => {
@@ -112,15 +114,16 @@ impl Planner<'_> {
         };
         let right_column =
             |condition: &Expression| uncast_column(&as_equi_join(condition, sides[0].width())?.1);
+        // Finds the join condition that compares a key column of the versioned side.
         let condition_on = |at: &usize| {
             on.iter().position(|condition| right_column(condition) == Some(*at)).ok_or_else(|| {
                 let name = &right.columns[*at].name;
-                let message = format!("versions are found by their key, and ON lacks `{name}`");
+                let message = format!("ON lacks `{name}`, a key column of the versioned table");
                 error_at(places.condition, message, "compare each column of the key with `=`")
             })
         };
         Ok(AsOf {
-            times: [time, since],
+            times: [time, right_time],
             keys: key.iter().map(condition_on).collect::<Result<_, _>>()?,
         })
     }

@@ -20,23 +20,25 @@ pub(super) fn plan_unnest(
 ) -> SqlResult<(Relation, Scope)> {
     let source = &clause.source;
     if clause.keeps_right {
-        let message = "UNNEST has no rows without a row on its left";
+        let message = "UNNEST cannot be in a RIGHT or FULL join";
         return fail_at(&source.location, message, "use CROSS JOIN or LEFT JOIN");
     }
     if clause.using.is_some() {
-        let message = "UNNEST is not joined by the names of columns";
+        let message = "UNNEST cannot be in a USING or NATURAL join";
         return fail_at(&source.location, message, "write ON and a condition");
     }
     let bound = binder.bind_expr(collection)?;
-    if let (Node::Call(Operation::StandIn(call), args), SqlType::Null) = (&bound.node, bound.ty) {
-        return plan_stand_in(left, binder, call, args, clause);
+    if let (Node::Call(Operation::Stub(call), args), SqlType::Null) = (&bound.node, bound.ty) {
+        return plan_stub(left, binder, call, args, clause);
     }
     let Some(mut added) = element_columns(bound.ty, source.alias.as_ref()) else {
         let message = format!("UNNEST takes an ARRAY or a MAP, not {}", bound.ty);
         let help = "name a column of such a type, or make an array with SPLIT(text, ',')";
         return fail_at(&collection.location, message, help);
     };
-    added.extend(has_ordinality.then(|| Column::new("ORDINALITY", SqlType::Int)));
+    if has_ordinality {
+        added.push(Column::new("ORDINALITY", SqlType::Int));
+    }
     rename(&mut added, source)?;
     let (scope, on) = bind_on(binder, &added, clause)?;
     let unnest = Unnest {
@@ -69,7 +71,8 @@ fn element_columns(collection: SqlType, alias: Option<&Ident>) -> Option<Vec<Col
 fn rename(columns: &mut [Column], source: &TableRef) -> SqlResult {
     let (width, names) = (columns.len(), source.columns.len());
     if names != 0 && names != width {
-        let message = format!("this UNNEST has {width} columns, but {names} names");
+        let message =
+            format!("UNNEST has the wrong number of column names: found {names}, expected {width}");
         return fail_at(&source.location, message, "give each column one name");
     }
     for (column, name) in columns.iter_mut().zip(&source.columns) {
@@ -92,9 +95,9 @@ fn bind_on(
     Ok((scope, on))
 }
 
-/// Plans a table function whose code is not given. Its stand-in has one row, and the consumers
-/// decide the types of its columns.
-fn plan_stand_in(
+/// Plans a table function without an implementation. Its stub returns one row, whose column types
+/// are inferred from their uses.
+fn plan_stub(
     left: Relation,
     binder: &Binder<'_>,
     call: &UserCall,
@@ -108,7 +111,7 @@ fn plan_stand_in(
     }
     let value = |column: &Column| {
         let call = UserCall { name: format!("{}.{}", call.name, column.name), ..call.clone() };
-        Expression::call(Operation::StandIn(Box::new(call)), args.to_vec(), SqlType::Null)
+        Expression::call(Operation::Stub(Box::new(call)), args.to_vec(), SqlType::Null)
     };
     let added: Vec<_> =
         source.columns.iter().map(|name| Column::new(&name.name, SqlType::Null)).collect();

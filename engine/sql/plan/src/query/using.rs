@@ -1,4 +1,4 @@
-//! `JOIN ... USING` and `NATURAL JOIN`.
+//! Plans `JOIN ... USING` and `NATURAL JOIN`.
 
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::{EQUAL, Expression, Operation};
@@ -39,12 +39,17 @@ impl UsingColumns {
             let refuse = |message| error_at(&location, message, "write ON a.column = b.column");
             let column = |side: &Scope, offset: usize| {
                 let missing = || format!("`{name}` is not a column of both sides");
-                let at = side.find(None, &name).and_then(|at| at.ok_or_else(missing));
-                at.map(|at| Expression::column(offset + at, side.0[at].1.ty)).map_err(refuse)
+                let index = side.find(None, &name).and_then(|index| index.ok_or_else(missing));
+                index
+                    .map(|index| Expression::column(offset + index, side.0[index].1.ty))
+                    .map_err(refuse)
             };
             let (a, b) = (column(&left, 0)?, column(&right, width)?);
             let Some(ty) = a.ty.common_type(b.ty) else {
-                return Err(refuse(format!("`{name}` is {} here and {} there", a.ty, b.ty)));
+                return Err(refuse(format!(
+                    "`{name}` is {} on the left and {} on the right",
+                    a.ty, b.ty
+                )));
             };
             using.pairs.push((name, [a.cast(ty), b.cast(ty)]));
         }

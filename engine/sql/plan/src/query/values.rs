@@ -1,4 +1,4 @@
-//! The `VALUES` clause.
+//! Plans the `VALUES` clause.
 
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::expression::Expression;
@@ -15,19 +15,19 @@ pub(super) fn plan_values(rows: &[Vec<Expr>]) -> SqlResult<Relation> {
         bound.push(Scope::default().binder().bind_all(row)?);
         if row.len() != rows[0].len() {
             let help = "give each row the same number of values";
-            return fail_at(&row[0].location, "this row has another length", help);
+            return fail_at(&row[0].location, "this row has a different number of values", help);
         }
     }
     let mut columns = Vec::new();
-    for at in 0..rows[0].len() {
+    for index in 0..rows[0].len() {
         let mut ty = SqlType::Null;
         for (row, values) in rows.iter().zip(&bound) {
-            ty = ty.operand_type(values[at].ty).ok_or_else(|| {
-                let message = format!("{ty} and {} have no common type", values[at].ty);
-                error_at(&row[at].location, message, "use CAST(... AS ...)")
+            ty = ty.operand_type(values[index].ty).ok_or_else(|| {
+                let message = format!("{ty} and {} have no common type", values[index].ty);
+                error_at(&row[index].location, message, "use CAST(... AS ...)")
             })?;
         }
-        columns.push(Column::new(format!("EXPR${at}"), ty));
+        columns.push(Column::new(format!("EXPR${index}"), ty));
     }
     let typed = |values: &[Expression]| -> Vec<Expression> {
         values.iter().zip(&columns).map(|(value, column)| value.clone().cast(column.ty)).collect()

@@ -1,4 +1,4 @@
-//! The window functions `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`.
+//! Plans the window table functions `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`.
 
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
@@ -24,6 +24,7 @@ pub(super) fn assign_windows(
     let binder = scope.binder();
     let args = named_lengths(call, &kind)?;
     let column = binder.bind_expr(&call.time).ok().and_then(|time| time.as_column());
+    // A window in `GROUP BY` also accepts a column that only derives from an event time.
     let time = match column.filter(|at| in_group_by && relation.stems_from_rowtime(*at)) {
         Some(at) => {
             relation.columns[at].role = Role::Rowtime;
@@ -34,6 +35,8 @@ pub(super) fn assign_windows(
     let length = |(name, arg)| bind_length(call, name, arg, &binder);
     let lengths = args.into_iter().map(length).collect::<Result<Vec<_>, _>>()?;
     let partition = binder.bind_all(&call.partition)?;
+    // The number of lengths tells the kind: one for `SESSION`, two for `TUMBLE`, and three for
+    // `HOP` and `CUMULATE`.
     let (step, size, offset) = match lengths[..] {
         [gap] => {
             let (input, partition) = relation.with_keys(partition);
@@ -46,8 +49,8 @@ pub(super) fn assign_windows(
         [size, offset] => (size, size, offset),
         [step, size, offset] if size % step == 0 || in_group_by => (step, size, offset),
         _ => {
-            let message = format!("these lengths of {kind} do not fit");
-            let help = "the size has to be a multiple of the other length";
+            let message = format!("the intervals of {kind} are incompatible");
+            let help = "the size must be a multiple of the slide or step";
             return fail_at(&call.name.location, message, help);
         }
     };
@@ -58,7 +61,7 @@ pub(super) fn assign_windows(
     Ok(relation.step(Step::Windows(time, windows), columns))
 }
 
-/// Returns each length that a kind of windows takes, with its argument in the call.
+/// Returns each length parameter of a window kind, with its argument in the call.
 fn named_lengths<'a>(
     call: &'a WindowCall,
     kind: &str,
@@ -78,7 +81,7 @@ fn named_lengths<'a>(
         };
         let Some(index) = index else {
             let help = format!("it takes {}", names.join(", "));
-            return fail_at(&arg.location, format!("{kind} does not take this"), help);
+            return fail_at(&arg.location, format!("{kind} has no such argument"), help);
         };
         if given[index].replace(arg).is_some() {
             let message = format!("{} is given twice", names[index]);
@@ -96,7 +99,7 @@ fn bind_time(expr: &Expr, binder: &Binder<'_>) -> SqlResult<Option<usize>> {
     let time = binder.bind_expr(expr)?;
     if binder.role(&time) != Role::Rowtime {
         let help = "declare WATERMARK FOR it in CREATE TABLE, and do not compute or group it";
-        return fail_at(&expr.location, "this is no event time with watermarks", help);
+        return fail_at(&expr.location, "this is not an event-time column with a watermark", help);
     }
     Ok(time.as_column())
 }
@@ -118,7 +121,7 @@ fn bind_length(
             "in months, whose lengths differ",
             "write it in days, or group by FLOOR(time TO MONTH)",
         ),
-        _ => ("not an interval above 0", "write one such as INTERVAL '10' SECOND"),
+        _ => ("not a positive interval", "write one such as INTERVAL '10' SECOND"),
     };
     let kind = call.name.name.to_ascii_uppercase();
     fail_at(&call.name.location, format!("the {name} of {kind} is {fault}"), help)
@@ -132,19 +135,20 @@ fn with_time(relation: Relation, time: Option<usize>) -> (Relation, usize) {
     }
 }
 
-/// Returns the columns of a relation plus the window columns. Both times are event times.
+/// Returns the columns of a relation plus the window columns. `window_time` is an event time if the
+/// column `time` is one, and otherwise a processing time.
 fn windowed_columns(relation: &Relation, time: usize) -> Vec<Column> {
     let mut columns = relation.columns.clone();
     let is_event_time = columns[time].role == Role::Rowtime;
-    let new = |name, role| Column::new(name, SqlType::Timestamp(3)).with_role(role);
+    let bound_column = |name, role| Column::new(name, SqlType::Timestamp(3)).with_role(role);
     let ty = match columns[time].ty {
         SqlType::TimestampLtz(_) => SqlType::TimestampLtz(3),
         _ => SqlType::Timestamp(3),
     };
     let role = if is_event_time { Role::Rowtime } else { Role::Proctime };
     columns.extend([
-        new("window_start", Role::WindowStart),
-        new("window_end", Role::WindowEnd),
+        bound_column("window_start", Role::WindowStart),
+        bound_column("window_end", Role::WindowEnd),
         Column::new("window_time", ty).with_role(role),
     ]);
     columns

@@ -1,4 +1,4 @@
-//! The kinds of changes that a relation has, and the directions in which its values move.
+//! Derives the changelog mode of a relation, and the monotonicity of its columns.
 
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_functions::types::SqlType;
@@ -60,7 +60,8 @@ impl ChangelogTraits {
         ChangelogTraits { follows_watermark, ..self }
     }
 
-    /// Returns the traits of rows of `width` columns, of which the first `kept` are these rows'.
+    /// Returns the traits of rows with `width` columns, whose first `kept` columns are copied from
+    /// these rows.
     pub(crate) fn with_columns_after(&self, kept: usize, width: usize) -> ChangelogTraits {
         let mut traits = self.clone();
         traits.monotonicity.truncate(kept);
@@ -68,6 +69,7 @@ impl ChangelogTraits {
         traits
     }
 
+    /// Returns the monotonicity of an expression over these rows.
     pub(crate) fn trend(&self, expr: &Expression) -> Monotonicity {
         match &expr.node {
             Node::Column(at) => {
@@ -88,7 +90,7 @@ impl ChangelogTraits {
         }
     }
 
-    /// Whether a condition is a bound that a value cannot cross again, as `COUNT(*) > 1` is.
+    /// Whether a condition stays true once it holds, as `COUNT(*) > 1` does.
     fn stays_true(&self, condition: &Expression) -> bool {
         use Monotonicity::{Count, Decreasing, Increasing};
         let Node::Call(Operation::Compare(holds_if), args) = &condition.node else { return false };
@@ -109,7 +111,7 @@ impl ChangelogTraits {
         if join_type != JoinType::Left {
             self.apply_filter(on);
         }
-        // Here even a condition that stays true deletes a row.
+        // In an anti join, even a condition that stays true deletes a row, when it first holds.
         if join_type == JoinType::Anti && on.reads_column(&|at| self.can_change(at)) {
             self.has_deletes |= self.has_updates;
         }
@@ -117,17 +119,19 @@ impl ChangelogTraits {
 
     /// Accounts for a filter, which can turn an update into a delete.
     fn apply_filter(&mut self, condition: &Expression) {
-        let changes = |at: usize| self.can_change(at);
+        let is_changing = |at: usize| self.can_change(at);
         let parts = condition.clone().conjuncts();
         let can_change =
-            parts.iter().any(|part| part.reads_column(&changes) && !self.stays_true(part));
+            parts.iter().any(|part| part.reads_column(&is_changing) && !self.stays_true(part));
         let is_key = |at| self.key.as_ref().is_some_and(|key| key.contains(&at));
-        let splits_updates = condition.reads_column(&|at| changes(at) && !is_key(at));
+        // A condition on a changing column can pass the `-U` of an update but not its `+U`.
+        let splits_updates = condition.reads_column(&|at| is_changing(at) && !is_key(at));
         self.has_deletes |= self.has_updates && can_change;
         self.pairs_updates &= !splits_updates;
     }
 }
 
+/// Returns the traits of a changelog after it has passed through `steps`.
 pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> ChangelogTraits {
     for step in steps {
         match step {

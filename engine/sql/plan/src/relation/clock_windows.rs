@@ -32,11 +32,11 @@ impl ClockWindows<'_> {
 
     /// Returns the longest step or gap of all such windows of a query, in milliseconds.
     pub fn period(query: &Relation) -> Option<i64> {
-        let own = ClockWindows::find(query).map(|clock| match clock.shape {
+        let period_here = ClockWindows::find(query).map(|clock| match clock.shape {
             ClockShape::Fixed(windows) => windows.step,
             ClockShape::Sessions(gap) => gap,
         });
-        query.inputs.iter().map(ClockWindows::period).fold(own, Option::max)
+        query.inputs.iter().map(ClockWindows::period).fold(period_here, Option::max)
     }
 
     /// Returns the windows that `relation` assigns, or that it reaches through steps. `keys` are
@@ -51,9 +51,9 @@ impl ClockWindows<'_> {
                 (*time, ClockShape::Sessions(*gap), partition.clone())
             }
             Operator::Step(step) => {
-                let source = |at: usize| match step {
-                    Step::Project(exprs) => exprs[at].as_column(),
-                    _ => Some(at).filter(|at| *at < timed.width()),
+                let source = |column: usize| match step {
+                    Step::Project(exprs) => exprs[column].as_column(),
+                    _ => Some(column).filter(|column| *column < timed.width()),
                 };
                 let keys = keys.into_iter().filter_map(source).collect();
                 let mut windows = ClockWindows::below(timed, keys)?;
@@ -62,9 +62,10 @@ impl ClockWindows<'_> {
             }
             _ => return None,
         };
+        // The windows are in processing time if their time is a clock column appended just below.
         let is_clock = time + 1 == timed.width()
             && timed.operator == Operator::Step(Step::Extend(vec![Expression::now()]));
-        partition.retain(|at| *at < time);
+        partition.retain(|column| *column < time);
         let input = timed.inputs.first().filter(|_| is_clock)?;
         Some(ClockWindows { input, partition, shape, steps: Vec::new() })
     }

@@ -49,8 +49,8 @@ fn evaluate(relation: &Relation) -> Option<Vec<Row>> {
         Operator::Rank { partition, order, from, to, .. } => {
             let partitions = partitioned(&inputs[0], partition).into_values();
             let numbered = partitions.flat_map(|rows| (1..).zip(sorted(&rows, order)));
-            let kept = numbered.filter(|(number, _)| (*from..=*to).contains(number));
-            Some(kept.map(|(number, row)| [row, vec![number.into()]].concat()).collect())
+            let in_range = numbered.filter(|(number, _)| (*from..=*to).contains(number));
+            Some(in_range.map(|(number, row)| [row, vec![number.into()]].concat()).collect())
         }
         Operator::Over { partition, order, calls, frame, .. } => {
             let partitions = partitioned(&inputs[0], partition).into_values();
@@ -103,6 +103,7 @@ fn join(
         apply(&Step::LookUp { rows: rows.into(), on, join_type, width }, left)
     };
     let mut joined = look_up(right, join_type)?;
+    // The look-up step emits only for left rows, so unmatched right rows are padded here.
     if join_type.keeps_right() {
         for row in right {
             if look_up(std::slice::from_ref(row), JoinType::Semi)?.is_empty() {
@@ -117,6 +118,8 @@ fn join(
 fn over(rows: &[Row], order: &[Order], calls: &[AggregateCall], frame: Frame) -> Option<Vec<Row>> {
     let time = |row: &Row| order.first().and_then(|by| row[by.column].as_int());
     let mut output = Vec::new();
+    // Peers are rows that tie in the order. They share their rank, and a `RANGE` frame includes all
+    // of them.
     for (dense_rank, peers) in (1..).zip(rows.chunk_by(|a, b| compare_rows(order, a, b).is_eq())) {
         let first_peer = output.len();
         for (at, row) in (first_peer..).zip(peers) {

@@ -1,4 +1,7 @@
-//! Finds values that can differ when their row is computed again.
+//! Finds non-deterministic values, which can differ when their row is computed again.
+//!
+//! Such a value is called *unstable*. It matters where a row is computed a second time, for its
+//! retraction or in a replay, and a consumer compares the two results.
 
 use std::ops::Range;
 
@@ -19,7 +22,7 @@ pub fn is_unstable(expression: &Expression, unstable: &ColumnSet) -> bool {
     !expression.is_deterministic() || !columns_read(expression).is_disjoint(unstable)
 }
 
-/// Returns the computed columns of a table that have other values in each run.
+/// Returns the computed columns of a table whose values differ each time they are computed.
 pub fn unstable_columns(table: &Table) -> ColumnSet {
     let mut columns = ColumnSet::new();
     for (at, computed) in table.computed.iter().enumerate() {
@@ -32,6 +35,7 @@ pub fn unstable_columns(table: &Table) -> ColumnSet {
 
 /// Returns the columns of a relation whose values come from the clock or from random numbers.
 pub fn unstable_results(relation: &Relation, tables: &[Table]) -> ColumnSet {
+    // Collect the unstable columns of the inputs, which are side by side except in a union.
     let (mut input, mut width) = (ColumnSet::new(), 0);
     for side in &relation.inputs {
         input.extend(unstable_results(side, tables).iter().map(|at| at + width));
@@ -75,6 +79,7 @@ pub struct UnstableValue {
     pub subject: String,
     /// Byte range in the script, if it is more precise than the statement.
     pub location: Option<Range<usize>>,
+    /// Whether the value is the result of a look-up join.
     pub is_lookup: bool,
 }
 
@@ -154,9 +159,11 @@ impl DeterminismCheck<'_> {
             }
             Operator::LookupJoin { is_outer, on, location, .. } => {
                 let width = inputs[0].width();
+                // The look-up matters if one of its columns is compared, or if an inner join can
+                // drop a retraction whose row it has passed.
                 let matters = compared.last() >= Some(&width) || !is_outer && !self.is_replay;
                 if matters && (self.is_repeated)(&inputs[0]) {
-                    self.report("the row that is looked up".to_string(), Some(location), true);
+                    self.report("the look-up result".to_string(), Some(location), true);
                 }
                 let read = on.iter().flat_map(columns_read).filter(|at| matters && *at < width);
                 self.visit(&inputs[0], &read.chain(passed_on(width)).collect());
@@ -165,7 +172,7 @@ impl DeterminismCheck<'_> {
             _ if self.is_replay => {
                 inputs.iter().for_each(|input| self.visit(input, &passed_on(input.width())))
             }
-            // No retraction is compared with its row.
+            // The changelog functions compare no retraction with its row.
             Operator::Changelog(..) => self.visit(&inputs[0], &ColumnSet::new()),
             _ => inputs.iter().for_each(|input| self.visit(input, &all_columns(input))),
         }
@@ -216,6 +223,7 @@ impl DeterminismCheck<'_> {
         }
     }
 
+    /// Reports the `compared` columns of a table that are non-deterministic or metadata.
     fn visit_table(&mut self, table: &Table, compared: &ColumnSet) {
         // The normalization of upserts retracts the row that it has stored.
         let has_old_rows = table.mode == ChangelogMode::All && !self.settings.normalizes(table);

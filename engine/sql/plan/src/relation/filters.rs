@@ -19,8 +19,9 @@ impl Relation {
         }
         // The clock and random values are read where the query says, and only once.
         if !conditions.iter().all(Expression::is_deterministic) {
-            let (pushed, kept) = conditions.into_iter().partition(Expression::is_deterministic);
-            return self.filter(pushed).add_filter(kept);
+            let (pushed, remaining) =
+                conditions.into_iter().partition(Expression::is_deterministic);
+            return self.filter(pushed).add_filter(remaining);
         }
         let row = projection(&self);
         match &self.operator {
@@ -51,14 +52,15 @@ impl Relation {
                 self
             }
             Operator::Group { keys, total_keys, .. } if total_keys.is_empty() => {
+                // Only conditions on plain grouping keys can move below the aggregate.
                 let is_result =
                     |at: usize| at >= keys.len() || self.columns[at].role != Role::Plain;
-                let (kept, pushed): (Vec<_>, Vec<_>) = conditions
+                let (remaining, pushed): (Vec<_>, Vec<_>) = conditions
                     .into_iter()
                     .partition(|condition| condition.reads_column(&is_result));
                 let pushed = pushed.iter().map(|condition| condition.remap_columns(&|at| keys[at]));
                 self.inputs = vec![self.inputs.remove(0).filter(pushed.collect())];
-                self.add_filter(kept)
+                self.add_filter(remaining)
             }
             Operator::Over { .. } => self.rewrite_as_top_n(conditions),
             _ => self.add_filter(conditions),
@@ -73,7 +75,8 @@ impl Relation {
         }
     }
 
-    /// Moves the conditions of `ON` that read one side to that side, unless its rows are kept.
+    /// Moves the conditions of `ON` that read one side to that side, unless the join keeps that
+    /// side's unmatched rows.
     pub(crate) fn push_join_conditions(&mut self) {
         let Operator::Join { join_type, on, .. } = &mut self.operator else { return };
         let width = self.inputs[0].width();
@@ -90,6 +93,8 @@ impl Relation {
         }
     }
 
+    /// Applies `conditions` to the output of a join. Each moves to one input or into `ON`, if that
+    /// keeps the result the same, and otherwise stays above the join.
     fn push_into_join(mut self, conditions: Vec<Expression>) -> Relation {
         let Operator::Join { join_type, on, .. } = &mut self.operator else {
             return self.add_filter(conditions);
@@ -129,10 +134,10 @@ impl Relation {
             return self.add_filter(conditions);
         };
         let is_row_number = matches!(&calls[..], [call] if call.function == Aggregate::RowNumber);
-        let number = self.width() - 1;
+        let number_column = self.width() - 1;
         let (mut from, mut to, mut residual) = (1, i64::MAX, Vec::new());
         for condition in conditions {
-            match row_number_bounds(&condition, number).filter(|_| is_row_number) {
+            match row_number_bounds(&condition, number_column).filter(|_| is_row_number) {
                 Some((least, most)) => (from, to) = (from.max(least), to.min(most)),
                 None => residual.push(condition),
             }
@@ -141,8 +146,8 @@ impl Relation {
         if to == i64::MAX {
             if from > 1 {
                 let least = Expression::literal(from, SqlType::BigInt);
-                let number = Expression::column(number, SqlType::BigInt);
-                residual.push(Expression::predicate(AT_LEAST, vec![number, least]));
+                let number_column = Expression::column(number_column, SqlType::BigInt);
+                residual.push(Expression::predicate(AT_LEAST, vec![number_column, least]));
             }
             return self.add_filter(residual);
         }
@@ -170,16 +175,18 @@ fn searched(condition: &Expression) -> Option<&Expression> {
     }
 }
 
-/// Whether one of `all` conditions becomes a `SEARCH` in Flink, as `BETWEEN` and `IN` do. Its
-/// planner does not know that those reject nulls.
-fn is_search(condition: &Expression, all: &[Expression]) -> bool {
+/// Whether `condition`, which is one of `conditions`, becomes a `SEARCH` in Flink, as `BETWEEN` and
+/// `IN` do. Its planner does not know that those reject nulls.
+fn is_search(condition: &Expression, conditions: &[Expression]) -> bool {
     searched(condition).is_some()
         && (matches!(&condition.node, Node::Call(Operation::Or, args) if args.len() > 1)
-            || all.iter().any(|other| other != condition && searched(other) == searched(condition)))
+            || conditions
+                .iter()
+                .any(|other| other != condition && searched(other) == searched(condition)))
 }
 
-/// Whether a condition becomes huge if the expressions of `row` replace its columns. Through a
-/// chain of views it could double with each.
+/// Whether a condition would grow too large if the expressions of `row` replaced its columns. Each
+/// view in a chain could double its size.
 fn outgrows(conditions: &[Expression], row: &[Expression]) -> bool {
     const MAX_GROWN_SIZE: usize = 1000;
     let replaced = |at: usize| row[at].size();

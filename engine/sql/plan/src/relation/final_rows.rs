@@ -1,4 +1,4 @@
-//! The operators whose rows wait for the end of the input in batch mode.
+//! Finds the operators whose rows wait for the end of the input in batch mode.
 
 use stormglass_sql_operators::join::JoinType;
 
@@ -6,7 +6,8 @@ use super::clock_windows::ClockWindows;
 use super::{Operator, Relation};
 
 impl Relation {
-    /// Whether this is a total, or can update rows and has all of them at the final watermark.
+    /// Whether this is a global aggregate, or can update rows and has all of them at the final
+    /// watermark.
     pub(crate) fn can_await_end(&self) -> bool {
         self.has_totals() || self.can_update() && !self.any(&Relation::awaits_clock)
     }

@@ -1,4 +1,8 @@
 //! Finds the columns that a query does not read.
+//!
+//! The walk goes from the result down to the tables. A mask with one flag per column tells what is
+//! read: `needed` for the output of an operator, and `wanted` for its input. Where Flink prunes
+//! less than it could, so does this module.
 
 use stormglass_api::value::Value;
 use stormglass_sql_formats::table::Table;
@@ -14,7 +18,7 @@ use super::redundancy::{
 use super::upsert_keys::{columns_read, is_constant, projection, source_column};
 use super::{Operator, Relation};
 
-/// Flink prunes twice.
+/// One of the two passes in which Flink prunes columns.
 #[derive(Clone, Copy)]
 pub(crate) enum Pruning<'a> {
     /// Removes aggregates, too. A ranking keeps all columns of its input.
@@ -39,7 +43,8 @@ pub(crate) fn prune_columns(
         remove_unread_over(relation, &(0..relation.width()).collect());
     }
     let (Pruning::Logical(declared) | Pruning::Physical(declared)) = pass;
-    // Only the normalization of upserts depends on the other columns.
+    // Below such a `LIMIT`, Flink reads all stored columns. That matters only for upserts, whose
+    // normalization depends on them.
     if let Some(at) = table_below_limit(relation)
         && declared[at].mode == ChangelogMode::Upsert
     {
@@ -104,6 +109,8 @@ pub(crate) fn prune_columns(
         }
         _ => relation.inputs.iter().map(all_columns).collect(),
     };
+    // Skip the steps below the ranking, and keep all columns of the operator below them, except for
+    // a row number that Flink drops.
     if is_logical && ranks_whole_rows(relation) {
         let dropped = usize::from(drops_row_number(&relation.inputs[0]));
         let (mut part, mut needed) = (&mut relation.inputs[0], vec![true; width]);
@@ -145,8 +152,9 @@ fn ranks_whole_rows(ranking: &Relation) -> bool {
         && partition.iter().all(|at| is_constant(input, *at) || is_copied(at))
 }
 
-/// Whether the input of a ranking is another one, whose row number Flink drops unless it is read.
-/// A `LIMIT` has none. Without a computed column between them, it stays as part of an upsert key.
+/// Whether the input of a ranking is another ranking whose row number Flink drops unless it is
+/// read. A `LIMIT` has no row number. If no column is computed between the two rankings, the row
+/// number stays as part of an upsert key.
 fn drops_row_number(input: &Relation) -> bool {
     let (mut inner, mut computes) = (input, false);
     while let Operator::Step(step) = &inner.operator {
@@ -160,7 +168,7 @@ fn drops_row_number(input: &Relation) -> bool {
 }
 
 /// Returns the table by whose columns a `LIMIT` sorts, if only projections lie between them. Flink
-/// moves these above the limit, so that they prune nothing.
+/// moves the projections above the limit, so that they prune nothing.
 fn table_below_limit(limit: &Relation) -> Option<usize> {
     let Operator::Rank { order, is_limit: true, .. } = &limit.operator else { return None };
     let (mut part, mut columns) =

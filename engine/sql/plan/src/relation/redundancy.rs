@@ -1,5 +1,5 @@
-//! Removes the work that Flink's planner removes. The final table stays the same, but the
-//! changes on the way and their times do not.
+//! Removes the redundant work that Flink's planner removes. This does not affect the final table,
+//! but it does affect the intermediate changes and their timing.
 
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::ChangelogMode;
@@ -14,14 +14,14 @@ use super::upsert_keys::{
 use super::{Operator, Relation};
 
 /// Whether Flink knows that no two rows are equal in these columns (`FlinkRelMdColumnUniqueness`).
-/// Only changes enforce a primary key, and a watermark hides it.
+/// A primary key counts only for a changelog table, and a watermark hides it.
 fn is_unique(relation: &Relation, columns: &ColumnSet, tables: &[Table]) -> bool {
     let inputs = &relation.inputs;
     if let Some(row) = projection(relation) {
         let copied: ColumnSet = columns.iter().filter_map(|at| row[*at].as_column()).collect();
         return !copied.is_empty() && is_unique(&inputs[0], &copied, tables);
     }
-    let of_first = || columns.range(..inputs[0].width()).copied().collect::<ColumnSet>();
+    let first_input_columns = || columns.range(..inputs[0].width()).copied().collect::<ColumnSet>();
     match &relation.operator {
         Operator::Table(at) => {
             let table = &tables[*at];
@@ -35,21 +35,24 @@ fn is_unique(relation: &Relation, columns: &ColumnSet, tables: &[Table]) -> bool
         }
         Operator::Join { join_type, on, as_of: None, .. } if join_type.has_right_columns() => {
             let width = inputs[0].width();
-            let own = [of_first(), columns.range(width..).map(|at| at - width).collect()];
+            let side_columns =
+                [first_input_columns(), columns.range(width..).map(|at| at - width).collect()];
             let keys = join_columns(on, width);
-            // Padded rows can be equal if a key is null.
+            // A full join is never unique: its padded rows can be equal if a key is null. Otherwise
+            // each side must be unique in its share of `columns`, or in its join key if it has no
+            // share. `usize::MAX` marks a computed join key.
             !(join_type.keeps_left() && join_type.keeps_right())
-                && (0..2).all(|side| match own[side].is_empty() {
+                && (0..2).all(|side| match side_columns[side].is_empty() {
                     true if join_type.keeps(side) || keys[side].contains(&usize::MAX) => false,
                     true => is_unique(&inputs[side], &keys[side], tables),
-                    false => is_unique(&inputs[side], &own[side], tables),
+                    false => is_unique(&inputs[side], &side_columns[side], tables),
                 })
                 && !columns.is_empty()
         }
         Operator::Step(Step::Filter(_))
         | Operator::Join { as_of: None, .. }
         | Operator::Rank { .. }
-        | Operator::Over { .. } => is_unique(&inputs[0], &of_first(), tables),
+        | Operator::Over { .. } => is_unique(&inputs[0], &first_input_columns(), tables),
         _ => false,
     }
 }
@@ -69,21 +72,23 @@ pub(super) fn remove_trivial_group(relation: &mut Relation, tables: &[Table]) {
     }
 }
 
-/// Removes the constant and the repeated keys of a `DISTINCT`, and adds them to its result.
+/// Removes the constant and the repeated keys of a `DISTINCT`, and restores their columns with a
+/// projection above it.
 pub(super) fn remove_needless_keys(relation: &mut Relation) {
     let Operator::Group { keys, calls, total_keys, .. } = &mut relation.operator else { return };
     let Operator::Step(Step::Project(exprs)) = &relation.inputs[0].operator else { return };
-    let (mut kept, mut columns, mut row) = (Vec::<usize>::new(), Vec::new(), Vec::new());
+    let (mut kept_keys, mut columns, mut row) = (Vec::<usize>::new(), Vec::new(), Vec::new());
     for (key, column) in keys.iter().zip(&relation.columns) {
         let expr = &exprs[*key];
         if expr.as_literal().is_some() {
             row.push(expr.clone());
             continue;
         }
-        let equal = kept.iter().position(|at| exprs[*at] == *expr && expr.is_deterministic());
-        row.push(Expression::column(equal.unwrap_or(kept.len()), column.ty));
-        if equal.is_none() {
-            kept.push(*key);
+        let duplicate =
+            kept_keys.iter().position(|at| exprs[*at] == *expr && expr.is_deterministic());
+        row.push(Expression::column(duplicate.unwrap_or(kept_keys.len()), column.ty));
+        if duplicate.is_none() {
+            kept_keys.push(*key);
             columns.push(column.clone());
         }
     }
@@ -91,11 +96,12 @@ pub(super) fn remove_needless_keys(relation: &mut Relation) {
     if calls.is_empty()
         && total_keys.is_empty()
         && is_plain
-        && (1..keys.len()).contains(&kept.len())
+        && (1..keys.len()).contains(&kept_keys.len())
     {
-        *keys = kept;
-        let all = std::mem::replace(&mut relation.columns, columns);
-        *relation = std::mem::replace(relation, Relation::one_row()).step(Step::Project(row), all);
+        *keys = kept_keys;
+        let original_columns = std::mem::replace(&mut relation.columns, columns);
+        *relation = std::mem::replace(relation, Relation::one_row())
+            .step(Step::Project(row), original_columns);
     }
 }
 
@@ -104,7 +110,7 @@ pub(super) fn remove_unread_calls(relation: &mut Relation, needed: &[bool]) {
     let Operator::Group { keys, calls, unused_args, .. } = &mut relation.operator else { return };
     let mut is_kept = needed.to_vec();
     is_kept[..keys.len()].fill(true);
-    // An aggregate without keys keeps one call.
+    // A global aggregate, whose only key is a constant, keeps at least one call.
     if is_constant(&relation.inputs[0], keys[0]) && !needed[keys.len()..].contains(&true) {
         is_kept.iter_mut().take(keys.len() + 1).for_each(|is_kept| *is_kept = true);
     }
@@ -121,7 +127,9 @@ pub(super) fn remove_unread_calls(relation: &mut Relation, needed: &[bool]) {
             true => Expression::column(relation.width(), column.ty),
             false => Expression::null(column.ty),
         });
-        relation.columns.extend(is_kept.then(|| column.clone()));
+        if is_kept {
+            relation.columns.push(column.clone());
+        }
     }
     *relation = std::mem::replace(relation, Relation::one_row()).step(Step::Project(row), columns);
 }
@@ -146,10 +154,12 @@ fn is_not_null(expr: &Expression, input: &Relation, tables: &[Table]) -> bool {
         match &part.operator {
             Operator::Table(table) => {
                 let table = &tables[*table];
-                // With a key in the record, the value is not checked for its key columns.
+                // If records have a separate key (`key.format`), the key columns in their value are
+                // not checked for nulls.
                 let checks_key = table.description.option("key.format").is_none();
                 return table.not_null.contains(&at) || checks_key && table.key.contains(&at);
             }
+            // An outer join that keeps the other side pads this column with nulls.
             Operator::Join { join_type, .. }
                 if join_type.keeps(usize::from(at < part.inputs[0].width())) =>
             {

@@ -1,4 +1,7 @@
 //! Finds window aggregates that can add each row to one slice, instead of to each of its windows.
+//!
+//! A slice is the time between two consecutive window ends. A bound is one of the columns
+//! `window_start`, `window_end` and `window_time`.
 
 use stormglass_sql_functions::aggregate::AggregateCall;
 use stormglass_sql_functions::column::has_window;
@@ -26,13 +29,13 @@ fn slice(relation: &mut Relation) -> Option<(WindowAssigner, Vec<Option<Bound>>)
     let (windows, bounds) = slice(&mut relation.inputs[0])?;
     // `Some(None)` is a value that is independent of the bounds. `None` rules out slicing.
     let bound_of = |expr: &Expression| match expr.as_column() {
-        Some(at) => Some(bounds[at]),
+        Some(column) => Some(bounds[column]),
         None => (expr.is_deterministic() && !reads_bound(expr, &bounds)).then_some(None),
     };
-    let kept = bounds.iter().copied().map(Some);
+    let input_bounds = bounds.iter().copied().map(Some);
     let after: Option<Vec<_>> = match step {
-        Step::Filter(condition) => bound_of(condition).and(kept.collect()),
-        Step::Extend(more) => kept.chain(more.iter().map(bound_of)).collect(),
+        Step::Filter(condition) => bound_of(condition).and(input_bounds.collect()),
+        Step::Extend(more) => input_bounds.chain(more.iter().map(bound_of)).collect(),
         Step::Project(exprs) => exprs.iter().map(bound_of).collect(),
         _ => None,
     };
@@ -42,6 +45,7 @@ fn slice(relation: &mut Relation) -> Option<(WindowAssigner, Vec<Option<Bound>>)
 /// Whether Flink's window aggregate over this input merges the accumulators of slices or sessions.
 pub(crate) fn merges_windows(input: &Relation) -> bool {
     let mut below = std::iter::successors(Some(input), |part| part.inputs.first());
+    // Skip the stateless steps, down to the window assignment or another operator.
     let assigner = below.find(|part| {
         !matches!(&part.operator, Operator::Step(step) if !matches!(step, Step::Windows(..)))
     });
@@ -61,6 +65,7 @@ pub fn find_slicing(group: &Relation) -> Option<(Slicing, Relation)> {
         key_bounds: keys.iter().map(|at| bounds[*at]).collect(),
         end_column: column_of(Bound::Start).and(column_of(Bound::End))?,
     };
+    // If windows share slices, each call must be able to merge them, and must not read a bound.
     let fits = |call: &AggregateCall| {
         call.merges_slices() && !call.expressions().any(|arg| reads_bound(arg, &bounds))
     };

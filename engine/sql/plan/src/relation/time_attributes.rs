@@ -1,4 +1,5 @@
-//! The origins of time columns, and the windows that Flink's planner knows of a relation.
+//! Traces time attributes to their origin, and derives the windows that Flink's planner knows for a
+//! relation.
 //!
 //! Only known windows make an aggregate, a ranking or a join wait for the watermark. Otherwise
 //! their bounds are ordinary keys. Follows `FlinkRelMdWindowProperties`.
@@ -12,11 +13,11 @@ use stormglass_sql_operators::window::WindowAssigner;
 use super::upsert_keys::is_constant;
 use super::{Operator, Relation, as_equi_join};
 
-/// The call of a window function.
+/// The windows that one call of a window function defines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Windowing {
     shape: WindowShape,
-    /// Whether the query has the older syntax.
+    /// Whether the query uses the older `GROUP BY` window syntax.
     pub in_group_by: bool,
     /// Whether the type of the time is `NOT NULL`. Flink joins windows only by equal types.
     is_time_required: bool,
@@ -48,8 +49,8 @@ impl Relation {
         std::iter::successors(Some((self, at)), |&(part, at)| part.copied_column(at))
     }
 
-    /// Whether a column has the type of an event time while Flink validates the query. Windows in
-    /// `GROUP BY` and versioned views ask for no more.
+    /// Whether a column has the event-time type when Flink validates the query. That is all that
+    /// `GROUP BY` windows and versioned views require.
     pub(crate) fn stems_from_rowtime(&self, at: usize) -> bool {
         self.stems_from(Role::Rowtime, at)
     }
@@ -61,6 +62,7 @@ impl Relation {
         })
     }
 
+    /// Whether a column is a copy, a `MIN` or a `MAX` of a column with this role.
     fn stems_from(&self, role: Role, at: usize) -> bool {
         self.lineage(at).any(|(part, at)| match &part.operator {
             Operator::Group { keys, calls, .. } if at >= keys.len() => {
@@ -82,6 +84,7 @@ impl Relation {
         assigned.is_some_and(|(part, at)| at + 1 == part.width())
     }
 
+    /// Whether the time column `at` is `NOT NULL` in Flink's type system.
     fn is_time_required(&self, at: usize, tables: &[Table]) -> bool {
         self.lineage(at).all(|(part, at)| match &part.operator {
             Operator::Table(table) => tables[*table].description.columns[at].is_not_null,
@@ -105,6 +108,7 @@ impl Relation {
             let is_time_required = input.is_time_required(time, tables);
             Some(Windowing { shape, in_group_by, is_time_required })
         };
+        // The windows of an input. Those in the older syntax end at their aggregate.
         let of_input = |at: usize| {
             let is_group = matches!(self.inputs[at].operator, Operator::Group { .. });
             self.inputs[at].windowing(tables).filter(|windows| !(is_group && windows.in_group_by))
@@ -129,11 +133,11 @@ impl Relation {
             Operator::Step(_) | Operator::CurrentWatermark => of_input(0),
             Operator::Union => of_both(),
             Operator::Group { keys, .. } if has_bounds(keys) => {
-                let others =
+                let plain_keys =
                     keys.iter().filter(|at| input.columns[**at].role == Role::Plain).count();
                 of_input(0).filter(|windows| match windows.shape {
                     WindowShape::Sessions { partition_columns, .. } => {
-                        windows.in_group_by || partition_columns == others
+                        windows.in_group_by || partition_columns == plain_keys
                     }
                     WindowShape::Fixed(_) => true,
                 })
@@ -165,6 +169,8 @@ impl Relation {
             Operator::Over { .. } | Operator::Sort(_) => false,
             _ => return false,
         };
+        // Whether an operator can hold a row back until the watermark has passed this column's
+        // time. For a windowed operator, only `window_time` is safe.
         let is_held = |(part, at): (&Relation, usize)| {
             matches!(
                 part.operator,
@@ -203,7 +209,7 @@ impl Relation {
         is_global && self.columns.iter().any(|column| column.role != Role::Plain)
     }
 
-    /// Whether this gets watermarks, and only from tables with an idle timeout.
+    /// Whether this operator receives watermarks, and only from tables with an idle timeout.
     pub fn can_be_idle(&self, tables: &[Table]) -> bool {
         let scanned = self.scanned_tables();
         let scanned = scanned.iter().map(|at| &tables[*at]);

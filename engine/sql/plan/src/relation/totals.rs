@@ -1,7 +1,8 @@
-//! Totals are aggregates without keys. In batch mode they have a row even for an empty input.
+//! Global aggregates (*totals*), which have no keys. In batch mode they emit a row even for an
+//! empty input.
 //!
-//! A placeholder row creates the group, and no call counts it. The group is emitted only at the end
-//! of the input, because an early count of 0 or sum of null could fail the job.
+//! A placeholder row, which no call counts, creates the group. The group is emitted only at the end
+//! of the input, because an early count of 0 or a null sum could fail the job.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::expression::Expression;
@@ -20,6 +21,7 @@ pub(crate) fn add_placeholders(relation: &mut Relation) {
     relation.inputs.iter_mut().for_each(add_placeholders);
     let Operator::Group { keys, calls, total_keys, .. } = &mut relation.operator else { return };
     let Some(input) = relation.inputs.pop_if(|_| !total_keys.is_empty()) else { return };
+    // An extra column is true for real rows and false for placeholders. Each call filters by it.
     let is_real = Expression::column(input.width(), SqlType::Boolean);
     for call in calls {
         let conditions = std::iter::once(is_real.clone()).chain(call.filter.take());
@@ -28,7 +30,7 @@ pub(crate) fn add_placeholders(relation: &mut Relation) {
     let input = input.extend(vec![Expression::literal(true, SqlType::Boolean)]);
     let placeholder = |key: &Vec<Value>| {
         let mut row = vec![Value::Null; input.width() - 1];
-        keys.iter().zip(key).for_each(|(at, value)| row[*at] = value.clone());
+        keys.iter().zip(key).for_each(|(column, value)| row[*column] = value.clone());
         row.push(false.into());
         row
     };

@@ -24,9 +24,10 @@ const MAX_KEYS: usize = 32;
 #[derive(Clone, Copy, Debug)]
 pub struct UpsertKeys<'a> {
     pub tables: &'a [Table],
-    /// Whether the keys are exactly Flink's. It misses some, and takes others wrongly: a row that
-    /// changes its rank can be retracted after its new version. Only refusals may rely on these.
-    /// Also whether `-U` is left out where that is a defect of Flink.
+    /// Whether to derive exactly Flink's keys, and to omit `-U` even where that is a Flink defect.
+    ///
+    /// Flink misses some keys and derives others wrongly: a row that changes its rank can be
+    /// retracted after its new version. Rely on these keys only to reject what Flink rejects.
     pub is_lenient: bool,
 }
 
@@ -105,7 +106,8 @@ pub(super) fn join_columns(on: &[Expression], left_width: usize) -> [ColumnSet; 
     columns
 }
 
-/// Returns the argument that a `COALESCE` of the two sides of a join key always equals.
+/// For `COALESCE(a, b)` above a join on `a = b`, returns the argument that the join never pads with
+/// nulls. The `COALESCE` always equals that argument.
 fn merged_key<'a>(expr: &'a Expression, join: &Relation) -> Option<&'a Expression> {
     let Node::Call(Operation::Coalesce, args) = &expr.node else { return None };
     let Operator::Join { join_type, on, .. } = &join.operator else { return None };
@@ -114,8 +116,8 @@ fn merged_key<'a>(expr: &'a Expression, join: &Relation) -> Option<&'a Expressio
         _ => false,
     };
     let is_never_padded = |at| !join_type.keeps(usize::from(at < join.inputs[0].width()));
-    let kept = args.iter().find(|arg| arg.as_column().is_some_and(is_never_padded));
-    kept.filter(|_| {
+    let unpadded = args.iter().find(|arg| arg.as_column().is_some_and(is_never_padded));
+    unpadded.filter(|_| {
         on.iter().any(|on| is_key(on) && as_equi_join(on, join.inputs[0].width()).is_some())
     })
 }
@@ -173,7 +175,9 @@ impl UpsertKeys<'_> {
                     let row_number = relation.width() - 1;
                     keys.push(&partition | &[row_number].into());
                 }
-                keys.extend((from == to).then_some(partition));
+                if from == to {
+                    keys.push(partition);
+                }
                 keys
             }
             Operator::Join { join_type, on, .. } => self.of_join(inputs, *join_type, on),
@@ -208,6 +212,7 @@ impl UpsertKeys<'_> {
         }
     }
 
+    /// Returns the keys that Flink derives for a ranking, even where they are wrong.
     fn of_ranking_in_flink(self, ranking: &Relation) -> Vec<ColumnSet> {
         let Operator::Rank { partition, order, from, to, is_limit, .. } = &ranking.operator else {
             unreachable!("the relation is a ranking");
@@ -230,11 +235,13 @@ impl UpsertKeys<'_> {
         }
         let mut keys = after_shuffle(&self.of(input), &partition);
         // The number of a single rank is a constant.
-        keys.extend((from != to).then(|| &partition | &[input.width()].into()));
+        if from != to {
+            keys.push(&partition | &[input.width()].into());
+        }
         keys
     }
 
-    /// Whether only stateless steps lie between tables of inserts and this relation.
+    /// Whether this relation consists only of stateless steps and unions over append-only tables.
     fn copies_inserts(self, relation: &Relation) -> bool {
         !relation.any(&|part| match part.operator {
             Operator::Table(at) => self.tables[at].mode != ChangelogMode::Insert,
@@ -253,6 +260,8 @@ impl UpsertKeys<'_> {
             right.iter().map(|key| key.iter().map(|at| at + width).collect()).collect();
         let has_one_match =
             |side: usize| unique[side].iter().any(|key| key.is_subset(&columns[side]));
+        // A left and a right key together identify a joined row. One side's key suffices if each of
+        // its rows has at most one match and the side is never padded.
         let mut keys: Vec<ColumnSet> =
             left.iter().flat_map(|left| right.iter().map(move |right| left | right)).collect();
         if has_one_match(1) && !join_type.keeps_right() {
@@ -289,6 +298,7 @@ impl UpsertKeys<'_> {
                     self.can_omit_update_before(&inputs[0])
                 }
                 _ => {
+                    // A filter on key columns treats all versions of a row alike.
                     !after_shuffle(&self.of(&inputs[0]), &columns_read(condition)).is_empty()
                         && self.can_omit_update_before(&inputs[0])
                 }
@@ -304,7 +314,8 @@ impl UpsertKeys<'_> {
                     .all(|condition| self.is_lenient || as_equi_join(condition, width).is_some())
                     && inputs.iter().zip(join_columns(on, width)).all(is_keyed)
             }
-            // An update must find a row whenever the version before it has.
+            // Without `-U`, the new version of a row must yield a result whenever the old version
+            // did.
             Operator::LookupJoin { is_outer, on, .. } => {
                 let (width, keys) = (inputs[0].width(), self.of(&inputs[0]));
                 let read = on.iter().flat_map(columns_read).filter(|at| *at < width).collect();

@@ -21,13 +21,14 @@ pub(super) enum SchemaObject {
     /// Index among the tables of the job.
     Table(usize),
     View(Arc<Relation>, WrittenSource),
-    /// The declaration has a mistake, which is not reported again for each use.
+    /// The declaration has an error, which is not reported again for each use.
     Broken,
 }
 
 #[derive(Debug)]
 struct Catalog {
-    /// `None` for a catalog in memory. Any other can have databases that the script does not make.
+    /// `None` for an in-memory catalog. Any other catalog can have databases that the script does
+    /// not create.
     external_type: Option<String>,
     default_database: String,
     databases: BTreeSet<String>,

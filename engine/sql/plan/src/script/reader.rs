@@ -1,4 +1,9 @@
-//! Executes the statements of a script in their order, and collects the job.
+//! Executes the statements of a script in order, and builds the job.
+//!
+//! Tables are identified by their index in `ScriptReader::tables`. `ALTER TABLE` and `OPTIONS`
+//! hints add a new table, so that earlier queries keep the old one. To *pass over* something is to
+//! ignore it with a note. `inserts`, `materialized` and `values` handle `INSERT`, materialized
+//! tables and `VALUES`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -62,21 +67,21 @@ enum TableUse {
 struct DeclaredTable {
     definition: CreateTable,
     catalog_type: Option<String>,
-    /// The notes on its options, or their mistake. Either is reported when the table is first used.
+    /// The notes on its options, or their error. Either is reported when the table is first used.
     connection: Option<SqlResult<Vec<ScriptNote>>>,
     is_broken: bool,
 }
 
 /// The reason why a statement is not executed.
 pub(super) enum Refusal {
-    Mistake(SettingsError),
-    /// The statement depends on one whose mistake has been reported.
+    Invalid(SettingsError),
+    /// The statement depends on one whose error has been reported.
     Dependent,
 }
 
 impl From<SettingsError> for Refusal {
     fn from(error: SettingsError) -> Refusal {
-        Refusal::Mistake(error)
+        Refusal::Invalid(error)
     }
 }
 
@@ -87,9 +92,10 @@ pub(super) struct ScriptReader<'a> {
     options: Option<Arc<dyn OptionReader>>,
     namespace: Namespace,
     pub(super) session: Session,
-    /// Per table of the job.
+    /// The declaration of each table, with the same indices as `tables`.
     declared: Vec<DeclaredTable>,
-    /// The names of the tables for which no query can stand in.
+    /// The names of the tables that must be stored, and cannot be replaced by the query that fills
+    /// them.
     needs_storage: Vec<String>,
     /// The views that are read in place of materialized tables, each with the index of its table.
     table_views: Vec<(usize, SchemaObject)>,
@@ -114,7 +120,7 @@ impl<'a> ScriptReader<'a> {
         ScriptReader { scenario, options, session, ..ScriptReader::default() }
     }
 
-    /// Executes a statement. After a mistake, the table or view that it declares is broken.
+    /// Executes a statement. After an error, the table or view that it declares is broken.
     pub(super) fn read(&mut self, parsed: &ParsedStatement) -> Result<(), Refusal> {
         let result = match &parsed.statement {
             Ok(statement) => self.execute(statement, parsed),
@@ -129,7 +135,8 @@ impl<'a> ScriptReader<'a> {
         result
     }
 
-    /// Notes something that has no effect. A scenario shows no notes, so there it is a mistake.
+    /// Adds a note that something has no effect. For a scenario's query, which shows no notes, this
+    /// is an error.
     fn pass_over(&mut self, location: &TextRange, text: String) -> SqlResult {
         self.ignore(ScriptNoteKind::PassedOver.at(location, text))
     }
@@ -229,12 +236,15 @@ impl<'a> ScriptReader<'a> {
         Ok(())
     }
 
+    /// Notes that the `OVERWRITE` of the last insert is not simulated. Flink also refuses it for
+    /// files in streaming mode.
     fn pass_over_overwrite(&mut self, keyword: &TextRange) -> SqlResult {
         if let Some(Insert { target: Some(at), settings, .. }) = self.inserts.last()
             && self.tables[*at].description.connector == TableConnector::Filesystem
             && !settings.is_batch
         {
-            let error = error_at(keyword, "a stream cannot OVERWRITE files", "write INSERT INTO");
+            let error =
+                error_at(keyword, "a streaming job cannot OVERWRITE files", "write INSERT INTO");
             self.notes.push(self.session.version.tolerate(error)?);
         }
         let replaces_rows = self.inserts.split_last().is_some_and(|(last, earlier)| {
@@ -260,12 +270,15 @@ impl<'a> ScriptReader<'a> {
         match effect {
             SetEffect::Applied => {}
             SetEffect::Cut(limit) => {
-                self.notes
-                    .push(ScriptNoteKind::Cut.at(location, format!("`{key}` is cut to {limit}")));
+                self.notes.push(
+                    ScriptNoteKind::Cut.at(location, format!("`{key}` is capped at {limit}")),
+                );
             }
             SetEffect::PassedOver { meant: Some(meant) } => {
-                return self
-                    .ignore(mistake(location, format!("SET '{key}' (did you mean '{meant}'?)")));
+                return self.ignore(likely_error(
+                    location,
+                    format!("SET '{key}' (did you mean '{meant}'?)"),
+                ));
             }
             SetEffect::PassedOver { meant: None } => {
                 return self.pass_over(location, format!("SET '{key}'"));
@@ -275,8 +288,8 @@ impl<'a> ScriptReader<'a> {
         Ok(())
     }
 
-    /// Sets the options of the job that fills a materialized table. It is a stream, and by default
-    /// takes its checkpoints at the interval of the freshness.
+    /// Sets the options of the job that refreshes a materialized table. It runs in streaming mode,
+    /// and its checkpoint interval defaults to the freshness.
     fn set_refresh_options(&mut self, freshness: Span, location: &TextRange) {
         let (interval, settings) = ("execution.checkpointing.interval", &self.session.settings);
         let has_interval = settings.applied.iter().any(|option| option.key == interval);
@@ -292,7 +305,7 @@ impl<'a> ScriptReader<'a> {
         }
     }
 
-    /// Changes the statements `SET` that are in force, and the settings with them.
+    /// Changes the list of `SET` statements in force, and updates the settings.
     fn change_sets(&mut self, change: impl FnOnce(&mut Vec<TableOption>)) {
         let settings = &mut self.session.settings;
         change(&mut settings.sets);
@@ -309,17 +322,20 @@ impl<'a> ScriptReader<'a> {
         for set @ TableOption { key, value, location } in &self.sets {
             let why_void =
                 |insert: &Insert| self.options.as_ref()?.why_void(set, &insert.settings.sets);
-            let void = self.inserts.iter().find_map(why_void);
+            let void_reason = self.inserts.iter().find_map(why_void);
             let is_same = |option: &AppliedOption| option.key == *key && option.value == *value;
             let inserts = self.inserts.iter().chain(&self.explained);
             if !inserts.flat_map(|insert| &insert.settings.applied).any(is_same) {
-                let why = void.as_deref().unwrap_or("no INSERT or query runs with this value");
-                self.notes.push(mistake(location, format!("SET '{key}': {why}")));
+                let why = void_reason.as_deref().unwrap_or(
+                    "no INSERT or query runs with this \
+                    value",
+                );
+                self.notes.push(likely_error(location, format!("SET '{key}': {why}")));
             }
         }
     }
 
-    /// Hands the hints `STATE_TTL` to the planner, and notes the hints that have no effect.
+    /// Passes `STATE_TTL` hints to the planner, and notes the hints that have no effect.
     fn read_hints(&mut self, parsed: &ParsedStatement) -> SqlResult {
         self.session.state_ttl.clear();
         for hint in &parsed.hints {
@@ -358,18 +374,18 @@ impl<'a> ScriptReader<'a> {
         definition: &Definition,
         parsed: &ParsedStatement,
     ) -> Result<(), Refusal> {
-        let Ident { name: own, location } = &name.name;
+        let Ident { name: object_name, location } = &name.name;
         match definition {
-            Definition::Catalog(options) => self.namespace.create_catalog(own, options),
+            Definition::Catalog(options) => self.namespace.create_catalog(object_name, options),
             Definition::Database => self.namespace.create_database(name)?,
             Definition::Function(class) => {
-                self.session.functions.insert(own.to_lowercase(), class.clone());
+                self.session.functions.insert(object_name.to_lowercase(), class.clone());
             }
             Definition::View(columns, query) => {
                 let Some(path) = self.free_path(name, modifiers)? else { return Ok(()) };
                 let (mut relation, written) = self.plan(query, parsed)?;
                 relation.locate_joins(&parsed.location);
-                self.views.push(Ident::new(own, &parsed.location));
+                self.views.push(Ident::new(object_name, &parsed.location));
                 let written = WrittenSource::View(written, columns.clone());
                 let view =
                     SchemaObject::View(Arc::new(rename_columns(relation, columns)?), written);
@@ -407,10 +423,10 @@ impl<'a> ScriptReader<'a> {
         if modifiers.replaces || !self.namespace.contains(&path, modifiers.is_temporary) {
             return Ok(Some(path));
         }
-        let message = format!("there is a table or view `{}` already", name.name.name);
+        let message = format!("a table or view `{}` already exists", name.name.name);
         match modifiers.is_conditional {
             true => Ok(None),
-            false => fail_at(&name.name.location, message, "names are unique"),
+            false => fail_at(&name.name.location, message, "choose another name"),
         }
     }
 
@@ -428,7 +444,7 @@ impl<'a> ScriptReader<'a> {
             match column_index(&self.tables[at].columns, column) {
                 Err(unknown) if modifiers.replaces => return Err(unknown.into()),
                 Ok(_) if !modifiers.replaces => {
-                    let message = format!("`{}` has a column `{}` already", path[2], column.name);
+                    let message = format!("`{}` already has a column `{}`", path[2], column.name);
                     return Err(error_at(&column.location, message, "write MODIFY").into());
                 }
                 _ => {}
@@ -514,15 +530,15 @@ impl<'a> ScriptReader<'a> {
         mut definition: CreateTable,
         catalog_type: Option<String>,
     ) -> SqlResult<usize> {
-        let is_fit = |letter: char| letter.is_alphanumeric() || letter == '-' || letter == '_';
+        let is_allowed = |letter: char| letter.is_alphanumeric() || letter == '-' || letter == '_';
         let name = self.unique_name(&match self.scenario {
             Some(_) => definition.name.name.clone(),
-            None => definition.name.name.replace(|letter| !is_fit(letter), "_"),
+            None => definition.name.name.replace(|letter| !is_allowed(letter), "_"),
         });
         // Hudi takes its key from an option, too.
         let record_key = definition.options.iter().find(|option| option.key == RECORD_KEY);
-        if let Some(TableOption { value, location, .. }) =
-            record_key.filter(|_| definition.key.is_empty())
+        if let Some(TableOption { value, location, .. }) = record_key
+            && definition.key.is_empty()
         {
             let column = |name: &str| Ident::new(name.trim(), location);
             definition.key = value.split(',').map(column).collect();
@@ -545,14 +561,15 @@ impl<'a> ScriptReader<'a> {
         Ok(self.tables.len() - 1)
     }
 
-    /// Adds a table that is another one with changes. Earlier queries keep the old table.
+    /// Adds a copy of the table `at` with `change` applied, and returns its index. Earlier queries
+    /// keep the old table.
     fn redeclare(&mut self, at: usize, change: CreateTable) -> SqlResult<usize> {
         let old = &self.declared[at];
         let definition = change.over(old.definition.clone());
         self.declare(definition, old.catalog_type.clone())
     }
 
-    /// Returns the table as the hint `OPTIONS` behind its name changes it.
+    /// Returns the table with the `OPTIONS` hint that follows its name applied.
     fn with_hint(
         &mut self,
         at: usize,
@@ -567,6 +584,8 @@ impl<'a> ScriptReader<'a> {
         self.redeclare(at, CreateTable { options, ..CreateTable::named(name.name.clone()) })
     }
 
+    /// Resolves the tables and views that a statement reads, and plans `query`. Also returns the
+    /// query as it is written, with the source to which each name refers.
     fn plan(
         &mut self,
         query: &Query,
@@ -613,7 +632,7 @@ impl<'a> ScriptReader<'a> {
         Ok((planner.plan_query(query)?, Arc::new(written)))
     }
 
-    /// Reports the notes or the mistake of a table's options, if this is its first use.
+    /// Reports the notes or the error of a table's options, if this is its first use.
     fn use_table(&mut self, at: usize, place: &TextRange, usage: TableUse) -> Result<(), Refusal> {
         match self.declared[at].connection.take() {
             Some(Ok(notes)) => {
@@ -658,6 +677,6 @@ fn is_options_of(hint: &Hint, name: &ObjectName) -> bool {
     hint.name == OPTIONS_HINT && hint.anchor == name.name.location
 }
 
-fn mistake(location: &TextRange, text: String) -> ScriptNote {
-    ScriptNote { topic: NoteTopic::LikelyMistake, ..ScriptNoteKind::PassedOver.at(location, text) }
+fn likely_error(location: &TextRange, text: String) -> ScriptNote {
+    ScriptNote { topic: NoteTopic::LikelyError, ..ScriptNoteKind::PassedOver.at(location, text) }
 }

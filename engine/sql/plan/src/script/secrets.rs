@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use regex_lite::{Captures, Match, Regex};
 
-/// A key before its value, or the start or the end of a list of options. Values are not skipped,
-/// so a missing quote hides no key. Comments are searched too.
+/// Matches an option key up to where its value begins, or the start or the end of a list of
+/// options. Values are not skipped, so a missing quote hides no key. Comments are searched too.
 const MARK: &str = concat!(
     r"(?i)(?P<list>\b(?:WITH|OPTIONS|SET|\w*PROPERTIES)\s*\()|(?P<ttl>\bSTATE_TTL\s*\([^)]*)|",
     r"(?P<end>\)\s*(?:;|\*/|AS\b|CREATE\b|INSERT\b))|(?P<jar>\bJAR\s+)|",
@@ -14,6 +14,7 @@ const MARK: &str = concat!(
 );
 /// White space and comments, in place of `GAP` in a pattern.
 const GAP: &str = r"(?:\s|--.*\n|/\*(?:[^*]|\*+[^*/])*\*+/)*";
+/// Matches the value after a key: in single quotes, in double quotes, or bare.
 const VALUE: &str = r#"^(?:'((?:[^']|'')*)|"([^"]*)|([^\s,)']+))"#;
 /// Parts of the names of secrets, in lower case. A space stands for an optional `.`, `_` or `-`.
 const SECRET_NAMES: &str = "passw|pwd|passphrase|secret|credential|jaas|user info|token|\
@@ -38,7 +39,7 @@ const LOGIN: &str = concat!(
     r"(?i)\b(?:(?:CREATE|ALTER)\s+(?:USER|ROLE)|GRANT)\s[^;]*?\s",
     r"(?:PASSWORD|IDENTIFIED(?:\s+WITH\s+\w+)?\s+BY)\s+'([^';]+)'",
 );
-/// Each match of `IN_VALUE` and `LOGIN` has one of these, or a part of the name of a secret.
+/// Each match of `IN_VALUE` and `LOGIN` contains one of these, or a part of the name of a secret.
 const VALUE_MARKS: [&str; 7] = ["@", "signature", "sig=", "key=", "bearer", "basic ", "identified"];
 /// A quoted text, a hint, or a comment, whose text is captured.
 const COMMENT: &str = r"'[^']*'|`[^`]*`|/\*\+|--(.*)|/\*((?s:.*?))\*/";
@@ -50,8 +51,8 @@ fn first_group(captures: Captures<'_>) -> Option<Match<'_>> {
     captures.iter().skip(1).flatten().next()
 }
 
-/// Whether a text can have a secret. This spares most texts the regular expressions, which take as
-/// long as parsing and binding.
+/// Whether a text may contain a secret. This cheap test avoids running the regular expressions on
+/// most scripts; they take as long as parsing and binding.
 pub fn may_have_secret(text: &str) -> bool {
     let joined = text.to_ascii_lowercase().replace(['.', '_', '-'], "");
     let names = SECRET_NAMES.replace(' ', "");
@@ -71,6 +72,7 @@ pub fn is_secret_name(name: &str) -> bool {
     ends_in(SECRET_ENDINGS) || has_part && !ends_in(HARMLESS_ENDINGS)
 }
 
+/// Compiles one of the patterns above, after expanding `NAME` and `GAP`.
 fn compile(pattern: &str) -> Regex {
     let pattern = pattern.replace("NAME", &SECRET_NAMES.replace(' ', "[._-]?"));
     Regex::new(&pattern.replace("GAP", GAP)).expect("the pattern is valid")
@@ -85,12 +87,13 @@ pub fn secrets_in_value(value: &str) -> Vec<Range<usize>> {
     pattern.captures_iter(value).filter_map(first_group).map(|secret| secret.range()).collect()
 }
 
-/// Replaces the values of secret options and settings by stars, also in comments. Byte offsets stay
-/// the same, and so does the job.
+/// Replaces the values of secret options and settings by asterisks, also in comments. Byte offsets
+/// and the resulting job stay the same.
 pub fn redact_secrets(text: &str) -> String {
     if may_have_secret(text) { hide_secrets(text) } else { text.to_string() }
 }
 
+/// Redacts in three passes: passwords in user statements, secrets in comments, and option values.
 fn hide_secrets(text: &str) -> String {
     let [mark, value, in_address, comment, in_prose, login] =
         [MARK, VALUE, IN_VALUE, COMMENT, IN_PROSE, LOGIN].map(compile);
@@ -117,6 +120,7 @@ fn hide_secrets(text: &str) -> String {
         let (key, start) = (part("key"), groups.get(0).map_or(0, |group| group.end()));
         let rest = &text[start..];
         let is_quoted = rest.starts_with(['\'', '"']);
+        // Decide from the character before the key whether this really is an option.
         let is_option = match part("quote") {
             // A parameter of an address.
             "?" | "&" | ";" => false,
@@ -126,7 +130,7 @@ fn hide_secrets(text: &str) -> String {
             // In `token = 'a'` and `'token' = kind`, a query compares a column with a text.
             _ => is_in_list && has("key") || has("set") || has("jar"),
         };
-        // The keys of `fields.*` have names of columns.
+        // The keys of `fields.*` contain column names, which only look like the names of secrets.
         if !is_option || key.starts_with("fields.") {
             continue;
         }

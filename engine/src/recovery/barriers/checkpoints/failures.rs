@@ -1,6 +1,6 @@
 //! Limit on the number of consecutive failed checkpoints.
 //!
-//! Follows Flink's `CheckpointFailureManager`. Each checkpoint counts once, however often its
+//! Follows `CheckpointFailureManager` of Flink 1.20. Each checkpoint counts once, however often its
 //! failure is reported. Only reasons that reflect on the job's ability to take checkpoints count.
 //! The success of a newer checkpoint resets the count.
 

@@ -1,9 +1,9 @@
-//! Flink's timer of periodic checkpoints (`CheckpointCoordinator.ScheduledTrigger`).
+//! Flink's periodic checkpoint timer (`CheckpointCoordinator.ScheduledTrigger`).
 //!
-//! It ticks at a fixed rate. A tick is lost while a task does not run, and is queued while another
-//! checkpoint is in progress. In Flink 2.3, the first tick comes one minimum pause after all tasks
-//! run. The first failover stops the timer, and the first task that runs again starts it. Later
-//! failovers do not stop it.
+//! It ticks at a fixed rate. A tick is dropped while any task is not running, and is queued while
+//! another checkpoint is in progress. In Flink 2.3, the first tick comes one minimum pause after
+//! all tasks run. The first failover stops the timer, and the first task that runs again starts it.
+//! Later failovers do not stop it.
 
 use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::cluster::control::CheckpointTimer;
@@ -11,7 +11,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::MAX_QUEUED_REQUESTS;
 
-/// State of the timer. A new leader has a new one, as a new job manager has.
+/// State of the timer. Like a new JobManager, a new leader starts with a new timer.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FlinkTimer {
     next_tick: Option<Instant>,
@@ -19,14 +19,15 @@ pub(crate) struct FlinkTimer {
     has_failed_over: bool,
 }
 
-/// The start of the tasks of a generation.
+/// Times at which the tasks of a generation started to run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TaskStart {
     /// Time since which the first task runs.
     pub(crate) first: Instant,
     /// Time since which all tasks run.
     pub(crate) all: Instant,
-    /// Changes with a rescaling, which is a start and no failover.
+    /// Version of the placement goal. It changes with a rescale, which counts as a fresh start and
+    /// not as a failover.
     pub(crate) goal_version: u32,
 }
 
@@ -36,6 +37,7 @@ impl FlinkTimer {
         self.next_tick
     }
 
+    /// Sets the next tick once all tasks run, skipping the ticks that fell before that time.
     pub(crate) fn on_start(
         &mut self,
         settings: &CheckpointSettings,
@@ -67,7 +69,8 @@ impl FlinkTimer {
         self.next_tick = self.next_tick.and(Some(tick));
     }
 
-    /// Uses up a tick. A tick that fell into the minimum pause moves the timer to the pause's end.
+    /// Consumes a tick. If the tick fell within the minimum pause, moves the timer to the end of
+    /// the pause.
     pub(super) fn on_trigger(
         &mut self,
         settings: &CheckpointSettings,
@@ -75,7 +78,7 @@ impl FlinkTimer {
         now: Instant,
     ) {
         let Some(mut tick) = self.next_tick else { return };
-        if let Some(completion) = last_completion.filter(|at| *at <= tick) {
+        if let Some(completion) = last_completion.filter(|time| *time <= tick) {
             tick = tick.max(completion + settings.min_pause);
         }
         let queued = now.since(tick).as_nanos() / settings.interval.as_nanos().max(1);

@@ -1,5 +1,5 @@
-//! Savepoints: checkpoints that an operator requests. A job that stops with a savepoint ends when
-//! all sinks have committed it.
+//! Savepoints: checkpoints that a cluster operator requests. A job that stops with a savepoint ends
+//! when all sinks have committed it.
 
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};

@@ -1,5 +1,5 @@
-//! Valid order of transactions in a key-value state. Follows Storm's `InMemoryKeyValueState`, but a
-//! commit may be repeated, as with its `RedisKeyValueState`.
+//! Validates the order of transactions on a key-value state. Follows `InMemoryKeyValueState` of
+//! Storm 2.8, but a commit may be repeated, as with its `RedisKeyValueState`.
 
 use stormglass_api::ids::Txid;
 use stormglass_cluster::model::state_transaction::{TransactionPhase, TxState};

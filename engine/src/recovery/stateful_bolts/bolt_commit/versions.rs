@@ -25,6 +25,8 @@ pub struct StateVersions<S, A> {
 }
 
 impl<S: Clone, A> StateVersions<S, A> {
+    /// Creates the versions of a restored task, with `state` as the committed one. The task may not
+    /// execute tuples until [`Self::initialise`] is called.
     pub fn restored(state: S, version: Option<CheckpointId>, tx_state: TxState) -> Self {
         StateVersions {
             initialised: false,
@@ -51,6 +53,9 @@ impl<S: Clone, A> StateVersions<S, A> {
         self.prepared.is_some()
     }
     /// Holds the ack of an executed input until its transaction commits.
+    ///
+    /// # Panics
+    /// If the state is not initialized.
     #[inline]
     pub fn on_executed(&mut self, ack: A) {
         assert!(self.initialised, "no tuple is executed before the state is initialized");

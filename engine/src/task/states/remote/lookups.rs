@@ -3,6 +3,9 @@
 //! A key's row is in the newest file that contains the key. A lookup goes to the store that holds
 //! the longest run of the remaining files. It moves to another store if that one is unreachable or
 //! has no intact copy.
+//!
+//! A *row* is the keyed state of one key. With the remote backend, a task looks up the rows that it
+//! has not cached in its snapshot files.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -177,7 +180,7 @@ impl RowLookups {
         } else {
             lookup.bad_replicas = lookup.bad_replicas.with(store);
             if file.replicas.contains(store) {
-                env.send_to_coordinator(Message::ReplicaDamaged { id: file.id, store });
+                env.send_to_coordinator(Message::ReplicaCorrupt { id: file.id, store });
             }
             self.is_lost |= lookup.bad_replicas.count() as usize == env.cluster.stores.len();
         }
@@ -230,6 +233,7 @@ impl RowLookup {
         let usable: Vec<u16> =
             intact.filter(|store| env.links.stores.is_reachable(*store)).collect();
         let untried = usable.into_iter().filter(|store| !self.failed_replicas.contains(*store));
+        // Prefer a store that holds the file, then the least suspected, then the longest run.
         // Reversed, so that ties go to the store that is first in read order.
         let best = untried.rev().max_by_key(|store| {
             let suspicion = env.links.stores.suspicion.get(store).copied();

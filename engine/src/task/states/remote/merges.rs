@@ -1,6 +1,8 @@
 //! Full snapshots of a task that does not cache all its rows. Savepoints need them, and so do
 //! occasional checkpoints, to bound the number of files. The task downloads the base files in the
 //! background, for one snapshot at a time.
+//!
+//! An increment is a snapshot that holds only the changes since its base files.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -46,7 +48,9 @@ impl Merges {
     }
 
     fn start_next(&mut self, env: &mut Env) {
-        if let Some((_, changes)) = self.waiting.front().filter(|_| self.download.is_none()) {
+        if let Some((_, changes)) = self.waiting.front()
+            && self.download.is_none()
+        {
             let files: &[FileRef] = changes.base();
             self.download = Some(FileDownload::begin(self.task, files, env));
         }

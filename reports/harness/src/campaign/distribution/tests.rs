@@ -1,3 +1,5 @@
+//! Tests of the per-run distribution.
+
 use super::RunDistribution;
 
 #[test]

@@ -1,3 +1,5 @@
+//! Tests of the messages about differences between two campaign manifests.
+
 use super::*;
 
 fn manifest() -> CampaignManifest {
@@ -33,7 +35,9 @@ fn what_differs_is_told() {
         differs(|m| m.scenarios[0].settings.clear()),
         "its settings of word-count are input.rate=5k/s, not none"
     );
-    assert!(differs(|m| m.scenarios[0].text.push('#')).contains("written differently"));
+    assert!(
+        differs(|m| m.scenarios[0].text.push('#')).contains("definition of word-count differs")
+    );
     assert!(differs(|m| m.scenarios.clear()).contains("not none"));
-    assert!(differs(|m| m.program.push('1')).contains("it is of stormglass"));
+    assert!(differs(|m| m.program.push('1')).contains("it was run by stormglass"));
 }

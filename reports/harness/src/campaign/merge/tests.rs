@@ -1,3 +1,5 @@
+//! Tests of the seed ranges of merged shards.
+
 use super::*;
 
 #[test]

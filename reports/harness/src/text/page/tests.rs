@@ -1,3 +1,5 @@
+//! Tests of terminal layout.
+
 use super::{Align, Style, Table, Terminal, WIDTH, labelled, wrap};
 
 #[test]

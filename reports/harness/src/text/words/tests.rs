@@ -1,3 +1,5 @@
+//! Tests of number and duration formatting.
+
 use stormglass_sim::time::{Instant, Span};
 
 use super::{bytes, count, instant, join_with_and, percent, plural, span, thousandths};

@@ -10,18 +10,19 @@ use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle, quantity};
 pub(super) fn plot(script: &str, sizes: &[OperatorSize], load: Load) -> Option<Plot> {
     let (mut layers, mut total) = (Vec::new(), 0.0);
     for size in sizes {
-        let Some(month) = load.bytes_after(size, 30.0 * DAY) else { continue };
+        let Some(bytes_after_month) = load.bytes_after(size, 30.0 * DAY) else { continue };
         let days = (0..=120).map(|quarter| f64::from(quarter) / 4.0);
         let points =
             days.filter_map(|day| Some((day, load.bytes_after(size, day * DAY)?))).collect();
         let (look, growth) = (SeriesStyle::nth(layers.len()), &size.growth);
+        // Operators with the same name are distinguished by their component.
         let label =
             match sizes.iter().filter(|size| size.growth.operator == growth.operator).count() {
                 1 => growth.operator.to_string(),
                 _ => format!("{} ({})", growth.operator, growth.component),
             };
         layers.push(Layer::Line { points, look: SeriesStyle::line(look.colour, look.dash), label });
-        total += month;
+        total += bytes_after_month;
     }
     if layers.is_empty() {
         return None;

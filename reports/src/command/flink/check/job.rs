@@ -7,29 +7,32 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_topologies::Registry;
 
+/// The script that `check` examines. `flink` is set if it runs on a real Flink instead of
+/// Stormglass's own engine.
 pub(super) struct CheckedJob<'a> {
     pub(super) parsed: &'a ScenarioScript,
-    /// The user's script, also if `parsed` is a stand-in.
+    /// The user's script, also if `parsed` is a stub.
     pub(super) text: &'a str,
     pub(super) flink: Option<FlinkScript<'a>>,
-    /// The reason why Flink is compared only with itself.
-    pub(super) lack_of_meaning: Option<String>,
+    /// Set if there is no batch result, so that Flink is compared only with its own run without
+    /// faults.
+    pub(super) why_no_batch_result: Option<String>,
 }
 
 impl<'a> CheckedJob<'a> {
-    /// `scenario` has a script.
+    /// Loads the script of `scenario`, which must have one.
     pub(super) fn load(scenario: &'a Scenario, registry: &Registry) -> Result<Self, Diagnostic> {
         let parsed = scenario.origin.script().expect("`with_script` has checked it");
         let text = scenario.origin.hosted_script().unwrap_or(parsed.text());
-        let lack_of_meaning = scenario.lack_of_meaning();
+        let why_no_batch_result = scenario.why_no_batch_result();
         let flink = load_script(scenario, registry.flink_host())?.map(|job| FlinkScript {
             job,
             text,
             script: parsed.script(),
             is_planned: parsed.unplanned.is_none(),
-            has_meaning: lack_of_meaning.is_none(),
+            has_batch_result: why_no_batch_result.is_none(),
         });
-        Ok(CheckedJob { parsed, text, flink, lack_of_meaning })
+        Ok(CheckedJob { parsed, text, flink, why_no_batch_result })
     }
 
     pub(super) fn engine(&self) -> String {

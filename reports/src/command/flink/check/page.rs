@@ -1,4 +1,4 @@
-//! The report of a check.
+//! Renders the results of `check` as text and as JSON.
 
 use stormglass_flink::hazard_search::STATE_SAMPLE;
 use stormglass_flink_rules::HazardKind;
@@ -18,10 +18,11 @@ const SHOWN_ROWS: usize = 3;
 
 pub(super) fn page(report: &CheckReport, terminal: Terminal) -> Page {
     let mut page = Page::new(report.decision, report.verdict, &report.summary);
-    if page.verdict == Verdict::Holds && !report.warnings.is_empty() {
+    if page.verdict == Verdict::Passed && !report.warnings.is_empty() {
         page.style = Style::Yellow;
     }
     page.lead.each("assumed", &report.assumed);
+    // The ids of the open findings that `--allow` can accept.
     let mut ids = Vec::new();
     for finding in &report.findings {
         let mut part = PagePart::new(Urgency::Accepted);
@@ -38,7 +39,8 @@ pub(super) fn page(report: &CheckReport, terminal: Terminal) -> Page {
         page.add(part);
     }
     for run in &report.failed_runs {
-        let message = Vec::from_iter(run.findings.iter().map(|it| it.text.as_str())).join("; ");
+        let message =
+            Vec::from_iter(run.findings.iter().map(|finding| finding.text.as_str())).join("; ");
         let finding =
             CiFinding { name: format!("run of {}", run.job), message, ..CiFinding::default() };
         let mut part = run.part.clone();
@@ -65,14 +67,16 @@ fn state_sentence(report: &CheckReport) -> Option<String> {
     {
         "" if report.state.is_empty() => return None,
         "" => "is bounded".to_string(),
-        lines => format!("has no bound in {lines}"),
+        lines => format!("is unbounded in {lines}"),
     };
     let bytes: Option<f64> = report.state.iter().map(|state| Some(state.month_bytes? as f64)).sum();
-    let size = bytes
-        .map(|bytes| format!("; {} in 30 days of {}", quantity(bytes, Unit::Bytes), report.load));
+    let size = bytes.map(|bytes| {
+        format!("; {} after 30 days of {}", quantity(bytes, Unit::Bytes), report.load)
+    });
     Some(growth + &size.unwrap_or_default())
 }
 
+/// Renders one finding: its cause, the smallest input, the wrong rows and the remedy.
 pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal) -> PagePart {
     let script = finding.file.as_deref().unwrap_or(script);
     let line = finding.line.map_or(String::new(), |line| format!(":{line}"));
@@ -107,6 +111,7 @@ pub(super) fn hazard(script: &str, finding: &ReportedHazard, terminal: Terminal)
     part
 }
 
+/// Renders the table of estimated state sizes, one row per operator.
 fn state(report: &CheckReport) -> PagePart {
     let mut table = Table::default()
         .numbers(&["line"])

@@ -1,4 +1,9 @@
-//! The results of a check in words. This is also the form of `--json`.
+//! Builds the messages and the verdict of `check`. The same structures are serialized for `--json`.
+//!
+//! The search runs *trials* on each sink. A trial generates small *cases* under one condition, such
+//! as a late row or a crash, and compares their rows with the batch result. Wrong rows are blamed
+//! on a *hazard* (intended Flink behaviour) or on a *defect* (a bug in Flink). In addition, each
+//! job has one *run* on the simulated cluster.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +19,7 @@ use stormglass_format::problem::source_map::ScriptPlace;
 use stormglass_format::scenario::{Scenario, ScenarioScript};
 use stormglass_reference_sql::schedule::{StepEnd, StepRecord};
 use stormglass_runner::verdict::{Verdict, decide};
-use stormglass_scenarios::outcome::fates::Fate;
+use stormglass_scenarios::outcome::record_outcomes::RecordOutcome;
 use stormglass_sim::units::{Rate, Text as _};
 use stormglass_sql_plan::duration_text;
 
@@ -24,10 +29,11 @@ use super::user_data::GivenData;
 use crate::summary::script_notes::{self, NoteKind};
 use crate::summary::{assumptions, checkpoints};
 use crate::text::difference::{TableDiff, Wording, cells};
-use crate::text::fates;
-use crate::text::script::{binary, sink_title};
+use crate::text::record_outcomes;
+use crate::text::script::{hex_if_unreadable, sink_title};
 use crate::text::words::{count, plural, unless_empty};
 
+/// One day, in seconds.
 pub(super) const DAY: f64 = 86_400.0;
 
 /// The input for which state is estimated.
@@ -46,7 +52,7 @@ impl Load {
     pub(super) fn words(self) -> String {
         let keys = self
             .keys
-            .map_or("each with a new key".into(), |keys| format!("with {}", plural(keys, "key")));
+            .map_or("if every key is new".into(), |keys| format!("with {}", plural(keys, "key")));
         format!("rows at {}, {keys}", self.rate.print())
     }
 }
@@ -56,7 +62,7 @@ pub(in crate::command::flink) struct CheckReport {
     pub(crate) script: String,
     /// The engine that the verdict is about.
     engine: String,
-    /// `clear`, `warning`, `hazard`, `defect`, `broken` or `not judged`.
+    /// `clear`, `warning`, `hazard`, `defect`, `failed` or `inconclusive`.
     pub(super) verdict: &'static str,
     pub(super) summary: String,
     /// The effect of running without checkpoints, if the script does not mention them.
@@ -70,7 +76,7 @@ pub(in crate::command::flink) struct CheckReport {
     /// The runs that fail for another reason than these findings.
     #[serde(skip)]
     pub(crate) failed_runs: Vec<FailedRun>,
-    /// The words that limit the verdict on each group of jobs.
+    /// Caveats of the verdict, for each group of jobs.
     #[serde(skip)]
     pub(crate) caveats: Vec<String>,
     /// Known defects of Flink, and hazards of the plan that no case showed.
@@ -95,11 +101,11 @@ pub(crate) struct ReportedHazard {
     #[serde(skip)]
     pub(crate) sink_title: String,
     pub(crate) allowed: bool,
-    /// Whether Flink is to blame, and no hazard of the script.
+    /// Whether this is a Flink defect rather than a hazard of the script.
     pub(super) is_defect: bool,
     /// Whether the job fails, and so has no actual rows.
     pub(super) fails: bool,
-    /// Of a hazard with `--flink`: whether the rows are those of Flink.
+    /// For a hazard under `--flink`: whether Flink itself produced the wrong rows.
     pub(super) confirmed: Option<bool>,
     pub(crate) line: Option<usize>,
     /// The file of the line, if the script joins several.
@@ -109,11 +115,11 @@ pub(crate) struct ReportedHazard {
     pub(super) view: Option<String>,
     pub(crate) operator: Option<&'static str>,
     pub(crate) cause: String,
-    /// The smallest case: pairs of a table and a record, or of nothing and an event.
+    /// The smallest case, as `(table, record)` pairs. An empty table name marks an event.
     pub(super) input: Vec<(String, String)>,
     pub(super) rows: TableDiff,
     pub(super) remedy: String,
-    /// Whether this case and the others are right with the remedy.
+    /// Whether the remedy fixed this case and the others.
     pub(super) remedy_tried: bool,
     #[serde(skip)]
     pub(super) remedy_sentence: String,
@@ -147,26 +153,27 @@ pub(super) fn trial_words(trial: CheckTrial) -> &'static str {
         CheckTrial::Restart => "restarts",
         CheckTrial::Pauses => "pauses",
         CheckTrial::Races => "racing tasks",
-        CheckTrial::Reordering => "other orders",
+        CheckTrial::Reordering => "reordered records",
         CheckTrial::Crash => "crashes",
         CheckTrial::ReplayOrder => "replays in another order",
         CheckTrial::LookupChanges => "changing look-up tables",
         CheckTrial::VersionDeletes => "deleted versions",
         CheckTrial::QuietTable(_) => "a quiet table",
         CheckTrial::BriefDeletes => "brief deletes",
-        CheckTrial::OtherJson => "other JSON",
+        CheckTrial::OtherJson => "JSON variants",
         CheckTrial::SharedKeys => "shared keys",
         CheckTrial::FaultyRecord(kind) | CheckTrial::KnownFault(_, kind) => kind.name(),
     }
 }
 
+/// Returns what the report assumes about the job when a trial is skipped.
 fn assumption(trial: CheckTrial) -> &'static str {
     match trial {
-        CheckTrial::Crash => "readers accept repeated rows",
+        CheckTrial::Crash => "consumers accept repeated rows",
         CheckTrial::SharedKeys => "a key that is copied from a table is unique there",
         CheckTrial::Reordering => "the versions of a key do not tie in ORDER BY",
         CheckTrial::ReplayOrder => "looked-up rows do not change during a failover",
-        CheckTrial::BriefDeletes => "an updated row may be absent for a moment",
+        CheckTrial::BriefDeletes => "consumers accept that an updated row is briefly missing",
         CheckTrial::QuietTable(_)
         | CheckTrial::KnownLateness(_)
         | CheckTrial::FaultyRecord(HazardKind::LateRows | HazardKind::Watermark) => {
@@ -177,9 +184,11 @@ fn assumption(trial: CheckTrial) -> &'static str {
 }
 
 fn readable(bytes: Option<&[u8]>) -> Option<String> {
-    bytes.and_then(binary).or_else(|| text_of(bytes))
+    bytes.and_then(hex_if_unreadable).or_else(|| text_of(bytes))
 }
 
+/// Describes one step of a case: the rules that operators applied, and the changes that the sink
+/// received.
 fn effect_lines(sink: &str, effects: &StepEffects) -> Vec<String> {
     let rules = effects.rules.iter().map(|(operator, rule)| {
         let effect = match rule {
@@ -198,15 +207,17 @@ fn effect_lines(sink: &str, effects: &StepEffects) -> Vec<String> {
     rules.chain(changes).collect()
 }
 
-/// Returns the records and events of a case in their order, with the `effects` of its steps.
-pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(String, String)> {
+/// Returns the records and events of a case in order, with the `effects` of its steps. A record is
+/// a pair of table and text; an event has an empty table name.
+pub(super) fn history(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(String, String)> {
     let (mut lines, steps) = (Vec::new(), &finding.case.disturbed.schedule.steps);
     let event = |text: &str| (String::new(), text.to_string());
     for (number, step) in steps.iter().enumerate() {
         if number > 0 && steps[number - 1].end == StepEnd::CrashAhead {
             lines.push(event("the job restarts, and reads sources or partitions in another order"));
         }
-        // The rows that exist at the start age too.
+        // Step 0 holds the rows that exist before the job starts. They age too, so a pause after
+        // them is shown.
         let follows_rows = number > 1 || number == 1 && !steps[0].records.is_empty();
         if finding.case.is_paced && follows_rows && !step.records.is_empty() {
             let pause = duration_text(step.clock - steps[number - 1].clock);
@@ -236,7 +247,7 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
             && steps[number - 1].end == StepEnd::Crash
             && finding.case.trial != CheckTrial::Restart
         {
-            lines.push(event("the job restarts, and reads all since its checkpoint"));
+            lines.push(event("the job restarts, and replays from its checkpoint"));
         }
         if !step.ended.is_empty() {
             let tables = step.ended.join(" and ");
@@ -254,39 +265,41 @@ pub(super) fn story(finding: &CheckFinding, effects: &[StepEffects]) -> Vec<(Str
         CheckTrial::SlowPartition => Some("one partition is read after the others"),
         CheckTrial::KnownLateness(_) => Some("by your fact or sample, a row can be this late"),
         CheckTrial::LateRow => {
-            Some("the last record is late; the rows are wrong also if it counts as dropped")
+            Some("the last record is late; the rows are wrong even if it counts as dropped")
         }
         CheckTrial::BriefDeletes => Some("the expected row is deleted, and then written again"),
         _ => None,
     };
     lines.extend(remark.map(event));
-    lines.extend(finding.case.is_sampled.then(|| event("this case varies rows of your sample")));
+    if finding.case.is_sampled {
+        lines.push(event("this case varies rows of your sample"));
+    }
     lines
 }
 
 fn cause_text(finding: &CheckFinding) -> String {
     match (&finding.violation, &finding.cause) {
-        (Some(violation), ..) => format!("a defect of Stormglass in {violation}"),
+        (Some(violation), ..) => format!("a Stormglass bug in {violation}"),
         (_, Some(cause)) => cause.message.clone(),
         _ if let Some(error) = &finding.failure => format!(
             "the query has a result, but the job fails on Flink: {}",
             error.trim_end_matches('.')
         ),
         _ if finding.blame == Blame::FlinkDefect => {
-            "Flink ends with other rows than the query means, and no hazard explains it".into()
+            "Flink's final rows differ from the batch result, and no hazard explains it".into()
         }
         _ if finding.blame == Blame::OtherValue => {
             "Flink (actual) and Stormglass (expected) differ in a function or a format, and either \
              can be wrong"
                 .into()
         }
-        _ => "no known hazard fits, so this may be a defect of Stormglass".into(),
+        _ => "no known hazard fits, so this may be a Stormglass bug".into(),
     }
 }
 
 /// Returns the label and the text of the remedy.
 fn remedy_text(finding: &CheckFinding) -> (&'static str, String) {
-    const TRIED: &str = "Remedy, tried on this and other cases";
+    const TRIED: &str = "Tested remedy";
     let general = match finding.blame.is_on_flink() {
         true => {
             "write the query in another way, or try another release. If Flink is right, \
@@ -300,11 +313,19 @@ fn remedy_text(finding: &CheckFinding) -> (&'static str, String) {
     match finding.kind() {
         Some(HazardKind::NonDeterministic) if !tried.holds => ("Advice, not tried", advice.into()),
         _ if !tried.holds => ("No remedy", format!("other cases are wrong if you {changes}")),
-        Some(HazardKind::Ttl) => (TRIED, format!("{advice}; these cases need: {changes}")),
+        Some(HazardKind::Ttl) => (
+            TRIED,
+            format!(
+                "{advice}. All tested inputs pass with \
+            {changes}"
+            ),
+        ),
         _ => (TRIED, changes),
     }
 }
 
+/// Returns the difference between the expected and the actual rows, with the wording that fits it.
+/// In `finding.wrong`, a negative count is a missing row and a positive count an extra row.
 fn wrong_rows(parsed: &ScenarioScript, finding: &CheckFinding) -> TableDiff {
     let mut diff = TableDiff::of_sink(Some(parsed), &finding.case.sink);
     if diff.columns.len() != finding.columns.len() {
@@ -313,11 +334,15 @@ fn wrong_rows(parsed: &ScenarioScript, finding: &CheckFinding) -> TableDiff {
     let (mut wrong, key) = (finding.wrong.clone(), diff.key_columns());
     let has_unmatched = finding.actual.values().any(|copies| *copies < 0);
     let mut missing = finding.wrong.iter().filter(|(_, copies)| **copies < 0);
+    // For a key collision, also show the sink's rows that have the key of a wrong row. Otherwise,
+    // recognise retractions without a matching row, and repeats of correct rows.
     if finding.case.trial == CheckTrial::SharedKeys && finding.cause.is_some() {
         diff.wording = Wording::Collision;
-        let mut kept = finding.actual.clone();
-        kept.retain(|row, _| wrong.keys().any(|lost| key.iter().all(|at| lost[*at] == row[*at])));
-        wrong.append(&mut kept);
+        let mut colliding = finding.actual.clone();
+        colliding.retain(|row, _| {
+            wrong.keys().any(|lost| key.iter().all(|column| lost[*column] == row[*column]))
+        });
+        wrong.append(&mut colliding);
     } else if has_unmatched && missing.all(|(row, copies)| finding.actual.get(row) == Some(copies))
     {
         diff.wording = Wording::Retraction;
@@ -379,7 +404,7 @@ impl ReportedHazard {
             view: location.and_then(|at| parsed.script().view_at(at.start)).map(String::from),
             operator: finding.operator.as_ref().map(|state| state.operator),
             cause: cause_text(finding),
-            input: story(finding, &[]),
+            input: history(finding, &[]),
             rows: wrong_rows(parsed, finding),
             remedy_sentence: format!("{label}: {remedy}."),
             remedy,
@@ -405,9 +430,9 @@ impl ReportedState {
                 Some(span) => format!("kept for about {span}"),
                 None if growth.is_bounded() => "constant".into(),
                 None if growth.entries_per_key.is_some() => {
-                    "without bound, with each new key or value".into()
+                    "unbounded, with each new key or value".into()
                 }
-                None => "without bound, with each new row".into(),
+                None => "unbounded, with each new row".into(),
             },
             sample_bytes: size.entry.map(|_| size.peak),
             day_bytes: after(1.0),
@@ -416,6 +441,7 @@ impl ReportedState {
     }
 }
 
+/// Describes a problem with the partition commits of a file sink.
 fn commit_text(sink: &str, finding: &CommitFinding) -> String {
     let delay = "`sink.partition-commit.delay`";
     let early = |evidence: &str| {
@@ -432,12 +458,13 @@ fn commit_text(sink: &str, finding: &CommitFinding) -> String {
     }
 }
 
+/// Joins what the report assumes: the conditions of skipped trials, and the length of partitions.
 fn assumptions(sinks: &[SinkCheck]) -> Option<String> {
     let skipped_trials = sinks.iter().flat_map(|sink| &sink.assumed);
     let untried = BTreeSet::from_iter(skipped_trials.map(|trial| assumption(*trial)));
     let mut assumed = Vec::new();
     if !untried.is_empty() {
-        assumed.push(Vec::from_iter(untried).join("; ") + " (--try all)");
+        assumed.push(Vec::from_iter(untried).join("; ") + " (test with --try all)");
     }
     for check in sinks {
         if let Some(finding @ CommitFinding::UnknownLength) = &check.commits {
@@ -460,7 +487,7 @@ fn limits(sinks: &[SinkCheck]) -> Vec<(NoteKind, String)> {
         }
     };
     let open = sinks.iter().flat_map(|sink| sink.open.keys());
-    add("values are left open", open.map(ToString::to_string).collect());
+    add("values are undetermined", open.map(ToString::to_string).collect());
     let undetermined = sinks.iter().flat_map(|sink| sink.undetermined.keys());
     add("some cases are not compared", undetermined.cloned().collect());
     let untried = sinks.iter().flat_map(|sink| &sink.untried);
@@ -475,7 +502,7 @@ fn data_notes(given: &GivenData, sinks: &[SinkCheck]) -> Vec<(NoteKind, String)>
     if !given.samples.is_empty() {
         let cases = plural(sinks.iter().filter_map(|sink| sink.sampled).sum(), "case");
         let samples = given.samples.join(", ");
-        let text = format!("{cases} with excerpts from {samples}, and a run with all");
+        let text = format!("{cases} with excerpts from {samples}, and one run with all records");
         notes.push((NoteKind::Limit, text));
     }
     if !given.facts.is_empty() {
@@ -484,15 +511,17 @@ fn data_notes(given: &GivenData, sinks: &[SinkCheck]) -> Vec<(NoteKind, String)>
     notes
 }
 
+/// Returns the limits and assumptions that the short report shows too.
 fn brief(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(NoteKind, String)> {
     let assumed = assumptions(sinks).map(|text| (NoteKind::Assumed, text));
     limits(sinks)
         .into_iter()
         .chain(assumed)
-        .chain(script_notes::brief(parsed, script_notes::STAND_INS_AND_CUTS, &[]))
+        .chain(script_notes::brief(parsed, script_notes::STUBS_AND_CUTS, &[]))
         .collect()
 }
 
+/// Returns the lines of the verbose section "Tried".
 fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, String)> {
     let mut notes = Vec::new();
     for SinkCheck { sink, tried, undetermined, failures, open, .. } in sinks {
@@ -504,7 +533,10 @@ fn notes(parsed: &ScenarioScript, sinks: &[SinkCheck]) -> Vec<(&'static str, Str
             ("not compared", format!("{sink} in {}, because {why}", plural(*cases, "plain case")))
         }));
         notes.extend(open.iter().map(|(cause, cases)| {
-            ("left open", format!("values of {sink} in {}: {cause}", plural(*cases, "plain case")))
+            (
+                "undetermined",
+                format!("values of {sink} in {}: {cause}", plural(*cases, "plain case")),
+            )
         }));
         for (trial, why, cases) in failures {
             let (cases, trial) = (plural(*cases, "case"), trial_words(*trial));
@@ -575,6 +607,7 @@ fn gap_text(parsed: &ScenarioScript, gap: SearchGap) -> String {
     }
 }
 
+/// Whether a finding shows a bug in Stormglass itself.
 fn has_own_defect(sinks: &[SinkCheck]) -> bool {
     sinks.iter().flat_map(SinkCheck::serious_findings).any(|finding| finding.violation.is_some())
 }
@@ -584,24 +617,27 @@ fn unsimulated_reason(runs: &[JobRun]) -> Option<String> {
 }
 
 /// Returns the verdict on a script, and its sentence.
-fn judge(
+fn decide_verdict(
     sinks: &[SinkCheck],
     allowed: &[String],
     report: &CheckReport,
     runs: &[JobRun],
 ) -> (Verdict, String) {
-    // The checked job is not the user's, so its findings are void.
+    // Part of the user's job is not simulated, so the findings may not apply to it.
     if let Some(reason) = unsimulated_reason(runs) {
-        return (Verdict::CouldNotJudge, reason);
+        return (Verdict::Inconclusive, reason);
     }
+    // Split the titles of the findings into those that `--allow` accepts and the others.
     let (mut accepted, mut open) = (Vec::new(), Vec::new());
     for finding in &report.findings {
         let list = if finding.allowed { &mut accepted } else { &mut open };
         list.push(finding.title());
     }
     let open = script_notes::distinct(open.into_iter());
-    let cases = plural(sinks.iter().map(SinkCheck::cases).sum(), "case");
+    let cases = plural(sinks.iter().map(SinkCheck::cases).sum(), "generated case");
     let mut findings = Vec::new();
+    // Collect a verdict and a reason from each source: findings without a case, findings of the
+    // search, gaps in the search, and failed runs. `decide` picks the worst.
     if report.findings.iter().any(|finding| finding.case.is_null() && !finding.allowed) {
         findings.push((Verdict::Hazard, open.join(", ")));
     }
@@ -618,13 +654,22 @@ fn judge(
         };
         findings.push((verdict, reason));
     }
-    findings.extend(report.gap.clone().map(|gap| (Verdict::CouldNotJudge, gap)));
+    findings.extend(report.gap.clone().map(|gap| (Verdict::Inconclusive, gap)));
     let failures = report.failed_runs.iter().flat_map(|run| &run.findings);
-    findings.extend(
-        failures.map(|it| (it.verdict, format!("{} in a run", it.id.replacen(':', " of ", 1)))),
-    );
-    for fate in runs.iter().flat_map(|run| &run.fates).filter(|fate| fate.accepted.is_some()) {
-        accepted.push(format!("{} in {}", fate.rule, fate.place));
+    findings.extend(failures.map(|failure| {
+        let invariant = failure.id.split(':').next().unwrap_or_default();
+        let text = match failure.verdict {
+            Verdict::Failed => format!("in a run, {} (invariant `{invariant}`)", failure.text),
+            _ => format!("{} in a run", failure.id.replacen(':', " of ", 1)),
+        };
+        (failure.verdict, text)
+    }));
+    for record_outcome in runs
+        .iter()
+        .flat_map(|run| &run.record_outcomes)
+        .filter(|record_outcome| record_outcome.accepted.is_some())
+    {
+        accepted.push(format!("{} in {}", record_outcome.rule, record_outcome.place));
     }
     let accepted = script_notes::distinct(accepted.into_iter());
     let other = if accepted.is_empty() { "" } else { " other" };
@@ -633,46 +678,51 @@ fn judge(
         text += &format!("; allowed: {}", accepted.join(", "));
     }
     if sinks.iter().any(|sink| sink.basis == CheckBasis::FlinkUndisturbed) {
-        text += "; compared only with the undisturbed run";
+        text += "; compared only with the run without faults";
     }
     if open.is_empty() && sinks.iter().any(|sink| !sink.open.is_empty()) {
-        text += "; the script leaves some values open";
+        text += "; the script leaves some values undetermined";
     }
     if sinks.iter().any(|sink| !sink.failures.is_empty()) {
         text += "; some rows fail the job";
     }
     let warnings = report.warnings.len() as u64;
     let mut clauses = vec![text];
-    clauses.extend((warnings > 0).then(|| plural(warnings, "warning")));
+    if warnings > 0 {
+        clauses.push(plural(warnings, "warning"));
+    }
     clauses.extend(report.caveats.clone());
-    if verdict == Verdict::Holds {
+    if verdict == Verdict::Passed {
         let assumed = Vec::from_iter(runs.iter().flat_map(|run| run.assumptions.clone()));
         clauses[0] += &unless_empty("; tested", &assumptions::scope(&assumed), "");
         clauses.extend(runs.iter().flat_map(|run| run.untested.clone()));
     }
+    // Several jobs can contribute the same clause, so remove repeats.
     let clauses = clauses.iter().flat_map(|clause| clause.split("; "));
     (verdict, script_notes::distinct(clauses).join("; "))
 }
 
 impl CheckReport {
-    /// Adds the losses in the samples themselves, which need no case.
-    fn account_for_fates(&mut self, all: &[Fate]) {
-        for fate in all {
-            let hazard = fate.rule.name();
-            let is_shown =
-                |it: &ReportedHazard| it.hazard == hazard && !it.allowed && !it.input.is_empty();
-            if fate.accepted.is_some() || self.findings.iter().any(is_shown) {
-                self.brief.push((NoteKind::Limit, fates::describe(fate)));
+    /// Reports the records that a run dropped, altered or repeated. They become a finding without a
+    /// case, or only a note if they are accepted or a case already shows the hazard.
+    fn add_record_outcomes(&mut self, outcomes: &[RecordOutcome]) {
+        for record_outcome in outcomes {
+            let hazard = record_outcome.rule.name();
+            let is_shown = |reported: &ReportedHazard| {
+                reported.hazard == hazard && !reported.allowed && !reported.input.is_empty()
+            };
+            if record_outcome.accepted.is_some() || self.findings.iter().any(is_shown) {
+                self.brief.push((NoteKind::Limit, record_outcomes::describe(record_outcome)));
                 continue;
             }
             let remedy = "correct the sample or the script";
             self.findings.push(ReportedHazard {
                 hazard,
-                id: format!("{hazard}:{}", fate.place),
+                id: format!("{hazard}:{}", record_outcome.place),
                 is_sampled: true,
-                sink: fate.place.clone(),
-                sink_title: fate.place.clone(),
-                cause: fates::describe(fate),
+                sink: record_outcome.place.clone(),
+                sink_title: record_outcome.place.clone(),
+                cause: record_outcomes::describe(record_outcome),
                 remedy: remedy.into(),
                 remedy_sentence: format!("Remedy: {remedy}."),
                 ..ReportedHazard::default()
@@ -680,7 +730,8 @@ impl CheckReport {
         }
     }
 
-    /// Adds the assumption of checkpoints, or the effects of having none. These need no case.
+    /// Notes that checkpoints are assumed to be on or, if they are off, reports the effects as a
+    /// warning or as a finding without a case.
     fn account_for_checkpoints(&mut self, scenario: &Scenario) {
         let (hazard, parsed) = (HazardKind::NoCheckpoints.name(), scenario.origin.script());
         let parsed = parsed.expect("only scripts are checked");
@@ -693,7 +744,7 @@ impl CheckReport {
         let cause = format!("checkpoints are off, so {effects}");
         let limit = "the cases restart from a checkpoint; only the run restarts without one";
         self.brief.push((NoteKind::Limit, limit.into()));
-        self.brief.dedup_by(|one, next| one.1 == next.1);
+        self.brief.dedup_by(|note, previous| note.1 == previous.1);
         let allowed = scenario.allows(hazard);
         if !allowed && !parsed.is_endless() {
             return self.warnings.push(cause);
@@ -727,29 +778,33 @@ impl CheckReport {
     ) {
         for run in &mut runs {
             self.warnings.append(&mut run.warnings);
-            self.account_for_fates(&run.fates);
+            self.add_record_outcomes(&run.record_outcomes);
             self.account_for_checkpoints(&run.scenario);
-            let is_shown = |id: &String| self.findings.iter().any(|it| it.id == *id && !it.allowed);
-            let is_new = |run: &FailedRun| run.findings.iter().any(|it| !is_shown(&it.id));
+            // Keep a failed run only if it shows something that the findings do not.
+            let is_shown = |id: &String| {
+                self.findings.iter().any(|finding| finding.id == *id && !finding.allowed)
+            };
+            let is_new =
+                |run: &FailedRun| run.findings.iter().any(|finding| !is_shown(&finding.id));
             let failure = run.failure.take().filter(is_new);
             self.failed_runs.extend(failure);
         }
         self.caveats =
             script_notes::distinct(runs.iter().filter_map(|run| run.scenario.input_caveat()));
         let gap = search_gap(sinks, allowed).map(|gap| gap_text(parsed, gap));
-        let doubt = runs.iter().find_map(|run| run.doubt.clone());
-        self.gap = unsimulated_reason(&runs).or(gap).or(doubt);
-        let (verdict, sentence) = judge(sinks, allowed, self, &runs);
+        let inconclusive = runs.iter().find_map(|run| run.inconclusive.clone());
+        self.gap = unsimulated_reason(&runs).or(gap).or(inconclusive);
+        let (verdict, sentence) = decide_verdict(sinks, allowed, self, &runs);
         self.decision = verdict;
-        let is_clear = verdict == Verdict::Holds
+        let is_clear = verdict == Verdict::Passed
             && self.warnings.is_empty()
             && sinks.iter().all(|sink| sink.failures.is_empty());
         let is_defect = self.findings.iter().any(|finding| finding.is_defect);
         self.verdict = match verdict {
-            Verdict::Holds if is_clear => "clear",
-            Verdict::Holds => "warning",
-            Verdict::Broken if is_defect && !has_own_defect(sinks) => "defect",
-            _ => verdict.label(),
+            Verdict::Passed if is_clear => "clear",
+            Verdict::Passed => "warning",
+            Verdict::Failed if is_defect && !has_own_defect(sinks) => "defect",
+            _ => verdict.name(),
         };
         self.summary = format!("{sentence}; on {}", self.engine);
     }
@@ -769,15 +824,15 @@ impl CheckReport {
         let on_data = data_notes(given, sinks);
         let findings = sinks.iter().flat_map(SinkCheck::serious_findings);
         let unknown =
-            job.lack_of_meaning.iter().map(|why| format!("the meaning is unknown: {why}"));
+            job.why_no_batch_result.iter().map(|why| format!("the batch result is unknown: {why}"));
         CheckReport {
             script: parsed.file.clone(),
             engine: job.engine(),
-            verdict: Verdict::CouldNotJudge.label(),
+            verdict: Verdict::Inconclusive.name(),
             summary: String::new(),
             assumed: None,
             gap: None,
-            decision: Verdict::CouldNotJudge,
+            decision: Verdict::Inconclusive,
             findings: findings.map(|found| ReportedHazard::new(job, found, allowed)).collect(),
             failed_runs: Vec::new(),
             caveats: Vec::new(),

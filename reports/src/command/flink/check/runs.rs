@@ -1,4 +1,5 @@
-//! The runs of a check: those of `run`, with its samples, expected rows and faults.
+//! The simulated runs that `check` performs, with the same samples, expected rows and faults as
+//! `run`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Scenario, TableOrigin};
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::outcome::assumptions::Assumed;
-use stormglass_scenarios::outcome::fates::{Acceptance, Fate};
+use stormglass_scenarios::outcome::record_outcomes::{Acceptance, RecordOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
 use stormglass_verdict::checks::Warning;
@@ -18,21 +19,24 @@ use crate::kinds::classify::Kind;
 use crate::report::PagePart;
 use crate::summary::Report;
 
-/// The run of the jobs that have the same settings.
+/// The results of one simulated run. Jobs that have the same settings share a run.
 pub(super) struct JobRun {
     pub(super) scenario: Arc<Scenario>,
-    /// The losses in the user's own records.
-    pub(super) fates: Vec<Fate>,
-    /// The sinks without a row, in a run that reads the rows of another job.
+    /// The harmful record outcomes, such as losses, except those accepted because the records are
+    /// generated.
+    pub(super) record_outcomes: Vec<RecordOutcome>,
+    /// Warnings about sinks that published no row. Only set if the run reads the rows of another
+    /// job.
     pub(super) warnings: Vec<String>,
-    /// The reason why it is not judged.
-    pub(super) doubt: Option<String>,
+    /// The reason why it is inconclusive.
+    pub(super) inconclusive: Option<String>,
     pub(super) failure: Option<FailedRun>,
-    /// The clauses of its first line on the parts that it has not tested.
+    /// The clauses of its verdict line about parts that were not tested.
     pub(super) untested: Vec<String>,
     pub(super) assumptions: Vec<Assumed>,
 }
 
+/// The violations of a run, with its report section and its case file.
 pub(crate) struct FailedRun {
     pub(crate) job: String,
     pub(crate) findings: Vec<RunFinding>,
@@ -50,6 +54,7 @@ pub(crate) struct RunFinding {
 }
 
 impl JobRun {
+    /// Simulates the run that `setup` describes, and extracts what `check` reports.
     pub(super) fn new(setup: Setup) -> Result<JobRun, Diagnostic> {
         let (outcome, scenario) = (setup.clone().run(), Arc::clone(&setup.scenario));
         let report = Report::of_run(&setup, &outcome, "");
@@ -57,8 +62,8 @@ impl JobRun {
         let finding = |violation: &Violation| {
             let invariant = violation.invariant();
             let id = match &violation.finding {
-                // The check has findings of its own for these.
-                Finding::NoCheckpoints { .. } | Finding::FateRefused { .. } => return None,
+                // `check` reports these separately.
+                Finding::NoCheckpoints { .. } | Finding::OutcomeRefused { .. } => return None,
                 Finding::HazardOccurred { hazard, component, .. } => {
                     format!("{}:{}", hazard.0, setup.topology.component(*component).name)
                 }
@@ -66,28 +71,38 @@ impl JobRun {
                 _ => invariant.name().into(),
             };
             let verdict =
-                if invariant == Invariant::Hazard { Verdict::Hazard } else { Verdict::Broken };
+                if invariant == Invariant::Hazard { Verdict::Hazard } else { Verdict::Failed };
             Some(RunFinding { id, verdict, text: names.finding(&violation.finding) })
         };
         let findings = Vec::from_iter(outcome.violations().iter().filter_map(finding));
         let mut failure = None;
         if !findings.is_empty() {
-            let mut part = report.findings();
+            let mut part = report.findings(false);
             part.title = format!("The run with seed {} fails", outcome.seed);
             let case = files::case_text(Case::new(&scenario, &outcome)?, Kind::Sql.name());
             let (job, path) = (scenario.name.clone(), files::case_path(&outcome));
             failure = Some(FailedRun { job, findings, part, case, path });
         }
-        let own = outcome.fates.harms().filter(|fate| fate.accepted != Some(Acceptance::Generated));
+        let harmful_outcomes = outcome
+            .record_outcomes
+            .harms()
+            .filter(|record_outcome| record_outcome.accepted != Some(Acceptance::Generated));
         let mut topics = scenario.script_topics().into_iter();
         let reads_jobs =
             topics.any(|(table, topic)| scenario.origin_of(table, topic) == TableOrigin::Inserts);
-        let silent =
-            outcome.warnings.iter().filter(|it| matches!(it, Warning::NothingPublished { .. }));
+        let empty_sink_warnings = outcome
+            .warnings
+            .iter()
+            .filter(|warning| matches!(warning, Warning::NothingPublished { .. }));
         Ok(JobRun {
-            warnings: silent.filter(|_| reads_jobs).map(|it| names.warning(it)).collect(),
-            fates: own.cloned().collect(),
-            doubt: outcome.unjudged().map(|doubt| format!("in a run, {}", names.doubt(doubt))),
+            warnings: empty_sink_warnings
+                .filter(|_| reads_jobs)
+                .map(|warning| names.warning(warning))
+                .collect(),
+            record_outcomes: harmful_outcomes.cloned().collect(),
+            inconclusive: outcome
+                .inconclusive_reason()
+                .map(|reason| format!("in a run, {}", names.inconclusive_reason(reason))),
             failure,
             untested: report.untested_parts(),
             assumptions: outcome.assumptions.clone(),

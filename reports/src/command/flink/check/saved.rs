@@ -1,4 +1,4 @@
-//! The case of a hazard in a file.
+//! Saves and replays the case file of a hazard that `check` found.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -13,7 +13,7 @@ use stormglass_topologies::Registry;
 
 use super::job::CheckedJob;
 use super::page;
-use super::report::{ReportedHazard, story};
+use super::report::{ReportedHazard, history};
 use crate::command::flink::saved_job::{Detail, Rerun, SavedJob, header};
 use crate::command::to_json;
 use crate::page::Terminal;
@@ -25,7 +25,7 @@ pub(crate) struct SavedHazard {
     job: SavedJob,
     case: CheckCase,
     hazard: String,
-    /// The sentence on the remedy, which rests on other cases, too.
+    /// The remedy. It is saved because it was verified on other cases, which a replay does not run.
     remedy: String,
 }
 
@@ -55,13 +55,14 @@ fn header_of(hazard: &ReportedHazard) -> CaseHeader {
 }
 
 impl SavedHazard {
+    /// Replays the saved case, and reports whether its rows are still wrong.
     pub(crate) fn rerun(&self, detail: Detail, registry: &Registry) -> Result<Rerun, Diagnostic> {
         let scenario = self.job.load()?.prepared(registry, 0)?;
         let job = CheckedJob::load(&scenario, registry)?;
         let kind = HazardKind::ALL.iter().copied().find(|kind| kind.name() == self.hazard);
         let flink = job.flink.as_ref().filter(|_| self.case.basis != CheckBasis::Stormglass);
         let without_finding = |verdict: Verdict, why: String| Rerun {
-            page: Page::new(verdict, verdict.label(), &why),
+            page: Page::new(verdict, verdict.name(), &why),
             header: header(verdict.name(), None, &why),
             json: json!(why),
         };
@@ -69,23 +70,23 @@ impl SavedHazard {
             Ok(Some(replayed)) => replayed,
             Ok(None) => {
                 let why = format!("the rows of `{}` are right", self.case.sink);
-                return Ok(without_finding(Verdict::Holds, why));
+                return Ok(without_finding(Verdict::Passed, why));
             }
-            Err(why) => return Ok(without_finding(Verdict::CouldNotJudge, why)),
+            Err(why) => return Ok(without_finding(Verdict::Inconclusive, why)),
         };
-        let mut now = ReportedHazard::new(&job, &finding, &[]);
-        now.remedy_sentence.clone_from(&self.remedy);
+        let mut reported = ReportedHazard::new(&job, &finding, &[]);
+        reported.remedy_sentence.clone_from(&self.remedy);
         if detail == Detail::AllSteps {
-            now.input = story(&finding, &effects);
+            reported.input = history(&finding, &effects);
         }
         let verdict = finding.verdict(&scenario.allow_hazards);
         let label = match verdict {
-            Verdict::Holds => "allowed",
-            _ if now.is_defect => now.verdict(),
-            _ => verdict.label(),
+            Verdict::Passed => "allowed",
+            _ if reported.is_defect => reported.verdict(),
+            _ => verdict.name(),
         };
-        let mut page = Page::new(verdict, label, now.title());
-        page.add(page::hazard(&job.parsed.file, &now, Terminal::of_stdout()));
-        Ok(Rerun { page, json: json!(now), header: header_of(&now) })
+        let mut page = Page::new(verdict, label, reported.title());
+        page.add(page::hazard(&job.parsed.file, &reported, Terminal::of_stdout()));
+        Ok(Rerun { page, json: json!(reported), header: header_of(&reported) })
     }
 }

@@ -1,4 +1,8 @@
-//! Reads the facts and samples of a check, and puts the flaws of samples into words.
+//! Reads the user's facts and samples for `check`, and describes problems in the samples.
+//!
+//! A *fact* is a statement about all records of a table, given with `--fact`. A *sample* is a file
+//! of real records, and a *flaw* is a record in it that contradicts a fact or the table's
+//! definition. A `Root` identifies a record by partition and offset.
 
 use std::sync::Arc;
 
@@ -14,6 +18,7 @@ use stormglass_topologies::Registry;
 use crate::files::Files;
 use crate::text::words::{Names, plural};
 
+/// The parsed facts and samples, and the texts about them for the report.
 #[derive(Default)]
 pub(super) struct GivenData {
     pub(super) data: UserData,
@@ -21,7 +26,7 @@ pub(super) struct GivenData {
     /// The size and the table of each sample, in words.
     pub(super) samples: Vec<String>,
     pub(super) warnings: Vec<String>,
-    /// The run of the samples, if there are any.
+    /// The prepared run that reads the samples, if there are any.
     pub(super) setup: Option<Setup>,
 }
 
@@ -51,27 +56,27 @@ fn lines_of(files: &Files, source: &InputSource, records: usize) -> Option<Vec<u
 
 /// Describes a flaw without the values of its rows.
 fn flaw_text(flaw: &SampleFlaw, place: &dyn Fn(Root) -> String) -> String {
-    let (own, earlier) = (place(flaw.position), place(flaw.earlier));
+    let (record, earlier) = (place(flaw.position), place(flaw.earlier));
     match &flaw.kind {
-        FlawKind::Unreadable(why) => format!("{own}: {why}"),
-        FlawKind::Deletes => format!("{own} deletes a row"),
+        FlawKind::Unreadable(why) => format!("{record}: {why}"),
+        FlawKind::Deletes => format!("{record} deletes a row"),
         FlawKind::Differs(column) if flaw.position == flaw.earlier => {
-            format!("{own} changes `{column}`")
+            format!("{record} changes `{column}`")
         }
-        FlawKind::Differs(column) => format!("{own} differs from {earlier} in `{column}`"),
+        FlawKind::Differs(column) => format!("{record} differs from {earlier} in `{column}`"),
         FlawKind::Late(millis) => {
-            let limit = if flaw.fact.is_none() { ", more than the WATERMARK waits" } else { "" };
-            format!("{own} is {} behind {earlier}{limit}", duration_text(*millis))
+            let limit = if flaw.fact.is_none() { ", more than the WATERMARK allows" } else { "" };
+            format!("{record} is {} behind {earlier}{limit}", duration_text(*millis))
         }
         FlawKind::SplitKey => format!(
-            "{own} has the key of {earlier} in another partition, so either can be read last; \
+            "{record} has the key of {earlier} in another partition, so either can be read last; \
              partition the topic by the PRIMARY KEY"
         ),
-        FlawKind::RepeatedKey => format!("{own} inserts the PRIMARY KEY of {earlier} again"),
-        FlawKind::PartialOldRow => format!("the old row in {own} lacks values of {earlier}"),
-        FlawKind::KeyChange => format!("{own} changes a PRIMARY KEY"),
+        FlawKind::RepeatedKey => format!("{record} inserts the PRIMARY KEY of {earlier} again"),
+        FlawKind::PartialOldRow => format!("the old row in {record} lacks values of {earlier}"),
+        FlawKind::KeyChange => format!("{record} changes a PRIMARY KEY"),
         FlawKind::UnknownOldRow => format!(
-            "{own} retracts a row that the sample does not have; if the topic lacks it too, add \
+            "{record} retracts a row that the sample does not have; if the topic lacks it too, add \
              --try unknown-retraction,duplicates"
         ),
     }
@@ -82,8 +87,9 @@ impl GivenData {
         let mut given = GivenData { facts: scenario.topology.facts.clone(), ..Default::default() };
         for (number, text) in (1..).zip(&given.facts) {
             let added =
-                StatedFact::parse(text).and_then(|it| given.data.add_fact(&script.job, &it));
-            // The fact can be about a table of another job.
+                StatedFact::parse(text).and_then(|fact| given.data.add_fact(&script.job, &fact));
+            // If only one job of the script is selected, the fact may be about a table of another
+            // job, so the error is ignored.
             if let Err(error) = added
                 && scenario.topology.job.is_none()
             {
@@ -122,7 +128,8 @@ impl GivenData {
                 continue;
             }
             if topic.partitions > 1 {
-                // At an even rate, the records of all partitions arrive in the order of the file.
+                // To find line numbers, read the sample again at an even rate: the records of all
+                // partitions then arrive in the order of the file.
                 let mut even = scenario.clone();
                 even.input.pace = Pace::Rate;
                 even.topics.values_mut().for_each(|topic| topic.pace = Pace::Rate);
@@ -130,9 +137,9 @@ impl GivenData {
             }
             let lines = lines_of(files, &topic.source, records.len());
             let place = |position: Root| {
-                let at = records.iter().position(|(other, _)| *other == position).unwrap_or(0);
-                let line = lines.as_ref().and_then(|lines| lines.get(at));
-                line.map_or(format!("record {}", at + 1), |line| format!("line {line}"))
+                let index = records.iter().position(|(other, _)| *other == position).unwrap_or(0);
+                let line = lines.as_ref().and_then(|lines| lines.get(index));
+                line.map_or(format!("record {}", index + 1), |line| format!("line {line}"))
             };
             for flaw in &flaws {
                 let text = flaw_text(flaw, &place);

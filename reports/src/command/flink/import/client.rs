@@ -17,6 +17,7 @@ use crate::files;
 #[cfg(feature = "tls")]
 mod tls;
 
+/// Maximum size of a response body.
 const MAX_BYTES: u64 = 100 << 20;
 
 pub(super) struct RestClient<'a> {
@@ -58,13 +59,14 @@ impl<'a> RestClient<'a> {
         if cfg!(not(feature = "tls")) && (is_https || ca_cert.is_some()) {
             let message = "HTTPS and --ca-cert need the feature `tls`, which this build lacks";
             return Err(Diagnostic::new(&shown_address, message)
-                .help("use a released program, or build it with `--features tls`"));
+                .help("use a release binary, or build it with `--features tls`"));
         }
         let (agent, headers) = (config.build().into(), read_headers(headers)?);
         Ok(RestClient { status, agent, address: address.into(), shown_address, headers })
     }
 }
 
+/// Parses the values of `--header`. `@FILE` reads one header per line from a file.
 fn read_headers(arguments: &[String]) -> Result<Vec<(HeaderName, HeaderValue)>, Diagnostic> {
     let lines = arguments.iter().map(|header| {
         header.strip_prefix('@').map_or(Ok(header.clone()), |file| files::read(Path::new(file)))
@@ -75,7 +77,8 @@ fn read_headers(arguments: &[String]) -> Result<Vec<(HeaderName, HeaderValue)>, 
         Some((name.trim().parse().ok()?, value.trim().parse().ok()?))
     });
     headers.collect::<Option<_>>().ok_or_else(|| {
-        Diagnostic::new("--header", "this is no header").help("write 'Authorization: Bearer TOKEN'")
+        Diagnostic::new("--header", "this is not a valid header")
+            .help("write 'Authorization: Bearer TOKEN'")
     })
 }
 
@@ -87,12 +90,12 @@ impl JobManager for RestClient<'_> {
         };
         let failed = |error: ureq::Error| match error {
             ureq::Error::Timeout(_) => {
-                problem("there is no answer in time".into(), "raise --timeout, or try again later")
+                problem("the request timed out".into(), "raise --timeout, or try again later")
             }
             #[cfg(feature = "tls")]
             error if tls::is_certificate_refused(&error) => problem(
                 format!("the connection failed: {error}"),
-                "name the cluster's authority with --ca-cert",
+                "name the cluster's certificate authority with --ca-cert",
             ),
             error => problem(format!("the request failed: {error}"), ADDRESS),
         };
@@ -106,7 +109,7 @@ impl JobManager for RestClient<'_> {
             let help = match reply.status().as_u16() {
                 404 => return Ok(Value::Null),
                 401 | 403 => "give a valid token: --header 'Authorization: Bearer TOKEN'",
-                300..=399 => "name the address to which it leads, or give a token with --header",
+                300..=399 => "name the address that it redirects to, or give a token with --header",
                 _ => "the job manager may be starting or electing a leader: try again",
             };
             return Err(problem(format!("the answer is HTTP {}", reply.status()), help));

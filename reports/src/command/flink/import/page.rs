@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use stormglass_flink::config::UnusedKey;
 use stormglass_flink::import::{
-    Compared, FlinkJob, ImportWarning, JobComparison, PastFailure, Twin,
+    Compared, FlinkJob, ImportWarning, JobComparison, JobModel, PastFailure,
 };
 use stormglass_studies::failover::TriedSettings;
 use stormglass_studies::sweep::grid::Unit;
@@ -20,13 +20,15 @@ use crate::text::words::{count, plural};
 
 pub(super) struct ImportPage<'a> {
     pub(super) job: &'a FlinkJob<'a>,
-    pub(super) twin: &'a Twin,
+    pub(super) model: &'a JobModel,
     pub(super) comparison: JobComparison<'a>,
+    /// The simulated results for the job's current settings.
     pub(super) candidate: &'a TriedSettings,
     pub(super) failures: &'a [PastFailure<'a>],
     pub(super) folder: &'a Path,
 }
 
+/// Formats the real and the simulated value of a metric.
 fn cells<T: Copy>(figure: Compared<T>, format: impl Fn(T) -> String) -> [String; 2] {
     [figure.real, figure.simulated].map(|value| value.map_or("unknown".into(), &format))
 }
@@ -68,9 +70,9 @@ impl ImportPage<'_> {
         overload(self.candidate).into_iter().chain(others).collect()
     }
 
-    /// Returns the values that the API does not tell, as `key = value` with the reason.
+    /// Returns the values that the REST API does not provide, as `key = value` with the reason.
     fn assumptions(&self) -> impl Iterator<Item = (String, &str)> {
-        self.twin.settings.iter().filter(|setting| setting.is_assumed).map(|setting| {
+        self.model.settings.iter().filter(|setting| setting.is_assumed).map(|setting| {
             let key = setting.path.trim_start_matches("topology.vertices.");
             (format!("{key} = {}", setting.value), setting.origin.as_str())
         })
@@ -78,7 +80,7 @@ impl ImportPage<'_> {
 
     /// Returns labelled lines on the assumed values, and on the options without effect.
     fn setting_notes(&self, terminal: Terminal) -> Vec<(&'static str, String)> {
-        let mut unused = self.twin.unused_keys(self.job);
+        let mut unused = self.model.unused_keys(self.job);
         let mut notes = Vec::new();
         if terminal.is_verbose() {
             for (number, (setting, why)) in self.assumptions().enumerate() {
@@ -154,9 +156,9 @@ impl ImportPage<'_> {
             "  stormglass advise {scenario} --mtbf 2d --max-recovery 5min --max-latency 2min\n"
         );
         if self.failures.iter().any(|failure| failure.restart.is_some()) {
-            next += &format!("  stormglass calibrate {scenario} --measured {failures}\n");
+            next += &format!("  stormglass import failures {scenario} --measured {failures}\n");
         }
-        let mut page = Page::answer(format!("Wrote {scenario} for the job {}", self.twin.title));
+        let mut page = Page::answer(format!("Wrote {scenario} for the job {}", self.model.title));
         page.lead.table_apart(table);
         page.lead.verbatim(labelled_list(&entries, 0, 18, terminal));
         page.add(PagePart::of_text("Next", next));

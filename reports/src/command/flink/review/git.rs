@@ -1,4 +1,4 @@
-//! The files of an earlier revision, from the user's own `git`.
+//! Checks out an earlier revision of a project, using the installed `git`.
 
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
@@ -7,16 +7,18 @@ use stormglass_format::problem::Diagnostic;
 use tempfile::TempDir;
 
 pub(super) struct Repository {
+    /// The top-level directory of the repository.
     top: PathBuf,
-    /// The working directory, which can lie outside.
+    /// The working directory, which can lie outside the repository.
     here: PathBuf,
 }
 
 /// A copy of a revision, which is removed when it is dropped.
 pub(super) struct RevisionCopy {
     _folder: TempDir,
+    /// The directory in the copy that corresponds to the top level of the repository.
     tree: PathBuf,
-    /// The counterpart of the working directory.
+    /// The directory in the copy that corresponds to the working directory.
     pub(super) root: PathBuf,
 }
 
@@ -28,6 +30,7 @@ fn without_root(path: &Path) -> PathBuf {
     path.components().filter(|part| matches!(part, Component::Normal(_))).collect()
 }
 
+/// Runs a git command, and returns the first line of its output.
 fn output(git: &mut Command) -> Result<String, Diagnostic> {
     let output = git.output().map_err(|error| problem(format!("git does not start: {error}")))?;
     let line = |bytes| String::from_utf8_lossy(bytes).lines().next().unwrap_or("").to_string();
@@ -71,6 +74,8 @@ impl Repository {
     /// Copies a revision through an index of its own, so the repository stays as it is.
     pub(super) fn check_out(&self, revision: &str) -> Result<RevisionCopy, Diagnostic> {
         let folder = tempfile::tempdir().map_err(problem)?;
+        // The copy mirrors absolute paths below a temporary folder, so that relative paths from the
+        // working directory stay valid.
         let [tree, root] =
             [&self.top, &self.here].map(|path| folder.path().join("tree").join(without_root(path)));
         let git = |arguments: &[&str]| {
@@ -81,12 +86,12 @@ impl Repository {
         let commit = format!("{revision}^{{commit}}");
         let commit =
             git(&["rev-parse", "--verify", "--end-of-options", &commit]).map_err(|_| {
-                problem(format!("`{revision}` is no commit of this repository"))
+                problem(format!("`{revision}` is not a commit in this repository"))
                     .help("name a branch, tag or commit; a shallow clone must fetch it first")
             })?;
         git(&["read-tree", &commit])?;
         git(&["checkout-index", "--all", &format!("--prefix={}/", tree.display())])?;
-        // The loader knows the top of a repository by this entry.
+        // The project loader recognizes the repository root by this entry.
         std::fs::create_dir_all(tree.join(".git")).map_err(problem)?;
         std::fs::create_dir_all(&root).map_err(problem)?;
         Ok(RevisionCopy { _folder: folder, tree, root })

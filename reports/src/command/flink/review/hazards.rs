@@ -1,4 +1,5 @@
-//! The findings on hazards and state: the difference between two reports of `check`.
+//! Review findings about hazards and state size, from comparing the `check` reports of both
+//! versions.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use stormglass_studies::sweep::grid::Unit;
 use stormglass_verdict::finding::Invariant;
 
 use super::report::ReviewFinding;
-use super::report::Severity::{Change, Harm, Note, Unjudged};
+use super::report::Severity::{Change, Harm, Inconclusive, Note};
 use super::report::Topic::{Hazards, Limit, State};
 use super::sinks::list;
 use crate::command::flink::check::report::{CheckReport, ReportedHazard};
@@ -21,14 +22,16 @@ use crate::command::flink::check::{Examined, saved};
 use crate::plot::quantity;
 use crate::text::words::plural;
 
-/// Share within which two estimates of state count as equal: each has its own generated rows.
+/// Relative difference up to which two state size estimates count as equal. Each is measured on its
+/// own generated rows, so they are noisy.
 const SIZE_NOISE: f64 = 0.05;
-const UNJUDGED: &str = "hazards are not judged";
+const UNCHECKED: &str = "hazards are not checked";
 
-/// Reports a new version that `check` refuses, as for a sample that it can no longer read.
+/// Returns the finding for a new version that `check` refuses, for example because it can no longer
+/// read a sample.
 pub(super) fn refusal(problem: &Diagnostic) -> ReviewFinding {
     ReviewFinding::note(Hazards, format!("`check` refuses {}", problem.source))
-        .rated(Unjudged, UNJUDGED)
+        .rated(Inconclusive, UNCHECKED)
         .with_evidence(&problem.message)
         .with_id("hazards:unknown")
 }
@@ -37,6 +40,8 @@ fn parsed(checked: &Examined) -> &ScenarioScript {
     checked.scenario.origin.script().expect("only scripts are checked")
 }
 
+/// Returns the finding for a hazard of the new version. `age` relates it to the old version, such
+/// as "new" or "worse".
 fn new_hazard(hazard: &ReportedHazard, script: &str, age: &str) -> ReviewFinding {
     let allowed = if hazard.allowed { " and allowed" } else { "" };
     let mut finding = ReviewFinding::note(Hazards, format!("{age}{allowed}: {}", hazard.title()));
@@ -50,24 +55,32 @@ fn new_hazard(hazard: &ReportedHazard, script: &str, age: &str) -> ReviewFinding
     finding.rated(if hazard.allowed { Change } else { Harm }, "a hazard is new").with_id(&hazard.id)
 }
 
-/// Returns the warnings that the old version lacks. Their places and numbers do not count.
+/// Returns the warnings that the old version lacks. Locations and numbers are ignored in the
+/// comparison.
 fn new_warnings(old: Option<&Examined>, new: &Examined) -> Vec<ReviewFinding> {
     let words = |warning: &str| {
         warning.split_once(": ").map_or(warning, |(_, rest)| rest).replace(char::is_numeric, "")
     };
-    let known = Vec::from_iter(old.iter().flat_map(|old| &old.report.warnings).map(|it| words(it)));
+    let known = Vec::from_iter(
+        old.iter().flat_map(|old| &old.report.warnings).map(|warning| words(warning)),
+    );
     let added = new.report.warnings.iter().filter(|warning| !known.contains(&words(warning)));
     let finding = ReviewFinding::note(Hazards, "new warning of `check`");
-    added.map(|it| finding.clone().rated(Change, "a warning is new").with_evidence(it)).collect()
+    added
+        .map(|warning| finding.clone().rated(Change, "a warning is new").with_evidence(warning))
+        .collect()
 }
 
+/// Compares the estimated state sizes. The finding is only a note unless more operators have
+/// unbounded state.
 fn state(old: Option<&CheckReport>, new: &CheckReport) -> ReviewFinding {
-    let unbounded = |report: &CheckReport| report.state.iter().filter(|it| !it.bounded).count();
+    let unbounded =
+        |report: &CheckReport| report.state.iter().filter(|state| !state.bounded).count();
     let bytes = |report: &CheckReport| -> Option<f64> {
         report.state.iter().map(|state| Some(state.month_bytes? as f64)).sum()
     };
     let words = |report: &CheckReport| {
-        let size = bytes(report).map_or("unknown size".into(), |it| quantity(it, Unit::Bytes));
+        let size = bytes(report).map_or("unknown size".into(), |size| quantity(size, Unit::Bytes));
         match unbounded(report) {
             _ if report.state.is_empty() => "none".to_string(),
             0 => format!("{size}, bounded"),
@@ -75,12 +88,14 @@ fn state(old: Option<&CheckReport>, new: &CheckReport) -> ReviewFinding {
         }
     };
     let (before, after) = (old.map(words), words(new));
-    let load = format!(" (30 days of {})", new.load);
+    let load = format!(" (after 30 days of {})", new.load);
     let load = if new.state.is_empty() || bytes(new).is_none() { "" } else { &load };
     let is_alike = old.is_some_and(|old| {
         let sizes = bytes(old).zip(bytes(new));
         unbounded(old) == unbounded(new)
-            && sizes.is_some_and(|(was, is)| (is - was).abs() <= was * SIZE_NOISE)
+            && sizes.is_some_and(|(old_bytes, new_bytes)| {
+                (new_bytes - old_bytes).abs() <= old_bytes * SIZE_NOISE
+            })
     });
     let text = match before {
         Some(before) if before == after => format!("as before: {after}{load}"),
@@ -89,41 +104,50 @@ fn state(old: Option<&CheckReport>, new: &CheckReport) -> ReviewFinding {
         None => format!("{after}{load}"),
     };
     match old.is_some_and(|old| unbounded(new) > unbounded(old)) {
-        true => ReviewFinding::note(State, text).rated(Change, "more state has no bound"),
+        true => ReviewFinding::note(State, text).rated(Change, "more state is unbounded"),
         false => ReviewFinding::note(State, text),
     }
 }
 
-/// Compares two checks, and adds the new hazards to the `cases`.
+/// Compares the checks of both versions. Adds the case of each new hazard or failed run to `cases`,
+/// as a name and its JSON.
 pub(super) fn findings(
     old: Option<Examined>,
     new: &Examined,
     sinks: &[SinkPair],
     cases: &mut Vec<(String, String)>,
 ) -> Vec<ReviewFinding> {
-    let is_same = |was: &ReportedHazard, is: &ReportedHazard| {
-        let is_pair = |pair: &SinkPair| pair.names[0] == was.sink && pair.names[1] == is.sink;
-        (was.hazard, was.operator) == (is.hazard, is.operator)
-            && (was.id == is.id || sinks.iter().any(is_pair))
+    let is_same = |earlier: &ReportedHazard, later: &ReportedHazard| {
+        let is_pair =
+            |pair: &SinkPair| pair.names[0] == earlier.sink && pair.names[1] == later.sink;
+        (earlier.hazard, earlier.operator) == (later.hazard, later.operator)
+            && (earlier.id == later.id || sinks.iter().any(is_pair))
     };
+    // Whether the new version has a shorter state TTL than the old one.
     let expires_sooner = old.as_ref().is_some_and(|old| {
         let [before, after] = [old, new].map(|checked| {
             let expiring = checked.sizes.iter().filter(|size| size.growth.expires);
             BTreeSet::from_iter(expiring.filter_map(|size| size.growth.horizon))
         });
-        before.iter().zip(&after).any(|(was, is)| is < was)
+        before.iter().zip(&after).any(|(earlier, later)| later < earlier)
             || !after.is_empty() && after.last() < before.last()
     });
+    // Each hazard of the new version removes its match from `gone`, which leaves the fixed ones.
     let mut gone = Vec::from_iter(old.iter().flat_map(|old| &old.report.findings));
+    // The report lists the findings of the search first and in this order, so the two can be walked
+    // together.
     let mut searched = new.sinks.iter().flat_map(SinkCheck::serious_findings);
     let (mut findings, mut remaining) = (Vec::new(), Vec::new());
     for hazard in &new.report.findings {
-        let before = gone.iter().position(|was| is_same(was, hazard)).map(|at| gone.remove(at));
+        let before = gone
+            .iter()
+            .position(|earlier| is_same(earlier, hazard))
+            .map(|index| gone.remove(index));
         let case = searched.next();
         let is_worse = expires_sooner && hazard.hazard == HazardKind::Ttl.name();
         let age = match before {
             Some(_) if is_worse => "worse",
-            Some(was) if hazard.allowed || !was.allowed => {
+            Some(earlier) if hazard.allowed || !earlier.allowed => {
                 remaining.push(hazard.title());
                 continue;
             }
@@ -132,17 +156,19 @@ pub(super) fn findings(
             None => "new",
         };
         let finding = new_hazard(hazard, &new.report.script, age);
-        // The hazard was allowed for the old time to live.
+        // A shorter TTL is harmful even if the hazard is allowed, because it was allowed for the
+        // old TTL.
         findings.push(if is_worse { finding.rated(Harm, "state expires sooner") } else { finding });
         let name = format!("{}-{}", hazard.sink, hazard.hazard);
         cases.extend(case.map(|case| (name, saved::case_json(&new.scenario, case, hazard))));
     }
-    let known = old.iter().flat_map(|old| &old.report.failed_runs).flat_map(|run| &run.findings);
-    let known = Vec::from_iter(known.map(|finding| &finding.id));
+    let known_ids =
+        old.iter().flat_map(|old| &old.report.failed_runs).flat_map(|run| &run.findings);
+    let known_ids = Vec::from_iter(known_ids.map(|finding| &finding.id));
     for run in &new.report.failed_runs {
         for RunFinding { id, verdict, text } in &run.findings {
-            // Expected rows are a demand on each version.
-            if known.contains(&id) && !id.starts_with(Invariant::ExpectedRows.name()) {
+            // Each version must produce the expected rows, even if the old one did not.
+            if known_ids.contains(&id) && !id.starts_with(Invariant::ExpectedRows.name()) {
                 remaining.push(id.replacen(':', " in ", 1));
                 continue;
             }
@@ -155,13 +181,19 @@ pub(super) fn findings(
     let mut parts = Vec::new();
     if let Some(gap) = &new.report.gap {
         let finding = ReviewFinding::note(Hazards, "`check` has no verdict").with_evidence(gap);
-        findings.push(finding.rated(Unjudged, UNJUDGED).with_id("hazards:unknown"));
+        findings.push(finding.rated(Inconclusive, UNCHECKED).with_id("hazards:unknown"));
     } else {
-        parts.extend(findings.is_empty().then(|| "none new".to_string()));
+        if findings.is_empty() {
+            parts.push("none new".to_string());
+        }
         let titles = list(gone.iter().map(|hazard| hazard.title()));
-        parts.extend((!gone.is_empty()).then(|| format!("gone: {titles}")));
+        if !gone.is_empty() {
+            parts.push(format!("gone: {titles}"));
+        }
     }
-    parts.extend((!remaining.is_empty()).then(|| format!("as before: {}", list(&remaining))));
+    if !remaining.is_empty() {
+        parts.push(format!("as before: {}", list(&remaining)));
+    }
     if !parts.is_empty() {
         let headline = if findings.is_empty() { "no new hazard" } else { "" };
         findings.push(ReviewFinding::note(Hazards, parts.join("; ")).rated(Note, headline));

@@ -1,4 +1,5 @@
-//! The findings on settings, and on the parts of a project beside its SQL. None has a value.
+//! Review findings about settings and other non-SQL parts of a project. They never quote a value,
+//! which could be a secret.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use stormglass_flink_rules::options::table::CHECKPOINT_INTERVAL;
 use stormglass_sql_plan::AppliedOption;
 
 use super::report::ReviewFinding;
-use super::report::Severity::{Change, Harm, Unjudged};
+use super::report::Severity::{Change, Harm, Inconclusive};
 use super::report::Topic::Project;
 use super::sinks::list;
 use crate::command::flink::upgrade::versions::ProjectVersion;
@@ -21,8 +22,10 @@ fn changed_keys<K: Ord + Clone, V: PartialEq>([old, new]: [BTreeMap<K, V>; 2]) -
 
 /// Returns the values that each setting has in the cluster, and at the inserts.
 fn settings(version: &ProjectVersion) -> BTreeMap<&String, Vec<&String>> {
-    let sets = version.parsed().script().job.inserts.iter().flat_map(|it| &it.settings.sets);
-    let cluster = version.scenario.topology.flink_options.iter().filter(|it| it.0 != DEFAULTS);
+    let sets =
+        version.parsed().script().job.inserts.iter().flat_map(|insert| &insert.settings.sets);
+    let cluster =
+        version.scenario.topology.flink_options.iter().filter(|option| option.0 != DEFAULTS);
     let mut values = BTreeMap::<_, Vec<_>>::new();
     for (key, value) in cluster.chain(sets.map(|set| (&set.key, &set.value))) {
         values.entry(key).or_default().push(value);
@@ -31,19 +34,21 @@ fn settings(version: &ProjectVersion) -> BTreeMap<&String, Vec<&String>> {
     values
 }
 
-/// Returns for each sink whether its job or its cluster sets an interval of checkpoints.
+/// Returns for each sink whether its job or its cluster sets a checkpoint interval.
 fn checkpointed_sinks(version: &ProjectVersion) -> BTreeMap<&String, bool> {
     let inserts = version.parsed().script().job.inserts.iter();
     let is_interval = |option: &AppliedOption| option.key == CHECKPOINT_INTERVAL;
-    inserts.map(|it| (&it.sink, it.settings.applied.iter().any(is_interval))).collect()
+    inserts.map(|insert| (&insert.sink, insert.settings.applied.iter().any(is_interval))).collect()
 }
 
+/// Compares the settings, checkpointing, secrets and other files of the old and the new version.
 pub(super) fn findings(versions @ [_, new]: [&ProjectVersion; 2]) -> Vec<ReviewFinding> {
     let (mut findings, mut parts) = (Vec::new(), Vec::new());
     let keys = changed_keys(versions.map(settings));
     if !keys.is_empty() {
-        let finding = ReviewFinding::note(Project, format!("other values of {}", list(&keys)));
+        let finding = ReviewFinding::note(Project, format!("changed settings: {}", list(&keys)));
         let sets = new.parsed().script().settings().sets.iter();
+        // Locate the finding at the first `SET` of a changed key, if there is one.
         let first = sets.filter(|set| keys.contains(&set.key)).take(1);
         let finding = first.fold(finding, |finding, set| finding.at(new.parsed(), &set.location));
         findings.push(finding.rated(Change, "settings change"));
@@ -52,36 +57,38 @@ pub(super) fn findings(versions @ [_, new]: [&ProjectVersion; 2]) -> Vec<ReviewF
     let lost = before.iter().filter(|(sink, was)| **was && after.get(*sink) == Some(&false));
     let lost = Vec::from_iter(lost.map(|(sink, _)| sink_title(new.parsed(), sink)));
     if !lost.is_empty() {
-        let text = format!("nothing sets an interval of checkpoints any more for {}", list(lost));
+        let text = format!("no checkpoint interval is set any more for {}", list(lost));
         let finding = ReviewFinding::note(Project, text).with_id(HazardKind::NoCheckpoints.name());
         findings.push(finding.rated(Harm, "checkpoints are gone"));
     }
     if versions[0].project.shown_secrets != new.project.shown_secrets {
-        let text = "a secret placeholder changes, and runs compute with its stand-in";
+        let text = "a secret placeholder changes, and runs compute with its substitute";
         let finding = ReviewFinding::note(Project, text).with_id("secrets");
-        findings.push(finding.rated(Unjudged, "an edit is not simulated"));
+        findings.push(finding.rated(Inconclusive, "an edit is not simulated"));
     }
     for part in changed_keys(versions.map(|version| version.project.parts())) {
-        let mut unjudged = |id: &str, text: &str| {
+        let mut inconclusive = |id: &str, text: &str| {
             let finding = ReviewFinding::note(Project, text).with_id(id);
-            findings.push(finding.rated(Unjudged, "an edit is not simulated"));
+            findings.push(finding.rated(Inconclusive, "an edit is not simulated"));
         };
         match part {
-            ProjectPart::Functions => unjudged(
+            ProjectPart::Functions => inconclusive(
                 "functions",
-                "functions have other code, and the input may miss its effect",
+                "the code of functions changes, and the input may not reach the change",
             ),
-            ProjectPart::UnfollowedCode => {
-                unjudged("programs", "a program changes a condition or a stream that is not read")
-            }
-            ProjectPart::Code => parts.push("code of programs (only their SQL is compared)".into()),
+            ProjectPart::UnfollowedCode => inconclusive(
+                "source-files",
+                "a source file changes a condition or a stream that is not analysed",
+            ),
+            ProjectPart::Code => parts.push("source files (only their SQL is compared)".into()),
             ProjectPart::Runner => {
-                unjudged("runner", "image, jar, class or args of the manifest change")
+                inconclusive("runner", "image, jar, class or args of the manifest change")
             }
-            ProjectPart::Release => unjudged("release", "the release of Flink changes"),
-            ProjectPart::LeftOut(path) => {
-                unjudged(&format!("left-out:{path}"), &format!("{path} changes, but is left out"))
-            }
+            ProjectPart::Release => inconclusive("release", "the Flink release changes"),
+            ProjectPart::LeftOut(path) => inconclusive(
+                &format!("left-out:{path}"),
+                &format!("{path} changes, but is left out"),
+            ),
             ProjectPart::Configuration => {
                 parts.push("configuration (only its simulated options are compared)".into())
             }
@@ -92,7 +99,9 @@ pub(super) fn findings(versions @ [_, new]: [&ProjectVersion; 2]) -> Vec<ReviewF
             ProjectPart::Expected(sink) => parts.push(format!("expected rows of {sink}")),
         }
     }
-    findings.extend((!parts.is_empty()).then(|| edited(parts)));
+    if !parts.is_empty() {
+        findings.push(edited(parts));
+    }
     findings
 }
 

@@ -1,4 +1,7 @@
 //! The findings of a review, and its verdict.
+//!
+//! Each finding has a topic, which labels its line, and a severity. The highest severity determines
+//! the verdict.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,9 +15,9 @@ use crate::report::{CiFinding, Page, PagePart, Urgency};
 
 /// Maximum number of findings of one topic in a short report.
 const SHOWN_FINDINGS: usize = 4;
-/// The first parts of the names of the findings that `check` does not have.
+/// Prefixes of the finding ids that only `review` produces.
 const OWN_IDS: &str = "fails unshown schema removed options fields restore rows hazards statements \
-    functions programs release runner secrets left-out old-version";
+    functions source-files release runner secrets left-out old-version";
 
 /// The questions that a review answers, in the order of its page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -35,21 +38,22 @@ impl Topic {
     }
 }
 
+/// How serious a finding is, in ascending order. `Harm` fails the review.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Severity {
     Note,
     /// An effect that the author may intend, or has accepted.
     Change,
-    Unjudged,
+    Inconclusive,
     Harm,
 }
 
 impl Severity {
     fn verdict(self) -> Verdict {
         match self {
-            Severity::Note | Severity::Change => Verdict::Holds,
-            Severity::Unjudged => Verdict::CouldNotJudge,
+            Severity::Note | Severity::Change => Verdict::Passed,
+            Severity::Inconclusive => Verdict::Inconclusive,
             Severity::Harm => Verdict::Hazard,
         }
     }
@@ -59,13 +63,14 @@ impl Severity {
 pub(super) struct ReviewFinding {
     pub(super) topic: Topic,
     pub(super) severity: Severity,
-    /// The finding's part of the verdict; may be empty.
+    /// The phrase that the finding adds to the verdict line if it has the highest severity; may be
+    /// empty.
     pub(super) headline: &'static str,
-    /// Never quotes a record.
+    /// The description. It never quotes a record, so it is safe to publish.
     pub(super) text: String,
     /// An example or an error, which can quote records.
     pub(super) evidence: Option<String>,
-    /// The value of `--allow` for it.
+    /// The name by which `--allow` accepts the finding.
     pub(super) id: Option<String>,
     /// File and line in the new version.
     pub(super) place: Option<(String, usize)>,
@@ -77,6 +82,7 @@ impl ReviewFinding {
         ReviewFinding { topic, severity, headline: "", text, evidence: None, id: None, place: None }
     }
 
+    /// Sets the severity, and the phrase for the verdict line.
     pub(super) fn rated(self, severity: Severity, headline: &'static str) -> Self {
         ReviewFinding { severity, headline, ..self }
     }
@@ -89,9 +95,10 @@ impl ReviewFinding {
         ReviewFinding { evidence: Some(evidence.into()), ..self }
     }
 
+    /// Locates the finding at a byte range of the script, unless only Flink can plan the script.
     pub(super) fn at(self, parsed: &ScenarioScript, location: &Range<usize>) -> Self {
         let place = parsed.unplanned.is_none().then(|| parsed.place(location));
-        ReviewFinding { place: place.map(|it| (it.file, it.line)), ..self }
+        ReviewFinding { place: place.map(|place| (place.file, place.line)), ..self }
     }
 
     fn urgency(&self) -> Urgency {
@@ -99,7 +106,7 @@ impl ReviewFinding {
             Severity::Note if self.topic == Topic::Limit => Urgency::Warning,
             Severity::Note => Urgency::Note,
             Severity::Change => Urgency::Accepted,
-            Severity::Unjudged => Urgency::Unjudged,
+            Severity::Inconclusive => Urgency::Inconclusive,
             Severity::Harm => Urgency::Failure,
         }
     }
@@ -116,7 +123,7 @@ impl ReviewFinding {
 pub(super) struct ReviewReport {
     pub(super) old: String,
     pub(super) new: String,
-    /// The file of the findings that have no place.
+    /// The file to which findings without a location are attributed.
     #[serde(skip)]
     pub(super) main_file: String,
     pub(super) engine: String,
@@ -134,19 +141,23 @@ impl ReviewReport {
     pub(super) fn accept(&mut self, ids: &[String]) {
         for id in ids {
             let mut is_used = false;
-            for finding in self.findings.iter_mut().filter(|it| {
-                it.id.as_ref() == Some(id)
-                    && (it.severity > Severity::Change || Self::is_own_id(id))
+            // An accepted finding is lowered to `Change`, which passes.
+            for finding in self.findings.iter_mut().filter(|finding| {
+                finding.id.as_ref() == Some(id)
+                    && (finding.severity > Severity::Change || Self::is_own_id(id))
             }) {
                 finding.severity = finding.severity.min(Severity::Change);
                 finding.text += " (accepted)";
                 is_used = true;
             }
-            let stale = ReviewFinding::note(Topic::Limit, format!("--allow {id} has no finding"));
-            self.findings.extend((!is_used && Self::is_own_id(id)).then_some(stale));
+            let stale =
+                ReviewFinding::note(Topic::Limit, format!("--allow {id} matches no finding"));
+            if !is_used && Self::is_own_id(id) {
+                self.findings.push(stale);
+            }
         }
         self.findings.sort_by_key(|finding| (finding.topic, std::cmp::Reverse(finding.severity)));
-        self.findings.dedup_by(|one, next| one.sentence() == next.sentence());
+        self.findings.dedup_by(|later, earlier| later.sentence() == earlier.sentence());
     }
 
     pub(super) fn decision(&self) -> Verdict {
@@ -162,7 +173,7 @@ impl ReviewReport {
             Severity::Note if self.is_changed => "same results",
             Severity::Note => "no change",
             Severity::Change => "changed",
-            Severity::Unjudged => "not judged",
+            Severity::Inconclusive => "inconclusive",
             Severity::Harm => "harmful",
         }
     }
@@ -170,7 +181,8 @@ impl ReviewReport {
     /// Returns the headlines of the findings that decide the verdict.
     pub(super) fn summary(&self) -> String {
         if !self.is_changed {
-            return "the versions differ at most in comments, layout and secrets".into();
+            return "the versions are equal, apart from comments, whitespace and credentials"
+                .into();
         }
         let mut parts = Vec::new();
         for ReviewFinding { severity, headline, .. } in &self.findings {
@@ -189,7 +201,7 @@ impl ReviewReport {
         }
         let limit = if terminal.is_verbose() { usize::MAX } else { SHOWN_FINDINGS };
         let mut ids = BTreeSet::new();
-        for findings in self.findings.chunk_by(|one, next| one.topic == next.topic) {
+        for findings in self.findings.chunk_by(|previous, next| previous.topic == next.topic) {
             let label = findings[0].topic.label();
             for finding in findings.iter().take(limit) {
                 let (mut part, message) = (PagePart::new(finding.urgency()), finding.sentence());

@@ -1,4 +1,5 @@
-//! The findings on the savepoint: the report of `upgrade`, in one sentence for each job.
+//! Review findings about restoring the savepoint: one sentence per job, summarizing
+//! `review --savepoint-only`.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use stormglass_runner::verdict::Verdict;
 use stormglass_sql_plan::FlinkVersion;
 
 use super::report::ReviewFinding;
-use super::report::Severity::{Change, Harm, Note, Unjudged};
+use super::report::Severity::{Change, Harm, Inconclusive, Note};
 use super::report::Topic::{Limit, Restore};
 use crate::command::flink::upgrade::report::{UpgradeReport, stateless_warning};
 use crate::command::flink::upgrade::saved::UpgradeCase;
@@ -16,7 +17,8 @@ use crate::command::flink::upgrade::versions::ProjectVersion;
 use crate::files::hosts::Hosts;
 use crate::text::words::plural;
 
-/// Returns the only line of the new version that has the text of an old line.
+/// Finds where a line of the old version is in the new one. Returns `None` unless exactly one new
+/// line has the same text.
 fn moved_line(versions: [&ProjectVersion; 2], file: &str, line: usize) -> Option<(String, usize)> {
     let [mut old, new] = versions.map(|version| {
         let parsed = version.parsed();
@@ -32,7 +34,7 @@ fn moved_line(versions: [&ProjectVersion; 2], file: &str, line: usize) -> Option
     }
 }
 
-/// Says that the model has the rules of another release than the project's.
+/// Notes that the restore rules are those of Flink 2.3, if the project uses Flink 1.
 fn other_release(versions @ [_, new]: [&ProjectVersion; 2]) -> Option<ReviewFinding> {
     let is_older = new.parsed().script().job.version == FlinkVersion::V1_20;
     let [before, after] = versions.map(|version| {
@@ -43,12 +45,14 @@ fn other_release(versions @ [_, new]: [&ProjectVersion; 2]) -> Option<ReviewFind
         false => {
             let text = "Flink 1, unlike 2.3, can refuse state that gains or loses a time to live";
             ReviewFinding::note(Restore, text)
-                .rated(Unjudged, "the restore is not judged")
+                .rated(Inconclusive, "the restore is not checked")
                 .with_id("restore:unknown")
         }
     })
 }
 
+/// Summarizes the upgrade of one job in a finding, with the most severe harmful effect and its
+/// location. `job` names the job if there are several.
 fn finding(
     report: &UpgradeReport,
     versions: [&ProjectVersion; 2],
@@ -64,7 +68,8 @@ fn finding(
         }
         false => finding.text += &start.outcome,
     }
-    let effects = start.states.iter().flat_map(|it| it.effects.iter().map(move |one| (it, one)));
+    let effects =
+        start.states.iter().flat_map(|state| state.effects.iter().map(move |one| (state, one)));
     let harms = effects.filter(|(_, effect)| effect.harmful);
     if let Some((state, effect)) = harms.clone().rev().max_by_key(|(_, effect)| effect.kind) {
         let age = if state.is_new { "" } else { "old " };
@@ -77,14 +82,14 @@ fn finding(
     }
     let names = Vec::from_iter(BTreeSet::from_iter(harms.map(|(_, effect)| effect.effect)));
     match start.decision {
-        Verdict::Holds => finding.rated(Note, "the savepoint restores"),
-        Verdict::CouldNotJudge => {
-            finding.rated(Unjudged, "the restore is not judged").with_id("restore:unknown")
+        Verdict::Passed => finding.rated(Note, "the savepoint restores"),
+        Verdict::Inconclusive => {
+            finding.rated(Inconclusive, "the restore is not checked").with_id("restore:unknown")
         }
         _ if start.phase.is_some() => {
             finding.rated(Harm, "the savepoint is refused").with_id("restore:refused")
         }
-        _ if names.is_empty() => finding.rated(Harm, "rows are wrong").with_id("restore:broken"),
+        _ if names.is_empty() => finding.rated(Harm, "rows are wrong").with_id("restore:failed"),
         _ => {
             let id = format!("restore:{}", names.join("+"));
             finding.rated(Harm, "the restored state is wrong").with_id(id)
@@ -114,11 +119,14 @@ pub(super) fn findings(
         case.numbers = numbers;
         let report = case.run(&new.registry)?;
         let mut finding = finding(&report, versions, case.job_title());
-        let is_own = |pair: &&SinkPair| {
-            let mut inserts = scripts[1].job.inserts.iter().filter(|it| it.sink == pair.names[1]);
+        let is_written_by_job = |pair: &&SinkPair| {
+            let mut inserts =
+                scripts[1].job.inserts.iter().filter(|insert| insert.sink == pair.names[1]);
             numbers.is_none_or(|[_, job]| inserts.any(|insert| insert.job == job))
         };
-        let edited = sinks.iter().filter(is_own).min_by_key(|pair| pair.has_same_definition);
+        // A finding without a location points to a sink of this job, preferably an edited one.
+        let edited =
+            sinks.iter().filter(is_written_by_job).min_by_key(|pair| pair.has_same_definition);
         if let (None, Some(pair)) = (&finding.place, edited) {
             finding = finding.at(new.parsed(), &pair.location);
         }
@@ -130,6 +138,7 @@ pub(super) fn findings(
             false => findings.push(finding),
         }
     }
+    // Unedited jobs that restore share a single finding.
     if let [first, others @ ..] = &mut restored[..]
         && !others.is_empty()
     {
@@ -139,15 +148,17 @@ pub(super) fn findings(
     findings.extend(restored.into_iter().take(1));
     findings.extend(other_release(versions));
     let pairs = job_pairs(scripts);
+    // A job that occurs in several pairs was split (old side) or is the result of a merge (new
+    // side).
     let is_regrouped =
-        |side: usize| BTreeSet::from_iter(pairs.iter().map(|it| it[side])).len() < pairs.len();
+        |side: usize| BTreeSet::from_iter(pairs.iter().map(|pair| pair[side])).len() < pairs.len();
     let text = "jobs are merged or split, and each new job can start from only one savepoint";
     if is_regrouped(0) || is_regrouped(1) {
         let finding = ReviewFinding::note(Restore, text).with_id("restore:regrouped");
         findings.push(finding.rated(Harm, "jobs are regrouped"));
     } else if case.numbers.is_none()
         && pairs.len() > 1
-        && findings.iter().any(|it| it.severity == Harm)
+        && findings.iter().any(|finding| finding.severity == Harm)
     {
         findings.push(ReviewFinding::note(Limit, "on Flink, all INSERTs count as one job"));
     }

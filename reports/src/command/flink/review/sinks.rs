@@ -1,4 +1,7 @@
-//! The findings on rows and tables.
+//! Review findings about changed result rows and changed table definitions.
+//!
+//! Both versions of the script run on the same input, and the rows of each sink are compared.
+//! Arrays of two hold the old version first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +11,7 @@ use stormglass_flink::upgrade::{HostedUpgrade, UpgradeInput};
 use stormglass_format::scenario::ScenarioScript;
 
 use super::report::ReviewFinding;
-use super::report::Severity::{Change, Harm, Note, Unjudged};
+use super::report::Severity::{Change, Harm, Inconclusive, Note};
 use super::report::Topic::{Limit, Project, Rows, Tables};
 use crate::text::difference::{TableDiff, Wording, cells, paired};
 use crate::text::script::sink_title;
@@ -17,6 +20,7 @@ use crate::text::words::{count, plural};
 /// Maximum number of names in a list.
 const SHOWN_NAMES: usize = 4;
 
+/// Joins names with commas, and abbreviates a long list to "... and 3 more".
 pub(super) fn list(names: impl IntoIterator<Item = impl ToString>) -> String {
     let names = Vec::from_iter(names.into_iter().map(|name| name.to_string()));
     match names.len().saturating_sub(SHOWN_NAMES) {
@@ -37,7 +41,8 @@ pub(super) struct RowSearch<'a> {
 
 impl RowSearch<'_> {
     /// Compares the sinks on the sample, and on rows that are generated for both scripts and for
-    /// each alone. Rows for both avoid the values on which one of them fails.
+    /// each alone. Rows generated for both avoid values on which either script fails, so only the
+    /// other inputs can reveal such a failure.
     pub(super) fn findings(&self, edits: &ScriptEdits) -> Vec<ReviewFinding> {
         let scripts @ [old, new] = self.scripts.map(ScenarioScript::script);
         let generated = [[old, new], [old, old], [new, new]].into_iter().map(|pair| {
@@ -46,17 +51,19 @@ impl RowSearch<'_> {
             (false, input.map_err(|error| error.message))
         });
         let inputs = self.sample.map(|input| (true, Ok(input.clone()))).into_iter();
+        // Compare on each input. Keep the row differences, the first failure of the new job, and
+        // one remark about inputs that could not be compared.
         let (mut tables, mut failure, mut remark) = (Vec::new(), None, None);
         let inputs = Vec::from_iter(inputs.chain(generated));
         for (is_sample, input) in inputs.iter().cloned() {
             let origin = if is_sample { "the sample" } else { "generated input" };
-            match input.and_then(|it| compare_rows(scripts, &edits.sinks, &it, self.hosted)) {
+            match input.and_then(|input| compare_rows(scripts, &edits.sinks, &input, self.hosted)) {
                 Ok(RowComparison::Tables(rows)) => tables.push((origin, rows)),
                 Ok(RowComparison::Failed([before, Some(error)]))
                     if is_sample || before.is_none() =>
                 {
-                    let others = if before.is_none() { "unlike" } else { "like" };
-                    let text = format!("{others} the old job, the new one fails on {origin}");
+                    let relation = if before.is_none() { "unlike" } else { "like" };
+                    let text = format!("{relation} the old job, the new one fails on {origin}");
                     let finding = ReviewFinding::note(Rows, text).with_evidence(error);
                     let id = if is_sample { "fails:sample" } else { "fails" };
                     failure.get_or_insert(finding.rated(Harm, "the job can fail").with_id(id));
@@ -77,7 +84,7 @@ impl RowSearch<'_> {
                     let finding = ReviewFinding::note(Rows, format!("not compared on {origin}"));
                     remark = Some(
                         finding
-                            .rated(Unjudged, "rows are unknown")
+                            .rated(Inconclusive, "rows are unknown")
                             .with_id("rows:unknown")
                             .with_evidence(why),
                     );
@@ -86,23 +93,27 @@ impl RowSearch<'_> {
         }
         let casts = BTreeSet::from_iter(edits.sinks.iter().flat_map(|pair| &pair.new_casts));
         if failure.is_none() && !casts.is_empty() {
-            let text =
-                format!("a CAST now gets each text of {}, and can fail the job", list(casts));
+            let text = format!(
+                "a CAST now applies to every value of {}, and can fail the job",
+                list(casts)
+            );
             let finding = ReviewFinding::note(Rows, text).with_id("fails");
-            failure = Some(finding.rated(Unjudged, "a cast may fail"));
+            failure = Some(finding.rated(Inconclusive, "a cast may fail"));
         }
         let edited = edits.sinks.iter().find(|pair| !pair.has_same_definition);
         let mut findings =
-            Vec::from_iter(failure.into_iter().chain(remark).map(|it| match edited {
-                Some(pair) => it.at(self.scripts[1], &pair.location),
-                None => it,
+            Vec::from_iter(failure.into_iter().chain(remark).map(|finding| match edited {
+                Some(pair) => finding.at(self.scripts[1], &pair.location),
+                None => finding,
             }));
+        // Give each changed or edited sink its own finding. Unedited sinks without a difference are
+        // summarized; `downstream` has those that read an edited table.
         let (mut same, mut downstream) = (Vec::new(), Vec::new());
         let inputs = Vec::from_iter(inputs.into_iter().flat_map(|(_, input)| input));
         let is_planned = self.scripts.iter().all(|parsed| parsed.unplanned.is_none());
-        for (at, pair) in edits.sinks.iter().enumerate() {
+        for (index, pair) in edits.sinks.iter().enumerate() {
             let title = sink_title(self.scripts[1], &pair.names[1]);
-            let runs = tables.iter().map(|(origin, rows)| (*origin, &rows[at]));
+            let runs = tables.iter().map(|(origin, rows)| (*origin, &rows[index]));
             let finding = match runs.clone().find(|(_, rows)| !rows.is_empty()) {
                 Some((origin, rows)) => changed_rows(&title, origin, rows),
                 None if pair.has_same_definition => {
@@ -125,7 +136,9 @@ impl RowSearch<'_> {
         };
         if !downstream.is_empty() {
             let text = format!("{}: the same query, but over an edited table", named(downstream));
-            findings.push(ReviewFinding::note(Rows, text).rated(Change, "later tables can change"));
+            findings.push(
+                ReviewFinding::note(Rows, text).rated(Change, "downstream tables can change"),
+            );
         }
         if !same.is_empty() {
             let is_alone = findings.is_empty() && edits.removed_sinks.is_empty();
@@ -138,6 +151,8 @@ impl RowSearch<'_> {
     }
 }
 
+/// Returns the finding for an edited sink whose rows show no difference. It is inconclusive unless
+/// the input reaches the edit.
 fn unshown(title: &str, pair: &SinkPair, rows: usize, is_reached: bool) -> ReviewFinding {
     let has_other_columns = !pair.added_columns.is_empty() || !pair.removed_columns.is_empty();
     let scope = if has_other_columns { " in the columns that stay" } else { "" };
@@ -151,24 +166,28 @@ fn unshown(title: &str, pair: &SinkPair, rows: usize, is_reached: bool) -> Revie
     }
     let text = format!("{title}: edited, but {result}; give rows that reach the edit with --input");
     ReviewFinding::note(Rows, text)
-        .rated(Unjudged, "no row shows the effect of an edit")
+        .rated(Inconclusive, "no row shows the effect of an edit")
         .with_id(format!("unshown:{}", pair.names[1]))
 }
 
+/// Returns the finding for a sink whose rows differ, with counts and one example. A removed and an
+/// added row with the same key count as one changed row.
 fn changed_rows(title: &str, origin: &str, rows: &RowChanges) -> ReviewFinding {
     let pairs = paired([&rows.gone[..], &rows.added[..]], &rows.key, Vec::as_slice);
     let mut changed = Vec::from_iter(pairs.iter().filter_map(|[old, new]| old.zip(*new)));
     if rows.key.is_empty() {
         changed.clear();
     }
-    let differing =
-        (0..rows.columns.len()).filter(|at| changed.iter().any(|(old, new)| old[*at] != new[*at]));
-    let columns = format!("changed in {}", list(differing.map(|at| &rows.columns[at])));
-    let [gone, added] = [&rows.gone, &rows.added].map(|all| all.len() - changed.len());
-    let kinds = [(changed.len(), &*columns), (gone, "gone"), (added, "new")];
+    let differing = (0..rows.columns.len())
+        .filter(|column| changed.iter().any(|(old, new)| old[*column] != new[*column]));
+    let columns =
+        format!("changed (columns: {})", list(differing.map(|column| &rows.columns[column])));
+    let [gone, added] = [&rows.gone, &rows.added].map(|side_rows| side_rows.len() - changed.len());
+    let kinds = [(changed.len(), &*columns), (gone, "disappeared"), (added, "appeared")];
     let [missing, surplus] = pairs[0].map(|row| Vec::from_iter(row.map(|row| (cells(row), 1))));
-    let key = rows.key.iter().take(SHOWN_NAMES).map(|at| rows.columns[*at].clone()).collect();
-    let first = TableDiff {
+    let key =
+        rows.key.iter().take(SHOWN_NAMES).map(|column| rows.columns[*column].clone()).collect();
+    let example = TableDiff {
         columns: rows.columns.clone(),
         key,
         missing,
@@ -178,22 +197,27 @@ fn changed_rows(title: &str, origin: &str, rows: &RowChanges) -> ReviewFinding {
     let parts = kinds.into_iter().filter(|(number, _)| *number > 0);
     let parts = Vec::from_iter(parts.map(|(rows, kind)| format!("{} {kind}", count(rows as u64))));
     let total = plural(rows.totals[0] as u64, "row");
-    ReviewFinding::note(Rows, format!("{title} had {total} on {origin}; {}", parts.join("; ")))
+    ReviewFinding::note(Rows, format!("{title} had {total} on {origin}; now {}", parts.join(", ")))
         .rated(Change, "rows change")
-        .with_evidence(format!("e.g. {}", first.example().unwrap_or_default()))
+        .with_evidence(format!("e.g. {}", example.example().unwrap_or_default()))
 }
 
+/// Returns the finding for a sink whose columns, key or name change, if any do.
 fn schema(pair: &SinkPair) -> Option<ReviewFinding> {
     let retyped = pair.retyped_columns.iter();
     let retyped = list(retyped.map(|(name, [old, new])| format!("{name} from {old} to {new}")));
     let part = |verb: &str, names: String| (!names.is_empty()).then(|| format!("{verb} {names}"));
     let mut parts = Vec::from_iter(part("loses", list(&pair.removed_columns)));
     parts.extend(part("changes", retyped));
-    parts.extend(pair.has_other_key.then(|| "has another primary key".into()));
+    if pair.has_other_key {
+        parts.push("changes its primary key".into());
+    }
     let breaks_readers = !parts.is_empty();
     parts.extend(part("gains", list(&pair.added_columns)));
     let [old, new] = &pair.names;
-    parts.extend((old != new).then(|| format!("was named {old}")));
+    if old != new {
+        parts.push(format!("was named {old}"));
+    }
     let finding = ReviewFinding::note(Tables, format!("{new} {}", parts.join("; ")));
     (!parts.is_empty()).then(|| match breaks_readers {
         true => finding.rated(Harm, "readers can break").with_id(format!("schema:{new}")),
@@ -201,13 +225,14 @@ fn schema(pair: &SinkPair) -> Option<ReviewFinding> {
     })
 }
 
-/// Returns the findings that need no run.
+/// Returns the findings that follow from the declarations alone: changed schemas, added and removed
+/// sinks, table options and other statements.
 pub(super) fn declarations(
     edits: &ScriptEdits,
     [old, new]: [&ScenarioScript; 2],
 ) -> Vec<ReviewFinding> {
     let note = |text: String| ReviewFinding::note(Tables, text);
-    let schemas = edits.sinks.iter().filter_map(|it| Some(schema(it)?.at(new, &it.location)));
+    let schemas = edits.sinks.iter().filter_map(|pair| Some(schema(pair)?.at(new, &pair.location)));
     let mut findings = Vec::from_iter(schemas);
     for sink in &edits.removed_sinks {
         let finding = note(format!("{} is no longer written", sink_title(old, sink)));
@@ -220,8 +245,8 @@ pub(super) fn declarations(
     for TableEdit { name, location, options, tuning, rigid_format, loses_transactions } in
         &edits.tables
     {
-        let unjudged = |kind: &str, text| {
-            let finding = note(text).rated(Unjudged, "a table can have other records");
+        let inconclusive = |kind: &str, text| {
+            let finding = note(text).rated(Inconclusive, "a table's records can differ");
             finding.with_id(format!("{kind}:{name}")).at(new, location)
         };
         if *loses_transactions {
@@ -231,23 +256,28 @@ pub(super) fn declarations(
         }
         if !options.is_empty() {
             let text = format!("{name} changes {}; its records can differ", list(options));
-            findings.push(unjudged("options", text));
+            findings.push(inconclusive("options", text));
         }
         if let Some(format) = rigid_format {
-            let text = format!("{name} has other fields in {format}; old records may not fit them");
-            findings.push(unjudged("fields", text));
+            let text =
+                format!("{name} changes its fields in {format}; old records may not fit them");
+            findings.push(inconclusive("fields", text));
         }
-        findings
-            .extend((!tuning.is_empty()).then(|| note(format!("{name} tunes {}", list(tuning)))));
+        if !tuning.is_empty() {
+            findings.push(note(format!("{name} tunes {}", list(tuning))));
+        }
     }
     let [gone, added] = &edits.statements;
     let places = added.iter().map(|location| new.place(location).to_string());
-    let places = list(places.chain(gone.iter().map(|it| format!("old {}", old.place(it)))));
+    let places =
+        list(places.chain(gone.iter().map(|location| format!("old {}", old.place(location)))));
     if !places.is_empty() {
         let text = format!("the effect of a changed statement is not simulated: {places}");
         let finding = ReviewFinding::note(Project, text).with_id("statements");
-        let finding = finding.rated(Unjudged, "an edit is not simulated");
-        findings.push(added.iter().take(1).fold(finding, |it, location| it.at(new, location)));
+        let finding = finding.rated(Inconclusive, "an edit is not simulated");
+        findings.push(
+            added.iter().take(1).fold(finding, |finding, location| finding.at(new, location)),
+        );
     }
     findings
 }

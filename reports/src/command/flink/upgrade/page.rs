@@ -1,4 +1,8 @@
-//! The report of an upgrade.
+//! Renders the report of `review --savepoint-only` as text and as JSON.
+//!
+//! A *start* is one attempt to start the new job from the savepoint. The first decides the verdict;
+//! a second, if any, has the opposite `ignore-unclaimed-state` option. An *effect* is what happens
+//! to an operator's state, such as being kept or lost.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +19,8 @@ use crate::text::words::{plural, unless_empty};
 /// Maximum number of effects in the short report of an upgrade that restores.
 const SHOWN_EFFECTS: usize = 3;
 
-/// Lists each effect once with its places, the most severe first. A short report has only those
-/// that bear on results, in the words of SQL.
+/// Lists each effect once with its places, the most severe first. A short report lists only those
+/// that affect results, and names operators in SQL terms.
 fn effects(start: &StartReport, is_verbose: bool) -> Vec<(&'static str, String)> {
     let mut shared: Vec<(&EffectReport, Vec<String>)> = Vec::new();
     for state in &start.states {
@@ -42,7 +46,7 @@ fn effects(start: &StartReport, is_verbose: bool) -> Vec<(&'static str, String)>
     lines.collect()
 }
 
-/// Says in a few lines what an upgrade that restores has changed and kept.
+/// Summarizes which state a successful upgrade changed and kept.
 fn restored(start: &StartReport) -> Vec<(&'static str, String)> {
     let mut lines = effects(start, false);
     if lines.len() > SHOWN_EFFECTS {
@@ -51,10 +55,10 @@ fn restored(start: &StartReport) -> Vec<(&'static str, String)> {
     }
     let kept =
         start.states.iter().filter(|state| state.effects[0].kind == StateEffect::Kept).count();
-    let all = plural(start.states.len() as u64, "operator");
+    let total = plural(start.states.len() as u64, "operator");
     let sinks = script_notes::distinct(start.rows.iter().map(|(title, _)| title.as_str()));
-    let sinks = unless_empty("; a new job has other rows in ", &sinks.join(", "), "");
-    lines.push(("kept", format!("the state of {kept} of {all}{sinks}")));
+    let sinks = unless_empty("; rows differ from a fresh start in ", &sinks.join(", "), "");
+    lines.push(("kept", format!("the state of {kept} of {total}{sinks}")));
     lines
 }
 
@@ -72,6 +76,7 @@ fn add_rows(part: &mut PagePart, start: &StartReport, is_verbose: bool, limit: u
     }
 }
 
+/// Adds the remedies of the harmful effects, and the `--allow` option that accepts the silent ones.
 fn add_advice(part: &mut PagePart, start: &StartReport) {
     let effects = || start.states.iter().flat_map(|state| &state.effects);
     part.each("advice", BTreeSet::from_iter(effects().filter_map(|effect| effect.advice)));
@@ -82,23 +87,24 @@ fn add_advice(part: &mut PagePart, start: &StartReport) {
     }
 }
 
-/// `max_rows` limits the differences of each sink.
+/// Builds the report. At most `max_rows` differing rows are shown for each sink.
 pub(super) fn page(report: &UpgradeReport, terminal: Terminal, max_rows: usize) -> Page {
     let (start, other, is_verbose) =
         (&report.starts[0], report.starts.get(1), terminal.is_verbose());
     let mut page = Page::new(start.decision, start.verdict, &start.sentence);
     let mut part = PagePart::new(Urgency::Failure);
-    if start.decision == Verdict::Holds && !is_verbose {
+    if start.decision == Verdict::Passed && !is_verbose {
         page.lead.lines(restored(start));
     } else {
         part.lines(effects(start, is_verbose));
         add_rows(&mut part, start, is_verbose, max_rows);
     }
     if let Some(StartReport { ignore_unclaimed_state, verdict, sentence, .. }) = other {
-        let label = if *ignore_unclaimed_state { "with" } else { "without" };
-        part.line(label, format!("--ignore-unclaimed-state: {verdict}: {sentence}"));
+        let with = if *ignore_unclaimed_state { "with" } else { "without" };
+        let text = format!("{with} --ignore-unclaimed-state: {sentence} (verdict `{verdict}`)");
+        part.line("option", text);
     }
-    if start.decision.is_failure() && other.is_none_or(|other| other.decision != Verdict::Holds) {
+    if start.decision.is_failure() && other.is_none_or(|other| other.decision != Verdict::Passed) {
         add_advice(&mut part, start);
     }
     page.add(part);

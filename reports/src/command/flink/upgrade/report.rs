@@ -1,4 +1,8 @@
-//! The sentences for the verdict on an upgrade, and for its findings.
+//! Builds the messages of `review --savepoint-only`: the verdict, and the effect of the upgrade on
+//! each operator's state.
+//!
+//! A *start* is one attempt to start the new job from the old job's savepoint, with or without
+//! `ignore-unclaimed-state`. Arrays of two hold the old version first.
 
 use std::collections::BTreeSet;
 
@@ -17,6 +21,7 @@ use crate::text::difference::TableDiff;
 use crate::text::script::{engine, sink_title};
 use crate::text::words::plural;
 
+/// Number of missing and of unexpected rows that a report shows for each sink.
 pub(super) const SAMPLE_ROWS: usize = 3;
 
 #[derive(Clone, Debug, Serialize)]
@@ -43,16 +48,17 @@ pub(crate) struct StartReport {
     pub(crate) ignore_unclaimed_state: bool,
     pub(crate) verdict: &'static str,
     pub(crate) sentence: String,
-    /// The sentence without its caveats, engine and options of `upgrade`.
+    /// The sentence without its caveats, engine and options of `review --savepoint-only`.
     #[serde(skip)]
     pub(crate) outcome: String,
-    /// Whether the sentence has an error, which can quote a record.
+    /// Whether the sentence contains an error message, which can quote a record.
     #[serde(skip)]
     pub(crate) quotes_error: bool,
+    /// The phase in which Flink refuses the savepoint, if it does.
     pub(crate) phase: Option<&'static str>,
     pub(crate) states: Vec<StateReport>,
     pub(crate) sinks: Vec<SinkDifference>,
-    /// The name on a page, and the rows, of each of `sinks`.
+    /// The display name and the differing rows of each entry of `sinks`.
     #[serde(skip)]
     pub(crate) rows: Vec<(String, TableDiff)>,
     #[serde(skip)]
@@ -62,7 +68,7 @@ pub(crate) struct StartReport {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct StateReport {
     pub(crate) operator: String,
-    /// The operator in the words of SQL, with its table or view.
+    /// The operator's name in SQL terms, with its table or view.
     #[serde(skip)]
     pub(crate) part: String,
     pub(crate) states: Vec<&'static str>,
@@ -100,6 +106,7 @@ fn advice(cause: &UpgradeCause) -> &'static str {
     }
 }
 
+/// Explains why an effect on an operator's state occurs.
 fn why(effect: StateEffect, cause: &UpgradeCause) -> String {
     use UpgradeCause::*;
     let records = |count: &usize| plural(*count as u64, "record");
@@ -107,11 +114,14 @@ fn why(effect: StateEffect, cause: &UpgradeCause) -> String {
         Unclaimed | Unread(_) if effect == StateEffect::Dropped => {
             "nothing reads this state, and no result needs it".into()
         }
-        Unclaimed => "no operator of the new job has its id".into(),
-        Unread(name) => format!("the new {name} has its id, but no state of this name"),
+        Unclaimed => "its operator ID is not in the new job".into(),
+        Unread(name) => format!(
+            "the new {name} has the same operator ID, but no state of this \
+                                 name"
+        ),
         MaxParallelism([old, new]) => format!("the maximum parallelism was {old} and is {new}"),
         Parallelism([most, new]) => format!("parallelism {new} exceeds the saved maximum, {most}"),
-        Backend => "a native savepoint fits only its own state backend".into(),
+        Backend => "a native savepoint needs the same state backend".into(),
         KeyType([old, new]) => format!("the key was {old} and is {new}"),
         StateType([old, new]) => format!("the state was a {old} and is a {new}"),
         Variable(name) => format!("a partial match with the variable {name} fails at its next row"),
@@ -143,7 +153,7 @@ fn why(effect: StateEffect, cause: &UpgradeCause) -> String {
         LatestOffsets => "starts at the latest offset: records of the pause are skipped".into(),
         StillReads(place) => format!("the source with its id reads {place} beside its own topics"),
         Pause(keys) => {
-            format!("the time to live of {} ends in the pause", plural(*keys as u64, "key"))
+            format!("the time to live of {} expires during the pause", plural(*keys as u64, "key"))
         }
         Reported(reason) => reason.clone(),
         Drain => "open windows end at the stop, and begin again with only the new rows".into(),
@@ -160,7 +170,9 @@ fn state_report(state: &StateFinding, scripts: [&ScenarioScript; 2]) -> StateRep
     };
     let mut effects: Vec<_> =
         state.effects.iter().map(|(effect, cause)| report(*effect, Some(cause))).collect();
-    effects.extend(effects.is_empty().then(|| report(StateEffect::Kept, None)));
+    if effects.is_empty() {
+        effects.push(report(StateEffect::Kept, None));
+    }
     let (side, table) = (usize::from(state.is_new), state.table.as_deref().unwrap_or_default());
     let view =
         scripts[side].script().view_at(state.location.start).filter(|_| state.location.end > 0);
@@ -178,7 +190,7 @@ fn state_report(state: &StateFinding, scripts: [&ScenarioScript; 2]) -> StateRep
 
 fn wrong_rows(script: &ScenarioScript, rows: &SinkDifference) -> (String, TableDiff) {
     let mut diff = TableDiff::of_sink(Some(script), &rows.sink);
-    // The first cell is the kind of the change.
+    // The first cell is the kind of change, which is left out for a final table.
     let first = usize::from(rows.is_final_table);
     if !rows.is_final_table {
         diff.columns.insert(0, "change".into());
@@ -189,10 +201,10 @@ fn wrong_rows(script: &ScenarioScript, rows: &SinkDifference) -> (String, TableD
 }
 
 impl StartReport {
-    fn not_judged(sentence: String) -> StartReport {
+    fn inconclusive(sentence: String) -> StartReport {
         StartReport {
             ignore_unclaimed_state: false,
-            verdict: "not judged",
+            verdict: "inconclusive",
             outcome: sentence.clone(),
             quotes_error: true,
             sentence,
@@ -200,7 +212,7 @@ impl StartReport {
             states: Vec::new(),
             sinks: Vec::new(),
             rows: Vec::new(),
-            decision: Verdict::CouldNotJudge,
+            decision: Verdict::Inconclusive,
         }
     }
 
@@ -211,14 +223,14 @@ impl StartReport {
         scripts: [&ScenarioScript; 2],
     ) -> StartReport {
         let [_, new_script] = scripts;
-        let (decision, finding, sinks) = findings.judge(attempt, new_script.script(), allowed);
+        let (decision, finding, sinks) = findings.verdict(attempt, new_script.script(), allowed);
         let states = attempt.states.iter().chain(&attempt.sinks);
         let names = |harms: Vec<StateEffect>| {
             Vec::from_iter(harms.into_iter().map(StateEffect::name)).join(", ")
         };
         use RefusalPhase::*;
         use StartFinding::*;
-        let quotes_error = matches!(finding, Broken(_) | Refused(Running));
+        let quotes_error = matches!(finding, InvariantViolated(_) | Refused(Running));
         let remedy = match &finding {
             Unaudited(sink) => format!("; `--allow unaudited:{sink}` accepts that"),
             _ => String::new(),
@@ -226,12 +238,12 @@ impl StartReport {
         let verdict = match finding {
             Refused(_) => "refused",
             Wrong(_) | WrongAfterRestore(_) => "wrong",
-            _ if decision == Verdict::Holds => "restores",
-            _ => decision.label(),
+            _ if decision == Verdict::Passed => "restores",
+            _ => decision.name(),
         };
         let outcome = match finding {
-            Broken(why) => {
-                format!("a defect of Stormglass in {why}")
+            InvariantViolated(why) => {
+                format!("a Stormglass bug in {why}")
             }
             Refused(Submission) => "Flink rejects the savepoint at submission".into(),
             Refused(TaskStart) => "the job is accepted, and fails at task start".into(),
@@ -244,20 +256,23 @@ impl StartReport {
                 format!("Flink reports no error, but state is {}", names(harms))
             }
             WrongOnFlink(sink) => {
-                format!("also without an upgrade, `{sink}` is not what the new script means")
+                format!(
+                    "even without an upgrade, `{sink}` differs from the new script's batch result"
+                )
             }
             WrongAfterRestore(sink) => {
-                format!("Flink reports no error, but `{sink}` is not what the script means")
+                format!("Flink reports no error, but `{sink}` differs from the batch result")
             }
             Unexplained(sink) if attempt.is_unmodelled => format!(
-                "the state fits, but rows of `{sink}` differ from those of an uninterrupted job"
+                "the state is compatible, but rows of `{sink}` differ from those of an \
+                 uninterrupted job"
             ),
-            NotRun => "the state fits, but the jobs did not run".into(),
+            NotRun => "the state is compatible, but the jobs did not run".into(),
             ReplacedFunction(name) => {
                 format!("the class of `{name}` is replaced, and its state is unknown")
             }
             MovedTable(name) => {
-                format!("`{name}` has another address: the state fits only the same contents")
+                format!("`{name}` has a new address: the state is valid only for the same contents")
             }
             Unexplained(sink) => format!("rows of `{sink}` differ for an unknown reason"),
             Unaudited(sink) => format!(
@@ -269,19 +284,19 @@ impl StartReport {
                 "the changed job wrote no rows to compare; give records with --input".into()
             }
             Stale => "nothing is lost, but the change applies only to new records".into(),
-            NoRows => "all state fits; the job wrote no rows to compare".into(),
+            NoRows => "all state is compatible; the job wrote no rows to compare".into(),
             EqualRows => "the rows equal those of an uninterrupted job".into(),
-            AsMeant => "the final tables are what the script means".into(),
+            AsBatchResult => "the final tables equal the batch result".into(),
             AsAfterRestart => "the rows equal those after a plain restart of the new job".into(),
         };
         let mut sentence = outcome.clone() + &remedy;
-        if decision == Verdict::Holds
+        if decision == Verdict::Passed
             && findings.flink.is_none()
             && let Some(caveat) = function_caveat(&scripts.map(ScenarioScript::script))
         {
             sentence += &format!("; {caveat}");
         }
-        if decision == Verdict::Holds {
+        if decision == Verdict::Passed {
             sentence.extend(new_script.left_out_caveat().map(|caveat| format!("; {caveat}")));
             if new_script.stateless_manifest().is_some() {
                 sentence += "; but the manifest uses no savepoint";
@@ -290,6 +305,7 @@ impl StartReport {
                 sentence += &format!("; {sink} was not audited, as allowed");
             }
         }
+        // Only the first start names the engine.
         if attempt.ignores_unclaimed == findings.attempts[0].ignores_unclaimed {
             let flink = findings.flink.as_ref().map(|version| format!("Flink {version}"));
             sentence += &format!("; on {}", flink.unwrap_or_else(|| engine(None)));
@@ -309,7 +325,7 @@ impl StartReport {
     }
 }
 
-/// Says that a manifest does not use the savepoint, if so.
+/// Returns a warning if the job's Kubernetes manifest upgrades without a savepoint.
 pub(crate) fn stateless_warning(new: &Scenario) -> Option<String> {
     let manifest = new.origin.script()?.stateless_manifest()?;
     Some(format!("the upgradeMode of {manifest} is stateless: the new job starts without state"))
@@ -330,7 +346,7 @@ fn warnings(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<St
         notes.push(format!("Changed options of {tables}, which Flink does not check."));
     }
     if findings.attempts.iter().any(|attempt| attempt.has_inexact_rows) {
-        notes.push("Flink's wrong rows can differ from these: it stores other values.".into());
+        notes.push("Flink's wrong rows can differ from these: it stores different values.".into());
     }
     notes
 }
@@ -340,13 +356,16 @@ fn has_several_jobs(parsed: &ScenarioScript) -> bool {
         && parsed.script().outputs().windows(2).any(|pair| pair[0].statement != pair[1].statement)
 }
 
+/// Returns the warnings and assumptions that the short report shows too.
 fn brief(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<(NoteKind, String)> {
     let mut assumed = "the rules of Flink 2.3".to_string();
     if findings.flink.is_some() {
         assumed += " for the state of connectors";
     }
     if findings.attempts.iter().any(|attempt| attempt.is_unmodelled) {
-        assumed = "sources resume, and sinks fit; only rows show a changed meaning of state".into();
+        assumed =
+            "sources resume, and sinks are compatible; only rows show a changed meaning of state"
+                .into();
     }
     if !findings.unrecorded.is_empty() {
         let features = plural(findings.unrecorded.len() as u64, "feature");
@@ -359,10 +378,11 @@ fn brief(findings: &UpgradeFindings, scripts: [&ScenarioScript; 2]) -> Vec<(Note
     let warnings = warnings(findings, scripts).into_iter().map(|text| (NoteKind::Warning, text));
     warnings
         .chain([(NoteKind::Assumed, assumed)])
-        .chain(script_notes::brief(new, &[ScriptNoteKind::StandIn], &[]))
+        .chain(script_notes::brief(new, &[ScriptNoteKind::Stub], &[]))
         .collect()
 }
 
+/// Returns the paragraphs of the verbose section "Notes".
 fn notes(
     findings: &UpgradeFindings,
     scripts: [&ScenarioScript; 2],
@@ -374,7 +394,7 @@ fn notes(
     let mut notes = vec![format!("{basis}, with {before} before the stop and {after} after it.")];
     if !findings.unrecorded.is_empty() {
         let names = findings.unrecorded.join(", ");
-        notes.push(format!("Assumed, never recorded in an upgrade of a real Flink: {names}."));
+        notes.push(format!("Assumed, never verified in an upgrade on a real Flink: {names}."));
     }
     let script_notes = scripts.iter().flat_map(|parsed| parsed.notes());
     let shown = script_notes.filter(|note| note.kind != ScriptNoteKind::PassedOver);
@@ -388,7 +408,7 @@ fn notes(
 }
 
 impl UpgradeReport {
-    /// Keeps only the first of the rows that differ.
+    /// Keeps only the first `SAMPLE_ROWS` missing and unexpected rows of each sink.
     pub(crate) fn with_samples(mut self) -> UpgradeReport {
         for sink in self.starts.iter_mut().flat_map(|start| &mut start.sinks) {
             sink.unexpected.first.truncate(SAMPLE_ROWS);
@@ -409,7 +429,7 @@ impl UpgradeReport {
                 .iter()
                 .map(|attempt| StartReport::new(attempt, allowed, findings, scripts))
                 .collect(),
-            Err(obstacle) => vec![StartReport::not_judged(match obstacle {
+            Err(obstacle) => vec![StartReport::inconclusive(match obstacle {
                 UpgradeObstacle::Batch => "a batch job has no savepoints".into(),
                 UpgradeObstacle::Uids => {
                     "'table.exec.uid.generation' = 'ALWAYS' is not modelled".into()

@@ -1,4 +1,4 @@
-//! The case of an upgrade in a file.
+//! An upgrade case: runs the upgrade, and saves and loads it as a case file.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -26,6 +26,7 @@ use crate::page::Terminal;
 use crate::summary::script_notes::{NoteKind, distinct};
 use crate::text::script::sink_title;
 
+/// Longest pause between the stop of the old job and the start of the new one: ten years.
 pub(super) const MAX_PAUSE: Span = Span::secs(3650 * 86_400);
 /// Latest start of the clock in a case: the year 2100.
 const MAX_CLOCK: Span = Span::secs(4_102_444_800);
@@ -41,6 +42,7 @@ pub(crate) struct UpgradeCase {
     pub(crate) allowed: Vec<UpgradeAllowance>,
 }
 
+/// An `UpgradeCase` as a case file stores it.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SavedUpgrade {
@@ -63,7 +65,7 @@ pub(crate) struct SavedUpgrade {
 #[serde(deny_unknown_fields)]
 struct Arrival {
     at_ns: u64,
-    /// Its table is a place, such as `kafka:orders`.
+    /// Its table is identified by its storage, such as `kafka:orders`.
     record: StepRecord,
 }
 
@@ -80,15 +82,17 @@ impl UpgradeCase {
             .map(|jobs| HostedUpgrade {
                 jobs: jobs.into(),
                 is_planned: self.loaded().iter().all(|parsed| parsed.unplanned.is_none()),
-                has_meaning: new.lack_of_meaning().is_none(),
+                has_batch_result: new.why_no_batch_result().is_none(),
             }))
     }
 
-    /// Returns the values of `numbers` for the jobs that continue an old one, each with its own
-    /// savepoint. A batch job has none, nor one that only inserts literal rows.
+    /// Returns the value of the field `numbers` for each new job that continues an old one from its
+    /// own savepoint. Batch jobs, and jobs that only insert literal rows, have no savepoint and are
+    /// omitted.
     pub(crate) fn job_pairs(&self) -> Vec<Option<[usize; 2]>> {
         let scripts = self.loaded().map(ScenarioScript::script);
-        let has_one_job = |script: &&Script| script.job.inserts.iter().all(|it| it.job == 1);
+        let has_one_job =
+            |script: &&Script| script.job.inserts.iter().all(|insert| insert.job == 1);
         let is_stream = |[old, _]: &[usize; 2]| {
             scripts[0].job_of(|insert| insert.job == *old).is_some_and(|job| {
                 !job.settings().is_batch && job.sources().iter().any(|table| !table.is_internal)
@@ -107,12 +111,13 @@ impl UpgradeCase {
     /// Names the new job by its sinks, unless it is the only one.
     pub(crate) fn job_title(&self) -> Option<String> {
         let ([_, number], parsed) = (self.numbers?, self.loaded()[1]);
-        let own = parsed.script().job.inserts.iter().filter(|insert| insert.job == number);
-        let sinks = distinct(own.map(|insert| sink_title(parsed, &insert.sink)));
+        let inserts = parsed.script().job.inserts.iter().filter(|insert| insert.job == number);
+        let sinks = distinct(inserts.map(|insert| sink_title(parsed, &insert.sink)));
         Some(format!("the job of {}", sinks.join(", ")))
     }
 
-    /// Returns the script of one job, with the options of its cluster among those of `SET`.
+    /// Returns the script of the old (`side` 0) or new job. Options of its cluster are added as
+    /// `SET` statements, unless the script sets them itself.
     fn script(&self, side: usize) -> Result<Script, Diagnostic> {
         let parsed = self.loaded()[side];
         let mut script = match self.numbers {
@@ -124,8 +129,8 @@ impl UpgradeCase {
         };
         let mut cluster = self.jobs[side].topology.flink_options.clone();
         cluster.remove(DEFAULTS);
-        let of_inserts = script.job.inserts.iter_mut().map(|insert| &mut insert.settings);
-        for settings in of_inserts.chain([&mut script.job.settings]) {
+        let insert_settings = script.job.inserts.iter_mut().map(|insert| &mut insert.settings);
+        for settings in insert_settings.chain([&mut script.job.settings]) {
             for (key, value) in cluster.clone() {
                 if settings.sets.iter().all(|set| set.key != key) {
                     settings.sets.insert(0, TableOption { key, value, location: 0..0 });
@@ -135,7 +140,7 @@ impl UpgradeCase {
         Ok(script)
     }
 
-    /// Returns a report that has all rows that differ.
+    /// Runs the upgrade. The report includes all differing rows.
     pub(crate) fn run(&self, registry: &Registry) -> Result<UpgradeReport, Diagnostic> {
         let (scripts, hosted) = ([&self.script(0)?, &self.script(1)?], self.hosted(registry)?);
         let is_allowed = self.allowed.contains(&UpgradeAllowance::FlinkRefusal);

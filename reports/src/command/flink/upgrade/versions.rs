@@ -20,48 +20,56 @@ use crate::files::project::Project;
 
 pub(crate) const DEFAULT_RECORDS: u32 = 200;
 
+/// The old or the new version of a SQL project, loaded and ready to run.
 pub(crate) struct ProjectVersion {
     pub(crate) project: Project,
     pub(crate) scenario: Scenario,
     pub(crate) files: Files,
-    /// Allows programs: the loader has refused those that need the user's consent.
+    /// A registry that allows programs. That is safe, because loading has already refused those
+    /// that need the user's consent.
     pub(crate) registry: Registry,
 }
 
 impl ProjectVersion {
     /// Loads a project below `root`, with the files of `--input` for the tables that it reads.
-    /// `own` has the settings of the command itself.
+    /// `command_settings` are the settings that the command itself adds.
     pub(crate) fn load(
         root: &Path,
         name: &str,
         args: &ScriptArgs,
-        mut own: Vec<Override>,
+        mut command_settings: Vec<Override>,
         registry: &Registry,
     ) -> Result<ProjectVersion, Diagnostic> {
         // Each version has its own configuration and functions.
         let mut args = args.clone();
         let config = args.flink_config.take().map(|path| ("project.config", path));
         let functions = args.functions.drain(..).map(|path| ("project.functions", path));
-        own.extend(
-            functions.chain(config).map(|(key, it)| Override::new(key, it.display().to_string())),
+        command_settings.extend(
+            functions
+                .chain(config)
+                .map(|(key, path)| Override::new(key, path.display().to_string())),
         );
         let settings_for = |inputs| {
-            let mut all = own.clone();
-            ScriptArgs { inputs, ..args.clone() }.add_named(name, &mut all, registry)?;
-            Ok::<_, Diagnostic>(all)
+            let mut combined = command_settings.clone();
+            ScriptArgs { inputs, ..args.clone() }.add_named(name, &mut combined, registry)?;
+            Ok::<_, Diagnostic>(combined)
         };
+        // Load once without `--input` to learn which tables this version reads, and again below
+        // with the files of those tables.
         let settings = settings_for(Vec::new())?;
         let project = Project::open_with(root, name, &settings, |_| true)?;
         if project.script.text.is_empty() || project.has_jar() {
-            let help = "name a project of SQL; `upgrade` also takes two jars";
+            let help = "name a SQL project; two jars need --savepoint-only";
             return Err(Diagnostic::new(name, "this is not a script").help(help));
         }
         let (mut scenario, mut files) = project.load(&settings, registry)?;
         let parsed = scenario.origin.script().expect("a project of SQL has a script");
         let mut inputs = args.inputs.clone();
         inputs.retain(|(table, _)| parsed.topic_of(table).is_some());
-        for (_, path) in inputs.iter_mut().filter(|_| root != Path::new("")) {
-            *path = std::path::absolute(&*path).unwrap_or_else(|_| path.clone());
+        if root != Path::new("") {
+            for (_, path) in inputs.iter_mut() {
+                *path = std::path::absolute(&*path).unwrap_or_else(|_| path.clone());
+            }
         }
         let mut complete = settings_for(inputs)?;
         if registry.flink().is_some() {
@@ -82,7 +90,7 @@ impl ProjectVersion {
         self.scenario.origin.script().expect("`load` has checked it")
     }
 
-    /// Returns the user's text, also if the plan is that of a stand-in.
+    /// Returns the script as the user wrote it, even if a stub was planned in its place.
     pub(crate) fn text(&self) -> &str {
         self.scenario.origin.hosted_script().unwrap_or(self.parsed().text())
     }
@@ -91,7 +99,8 @@ impl ProjectVersion {
         self.scenario.script_topics().iter().any(|(_, topic)| topic.source.file().is_some())
     }
 
-    /// Reads the samples as `run` does, and returns their records by place.
+    /// Reads the samples as `run` does, and returns their records by the storage of their table,
+    /// such as `kafka:orders`.
     pub(crate) fn samples(&self, seed: u64) -> Result<BTreeMap<String, GivenRecords>, Diagnostic> {
         if !self.has_samples() {
             return Ok(BTreeMap::new());
@@ -100,14 +109,16 @@ impl ProjectVersion {
         let setup = Setup::new(&scenario, &self.registry, &|name| self.files.load(name), seed)?;
         let topics = scenario.script_topics().into_iter();
         let given = topics.filter(|(_, topic)| topic.source.file().is_some()).map(|(table, _)| {
-            let records = records_of(&setup, &table.name).into_iter().map(|it| it.1).collect();
+            let records =
+                records_of(&setup, &table.name).into_iter().map(|record| record.1).collect();
             (table.place.clone(), GivenRecords { records, epoch: setup.scenario.pace.epoch })
         });
         Ok(given.collect())
     }
 }
 
-/// Returns the input of both versions. A table has the new sample, the old one, or generated rows.
+/// Returns the input of both versions. Each table uses the new version's sample, or else the old
+/// one's, or else generated rows.
 pub(crate) fn shared_input(
     versions @ [old, new]: [&ProjectVersion; 2],
     seed: u64,

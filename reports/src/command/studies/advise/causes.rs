@@ -9,14 +9,15 @@ use super::page::{AdvicePage, format_duration, no_recovery};
 use crate::plot::quantity;
 use crate::text::words::{self, Names, plural};
 
-/// Limit on the latency up to which transactions need very frequent checkpoints.
+/// A latency goal up to this value forces very frequent checkpoints on a job with transactional
+/// sinks.
 const SHORT_LATENCY: Span = Span::secs(10);
 
-/// Says that a job falls behind, in the words of `run`.
+/// Returns a sentence if the job cannot keep up with its input, worded as in `run`.
 pub(in crate::command) fn overload(settings: &TriedSettings) -> Option<String> {
     let why = settings.shortfall?.why();
-    let reason = Names::new(&settings.scenario, &settings.topology).unjudged_reason(&why);
-    Some(format!("Today there is {reason}."))
+    let reason = Names::new(&settings.scenario, &settings.topology).why_inconclusive(&why);
+    Some(format!("With today's settings there is {reason}."))
 }
 
 impl AdvicePage<'_> {
@@ -32,6 +33,7 @@ impl AdvicePage<'_> {
         causes.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
     }
 
+    /// Describes the task that has far more load than the others of its vertex, if there is one.
     fn skew(&self) -> Option<String> {
         let HotTask { vertex, index, tasks, load, mean_load, even_recovery } =
             self.advice.hot_task.as_ref()?;
@@ -54,6 +56,8 @@ impl AdvicePage<'_> {
         ))
     }
 
+    /// Returns a sentence if the cores that a machine's tasks share limit the job more than any one
+    /// task does.
     fn cores(&self) -> Option<String> {
         let scenario = &self.advice.today.scenario;
         let (load, cores) = (scenario.core_load(), scenario.cluster.cores);
@@ -68,6 +72,8 @@ impl AdvicePage<'_> {
         })
     }
 
+    /// Returns a sentence if the limiting vertex spends most of its time waiting for external
+    /// calls.
     fn calls(&self) -> Option<String> {
         let Advice { today, advised, .. } = self.advice;
         let (name, load) = bottleneck(&today.scenario);
@@ -82,6 +88,7 @@ impl AdvicePage<'_> {
         })
     }
 
+    /// Returns a sentence if transactional sinks make the goals hard or impossible to meet.
     fn sink(&self) -> Option<String> {
         let Advice { today, advised, with_transactions, .. } = self.advice;
         let sinks =

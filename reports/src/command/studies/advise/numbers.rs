@@ -1,4 +1,5 @@
-//! A job that is given by a few numbers, in place of a scenario.
+//! Builds the scenario for `advise` from a few numbers (state size, rate, bandwidth), if no job is
+//! given.
 
 use clap::Args;
 use stormglass_format::problem::Diagnostic;
@@ -41,10 +42,11 @@ pub struct JobNumbers {
     #[arg(long, value_name = "TIME", default_value = "5min", value_parser = values::span)]
     #[arg(hide_short_help = true)]
     pub interval: Span,
-    /// Time for which a checkpoint stops processing [default: a copy of a worker's state at 5GB/s]
+    /// Synchronous snapshot time, in which processing stops [default: a copy of a worker's state at
+    /// 5GB/s]
     #[arg(long, value_name = "TIME", value_parser = values::span)]
     #[arg(hide_short_help = true)]
-    pub standstill: Option<Span>,
+    pub sync_time: Option<Span>,
     /// Number of worker machines
     #[arg(long, value_name = "N", default_value = "4")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=256))]
@@ -77,12 +79,12 @@ impl JobNumbers {
             return Err(Diagnostic::new("", "there is no job to advise on")
                 .help("name a scenario, or give all of --state, --rate and --bandwidth"));
         };
-        let standstill =
-            self.standstill.unwrap_or(span(state.0 as f64 / f64::from(workers) / COPY_BANDWIDTH));
+        let sync_time =
+            self.sync_time.unwrap_or(span(state.0 as f64 / f64::from(workers) / COPY_BANDWIDTH));
         require_positive(&[
             ("--state", state.0, "20GB"),
             ("--bandwidth", bandwidth.0, "10Gbit/s"),
-            ("--standstill", standstill.0, "1s"),
+            ("--sync-time", sync_time.0, "1s"),
             ("--interval", interval.0, "1min"),
         ])?;
         let store = Bandwidth(bandwidth.0.saturating_mul(self.store_links.min(workers).into()));
@@ -96,11 +98,11 @@ impl JobNumbers {
                 "at most {MAX_TRANSFER_MINS} are simulated: write more --store-links and --workers"
             )));
         }
-        if standstill >= interval {
+        if sync_time >= interval {
             let message = format!(
-                "a checkpoint that stops processing for {standstill} leaves no time for records"
+                "a checkpoint that stops processing for {sync_time} leaves no time for records"
             );
-            return Err(Diagnostic::new("--standstill", message)
+            return Err(Diagnostic::new("--sync-time", message)
                 .help(format!("write less than --interval, which is {interval}")));
         }
         let busy_nanos_per_second = f64::from(self.load.0) * 1e3 * f64::from(workers); // From ppm.
@@ -114,7 +116,7 @@ impl JobNumbers {
         keys.set("checkpoint.timeout", Span::mins(10));
         keys.set("network.bandwidth", store.print());
         keys.set("network.worker-bandwidth", bandwidth.print());
-        keys.set("network.patience", Span::mins(15));
+        keys.set("network.tcp-timeout", Span::mins(15));
         keys.set("network.keepalive", Span::hours(2));
         keys.set("disk.bandwidth", "1000GB/s");
         keys.set("cluster.profile", "flink");
@@ -130,7 +132,7 @@ impl JobNumbers {
         keyed.set("inputs.source", "hash");
         keyed.set("cpu", cpu);
         keyed.set("state", state.print());
-        keyed.set("snapshot-cpu", standstill);
+        keyed.set("snapshot-cpu", sync_time);
         if let Some(changes) = self.changes {
             keyed.set("changes", changes.print());
         }

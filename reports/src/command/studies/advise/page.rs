@@ -1,5 +1,9 @@
 //! Text output of `advise`: today's and the advised settings, the changes that were tried,
 //! warnings, and the lines for Flink.
+//!
+//! *Today's* settings are those of the given scenario. A *lever* is one kind of change that the
+//! search tries, such as incremental checkpoints. The *reserve* is the share of each goal that
+//! advised settings must leave unused.
 
 use std::path::Path;
 
@@ -19,7 +23,8 @@ use crate::plot::quantity;
 use crate::report::{Page, PagePart, Urgency};
 use crate::text::words::{self, plural};
 
-/// Default of the broker's `transaction.max.timeout.ms`.
+/// Default of the Kafka broker's `transaction.max.timeout.ms` (see
+/// `TransactionStateManagerConfig`).
 pub(super) const KAFKA_TRANSACTION_LIMIT: Span = Span::mins(15);
 
 pub(super) struct AdvicePage<'a> {
@@ -35,7 +40,7 @@ pub(super) struct AdvicePage<'a> {
 impl AdvicePage<'_> {
     pub(super) fn page(&self, terminal: Terminal) -> Page {
         let remedies = self.remedies();
-        let (verdict, label) = decide("", remedies.as_ref().map(|_| (Verdict::Broken, "missed")));
+        let (verdict, label) = decide("", remedies.as_ref().map(|_| (Verdict::Failed, "missed")));
         let mut page = Page::new(verdict, label, self.title());
         page.lead.line("job", self.job());
         page.lead.lines(self.causes());
@@ -48,13 +53,13 @@ impl AdvicePage<'_> {
         }
         if let Some(folder) = self.out.map(Path::display) {
             let text = format!(
-                "{folder} has scenario.toml and today.toml for `run`, `sweep` and `compare`, \
+                "{folder} has scenario.toml and today.toml for `run` and `sweep`, \
                  and {}config.yaml and advice.json",
                 if self.advice.advised.worst.is_ok() { "figure.svg, figure.png, " } else { "" }
             );
             page.line(Urgency::Note, "files", text);
         }
-        page.add(PagePart::of_text("Options of Flink", self.config_lines()));
+        page.add(PagePart::of_text("Flink options", self.config_lines()));
         page
     }
 
@@ -76,6 +81,7 @@ impl AdvicePage<'_> {
         let missed: Vec<String> =
             named.filter(|(ratio, _)| *ratio > 1.0).map(|(_, goal)| goal.into()).collect();
         if !missed.is_empty() {
+            // The goals are met, but not with the reserve.
             let is_narrow = ratios.iter().all(|ratio| ratio * (1.0 - RESERVE) <= 1.0);
             let reserve = format!(" with a reserve of {}", quantity(RESERVE, Unit::Share));
             return format!(
@@ -101,7 +107,11 @@ impl AdvicePage<'_> {
             .iter()
             .filter(|trial| trial.is_kept && !matches!(trial.lever, Lever::Machines(..)));
         changes.extend(kept.map(|trial| change(trial.lever, advised)));
-        let mut add = |applies: bool, text: String| changes.extend(applies.then_some(text));
+        let mut add = |applies: bool, text: String| {
+            if applies {
+                changes.push(text);
+            }
+        };
         add(recovers_locally(old) && !recovers_locally(new), "no local recovery".into());
         for (name, old, new) in [
             ("checkpoint timeout", old.checkpoint.timeout, new.checkpoint.timeout),
@@ -115,6 +125,7 @@ impl AdvicePage<'_> {
         changes
     }
 
+    /// Summarizes the job's state size, input rate and failure rate in one line.
     pub(super) fn job(&self) -> String {
         let scenario = &self.advice.today.scenario;
         format!(
@@ -129,9 +140,10 @@ impl AdvicePage<'_> {
         )
     }
 
+    /// Returns the table that compares today's settings, the advised ones and the goals.
     fn comparison(&self) -> Table {
         let has_goals = self.goals.max_recovery.or(self.goals.max_latency).is_some();
-        let columns = ["today", self.advised_label(), if has_goals { "goal" } else { "" }];
+        let columns = ["baseline", self.advised_label(), if has_goals { "goal" } else { "" }];
         let mut table = Table::default().texts(&[""]).numbers(&columns);
         let mut row = |label: &str, goal: Option<Span>, cell: &dyn Fn(&TriedSettings) -> String| {
             let goal = goal.map_or(String::new(), |goal| format_duration(goal.as_secs_f64()));
@@ -159,10 +171,11 @@ impl AdvicePage<'_> {
         row("heartbeat timeout", None, &|settings| {
             format_duration(settings.scenario.cluster.heartbeat_timeout.as_secs_f64())
         });
-        row("workers + spare", None, &|settings| {
-            format!("{} + {}", working(settings), settings.scenario.cluster.spares)
+        row("workers", None, &|settings| match settings.scenario.cluster.spares {
+            0 => working(settings).to_string(),
+            spares => format!("{} + {spares} spare", working(settings)),
         });
-        row("load of the bottleneck", None, &|settings| quantity(settings.load(), Unit::Share));
+        row("busiest task, utilization", None, &|settings| quantity(settings.load(), Unit::Share));
         row("checkpoint duration", None, &|settings| format_duration(settings.checkpoint_time()));
         row("latency", self.goals.max_latency, &|settings| match settings.shortfall {
             Some(_) => "grows".into(),
@@ -184,19 +197,20 @@ impl AdvicePage<'_> {
             format_duration(settings.worst_recovery())
         });
         if !self.advice.today.transactional_sinks().is_empty() {
-            row("of which commit wait", None, &|settings| {
+            row("incl. wait for sink commit", None, &|settings| {
                 known(settings.worst.ok().map(|worst| worst.commit_wait))
             });
         }
         let [today, advised] = self.advice.lost_per_day.map(known);
-        table.row(["time lost per day".into(), today, advised, String::new()]);
+        table.row(["processing time lost daily".into(), today, advised, String::new()]);
         table
     }
 
+    /// Returns the table of the changes that the search has tried.
     fn tried(&self) -> Table {
         let numbers = ["interval", "worst recovery", "latency", "checkpoint"];
         let mut table =
-            Table::default().texts(&["tried in turn"]).numbers(&numbers).texts(&["", ""]);
+            Table::default().texts(&["change tried"]).numbers(&numbers).texts(&["", ""]);
         let mut row = |label: String, settings: &TriedSettings, is_kept: bool| {
             table.row([
                 label,
@@ -226,27 +240,29 @@ impl AdvicePage<'_> {
             Ok(worst) => worst,
             Err(NoRecovery::Overloaded) if load <= MAX_LOAD => {
                 return Some(
-                    "The input rate, or the bottleneck: more workers do not help enough.".into(),
+                    "Lower the input rate, or remove the bottleneck: more workers do not help \
+                     enough."
+                        .into(),
                 );
             }
             Err(NoRecovery::Overloaded) => {
                 return Some(format!(
-                    "The input rate, or the time for a record in `{vertex}`: its busiest task has \
-                     {} of the work that it can do, and more tasks do not help enough \
+                    "Lower the input rate, or the time per record in `{vertex}`: its busiest task \
+                     has a load of {}, and more tasks do not help enough \
                      (`topology.max-parallelism` limits them).",
                     quantity(load, Unit::Share)
                 ));
             }
-            Err(NoRecovery::Broken) => {
+            Err(NoRecovery::InvariantViolated) => {
                 return Some(
-                    "The transaction timeout: it must outlast an interval, a checkpoint and the \
-                     downtime."
+                    "Raise the transaction timeout: it must exceed an interval, a checkpoint and \
+                     the downtime."
                         .into(),
                 );
             }
             Err(_) => {
                 return Some(
-                    "The size of the state, the bandwidth to the store, or the load.".into(),
+                    "Reduce the state or the load, or raise the bandwidth to the store.".into(),
                 );
             }
         };
@@ -265,6 +281,7 @@ impl AdvicePage<'_> {
         let trials = || self.advice.tried.iter();
         let bandwidth_suffices = trials()
             .any(|trial| trial.lever == Lever::Bandwidth && self.goals.are_met(&trial.result));
+        // If recovery is too slow, find the simulated cluster size that improves it most.
         let larger = trials()
             .filter(|trial| matches!(trial.lever, Lever::Machines(..)))
             .map(|trial| &trial.result)
@@ -327,7 +344,11 @@ impl AdvicePage<'_> {
                 )
             }));
         }
-        let mut warn = |applies: bool, text: String| sentences.extend(applies.then_some(text));
+        let mut warn = |applies: bool, text: String| {
+            if applies {
+                sentences.push(text);
+            }
+        };
         warn(
             self.has_operations,
             "The advice ignores the scenario's operations; `run` simulates them.".into(),
@@ -349,7 +370,7 @@ impl AdvicePage<'_> {
         warn(
             *false_suspicions > 0,
             format!(
-                "{false_suspicions} of {PAUSES} pauses of {} were taken for failures.",
+                "{false_suspicions} of {PAUSES} pauses of {} were mistaken for failures.",
                 self.goals.pause
             ),
         );
@@ -363,14 +384,17 @@ impl AdvicePage<'_> {
         );
         warn(
             old.state.backend != new.state.backend && old.state.backend != StateBackend::Log,
-            "RocksDB needs more time for a record than the heap; that is not simulated. Change \
-             the backend by a savepoint, and measure again."
+            "The simulation ignores that RocksDB is slower per record than the heap backend. \
+             Switch backends via a savepoint, then measure again."
                 .into(),
         );
         let mut stateful = new.topology.vertices.values().filter(|vertex| vertex.state.0 > 0);
         warn(
             new.state.incremental && stateful.any(|vertex| vertex.changes.is_none()),
-            format!("Each record is assumed to change {CHANGED_BYTES} bytes of state (`changes`)."),
+            format!(
+                "Each record is assumed to change {CHANGED_BYTES} bytes of state; set the real \
+                     rate with --changes, or `changes` in a scenario."
+            ),
         );
         warn(
             old.topology.parallelism != new.topology.parallelism,
@@ -382,8 +406,8 @@ impl AdvicePage<'_> {
         );
         warn(
             recovers_locally(new),
-            "Local state is assumed to outlast a failure during a checkpoint, as in Flink. In \
-             `run`, such a failure downloads all state."
+            "Local state is assumed to survive a failure during a checkpoint, as in Flink. \
+             `stormglass run` downloads it instead, and so reports a longer recovery."
                 .into(),
         );
         warn(
@@ -406,11 +430,12 @@ impl AdvicePage<'_> {
         sentences
     }
 
+    /// Explains how the numbers were obtained, for the verbose report.
     fn method(&self) -> String {
         let advised = &self.advice.advised;
         let scale = advised.worst.map_or(advised.scenario.effective_scale(), |worst| worst.scale);
         let job = if self.is_measured {
-            "Vertices with the rates, costs and state of one run of the job, without its services. "
+            "The job is modelled by the rates, costs and state of one run, without its services. "
         } else {
             ""
         };
@@ -420,8 +445,8 @@ impl AdvicePage<'_> {
             "the 99th percentile; the sinks do not wait for checkpoints"
         };
         format!(
-            "{job}The worst and the median of failures at {} moments of an interval, at a scale \
-             of 1:{}; the others only if these two contradict a formula. Latency is \
+            "{job}Of {} failure times within an interval, the worst and the median are simulated \
+             at a scale of 1:{}; the others only if these two contradict the formula. Latency is \
              {latency}. Time is lost to checkpoints, downtime and repeated work; the interval is \
              the one that loses least within the goals and a third of the transaction timeout; it \
              is raised only if checkpoints are costly. The reserve is {} of each goal, and half of \
@@ -505,9 +530,9 @@ pub(in crate::command) const fn no_recovery(why: NoRecovery) -> &'static str {
         NoRecovery::NoCheckpoints => "its checkpoints do not complete in time",
         NoRecovery::CheckpointsOff => "it takes no checkpoints, so a failure loses its state",
         NoRecovery::GivesUp => {
-            "its restart strategy gives up, as restarts on the dead worker count"
+            "its restart strategy gives up, because restarts on the dead worker use up its attempts"
         }
-        NoRecovery::Broken => "a failure breaks its guarantee",
+        NoRecovery::InvariantViolated => "a failure violates its guarantee",
         NoRecovery::TooSlow => "it does not catch up within the simulated time",
     }
 }

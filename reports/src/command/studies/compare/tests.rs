@@ -1,11 +1,11 @@
 use super::*;
 use crate::cli;
 
-fn args(words: &[&str]) -> CompareArgs {
+fn args(words: &[&str]) -> SweepArgs {
     use clap::Parser;
-    let words = ["stormglass", "compare"].iter().chain(words);
+    let words = ["stormglass", "sweep"].iter().chain(words);
     match cli::Cli::try_parse_from(words).unwrap().command {
-        cli::CliCommand::Compare(args) => args,
+        cli::CliCommand::Sweep(args) => args,
         _ => unreachable!(),
     }
 }
@@ -43,11 +43,10 @@ fn variants_have_names() {
 }
 
 #[test]
-fn mistakes_have_a_remedy() {
+fn errors_have_a_remedy() {
     for (words, parts) in [
-        (&["word-count"][..], ["nothing to compare `word-count` with", "add --recovery all"]),
         (
-            &["word-count", "--recovery=checkpoint,acks"],
+            &["word-count", "--recovery=checkpoint,acks"][..],
             ["--recovery: `checkpoint` is not", "did you mean `checkpoints`?"],
         ),
         (
@@ -90,7 +89,7 @@ fn the_same_comparison_gives_the_same_bytes() {
     let one = results("--jobs=1");
     assert_eq!(one, results("--jobs=3"));
     let words = "word-count --recovery checkpoints,stateful-bolts --set input.words.count=1000";
-    assert!(one.contains(&format!("compare {words} --seeds 0..3")), "{one}");
+    assert!(one.contains(&format!("sweep {words} --seeds 0..3")), "{one}");
 }
 
 /// Long variant names are listed below the table, so that the table fits the page width.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use stormglass_format::problem::{Diagnostic, SourceLocation};
+use stormglass_format::renamed::current_key;
 use stormglass_format::scenario::{RecoveryMechanism, Scenario};
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::units::Text;
@@ -10,7 +11,7 @@ use stormglass_studies::sweep::Sweep;
 use stormglass_studies::sweep::variant::Variant;
 use stormglass_topologies::Registry;
 
-use crate::command::studies::compare::args::CompareArgs;
+use crate::command::studies::sweep::args::SweepArgs;
 use crate::files::{self, Files};
 
 const DEFAULT_SEEDS: u64 = 50;
@@ -25,7 +26,7 @@ pub(super) struct Variants {
 }
 
 /// Builds the variants from the arguments. All scenarios are validated before the first one runs.
-pub(super) fn read(args: &CompareArgs, registry: &Registry) -> Result<Variants, Diagnostic> {
+pub(super) fn read(args: &SweepArgs, registry: &Registry) -> Result<Variants, Diagnostic> {
     let (mut scenarios, mut files, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
     for name in &args.scenarios {
         let (scenario, its_files) = files::load_job(name, &args.settings, registry)?;
@@ -34,11 +35,6 @@ pub(super) fn read(args: &CompareArgs, registry: &Registry) -> Result<Variants, 
         files.push(its_files);
     }
     let (axis, variants) = match (&scenarios[..], &args.recovery[..], &args.against[..]) {
-        ([_], [], []) => {
-            let message = format!("nothing to compare `{}` with", args.scenarios[0]);
-            let help = "add --recovery all, --against KEY=VALUE, or another scenario";
-            return Err(Diagnostic::new("", message).help(help));
-        }
         (_, [], []) => ("scenario".into(), scenario_variants(args, &scenarios)),
         ([only], [], _) => setting_variants(args, only, registry)?,
         ([only], names, _) => {
@@ -58,7 +54,7 @@ pub(super) fn read(args: &CompareArgs, registry: &Registry) -> Result<Variants, 
 }
 
 /// Builds one variant per scenario, labelled by scenario name, or by file if two names are equal.
-fn scenario_variants(args: &CompareArgs, scenarios: &[Scenario]) -> Vec<Variant> {
+fn scenario_variants(args: &SweepArgs, scenarios: &[Scenario]) -> Vec<Variant> {
     let names = BTreeSet::from_iter(scenarios.iter().map(|scenario| &scenario.name));
     let mut variants = Vec::new();
     for (scenario, argument) in scenarios.iter().zip(&args.scenarios) {
@@ -70,7 +66,7 @@ fn scenario_variants(args: &CompareArgs, scenarios: &[Scenario]) -> Vec<Variant>
 
 /// Builds two variants: the scenario without and with the `--against` settings.
 fn setting_variants(
-    args: &CompareArgs,
+    args: &SweepArgs,
     scenario: &Scenario,
     registry: &Registry,
 ) -> Result<(String, Vec<Variant>), Diagnostic> {
@@ -100,7 +96,7 @@ fn setting_variants(
     let keys: BTreeSet<&str> = keys.map(|(key, _)| key.trim()).collect();
     let label = |scenario: &Scenario| {
         let tree = scenario.write();
-        let value = |key: &&str| match tree.find(key) {
+        let value = |key: &&str| match tree.find(&current_key(key)) {
             Some(value) => value.as_text().map_or_else(|| value.to_string(), str::to_string),
             None => "(default)".to_string(),
         };

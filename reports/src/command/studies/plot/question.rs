@@ -1,4 +1,7 @@
-//! Asks the question of a shipped figure of another job.
+//! Adapts a shipped figure to the user's job: its axes, settings and faults.
+//!
+//! A shipped figure (a `Preset`) is a sweep that was written for a built-in scenario. Each of its
+//! axes has a `JobAxis`, which says how its points translate to another job.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,7 +18,7 @@ use stormglass_studies::trade_off;
 use crate::figure::{JobAxis, Preset};
 use crate::plot::quantity;
 
-/// Least input of a run without a chosen failure, in checkpoint intervals.
+/// Minimum input duration of a run without an injected failure, in checkpoint intervals.
 const INTERVALS: f64 = 6.0;
 
 /// Returns the sweep, and adds what it assumes or leaves out to `notes`.
@@ -44,6 +47,7 @@ pub(super) fn sweep(
             _ => {}
         }
         let (middle, mut reason) = (axis.points[axis.points.len() / 2].number, String::new());
+        // Keep the points that give a valid job, and note why the others are left out.
         for mut point in std::mem::take(&mut axis.points) {
             let adapted = adapt(&mut point, declared.job, middle, study, &base);
             match adapted.and_then(|()| base.set_all(&point.settings)?.topology(study.registry)) {
@@ -68,14 +72,15 @@ pub(super) fn sweep(
     if let Some(seconds) = preset.job.seconds {
         for cell in &mut sweep.cells {
             let input = seconds.max(INTERVALS * trade_off::interval(&cell.scenario));
-            let calm = with_fault(&cell.scenario, input, None)?;
-            cell.scenario = Arc::new(calm.set_all(preset.job.faults.as_slice())?);
+            let fault_free = with_fault(&cell.scenario, input, None)?;
+            cell.scenario = Arc::new(fault_free.set_all(preset.job.faults.as_slice())?);
         }
     }
     Ok(sweep)
 }
 
-/// Gives a point the settings that mean the same for the job. `middle` is the axis' middle number.
+/// Translates a grid point into equivalent settings for the job. `middle` is the value at the
+/// middle of the axis.
 fn adapt(
     point: &mut GridPoint,
     kind: JobAxis,
@@ -88,6 +93,7 @@ fn adapt(
         JobAxis::Same | JobAxis::Omitted | JobAxis::Interval => {}
         JobAxis::Load => point.settings = at_load(job, number)?,
         JobAxis::SpareCapacity => point.settings = at_load(job, 1.0 / (1.0 + number))?,
+        // Scale the state of all vertices, so that the middle of the axis is the job's own size.
         JobAxis::State => {
             let mut total = 0.0;
             point.settings.clear();
@@ -116,6 +122,7 @@ fn adapt(
             let variant = Variant::recovery(job, mechanism, study.registry)?.scenario;
             let [old, new] =
                 [job, &*variant].map(|job| job.origin.text_and_settings().unwrap_or_default().1);
+            // Prepend the settings that the variant adds to those of the job.
             point.settings.splice(..0, new[old.len()..].iter().map(Override::from));
         }
     }
@@ -127,8 +134,8 @@ fn at_load(job: &Scenario, load: f64) -> Result<Vec<Override>, Diagnostic> {
     if peak_load(job) == 0.0 {
         return Err(Diagnostic::new("", "its records take no time, so it has no load"));
     }
-    let others = job.topics.iter().map(|(name, topic)| (vec!["topics", name, "rate"], topic));
-    let rates = others.chain([(vec!["input", "rate"], &job.input)]).map(|(key, topic)| {
+    let topics = job.topics.iter().map(|(name, topic)| (vec!["topics", name, "rate"], topic));
+    let rates = topics.chain([(vec!["input", "rate"], &job.input)]).map(|(key, topic)| {
         let per_hour = libm::ceil(topic.rate.as_per_second() * 3_600.0 * load / peak_load(job));
         Override::at(&key, format!("{per_hour}/h"))
     });

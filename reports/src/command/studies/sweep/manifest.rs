@@ -18,7 +18,7 @@ use crate::figure::Drawing;
 #[serde(deny_unknown_fields)]
 pub(super) struct Manifest {
     pub(super) version: u32,
-    /// Name and version of the program that ran the sweep.
+    /// Name and version of Stormglass that ran the sweep.
     pub(super) program: String,
     /// Name of the shipped figure, if one was requested.
     pub(super) figure: Option<String>,
@@ -58,17 +58,18 @@ impl Manifest {
         }
     }
 
-    /// Describes this sweep if `other` has other rows. Shards and plots may differ.
+    /// Describes the difference if `other` would produce different rows. Shards and plots may
+    /// differ.
     pub(super) fn differs_from(&self, other: &Manifest) -> Option<String> {
         let Manifest { program, scenario, grid, seeds, command, .. } = self;
         if *program != other.program {
-            Some(format!("it is of {program}, not {}", other.program))
+            Some(format!("it was run by {program}, not {}", other.program))
         } else if (scenario, grid, seeds) == (&other.scenario, &other.grid, &other.seeds) {
             None
         } else if *command == other.command {
             Some("its scenario is written differently".to_string())
         } else {
-            Some(format!("it is of `{command}`"))
+            Some(format!("it belongs to `{command}`"))
         }
     }
 }

@@ -20,8 +20,10 @@ pub(crate) fn is_sweep(args: &MergeArgs) -> bool {
 /// If the folders belong to different sweeps, disagree on a run, or cannot be read or written.
 pub(crate) fn merge(args: &MergeArgs) -> Result<CommandResult, Error> {
     // Manifests must agree in all but their shard.
-    let read =
-        |path: &Path| Manifest::read(path).map(|one| Manifest { shard: "1/1".into(), ..one });
+    let read = |path: &Path| {
+        Manifest::read(path)
+            .map(|shard_manifest| Manifest { shard: "1/1".into(), ..shard_manifest })
+    };
     let manifest = read(&args.folders[0])?;
     for path in &args.folders {
         if let Some(difference) = read(path)?.resume_conflict(&manifest) {
@@ -36,7 +38,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<CommandResult, Error> {
         Ok(())
     })?;
     manifest.check_rows(&merged_rows, &args.out)?;
-    let written = &manifest.scenario;
-    let scenario = Scenario::parse_with(&written.text, &written.source, &written.settings)?;
+    let saved_job = &manifest.scenario;
+    let scenario = Scenario::parse_with(&saved_job.text, &saved_job.source, &saved_job.settings)?;
     Ok(report(&manifest, &scenario, merged_rows, &args.out, args.report.json))
 }

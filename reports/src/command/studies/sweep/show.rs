@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::Serialize;
 use stormglass_format::scenario::Scenario;
-use stormglass_runner::case_header::PROGRAM;
+use stormglass_runner::case_header::NAME_AND_VERSION;
 use stormglass_runner::verdict::Verdict;
 use stormglass_studies::sweep::SweepResults;
 use stormglass_studies::sweep::facts::Measure;
@@ -42,7 +42,7 @@ pub(crate) struct SweepReport<'a> {
     pub(crate) command: &'a str,
     /// Labelled lines below the table.
     pub(crate) notes: Vec<(&'static str, String)>,
-    /// Commands that replay broken runs.
+    /// Commands that replay failed runs.
     pub(crate) replays: Vec<String>,
 }
 
@@ -54,7 +54,8 @@ struct MeasureJson {
     difference: PairedDifference,
 }
 
-/// An overloaded run is a result of a sweep, so only failed runs and other `findings` count.
+/// Returns a report that starts with `answer`, unless a failed run or one of `findings` gives a
+/// worse verdict. Inconclusive runs do not count, because overload is a valid result of a sweep.
 pub(super) fn headline(swept: &SweepResults, answer: &str, findings: &[Verdict]) -> Page {
     let verdicts = swept.points.iter().flat_map(|point| &point.runs).map(|run| run.facts.verdict);
     let failures = verdicts.clone().filter(|verdict| verdict.is_failure());
@@ -65,12 +66,13 @@ pub(super) fn headline(swept: &SweepResults, answer: &str, findings: &[Verdict])
         runs => format!("{runs} of {}", plural(swept.runs(), "run")),
     };
     let mut page = Page::answer(answer);
-    page.weigh(verdict, verdict.label(), sentence);
+    page.escalate(verdict, verdict.name(), sentence);
     page
 }
 
 impl SweepReport<'_> {
-    /// Returns the summary, and writes the files if there is a folder. None depends on the machine.
+    /// Returns the summary, and writes the files if there is a folder. The output does not depend
+    /// on the machine.
     pub(crate) fn show(
         mut self,
         folder: Option<&Path>,
@@ -80,6 +82,7 @@ impl SweepReport<'_> {
         let mut footnotes = self.footnotes();
         let methods = self.notes.iter().filter(|(label, _)| ["simulated", "model"].contains(label));
         footnotes.extend(methods.map(|(_, text)| text.clone()));
+        // Sum the runs whose recovery time is unknown over all cells.
         let per_cell = self.swept.points.iter().filter_map(|point| point.unknown_recoveries());
         if let Some(unknown) = per_cell.reduce(|(runs, first), (more, _)| (runs + more, first)) {
             let note = unknown_runs_note(unknown, self.swept.runs());
@@ -129,30 +132,35 @@ impl SweepReport<'_> {
         self.scenario.origin.text_and_settings().unwrap_or_default().1
     }
 
-    fn seeds(&self) -> String {
+    fn seeds(&self) -> std::ops::Range<u64> {
         let runs = &self.swept.points[0].runs;
         let first = runs.first().map_or(0, |run| run.seed);
-        format!("{first}..{}", first + runs.len() as u64)
+        first..first + runs.len() as u64
     }
 
+    /// Returns the notes below the figure: first the scenario, seeds and verdicts, then the axes
+    /// and the calibration.
     fn footnotes(&self) -> Vec<String> {
         let runs_with = |verdict| self.swept.points.iter().map(|point| point.count(verdict)).sum();
-        let unjudged: u64 = runs_with(Verdict::CouldNotJudge);
-        let failed = runs_with(Verdict::Broken) + runs_with(Verdict::Hazard);
+        let inconclusive: u64 = runs_with(Verdict::Inconclusive);
+        let failed = runs_with(Verdict::Failed) + runs_with(Verdict::Hazard);
         let mut runs = self.swept.points.iter().flat_map(|point| &point.runs);
         let has_caveats = runs.any(|run| run.facts.has_caveats);
-        let verdicts = match (failed, unjudged) {
-            (0, 0) if has_caveats => "all of which hold, with caveats that `run` names".to_string(),
-            (0, 0) => "all of which hold".to_string(),
-            _ => format!("{failed} failed, {unjudged} not judged"),
+        let verdicts = match (failed, inconclusive) {
+            (0, 0) if has_caveats => "all of which pass, with caveats that `run` names".to_string(),
+            (0, 0) => "all of which pass".to_string(),
+            _ => format!("{failed} failed, {inconclusive} inconclusive"),
         };
         let is_model = self.notes.iter().any(|(label, _)| *label == "model");
-        let subject = if is_model { " of a model" } else { "" };
+        let subject = if is_model { " of a simplified job" } else { "" };
+        let seeds = match self.seeds() {
+            seeds if seeds.end - seeds.start < 2 => format!("Seed {}", seeds.start),
+            seeds => format!("Seeds {} to {}", seeds.start, seeds.end - 1),
+        };
         let scope = format!(
-            "Scenario {}{}. Seeds {}: {}{subject}, {verdicts}.",
+            "Scenario {}{}. {seeds}: {}{subject}, {verdicts}.",
             self.scenario.name,
             unless_empty(" with ", &self.settings().join(", "), ""),
-            self.seeds(),
             plural(self.swept.runs(), "run"),
         );
         let mut details = String::new();
@@ -160,7 +168,10 @@ impl SweepReport<'_> {
             let labels = Vec::from_iter(axis.points.iter().map(|point| point.label.as_str()));
             details += &format!("{}: {}. ", axis.name, labels.join(", "));
         }
-        vec![scope, format!("{details}{} {PROGRAM}.", figure::calibration_note(self.scenario))]
+        vec![
+            scope,
+            format!("{details}{} {NAME_AND_VERSION}.", figure::calibration_note(self.scenario)),
+        ]
     }
 
     fn table(&self, has_spread: bool) -> Table {
@@ -172,8 +183,8 @@ impl SweepReport<'_> {
     fn add_notes(&self, page: &mut Page, terminal: Terminal) {
         for (label, text) in &self.notes {
             let urgency = match *label {
-                "broken" => Urgency::Failure,
-                "not judged" => Urgency::Unjudged,
+                "failed" => Urgency::Failure,
+                "inconclusive" => Urgency::Inconclusive,
                 "warning" => Urgency::Warning,
                 _ => Urgency::Note,
             };
@@ -223,7 +234,7 @@ impl SweepReport<'_> {
                 "guarantee": point.guarantee(),
                 "runs": point.runs.len(),
                 "failed": point.failed(),
-                "not_judged": point.count(Verdict::CouldNotJudge),
+                "inconclusive": point.count(Verdict::Inconclusive),
                 "measures": measures,
             }));
         }
@@ -233,7 +244,7 @@ impl SweepReport<'_> {
             "figure": self.figure,
             "scenario": self.scenario.name,
             "settings": self.settings(),
-            "seeds": self.seeds(),
+            "seeds": format!("{:?}", self.seeds()),
             "runs": self.swept.runs(),
             "command": self.command,
             "grid": self.swept.grid,

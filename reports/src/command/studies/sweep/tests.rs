@@ -53,7 +53,7 @@ fn differences_between_manifests_are_described() {
         change(&mut words);
         ours.resume_conflict(&manifest(&words)).unwrap_or_default()
     };
-    let expected = format!("it is of `{}`", ours.command);
+    let expected = format!("it belongs to `{}`", ours.command);
     assert_eq!(other(|words| words[6] = "3"), expected);
     assert_eq!(other(|words| words[2] = "checkpoint.interval=5s,9s"), expected);
     assert_eq!(other(|words| words[4] = "input.words.count=500"), expected);

@@ -1,11 +1,12 @@
-//! The coverage of a scenario as text.
+//! Renders the `--coverage` section of a campaign for one scenario. The parent module defines the
+//! counts and their terms.
 
 use std::collections::BTreeMap;
 
 use stormglass_harness::campaign::distribution::RunDistribution;
-use stormglass_harness::campaign::row::UnjudgedReason;
+use stormglass_harness::campaign::row::InconclusiveSummary;
 use stormglass_harness::campaign::summary::LABEL_WIDTH;
-use stormglass_harness::campaign::tally::{Tally, UnjudgedGroup};
+use stormglass_harness::campaign::tally::{InconclusiveGroup, Tally};
 use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_sim::time::Span;
 
@@ -17,7 +18,7 @@ use crate::text::words::{self, count, percent, plural};
 #[cfg(test)]
 mod tests;
 
-/// Maximum number of missing hard inputs that the page names.
+/// Maximum number of missing edge cases that the page names.
 const MAX_NAMED_INPUTS: usize = 20;
 /// Width of a bar that represents all runs.
 const BAR_WIDTH: u64 = 16;
@@ -62,14 +63,14 @@ pub(super) fn render(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> St
     for (reason, sinks) in &job.unaudited {
         line("not audited", Some(format!("{}: {reason}", plural(*sinks, "sink"))));
     }
-    line("hard inputs", format_hard_inputs(&job.hard_inputs));
+    line("edge cases", format_edge_cases(&job.edge_cases));
     for (name, runs) in &job.sometimes {
         line("sometimes", Some(format!("{name} in {}", plural(*runs, "run"))));
     }
-    line("rare events", Some(format_seen_events(job)));
+    line("probes", Some(format_seen_events(job)));
     line("never seen", Some(format_unseen_events(job)));
-    for UnjudgedGroup { seeds, first_seed, reason } in &tally.unjudged {
-        let UnjudgedReason { cause, why, proofs, .. } = reason;
+    for InconclusiveGroup { seeds, first_seed, reason } in &tally.inconclusive_reasons {
+        let InconclusiveSummary { cause, why, proofs, .. } = reason;
         let share = percent(*seeds, tally.runs);
         let runs = format!("{} ({share}), first seed {first_seed}: {why}", plural(*seeds, "run"));
         line(&cause.replace('-', " "), Some(runs));
@@ -92,18 +93,18 @@ fn format_audit(AuditCounts { sinks, unaudited_sinks, cells, open_cells }: Audit
     let mut text = format!("{audited} of {sinks} behind built-in operators");
     if open_cells > 0 {
         let (open, cells) = (percent(open_cells, cells), plural(cells, "cell"));
-        text += &format!("; queries leave {open} of {cells} open");
+        text += &format!("; queries leave {open} of {cells} undetermined");
     }
     text
 }
 
-/// Formats the number of hard inputs that have arrived, and names the others.
-fn format_hard_inputs(runs: &BTreeMap<String, u64>) -> Option<String> {
+/// Formats the number of edge cases that have arrived, and names the others.
+fn format_edge_cases(runs: &BTreeMap<String, u64>) -> Option<String> {
     let never = Vec::from_iter(runs.keys().filter(|input| runs[*input] == 0));
     let names = join_or_none(never.iter().copied().take(MAX_NAMED_INPUTS).cloned());
-    let (reached, all) = (runs.len() - never.len(), runs.len());
+    let (reached, total) = (runs.len() - never.len(), runs.len());
     let more = if never.len() > MAX_NAMED_INPUTS { " and more: see --json" } else { "" };
-    (all > 0).then(|| format!("{reached} of {all} reached; never: {names}{more}"))
+    (total > 0).then(|| format!("{reached} of {total} reached; never: {names}{more}"))
 }
 
 /// Formats a distribution, such as `4 checkpoints per run (median; min 2, max 5)`; `None` if there
@@ -120,16 +121,16 @@ fn per_run(
     })
 }
 
-/// Formats the rare events that occurred, each with its number of runs.
+/// Formats the probes that were reached, each with its number of runs.
 fn format_seen_events(job: &JobCoverage) -> String {
-    let seen = job.rare_events.iter().filter(|(_, runs)| **runs > 0);
+    let seen = job.probes.iter().filter(|(_, runs)| **runs > 0);
     join_or_none(seen.map(|(name, runs)| format!("{name} {}", count(*runs))))
 }
 
-/// Formats the reachable rare events that never occurred, and the number of unreachable ones.
+/// Formats the reachable probes that were never reached, and the number of unreachable ones.
 fn format_unseen_events(job: &JobCoverage) -> String {
     let unseen_names = |reachable: bool| {
-        let unseen = job.rare_events.iter().filter(|(_, runs)| **runs == 0);
+        let unseen = job.probes.iter().filter(|(_, runs)| **runs == 0);
         let names = unseen.map(|(name, _)| name.as_str());
         names.filter(move |n| job.within_reach.contains(n) == reachable)
     };
@@ -148,15 +149,15 @@ fn join_or_none(texts: impl Iterator<Item = String>) -> String {
 /// Renders the results for each alternative that the seeds drew.
 fn alternatives_table(job: &JobCoverage, terminal: Terminal) -> String {
     let mut table =
-        Table::default().texts(&["drawn", ""]).numbers(&["runs", "holds", "with faults"]);
+        Table::default().texts(&["drawn", ""]).numbers(&["runs", "passed", "with faults"]);
     for (name, labels) in &job.drew {
-        for (at, (label, counts)) in labels.iter().enumerate() {
-            let style = if counts.holds < counts.runs { Style::Red } else { Style::Plain };
+        for (index, (label, counts)) in labels.iter().enumerate() {
+            let style = if counts.passed < counts.runs { Style::Red } else { Style::Plain };
             table.styled_row([
-                (if at == 0 { name.clone() } else { String::new() }, Style::Plain),
+                (if index == 0 { name.clone() } else { String::new() }, Style::Plain),
                 (label.clone(), Style::Plain),
                 (count(counts.runs), Style::Plain),
-                (count(counts.holds), style),
+                (count(counts.passed), style),
                 (percent(counts.disturbed, counts.runs), Style::Plain),
             ]);
         }
@@ -180,9 +181,9 @@ const MAX_FAULT_KINDS: usize = 60;
 /// Renders each kind of fault with the number of runs in which it took effect.
 fn fault_table(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> String {
     if job.faults.len() > MAX_FAULT_KINDS {
-        let effective = job.faults.values().filter(|strikes| strikes.effective > 0).count();
-        let (all, effective) = (count(job.faults.len() as u64), count(effective as u64));
-        return format!("  {effective} of {all} kinds of faults took effect: see --json\n");
+        let effective = job.faults.values().filter(|kind_counts| kind_counts.effective > 0).count();
+        let (total, effective) = (count(job.faults.len() as u64), count(effective as u64));
+        return format!("  {effective} of {total} kinds of faults took effect: see --json\n");
     }
     let mut table = Table::default()
         .texts(&["kind of fault"])

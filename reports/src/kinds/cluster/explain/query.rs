@@ -1,4 +1,7 @@
-//! `explain --record` and `--key`: the lives of records in any run.
+//! `explain --record` and `--key`: the lineage of records in any run.
+//!
+//! A *lineage* is the path of records through the job. A `Root` identifies an input record by
+//! partition and offset.
 
 use std::collections::BTreeSet;
 
@@ -8,29 +11,31 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::trace::key_text;
 use stormglass_sim::settings::suggest;
-use stormglass_studies::failure::explain::lives::{self, LifeEvent};
+use stormglass_studies::failure::explain::record_lineage::{self, LineageEvent};
 
-use super::{ExplainArgs, lives_section};
+use super::{ExplainArgs, lineage_section};
 use crate::command::progress::StatusLine;
 use crate::command::result::CommandResult;
 use crate::command::to_json;
 use crate::summary::Report;
-use crate::text::lives::LifeWriter;
+use crate::text::lineage::LineageWriter;
 use crate::text::words::{self, plural};
 
 /// Number of keys that an error gives as examples.
 const EXAMPLE_KEYS: usize = 5;
 
+/// Repeats the run with tracing of the requested records or key, and reports their lineage in each
+/// deployment that handled them.
 pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResult, Diagnostic> {
     let records = args.records.iter().map(|text| parse_record(&setup, text));
     setup.focus.records = records.collect::<Result<_, _>>()?;
     setup.focus.keys.extend(args.key.clone());
     let progress = StatusLine::start();
     progress.show("tracing the run");
-    let outcome = lives::run_focused(setup.clone());
+    let outcome = record_lineage::run_focused(setup.clone());
     drop(progress);
     let report = Report::of_run(&setup, &outcome, "");
-    let writers = LifeWriter::by_deployment(&report, args.all);
+    let writers = LineageWriter::by_deployment(&report, args.all);
     let Some(writer) = writers.last() else {
         let problem = Diagnostic::new(&args.scenario, "the job never starts");
         return Err(problem.help("`run` or `replay` says why"));
@@ -46,13 +51,17 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
         );
         return Err(problem.help(format!("its partition has {records}; offsets start at 0")));
     }
-    let find = |writer: &LifeWriter<'_>| match &args.key {
+    let find = |writer: &LineageWriter<'_>| match &args.key {
         Some(_) => writer.finder.of_keys(&setup.focus),
         None => writer.finder.of_records(setup.focus.records.clone()),
     };
-    let mut found = Vec::from_iter(writers.iter().map(|writer| (writer, find(writer))));
-    found.retain(|(_, lives)| lives.events.iter().any(|it| matches!(it.1, LifeEvent::Entry(_))));
-    if let Some(key) = args.key.as_ref().filter(|_| found.is_empty()) {
+    let mut lineages = Vec::from_iter(writers.iter().map(|writer| (writer, find(writer))));
+    lineages.retain(|(_, lineage)| {
+        lineage.events.iter().any(|event| matches!(event.1, LineageEvent::Entry(_)))
+    });
+    if let Some(key) = args.key.as_ref()
+        && lineages.is_empty()
+    {
         let keys = BTreeSet::from_iter(
             writer.trace.steps().filter_map(|(_, step)| key_text(&setup.topology, step)),
         );
@@ -66,29 +75,32 @@ pub(super) fn answer(mut setup: Setup, args: &ExplainArgs) -> Result<CommandResu
             Diagnostic::new("--key", format!("no component gets the key `{key}`")).help(help)
         );
     }
-    if found.is_empty() {
-        found.push((writer, find(writer)));
+    if lineages.is_empty() {
+        lineages.push((writer, find(writer)));
     }
     let text = match args.json {
         true => {
             let lines =
-                Vec::from_iter(found.iter().flat_map(|(writer, lives)| writer.lines(lives)));
-            to_json(&serde_json::json!({ "verdict": outcome.verdict.name(), "lives": lines }))
+                Vec::from_iter(lineages.iter().flat_map(|(writer, lineage)| writer.lines(lineage)));
+            to_json(&serde_json::json!({ "verdict": outcome.verdict.name(), "lineage": lines }))
         }
         false => {
             let mut page = report.headline();
-            page.extend(found.iter().map(|(writer, lives)| {
-                lives_section(&writer.title(lives), &writer.lines(lives), args.all, report.terminal)
+            page.extend(lineages.iter().map(|(writer, lineage)| {
+                lineage_section(
+                    &writer.title(lineage),
+                    &writer.lines(lineage),
+                    args.all,
+                    report.terminal,
+                )
             }));
             page.text(report.terminal)
         }
     };
     let mut result = CommandResult::new(text, outcome.verdict);
     if let Some(at) = writers.iter().find_map(|writer| writer.trace.ends_at) {
-        result.notes += &format!(
-            "note: steps after {} are beyond the memory of the trace\n",
-            words::instant(at)
-        );
+        result.notes +=
+            &format!("note: steps after {} exceed the trace's memory limit\n", words::instant(at));
     }
     Ok(result)
 }

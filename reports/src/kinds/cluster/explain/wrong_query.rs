@@ -8,7 +8,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_sql_plan::job::{Insert, Job, WrittenSource};
 use stormglass_sql_plan::{physical, redact_secrets};
-use stormglass_studies::failure::explain::lives::{blamed_component, wrong_tables};
+use stormglass_studies::failure::explain::record_lineage::{blamed_component, wrong_tables};
 use stormglass_verdict::finding::{Finding, Invariant};
 
 use crate::page::{Terminal, printable, wrap};
@@ -19,12 +19,13 @@ use crate::text::words::plural;
 #[derive(Serialize)]
 pub(super) struct WrongQuery {
     sql: String,
-    /// `None` on Flink, which has its own.
+    /// The physical plan; `None` if the job runs on Flink, which plans it itself.
     plan: Option<String>,
 }
 
 impl WrongQuery {
-    /// Returns `None` unless the rows of a SQL job are wrong. Those of an upgrade have two queries.
+    /// Returns `None` unless the rows of a SQL job are wrong. A run with an upgrade also gives
+    /// `None`, because its rows come from two queries.
     pub(super) fn find(report: &Report<'_>) -> Option<WrongQuery> {
         let oracle =
             JobOracle::of(report.topology).filter(|_| report.outcome.upgrades.is_empty())?;
@@ -58,6 +59,7 @@ fn wrong_sink<'a>(report: &Report<'a>) -> Option<&'a Component> {
             }
             _ => None,
         })?;
+    // Follow the stream downstream to a sink.
     while let Some((subscriber, _)) = topology.subscribers(component.id).next() {
         component = subscriber;
     }
@@ -107,8 +109,9 @@ fn plan(job: &Job, sink: &str) -> Option<String> {
     let (text, _) = physical::explain(job).ok()?;
     let lines = Vec::from_iter(text.lines());
     let trees = lines.chunk_by(|_, next| next.starts_with(' ')).zip(&job.inserts);
-    let own = trees.filter(|(_, insert)| insert.sink == sink).map(|(tree, _)| tree.join("\n"));
-    Some(Vec::from_iter(own).join("\n"))
+    let sink_trees =
+        trees.filter(|(_, insert)| insert.sink == sink).map(|(tree, _)| tree.join("\n"));
+    Some(Vec::from_iter(sink_trees).join("\n"))
 }
 
 /// Renders the first lines of a text. A wrapped line keeps its indentation.

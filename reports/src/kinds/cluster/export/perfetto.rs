@@ -27,29 +27,33 @@ mod flows;
 
 use flows::Flows;
 
+/// The data from which a trace is built.
 pub struct TraceInput<'a> {
     /// Outcome of the run, with its recorded history and event causes.
     pub outcome: &'a RunOutcome,
+    /// Resolves process and task ids to names.
     pub names: &'a Names<'a>,
     /// Observations in `window`.
     pub observations: &'a [(Stamp, Observation)],
+    /// The range of virtual time to export. Slices are clipped to it.
     pub window: Range<Instant>,
 }
 
 /// Minimum duration of a batch slice, for components without CPU cost.
 const MIN_BATCH_DURATION: Span = Span::micros(1);
 
+/// Returns the trace, encoded as Perfetto's `Trace` protobuf message.
 pub fn trace(input: &TraceInput<'_>) -> Vec<u8> {
     let mut tracks = Tracks::new(input.window.clone());
     let empty = RunHistory::default();
     let history = input.outcome.recording.as_ref().unwrap_or(&empty);
     add_cluster_tracks(input, history, &mut tracks);
-    let nodes: BTreeSet<NodeId> = (history.lifetimes.iter().map(|life| life.node))
+    let nodes: BTreeSet<NodeId> = (history.lifetimes.iter().map(|lifetime| lifetime.node))
         .chain(input.observations.iter().map(|(at, _)| at.node))
         .collect();
     for node in nodes {
         tracks.ensure_process(&input.names.node(node));
-        for process_run in history.lifetimes.iter().filter(|life| life.node == node) {
+        for process_run in history.lifetimes.iter().filter(|lifetime| lifetime.node == node) {
             let until = process_run.until.unwrap_or(input.outcome.ended);
             let name = format!("process {}", process_run.incarnation);
             tracks.add_clipped(&input.names.node(node), "runs", process_run.from..until, name);
@@ -171,8 +175,8 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
             matches!(observation, Observation::Executed { .. })
         };
         let tuples = batch.iter().filter(is_tuple).count() as u64;
-        let each = names.topology.component_of(task).busy_time();
-        let duration = (each * tuples).max(MIN_BATCH_DURATION);
+        let time_per_tuple = names.topology.component_of(task).busy_time();
+        let duration = (time_per_tuple * tuples).max(MIN_BATCH_DURATION);
         let from = stamp.time.max(busy_until.get(&task).copied().unwrap_or(Instant::ZERO));
         busy_until.insert(task, from + duration);
         let mut slice = Slice::instant(from, words::plural(tuples, "tuple"), arrows);

@@ -12,7 +12,7 @@ use stormglass_verdict::finding::Subject;
 use super::*;
 
 /// Runs ten virtual seconds of flights, with a crash and a planted bug that every restore reaches.
-fn broken_run() -> (Setup, RunOutcome) {
+fn failed_run() -> (Setup, RunOutcome) {
     let settings =
         ["input.csv.limit=2000", "checkpoint.interval=500ms", "fault.4.slow-disk.for=1s"];
     let scenario = Arc::new(catalog::load("flight-delays", &settings).unwrap());
@@ -24,30 +24,31 @@ fn broken_run() -> (Setup, RunOutcome) {
 
 #[test]
 fn a_row_is_read_as_it_was_written() {
-    let (setup, outcome) = broken_run();
+    let (setup, outcome) = failed_run();
     let row = run_row(&outcome, &setup.scenario, &setup.topology);
     let to_line = |row: &RunRow| serde_json::to_string(row).unwrap() + "\n";
     let line = to_line(&row);
     assert_eq!(line.matches('\n').count(), 1);
-    assert!(line.starts_with(r#"{"scenario":"flight-delays","seed":"7","verdict":"broken","#));
+    assert!(line.starts_with(r#"{"scenario":"flight-delays","seed":"7","verdict":"failed","#));
     let again: RunRow = serde_json::from_str(&line).unwrap();
     assert_eq!(again, row);
     assert_eq!(to_line(&again), line);
-    let unjudged = Some(UnjudgedReason {
+    let inconclusive = Some(InconclusiveSummary {
         cause: Cause::OutOfBudget.name().to_string(),
         reason: "outputs-destroyed".to_string(),
         why: "gone".to_string(),
         proofs: vec!["all of it".to_string()],
     });
-    for (verdict, unjudged) in [(Verdict::Holds, None), (Verdict::CouldNotJudge, unjudged)] {
-        let row = RunRow { verdict, unjudged, violation: None, ..row.clone() };
+    for (verdict, inconclusive) in [(Verdict::Passed, None), (Verdict::Inconclusive, inconclusive)]
+    {
+        let row = RunRow { verdict, inconclusive, violation: None, ..row.clone() };
         assert_eq!(serde_json::from_str::<RunRow>(&to_line(&row)).unwrap(), row);
     }
 }
 
 #[test]
 fn a_signature_has_invariant_component_and_phase() {
-    let (setup, mut outcome) = broken_run();
+    let (setup, mut outcome) = failed_run();
     let signature = |outcome: &RunOutcome| {
         run_row(outcome, &setup.scenario, &setup.topology).failure().unwrap().clone()
     };
@@ -62,10 +63,10 @@ fn a_signature_has_invariant_component_and_phase() {
     let end = outcome.restarts[0].end();
     let after = stormglass_sim::time::Span::secs(1_000);
     let phases = [
-        (stormglass_sim::time::Instant::ZERO, "calm"),
+        (stormglass_sim::time::Instant::ZERO, "warm-up"),
         (began, "detection"),
-        (end, "storm"),
-        (last + after, "lull"),
+        (end, "faults"),
+        (last + after, "recovery"),
     ];
     for (at, phase) in phases {
         outcome.findings.violations[0].at = at;

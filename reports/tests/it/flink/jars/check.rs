@@ -25,7 +25,7 @@ fn write_job(project: &Project, statements: &str) {
 fn a_hazard_and_its_remedy_are_confirmed() {
     let Some(project) = Project::new("check-hazard", &FLINK_2) else { return };
     let output = project.stormglass("check example-mini-batch.sql --flink auto --seeds 60");
-    let words = ["recovery in backlog; on Flink 2.3", "Confirmed on Flink", "Remedy, tried"];
+    let words = ["recovery in backlog; on Flink 2.3", "Confirmed on Flink", "Tested remedy"];
     assert_names(&output, 1, &words);
 }
 
@@ -58,7 +58,7 @@ fn defects_are_found_shrunk_and_replayed() {
 
 #[test]
 #[ignore = "slow: two searches on Flink"]
-fn a_script_of_unknown_meaning_is_compared_with_its_undisturbed_run() {
+fn a_script_without_a_batch_result_is_compared_with_its_undisturbed_run() {
     let Some(project) = Project::new("check-undisturbed", &FLINK_1) else { return };
     project.pack("functions.jar", "none");
     let check = || project.stormglass(&format!("{CHECK} --seeds 40 --class-path functions.jar"));
@@ -66,8 +66,8 @@ fn a_script_of_unknown_meaning_is_compared_with_its_undisturbed_run() {
         ALTER VIEW w AS SELECT * FROM b WHERE k = 'rare';
         SELECT a.v, UUID(), NOW() FROM a JOIN w ON a.v = w.v";
     write_job(&project, altered);
-    assert_names(&check(), 0, &["clear", "only with the undisturbed run"]);
-    write_job(&project, "CREATE FUNCTION f AS 'mistakes.CountingFunction'; SELECT f(v) FROM a");
-    let said = ["broken: same-rows in a run", "Hazard recovery", "only Flink computes `f`"];
+    assert_names(&check(), 0, &["clear", "only with the run without faults"]);
+    write_job(&project, "CREATE FUNCTION f AS 'pitfalls.CountingFunction'; SELECT f(v) FROM a");
+    let said = ["failed: in a run", "`same-rows`", "Hazard recovery", "only Flink computes `f`"];
     assert_names(&check(), 1, &said);
 }

@@ -1,11 +1,11 @@
-//! Builds jars for the releases of Flink that `.ci/flink` installs.
+//! Test helper that builds jars for the Flink releases that `.ci/flink` installs.
 
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 use std::sync::OnceLock;
 
-use crate::program::{Folder, ProgramOutput};
+use crate::executable::{CliOutput, Folder};
 
 const JOBS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/hosts/flink/tests/java");
 const JVM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/hosts/jvm");
@@ -55,7 +55,7 @@ impl Project {
         let line = format!("\"${{JAVA_HOME:+$JAVA_HOME/bin/}}{tool}\" {QUICK_START} {arguments}");
         let output =
             Command::new("sh").args(["-c", &line]).current_dir(self.folder.path("")).output();
-        let output = ProgramOutput::from(output.unwrap());
+        let output = CliOutput::from(output.unwrap());
         assert_eq!(output.code, Some(0), "{line}\n{}", output.err);
     }
 
@@ -90,7 +90,7 @@ impl Project {
     }
 
     /// Runs the Java tests of the host's sandbox. Also compiles the driver of the mini cluster.
-    pub(super) fn check_sandbox(&self) -> ProgramOutput {
+    pub(super) fn check_sandbox(&self) -> CliOutput {
         let libraries = format!("{}/lib/*", self.flink);
         let sources = format!("'{HOST}'/java/stormglass/host/Agent.java '{HOST}'/tests/sandbox/*");
         let sources = format!("{sources} -sourcepath '{HOST}/java:{JVM}/java'");
@@ -113,8 +113,8 @@ impl Project {
         jars.map(|jar| format!(" --class-path '{}'", jar.display())).collect()
     }
 
-    /// Runs the program, with a cache that all tests share.
-    pub(super) fn stormglass(&self, arguments: &str) -> ProgramOutput {
+    /// Runs the binary, with a cache that all tests share.
+    pub(super) fn stormglass(&self, arguments: &str) -> CliOutput {
         println!("Flink {}: stormglass {arguments}", self.release.name);
         self.folder.shell(&format!(
             "export FLINK_HOME='{}' XDG_CACHE_HOME='{}'\nstormglass {arguments}",
@@ -124,7 +124,7 @@ impl Project {
     }
 
     /// Runs one of the test jobs, by default with one crash.
-    pub(super) fn run(&self, main: &str, options: &str) -> ProgramOutput {
+    pub(super) fn run(&self, main: &str, options: &str) -> CliOutput {
         self.pack("job.jar", main);
         self.stormglass(&format!("run job.jar --seed 1 {options}"))
     }

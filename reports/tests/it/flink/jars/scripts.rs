@@ -1,8 +1,8 @@
-//! `run`, `campaign` and `upgrade` for scripts on Flink.
+//! `run`, `campaign` and `review --savepoint-only` for scripts on Flink.
 
 use super::assert_names;
 use super::project::{FLINK_1, FLINK_2, Project};
-use crate::program::Folder;
+use crate::executable::Folder;
 
 const TABLE: &str = "SET 'execution.checkpointing.interval' = '2s';
     CREATE TABLE a (k STRING, v INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
@@ -29,7 +29,7 @@ fn a_script_needs_no_flink_unless_asked_and_its_final_table_agrees_with_the_verd
         folder.shell(&format!("export FLINK_HOME=nowhere\nstormglass run job.sql {options}"))
     };
     let output = run("--input a=a.jsonl --rows rows --final");
-    assert_names(&output, 0, &["replays make", "on the built-in engine"]);
+    assert_names(&output, 0, &["replays change", "on the built-in engine"]);
     assert!(folder.read("rows").lines().count() > 1);
     assert_names(&run("--flink auto"), 64, &["FLINK_HOME"]);
     assert_names(&run("--class-path functions.jar"), 64, &["add --flink"]);
@@ -40,7 +40,7 @@ fn a_script_survives_a_crash_on_each_flink() {
     for project in Project::on_both("script") {
         write_job(&project.folder, "SELECT k, SUM(v) AS total FROM a GROUP BY k", &[(2, 1); 20]);
         let output = project.stormglass(&format!("{RUN} --rows rows --final"));
-        assert_names(&output, 0, &["holds", "on Flink"]);
+        assert_names(&output, 0, &["passed", "on Flink"]);
         assert!(project.folder.read("rows").contains(r#""total":40"#));
     }
 }
@@ -52,7 +52,7 @@ fn a_wrong_table_names_flink_and_its_case_needs_a_permission() {
         SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) AS n FROM a) WHERE n = 1";
     write_job(&project.folder, maximum_of_minimum, &[(90, 1), (40, 2)]);
     let output = project.stormglass(&format!("{RUN} --case case.json"));
-    assert_names(&output, 1, &["Flink 2.3", "another table than its query means"]);
+    assert_names(&output, 1, &["Flink 2.3", "differs from the batch result"]);
     assert_names(&project.stormglass("replay case.json"), 64, &["--allow-programs"]);
     let output = project.stormglass(&format!("{RUN} --flink-version 1.20"));
     assert_names(&output, 64, &["the job is for Flink 1.20"]);
@@ -90,21 +90,21 @@ fn a_source_task_without_records_does_not_end_the_event_time_of_an_idle_one() {
     let query = "SET 'table.exec.source.idle-timeout' = '2s';
         SELECT SUM(v) FROM a GROUP BY k, TUMBLE(ts, INTERVAL '1' MINUTE)";
     write_job(&project.folder, query, &[(1, 1), (2, 20), (4, 40)]);
-    assert_names(&project.stormglass(RUN), 0, &["holds"]);
+    assert_names(&project.stormglass(RUN), 0, &["passed"]);
 }
 
 #[test]
 #[ignore = "slow: twelve runs on Flink"]
-fn scripts_hold_with_both_backends_and_a_rescale() {
+fn scripts_pass_with_both_backends_and_a_rescale() {
     for project in Project::on_both("scripts") {
         let campaign = "campaign sales.sql example-lookup.sql --flink auto --seeds 3 --jobs 1";
-        assert_names(&project.stormglass(campaign), 0, &["holds: 6 runs", "on Flink"]);
+        assert_names(&project.stormglass(campaign), 0, &["passed: 6 runs", "on Flink"]);
     }
 }
 
 #[test]
 #[ignore = "slow: plans two scripts on Flink"]
-fn a_script_of_unknown_meaning_is_compared_with_its_run_without_faults() {
+fn a_script_without_a_batch_result_is_compared_with_its_run_without_faults() {
     let Some(project) = Project::new("functions", &FLINK_1) else { return };
     project.pack("functions.jar", "none");
     let run = |class: &str, query: &str| {
@@ -120,7 +120,7 @@ fn a_script_of_unknown_meaning_is_compared_with_its_run_without_faults() {
     let output = run("right.DoubledFunction", altered);
     assert_names(&output, 0, &["without faults", "only Flink plans line 5"]);
     assert!(project.folder.read("rows").contains("\"total\":40"));
-    let output = run("mistakes.CountingFunction", "SELECT f(v) FROM a");
+    let output = run("pitfalls.CountingFunction", "SELECT f(v) FROM a");
     assert_names(&output, 1, &["CountingFunction.calls"]);
 }
 
@@ -133,7 +133,8 @@ fn an_upgrade_restores_a_real_savepoint() {
         ("sales-filtered", 1, "rejects the savepoint"),
         ("sales-reordered", 1, "state is mixed"),
     ] {
-        let output = project.stormglass(&format!("upgrade sales.sql {new}.sql --flink auto"));
+        let output = project
+            .stormglass(&format!("review sales.sql {new}.sql --savepoint-only --flink auto"));
         assert_names(&output, code, &[words, "on Flink 2.3"]);
     }
 }

@@ -1,16 +1,16 @@
 //! The same topologies under the same faults, on Storm's workers and on the built-in engine.
 //!
-//! Which tuples a fault hits is chance. So each fault strikes each worker in several runs, and the
+//! A fault hits random tuples, so each fault is injected into each worker in several runs, and the
 //! effects that occur in any of them are compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 use stormglass::prelude::*;
-use stormglass_programs::outcome::ProgramEvent;
-use stormglass_programs::plan::parse_fault;
-use stormglass_programs::storm::trace::StormEvent;
-use stormglass_programs::testbed::Testbed;
+use stormglass_applications::outcome::ApplicationEvent;
+use stormglass_applications::plan::parse_fault;
+use stormglass_applications::storm::trace::StormEvent;
+use stormglass_applications::testbed::Testbed;
 use stormglass_sim::time::Instant;
 
 use super::Project;
@@ -74,7 +74,8 @@ fn run_on_storm(testbed: &Testbed, fault: &str, seed: u64) -> Copies {
     let plan = testbed.plan(seed, Some(&[parse_fault(fault).unwrap()]));
     let run = testbed.run(&plan, &|_, _, _| {}).unwrap().outcome;
     assert!(run.is_complete() && run.faults().count() == 1, "{fault}: {:?}", run.ending);
-    let began = run.history.iter().find(|it| it.event == ProgramEvent::InputBegan).unwrap().at;
+    let began =
+        run.history.iter().find(|entry| entry.event == ApplicationEvent::InputBegan).unwrap().at;
     let mut copies = Copies::default();
     for row in run.rows("out") {
         *copies.of(&row.value.to_string(), run.history[row.written.unwrap()].at.since(began)) += 1;
@@ -130,7 +131,7 @@ fn run_built_in(project: &Project, keys: &str, fault: &str, seed: u64) -> Copies
          guarantee = 'at-least-once'
          input = {{ partitions = 1, rate = '5/s', csv.file = 'in.csv' }}
          cluster = {{ profile = 'storm', workers = 2, coordinators = 3 }}
-         network.patience = '15min'
+         network.tcp-timeout = '15min'
          fault = [{{ {fault} }}]
          {keys}"
     );
@@ -148,7 +149,8 @@ fn run_built_in(project: &Project, keys: &str, fault: &str, seed: u64) -> Copies
     copies
 }
 
-/// Stores a line for each fault. `aim` gives its time for a program and for a scenario, by seed.
+/// Stores a line for each fault. `aim` gives its time for an application and for a scenario, by
+/// seed.
 fn compare(way: &str, keys: &str, aim: impl Fn(u64) -> [String; 2]) {
     let Some(project) = super::project(&format!("both-engines-{way}")) else { return };
     let (testbed, mut lines) = (prepare_storm(&project, way), String::new());
@@ -199,7 +201,8 @@ fn windows() {
     compare("window", "recovery = 'replay'\ntopology.name = 'window'", at_a_time);
 }
 
-/// A worker of Storm that is cut off has written its batch already. The built-in one is about to.
+/// When it is partitioned, Storm's worker has already written its batch; the built-in one has not
+/// yet.
 #[test]
 #[ignore = "slow: minutes"]
 fn batches() {

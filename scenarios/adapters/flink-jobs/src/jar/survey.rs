@@ -1,4 +1,7 @@
-//! The scenario that a survey of a jar writes.
+//! Writes the scenario and the sample input for `import jar`, from a survey of the jar.
+//!
+//! A survey loads the jar on Flink to find its job graph, and the sources and sinks that stubs must
+//! replace.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +39,7 @@ pub fn survey_jar(
     let origin = SourceText::read(&text, file, settings, &SourceText::default())?;
     let mut keys = origin.document().cloned().unwrap_or_default();
     let jar = JarSettings::read(keys.child("topology").child("jar"))
-        .map_err(|mistake| origin.locate_error(mistake))?;
+        .map_err(|error| origin.locate_error(error))?;
     let flink = FlinkInstallation::find(host.folder.as_deref())
         .map_err(|why| Diagnostic::new(file, why))?;
     let survey = survey(&flink, spec(&jar, file, &origin), jar.timeout, on_step)

@@ -76,7 +76,7 @@ fn the_sinks_set_the_transaction_timeout_and_whole_records_the_partitions() {
 #[test]
 fn a_campaign_outlasts_a_short_transaction_timeout() {
     let scenario = scenario(&[ORDERS, "topology.jar.varies=true"]).unwrap();
-    assert!(scenario.origin.text_and_settings().unwrap().0.contains("receiver"));
+    assert!(scenario.origin.text_and_settings().unwrap().0.contains("sink-system"));
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn what_a_jar_cannot_do_is_refused_by_name() {
     ] {
         let problem = scenario(&[ORDERS, setting]).unwrap_err();
         let (key, _) = setting.split_once('=').unwrap();
-        assert!(problem.message.starts_with(&format!("`{key}` does not go with")), "{problem}");
+        assert!(problem.message.starts_with(&format!("`{key}` is not supported")), "{problem}");
     }
     let wide = scenario(&[ORDERS, "topology.parallelism.kafka=5"]).unwrap();
     assert_eq!(check_parallelism(&wide, &graph()).unwrap_err().help, "write at most 4");

@@ -1,4 +1,4 @@
-//! A script with times to live that no run reaches, which the SQL oracle compares with.
+//! Loads a variant of a script whose state never expires, for the SQL oracle to compare with.
 
 use std::sync::Arc;
 
@@ -11,9 +11,10 @@ use stormglass_sql_plan::parse_duration;
 use stormglass_sql_syntax::{Definition, Statement, parse, with_option_values};
 
 /// A time to live that no run reaches.
-const LASTING: &str = "3650 d";
+const ENDLESS_TTL: &str = "3650 d";
 const EMIT_STRATEGY: &str = "scan.watermark.emit.strategy";
 
+/// Lets the oracle run a script on the user's Flink, with expiry turned off.
 #[derive(Debug)]
 pub(super) struct FlinkEngine(pub(super) Arc<LoadedJob>);
 
@@ -22,24 +23,25 @@ impl HostedEngine for FlinkEngine {
         &self.0.flink.version
     }
 
+    /// Whether Flink plans the same operator chains without expiry, so that the two jobs are
+    /// comparable.
     fn can_suspend_expiry(&self) -> Result<bool, String> {
-        let lasting = load_lasting(&self.0, None)?;
-        let [ours, theirs] = [&self.0, &lasting].map(|job| {
+        let without_ttl = load_without_ttl(&self.0, None)?;
+        let [original_chains, chains_without_ttl] = [&self.0, &without_ttl].map(|job| {
             Vec::from_iter(job.graph.chains.iter().map(|chain| (&chain.name, &chain.inputs)))
         });
-        Ok(ours == theirs)
+        Ok(original_chains == chains_without_ttl)
     }
 
     fn run(&self, job: &Job, schedule: &Schedule) -> Result<ScheduleResult, String> {
-        // A schedule decides only on periodic watermarks.
-        let lasting = load_lasting(&self.0, Some("on-periodic"))?;
-        super::run_on_flink(schedule, job, &lasting).map_err(|failure| failure.to_string())
+        // A schedule can control only periodic watermarks.
+        let without_ttl = load_without_ttl(&self.0, Some("on-periodic"))?;
+        super::run_on_flink(schedule, job, &without_ttl).map_err(|failure| failure.to_string())
     }
 }
 
-/// Loads the job with times to live that no run reaches, and with `emit_strategy` in place of
-/// the strategies of its watermarks.
-pub(crate) fn load_lasting(
+/// Loads the job with effectively infinite TTLs, and with `emit_strategy` for all its watermarks.
+pub(crate) fn load_without_ttl(
     job: &LoadedJob,
     emit_strategy: Option<&str>,
 ) -> Result<Arc<LoadedJob>, String> {
@@ -47,10 +49,10 @@ pub(crate) fn load_lasting(
     if let Some(value) = spec.options.get_mut(STATE_TTL)
         && expires(value)
     {
-        *value = LASTING.into();
+        *value = ENDLESS_TTL.into();
     }
     let script = spec.script.as_mut().expect("the job is a script");
-    script.text = lasting_script(&script.text, emit_strategy);
+    script.text = script_without_ttl(&script.text, emit_strategy);
     LoadedJob::load(Arc::clone(&job.flink), spec, job.timeout)
         .map_err(|failure| failure.to_string())
 }
@@ -60,7 +62,7 @@ fn expires(ttl: &str) -> bool {
 }
 
 /// Changes the options in the script itself, because they take precedence over those of the job.
-fn lasting_script(text: &str, emit_strategy: Option<&str>) -> String {
+fn script_without_ttl(text: &str, emit_strategy: Option<&str>) -> String {
     let (mut ttls, mut table_options) = (Vec::new(), Vec::new());
     for parsed in parse(text, None, &[]) {
         match parsed.statement {
@@ -80,7 +82,7 @@ fn lasting_script(text: &str, emit_strategy: Option<&str>) -> String {
         }
     }
     ttls.retain(|ttl| expires(&ttl.value));
-    let mut changes = Vec::from_iter(ttls.into_iter().map(|ttl| (ttl, LASTING)));
+    let mut changes = Vec::from_iter(ttls.into_iter().map(|ttl| (ttl, ENDLESS_TTL)));
     for option in table_options {
         if let Some(strategy) = emit_strategy
             && option.key == EMIT_STRATEGY
@@ -104,7 +106,7 @@ mod tests {
              SELECT /*+ STATE_TTL('t' = '{ttl}', 'u' = '0') */ 'on-event', '1 h' FROM t"
             )
         };
-        let changed = lasting_script(&script("1 h", "2 h", "on-event"), Some("on-periodic"));
-        assert_eq!(changed, script(LASTING, &format!("'{LASTING}'"), "on-periodic"));
+        let changed = script_without_ttl(&script("1 h", "2 h", "on-event"), Some("on-periodic"));
+        assert_eq!(changed, script(ENDLESS_TTL, &format!("'{ENDLESS_TTL}'"), "on-periodic"));
     }
 }

@@ -1,5 +1,5 @@
-//! The topology of a script on Flink: the tables and sinks of our plan, and Flink's chains between
-//! them.
+//! The topology of a SQL script on Flink: the tables and sinks of the built-in engine's plan, with
+//! Flink's operator chains between them.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use stormglass_sql_syntax::{SqlResult, fail_at};
 use super::expiry::FlinkEngine;
 use super::target_name;
 
-/// Leaves the decoding to Flink. The table's own spout says how the topic is filled.
+/// A spout that leaves decoding to Flink. The wrapped spout defines how the topic is filled.
 #[derive(Clone, Debug)]
 struct TableReader(Box<dyn Spout>);
 
@@ -45,7 +45,7 @@ impl Spout for TableReader {
     }
 }
 
-/// Spreads each change from Flink over the fields that its sink takes.
+/// Unpacks each change from Flink into the fields that its sink expects.
 #[derive(Clone, Debug)]
 struct ChangeWriter {
     fields: Vec<String>,
@@ -73,8 +73,9 @@ pub fn insert_into<'a>(job: &'a Job, table: &ScriptTable) -> Option<&'a Insert> 
 /// If Flink reads or writes a table that the job does not use in the same way.
 pub fn check_tables(job: &Job, graph: &JobGraph) -> SqlResult {
     let unmatched = graph.tables.iter().find(|table| {
-        let own = job.tables.iter().position(|own| own.name == table.name);
-        (table.is_streamed || table.is_looked_up) && !own.is_some_and(|at| job.is_read(at))
+        let planned = job.tables.iter().position(|planned| planned.name == table.name);
+        (table.is_streamed || table.is_looked_up)
+            && !planned.is_some_and(|index| job.is_read(index))
             || table.is_written && insert_into(job, table).is_none()
     });
     let Some(ScriptTable { name, .. }) = unmatched else { return Ok(()) };
@@ -82,7 +83,7 @@ pub fn check_tables(job: &Job, graph: &JobGraph) -> SqlResult {
     fail_at(&(0..0), message, "declare each table once, and use it without hints")
 }
 
-/// Returns the topology, with the oracle that judges its sinks. Each table has a spout of its name.
+/// Returns the topology, with the oracle that checks its sinks. Each table has a spout of its name.
 ///
 /// # Errors
 /// If Flink uses other tables than the plan.
@@ -92,32 +93,35 @@ pub fn on_flink(
     options: &HostedOptions,
 ) -> SqlResult<TopologyBuilder> {
     check_tables(&planned.job, &loaded.graph)?;
-    let own = planned.build()?;
-    let mut builder = TopologyBuilder::new(own.name());
-    for table in own.spouts() {
+    let built_in = planned.build()?;
+    let mut builder = TopologyBuilder::new(built_in.name());
+    for table in built_in.spouts() {
         let ComponentKind::Spout(spout) = &table.kind else { continue };
         builder.spout(&table.name, TableReader(spout.clone()), table.parallelism);
     }
+    // Connect each source chain to its spouts. A `VALUES` source has no topic and takes any spout.
     add_chains(&mut builder, loaded, options, &|_, chain| match &chain.source {
         Some(values) if values.topics.is_empty() => {
-            own.spouts().take(1).map(|any| any.name.to_string()).collect()
+            built_in.spouts().take(1).map(|any| any.name.to_string()).collect()
         }
         Some(source) => source.topics.clone(),
         None => Vec::new(),
     });
     for sink in &planned.sinks {
-        add_sink(&mut builder, sink, &planned.job, &own, &loaded.graph);
+        add_sink(&mut builder, sink, &planned.job, &built_in, &loaded.graph);
     }
-    let hosted = HostedPlan { engine: Arc::new(FlinkEngine(Arc::clone(loaded))), own };
+    let hosted = HostedPlan { engine: Arc::new(FlinkEngine(Arc::clone(loaded))), own: built_in };
     builder.whole_input(Arc::new(JobOracle::on_flink(planned, hosted)));
     Ok(builder)
 }
 
+/// Adds a sink as it is in the `built_in` topology, with a `ChangeWriter` for each Flink sink that
+/// writes to its table.
 fn add_sink(
     builder: &mut TopologyBuilder,
     sink: &PlannedSink,
     job: &Job,
-    own: &Topology,
+    built_in: &Topology,
     graph: &JobGraph,
 ) {
     let is_writer = |writer: &&JobSink| {
@@ -125,12 +129,13 @@ fn add_sink(
         insert.is_some_and(|insert| insert.sink == sink.name)
     };
     let writers = Vec::from_iter(graph.sinks.iter().filter(is_writer));
-    // A stand-in has queries that the script lacks.
-    let Some(planned) = own.find(&sink.name).filter(|_| !writers.is_empty()) else { return };
+    // Skip a sink that Flink never writes: the stub of a script that only Flink can plan has extra
+    // queries.
+    let Some(planned) = built_in.find(&sink.name).filter(|_| !writers.is_empty()) else { return };
     let (ComponentKind::Sink(delivery), input) = (&planned.kind, &planned.inputs[0]) else {
         return;
     };
-    let stream = &own.component(input.from).streams[usize::from(input.stream.0)];
+    let stream = &built_in.component(input.from).streams[usize::from(input.stream.0)];
     let fields = Vec::from_iter(stream.fields.0.iter().map(ToString::to_string));
     for writer in &writers {
         let bolt = ChangeWriter { fields: fields.clone(), types: column_types(sink) };

@@ -1,4 +1,4 @@
-//! The options of Flink that the settings of a scenario stand for.
+//! Converts the settings of a scenario to Flink options, for `advise`.
 
 use stormglass_flink_rules::options::table;
 use stormglass_format::scenario::{Alignment, Scenario, StateBackend};
@@ -10,6 +10,7 @@ use stormglass_sim::units::Text;
 /// `config.yaml` needs them.
 pub fn advised_options(scenario: &Scenario) -> Vec<(String, String)> {
     let Scenario { checkpoint, cluster, state, .. } = scenario;
+    // Formats a duration in the largest unit that represents its milliseconds exactly.
     let span = |span: Span| match span.as_millis() {
         millis if millis % 60_000 == 0 && millis > 0 => format!("{} min", millis / 60_000),
         millis if millis % 1_000 == 0 => format!("{} s", millis / 1_000),

@@ -1,4 +1,5 @@
-//! Flink's two formats of configuration files (`GlobalConfiguration`).
+//! Parses the two formats of Flink's configuration files, as in `GlobalConfiguration` of Flink
+//! 1.20.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,8 @@ pub(super) fn read_lines(text: &str) -> (Entries, Vec<usize>) {
             Some((key, value)) => {
                 _ = entries.insert(key.trim().into(), (value.trim().into(), number))
             }
-            None => skipped.extend((!line.is_empty()).then_some(number)),
+            None if line.is_empty() => {}
+            None => skipped.push(number),
         }
     }
     (entries, skipped)
@@ -44,7 +46,8 @@ pub(super) fn read_yaml(text: &str, source: &str) -> Result<Entries, Diagnostic>
 
 pub(super) fn deploys_flink_1(text: &str) -> bool {
     let documents = YamlNode::parse_all(text, "").unwrap_or_default();
-    let mut releases = documents.iter().filter_map(|it| it.find("spec.flinkVersion")?.text());
+    let mut releases =
+        documents.iter().filter_map(|document| document.find("spec.flinkVersion")?.text());
     releases.any(|release| release.starts_with("v1_"))
 }
 
@@ -54,16 +57,17 @@ pub(crate) fn flink_resources<'a>(
     source: &str,
 ) -> Result<Vec<&'a YamlNode>, Diagnostic> {
     let field = |node: &'a YamlNode, key: &str| node.find(key).and_then(YamlNode::text);
-    let of_flink = documents.iter().filter(|document| {
+    let resources = documents.iter().filter(|document| {
         matches!(
             field(document, "kind"),
             Some("FlinkDeployment" | "FlinkSessionJob" | "FlinkApplication")
         )
     });
     let (jobs, mut clusters): (Vec<&YamlNode>, Vec<&YamlNode>) =
-        of_flink.partition(|resource| resource.find("spec.job").is_some());
+        resources.partition(|resource| resource.find("spec.job").is_some());
     if let Some(job) = jobs.first() {
-        clusters.retain(|it| field(it, "metadata.name") == field(job, "spec.deploymentName"));
+        clusters
+            .retain(|cluster| field(cluster, "metadata.name") == field(job, "spec.deploymentName"));
     }
     if let Some(second) = jobs.get(1).or(clusters.get(1)) {
         return Err(error_at(source, second.line, "this is a second deployment of Flink")
@@ -71,16 +75,21 @@ pub(crate) fn flink_resources<'a>(
     }
     if jobs.is_empty() && clusters.is_empty() {
         let kind = documents.iter().find_map(YamlNode::kubernetes_kind);
-        let (line, name) = kind.map_or((1, "resource".into()), |it| (it.line, as_text(it, false)));
+        let (line, name) =
+            kind.map_or((1, "resource".into()), |kind| (kind.line, as_text(kind, false)));
         return Err(error_at(source, line, format!("this is the manifest of a {name}"))
             .help("name a config.yaml, a FlinkDeployment or a FlinkSessionJob"));
     }
     Ok([clusters, jobs].concat())
 }
 
+/// Returns the options of a Kubernetes resource: its `flinkConfiguration`, and the job fields that
+/// stand for options.
 fn read_manifest(manifest: &YamlNode, source: &str) -> Result<Entries, Diagnostic> {
     let mut entries = Entries::new();
-    if let Some(options) = manifest.find("spec.flinkConfiguration").filter(|it| !it.is_null()) {
+    if let Some(options) =
+        manifest.find("spec.flinkConfiguration").filter(|options| !options.is_null())
+    {
         let YamlValue::Map(keys) = &options.value else {
             return Err(error_at(source, options.line, "`flinkConfiguration` has no keys")
                 .help("write lines of `key: value` under it, or remove it"));
@@ -99,6 +108,7 @@ fn read_manifest(manifest: &YamlNode, source: &str) -> Result<Entries, Diagnosti
     Ok(entries)
 }
 
+/// Adds nested YAML maps to `entries` under dotted keys. Refuses duplicate keys and null values.
 fn flatten(
     keys: &[(String, YamlNode)],
     prefix: &str,

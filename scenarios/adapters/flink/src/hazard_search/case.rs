@@ -1,5 +1,9 @@
-//! A case is a history with a disturbance. It gives the job a schedule, and the reference the true
-//! changes of the tables.
+//! A test case of the hazard search: a history of table events plus one disturbance. It is rendered
+//! as a schedule for the job, and as the true table changes for the reference.
+//!
+//! The trial names the kind of disturbance, such as a crash or a late row, and the marked events
+//! are those that it affects. A schedule is the list of steps that the job executes, each with its
+//! records.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,7 +15,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
 use stormglass_flink_rules::HazardKind;
 use stormglass_generated_rows::history::{HistorySource, TableEvent};
-use stormglass_reference_sql::meaning::Row;
+use stormglass_reference_sql::batch_result::Row;
 use stormglass_reference_sql::schedule::{InputStep, Schedule, StepEnd, StepRecord};
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::Table;
@@ -31,7 +35,7 @@ pub struct CaseInput {
     pub(super) truth: Vec<TrueChange>,
 }
 
-/// A change as it happened in a table, whatever the faults of its records.
+/// A change as it really happened in a table, even if its record is faulty.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TrueChange {
@@ -70,7 +74,7 @@ pub(super) enum CaseRows {
 pub(super) struct Case {
     pub(super) trial: CheckTrial,
     pub(super) seed: u64,
-    /// Each event, with whether the disturbance concerns it.
+    /// Each event, and whether the disturbance affects it.
     pub(super) events: Vec<(TableEvent, bool)>,
     /// Whether the wall clock is the time of each event. Otherwise a step takes a millisecond.
     pub(super) is_paced: bool,
@@ -80,6 +84,7 @@ impl Case {
     /// Returns the case without its disturbance.
     pub(super) fn control(&self) -> Case {
         use CheckTrial::{FaultyRecord, LookupChanges, VersionDeletes};
+        // In these trials the marked events are themselves the disturbance, so they are removed.
         let is_added = matches!(
             self.trial,
             LookupChanges | VersionDeletes | FaultyRecord(HazardKind::Watermark)
@@ -118,13 +123,14 @@ impl Case {
         marked.into_iter().map(|at| self.marking(at..at + 1)).collect()
     }
 
-    /// Returns the case in which the disturbance concerns only the events at these indices.
+    /// Returns the case in which the disturbance affects only the events at these indices.
     pub(super) fn marking(&self, indices: Range<usize>) -> Case {
         let events = self.events.iter().enumerate();
         let events = events.map(|(at, (event, _))| (event.clone(), indices.contains(&at)));
         Case { events: events.collect(), ..*self }
     }
 
+    /// Returns the index of the table that the disturbance affects.
     pub(super) fn struck_table(&self) -> Option<usize> {
         self.marked().map(|event| event.table)
     }
@@ -147,8 +153,9 @@ impl Case {
         events
     }
 
-    /// `timer_wait` is the time after the last record in which timers in processing time fire.
-    /// A replay keeps the order within each of the `ordered_tables`.
+    /// Converts the case to a schedule and the true changes. `timer_wait` is the time after the
+    /// last record in which processing-time timers fire. A replay keeps the order within each of
+    /// the `ordered_tables`.
     pub(super) fn render(
         &self,
         script: &Script,
@@ -157,7 +164,9 @@ impl Case {
         ordered_tables: &BTreeSet<usize>,
     ) -> Result<CaseInput, ComponentError> {
         let (job, arrivals) = (&script.job, self.arrivals());
-        let mut writers = Vec::from_iter((0..job.tables.len()).map(|at| TopicWriter::new(job, at)));
+        let mut writers = Vec::from_iter(
+            (0..job.tables.len()).map(|table_index| TopicWriter::new(job, table_index)),
+        );
         let start = self.events.first().map_or(0, |(event, _)| event.time - 1);
         let mut steps = vec![InputStep { clock: start, ..InputStep::default() }];
         let mut origins = Vec::new();
@@ -180,17 +189,18 @@ impl Case {
             let fault =
                 self.trial.hazard().filter(|kind| *is_marked && *kind != HazardKind::Recovery);
             let mut batches: Vec<Vec<StepRecord>> = Vec::new();
-            for at in source.readers(event.table) {
-                // A step reads changes of a database, then the lost step, then its own streams.
+            for table_index in source.readers(event.table) {
+                // Each step has three arrival ranks: database changes, then the records replayed
+                // from a crashed step, then its own streamed records.
                 let arrival = match 3 * steps.len() as u64 {
                     _ if event.is_initial => 0,
-                    first if !job.is_streamed(at) => first,
+                    first if !job.is_streamed(table_index) => first,
                     first if crashes => first + 3 + 1,
                     first => first + 2,
                 };
-                let records = writers[at].write(event, fault, arrival)?;
+                let records = writers[table_index].write(event, fault, arrival)?;
                 for (number, record) in records.into_iter().enumerate() {
-                    // Faulty records are a step each, so that a watermark can come between.
+                    // Each faulty record is its own step, so that a watermark can come in between.
                     let number = if fault.is_some() { number } else { 0 };
                     batches.resize(batches.len().max(number + 1), Vec::new());
                     batches[number].push(record);
@@ -241,7 +251,7 @@ impl Case {
     }
 }
 
-/// The event whose records a step has.
+/// The event from which the records of a step come.
 #[derive(Clone, Copy)]
 struct StepOrigin<'a> {
     event: &'a TableEvent,
@@ -250,6 +260,7 @@ struct StepOrigin<'a> {
 }
 
 impl StepOrigin<'_> {
+    /// Whether a replay may read this step before an earlier event.
     fn can_overtake(self, earlier: &TableEvent) -> bool {
         earlier.table != self.event.table || !self.has_ordered_table && earlier.id != self.event.id
     }
@@ -257,31 +268,31 @@ impl StepOrigin<'_> {
 
 /// Adds for each marked step a failed attempt that reads its records early.
 fn with_failed_attempts(steps: &[InputStep], origins: &[StepOrigin<'_>]) -> Vec<InputStep> {
-    let mut all = Vec::new();
-    for (at, step) in steps.iter().enumerate() {
-        let marked = (at..steps.len()).filter(|later| origins[*later].is_marked);
-        let ahead = marked.filter(|later| first_overtaken(origins, *later) == Some(at));
-        all.extend(ahead.map(|later| InputStep {
+    let mut with_attempts = Vec::new();
+    for (index, step) in steps.iter().enumerate() {
+        let marked = (index..steps.len()).filter(|later| origins[*later].is_marked);
+        let ahead = marked.filter(|later| first_overtaken(origins, *later) == Some(index));
+        with_attempts.extend(ahead.map(|later| InputStep {
             clock: step.clock,
             // The partitions that are behind hold the watermark back.
             holds_watermarks: true,
             end: StepEnd::CrashAhead,
             ..steps[later].clone()
         }));
-        all.push(step.clone());
+        with_attempts.push(step.clone());
     }
-    all
+    with_attempts
 }
 
-/// Returns the step before which the step `ahead` is read early: the last delete, which can take
-/// away a partner, or else the previous step.
+/// Returns the step before which the step `ahead` is read early: the last delete, which can remove
+/// a join partner, or else the previous step.
 fn first_overtaken(origins: &[StepOrigin<'_>], ahead: usize) -> Option<usize> {
     let earlier = (0..ahead).rev().take_while(|at| origins[ahead].can_overtake(origins[*at].event));
     earlier.min_by_key(|at| !origins[*at].event.deletes)
 }
 
-/// Whether a watermark after this event would pass a later event that has an earlier one's time.
-/// Flink emits watermarks periodically, so it reads such rows together.
+/// Whether a watermark after this event would overtake a later event with the timestamp of an
+/// earlier one. Flink emits watermarks periodically, so it reads such rows together.
 fn is_within_tie(job: &Job, arrivals: &[&(TableEvent, bool)], index: usize) -> bool {
     let (earlier, later) = arrivals.split_at(index + 1);
     later.iter().any(|(event, _)| {
@@ -292,7 +303,7 @@ fn is_within_tie(job: &Job, arrivals: &[&(TableEvent, bool)], index: usize) -> b
     })
 }
 
-/// A row that a table has.
+/// A row that currently exists in a table.
 struct LiveRow {
     id: Row,
     written: Row,
@@ -300,7 +311,7 @@ struct LiveRow {
     insert: Option<StepRecord>,
 }
 
-/// Turns the events of a table into records, and keeps the changes that they mean.
+/// Converts the events of a table to records, and collects the true changes behind them.
 struct TopicWriter<'a> {
     table: &'a Table,
     is_versioned: bool,
@@ -312,13 +323,20 @@ struct TopicWriter<'a> {
 }
 
 impl<'a> TopicWriter<'a> {
-    fn new(job: &'a Job, at: usize) -> Self {
+    fn new(job: &'a Job, table_index: usize) -> Self {
         let mut queries = job.inserts.iter().map(|insert| &insert.relation);
-        let is_versioned = queries.any(|query| versioned_tables(query).contains(&at));
+        let is_versioned = queries.any(|query| versioned_tables(query).contains(&table_index));
         let keeps_records = !is_versioned
-            && job.inserts.iter().any(|insert| is_below_changelog(&insert.relation, at));
+            && job.inserts.iter().any(|insert| is_below_changelog(&insert.relation, table_index));
         let (live, truth) = Default::default();
-        TopicWriter { table: &job.tables[at], is_versioned, keeps_records, live, offset: 0, truth }
+        TopicWriter {
+            table: &job.tables[table_index],
+            is_versioned,
+            keeps_records,
+            live,
+            offset: 0,
+            truth,
+        }
     }
 
     /// Returns the records of an event; none if it changes nothing.
@@ -328,16 +346,17 @@ impl<'a> TopicWriter<'a> {
         fault: Option<HazardKind>,
         arrival: u64,
     ) -> Result<Vec<StepRecord>, ComponentError> {
-        let own = self.live.iter().position(|row| row.id == event.id);
-        let changes_nothing = match own {
-            Some(at) => !event.deletes && self.live[at].written == event.row,
+        let live_index = self.live.iter().position(|row| row.id == event.id);
+        let changes_nothing = match live_index {
+            Some(index) => !event.deletes && self.live[index].written == event.row,
             None => event.deletes,
         };
         if changes_nothing {
             return Ok(Vec::new());
         }
+        // The `KeyChange` fault turns an insert into an update of the newest row, with a new key.
         let moved = self.live.len().checked_sub(1).filter(|_| fault == Some(HazardKind::KeyChange));
-        let old = own.or(moved).map(|at| self.live.remove(at));
+        let old = live_index.or(moved).map(|index| self.live.remove(index));
         let (mut records, partition) = (Vec::new(), event.partition.unwrap_or(Partition(0)));
         for record in self.records(event, old.as_ref().map(|old| &old.written[..]), fault)? {
             let (table, position) = (self.table.name.clone(), Root::new(partition, self.offset));
@@ -355,13 +374,16 @@ impl<'a> TopicWriter<'a> {
                 let row = StepRecord { record: stamped(record, event), ..place.clone() };
                 self.truth.push(TrueChange { kind: ChangeKind::New, row, arrival });
             }
-            self.live.extend((!event.deletes).then_some(new));
+            if !event.deletes {
+                self.live.push(new);
+            }
         } else {
             self.apply(event, old, new, arrival);
         }
         Ok(records)
     }
 
+    /// Records the true changes of an event that replaces `old` by `new`, or deletes it.
     fn apply(&mut self, event: &TableEvent, old: Option<LiveRow>, new: LiveRow, arrival: u64) {
         let mut add = |kind, row: &LiveRow| {
             self.truth.extend(row.insert.clone().map(|row| TrueChange { kind, row, arrival }))
@@ -386,6 +408,7 @@ impl<'a> TopicWriter<'a> {
         }
     }
 
+    /// Encodes an event as the records of its topic, corrupted as `fault` says.
     fn records(
         &self,
         event: &TableEvent,

@@ -1,4 +1,7 @@
-//! Searches for punctual rows that reach a partition of files after its commit.
+//! Searches for on-time rows that reach a filesystem partition after it has been committed.
+//!
+//! A `Subject` is the part of a script that writes to one sink. A history is a generated sequence
+//! of its input rows.
 
 use std::ops::Range;
 
@@ -27,6 +30,8 @@ pub enum CommitFinding {
 }
 
 impl Subject<'_> {
+    /// Returns a finding for a streaming filesystem sink that commits by partition time. Returns
+    /// `None` for other sinks, or if no history shows a problem.
     pub(super) fn check_commits(&self, seeds: &Range<u64>) -> Option<CommitFinding> {
         let (job, target) = (&self.script.job, self.insert().target?);
         let table = self.target().filter(|table| table.connector == TableConnector::Filesystem)?;
@@ -34,10 +39,12 @@ impl Subject<'_> {
         if policy.trigger != Some(CommitTrigger::PartitionTime) || self.insert().settings.is_batch {
             return None;
         }
-        let (written, timed) = (job.tables[target].written_columns(), policy.time_columns());
-        if (0..written.len())
-            .any(|at| timed.contains(&written[at]) && !self.source.follows_event_time(at))
-        {
+        let (written, time_columns) = (job.tables[target].written_columns(), policy.time_columns());
+        // If a column that gives the partition's time is not derived from event time, the outcome
+        // depends on the real input, so there is nothing to search.
+        if (0..written.len()).any(|column| {
+            time_columns.contains(&written[column]) && !self.source.follows_event_time(column)
+        }) {
             let has_watermark = self.script.sources().iter().any(|table| table.watermark.is_some());
             return Some(match policy.delay {
                 0 if has_watermark && !self.sink.relation.uses_event_time() => {
@@ -48,6 +55,8 @@ impl Subject<'_> {
         }
         seeds.clone().take(HISTORIES).find_map(|seed| {
             let mut dice = Dice::new(seed, &[]);
+            // Six gaps between rows, in milliseconds. The first is random, so that the history
+            // starts anywhere in a year.
             let mut gaps = [*dice.pick(&[1_000, self.source.period()]); 6];
             gaps[0] = dice.below(365 * DAY as u64) as i64;
             let history = self.source.draw(seed, 1, &gaps, false);

@@ -1,11 +1,17 @@
-//! A wrong case with its cause.
+//! A finding of the hazard search: a shrunk failing case, and the hazard or defect that explains
+//! it.
+//!
+//! A trial is one kind of disturbance, such as a crash. A hazard is a known Flink behaviour that
+//! makes rows differ from the batch result.
 
 use serde::{Deserialize, Serialize};
 use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::{HazardKind, PlanHazard, StateGrowth};
-use stormglass_reference_sql::meaning::{OpenCause, OpenPart, Row, RowCounts, misses_row_outside};
+use stormglass_reference_sql::batch_result::{
+    OpenCause, OpenPart, Row, RowCounts, misses_row_outside,
+};
 use stormglass_reference_sql::schedule::{BoltRule, StepRecord};
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_plan::TableDescription;
@@ -24,7 +30,7 @@ pub struct CheckCase {
     pub sink: String,
     pub basis: CheckBasis,
     pub trial: CheckTrial,
-    /// The index of the table that the disturbance strikes.
+    /// The index of the table that the disturbance affects.
     struck_table: Option<usize>,
     /// Whether the times of the steps matter.
     pub is_paced: bool,
@@ -43,54 +49,56 @@ pub struct CheckFinding {
     pub blame: Blame,
     /// `None` if no hazard explains the rows.
     pub cause: Option<PlanHazard>,
-    /// The first operator at which a rule of this hazard has acted.
+    /// The first operator at which this hazard took effect.
     pub operator: Option<StateGrowth>,
-    /// A defect of Stormglass, in words.
+    /// A description of a defect in Stormglass.
     pub violation: Option<String>,
     /// The exception with which the job fails on Flink.
     pub failure: Option<String>,
-    /// Name of each column, with whether its values are left out because each run has others.
+    /// The name of each column, and whether it is omitted because it is nondeterministic.
     pub columns: Vec<(String, bool)>,
-    /// The rows that the sink has too often (above 0) or lacks (below 0).
+    /// The wrong rows, with their extra (positive) or missing (negative) copies.
     pub wrong: RowCounts,
     /// The rows of the sink that are not wrong.
     pub correct: Vec<Row>,
-    /// The table of the sink in the end. A retraction that matched no row counts -1.
+    /// The sink's final table. A retraction that matched no row counts as -1.
     pub actual: RowCounts,
     /// Whether the expected rows are those after another order of the records.
     pub depends_on_order: bool,
     pub remedy: Option<TriedRemedy>,
 }
 
-/// A changed script with which the case of a finding is right.
+/// A modified script that passes the case of a finding.
 #[derive(Clone, Debug)]
 pub struct TriedRemedy {
     /// The changes, in words.
     pub changes: Vec<String>,
     /// The whole script with these changes.
     pub script: String,
-    /// Whether the other cases are right with it, too.
+    /// Whether the modified script also passes the other cases.
     pub holds: bool,
 }
 
-/// The blame for a wrong case.
+/// What a failing case is attributed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blame {
     Hazard(HazardKind),
     Unknown,
     /// A defect of Stormglass.
     Defect,
-    /// Flink's rows differ from the meaning and from our engine's, and no hazard explains them.
+    /// Flink's rows differ from the batch result and from our engine's, and no hazard explains
+    /// them.
     FlinkDefect,
-    /// The job fails on Flink although it has a result.
+    /// The job fails on Flink although the query has a batch result.
     FlinkFailure,
-    /// Flink computes other values from a single record. The meaning uses our functions and
-    /// formats, so it cannot tell which engine is right.
+    /// Flink computes different values from a single record. The batch result uses our functions
+    /// and formats, so it cannot tell which engine is correct.
     OtherValue,
 }
 
 impl Blame {
     fn of(cause: Option<&PlanHazard>, comparison: &Comparison) -> Blame {
+        // One input change and no crash, and the right number of rows with other values.
         let has_other_values = comparison.input.truth.len() == 1
             && comparison.wrong.values().sum::<i64>() == 0
             && comparison.found.values().all(|times| *times > 0)
@@ -156,12 +164,12 @@ impl Subject<'_> {
                 "choose among rows with ROW_NUMBER and an ORDER BY that ends with a unique column",
             ),
         };
-        let is_place = is_rank_tie(&self.sink.relation, part);
-        let kind = if is_place { HazardKind::RankTie } else { HazardKind::ArrivalOrder };
+        let is_rank = is_rank_tie(&self.sink.relation, part);
+        let kind = if is_rank { HazardKind::RankTie } else { HazardKind::ArrivalOrder };
         PlanHazard::new(kind, &self.sink.name, &part.location, message, remedy)
     }
 
-    /// Returns the hazards of the plan that can have acted in a run, the most likely first.
+    /// Returns the plan's hazards that may have affected a run, the most likely first.
     fn planned_causes(&self, kinds: &[HazardKind], comparison: &Comparison) -> Vec<PlanHazard> {
         let steps = comparison.input.schedule.steps.iter().skip(1);
         let mut records = steps.flat_map(|step| &step.records);
@@ -187,8 +195,8 @@ impl Subject<'_> {
         use CheckTrial::*;
         use HazardKind::{Disorder, NonDeterministic, Recovery, Ttl};
         let planned = |kinds: &[HazardKind]| self.planned_causes(kinds, comparison);
-        let in_table = |at: Option<usize>| {
-            let table = at.and_then(|at| self.script.job.tables.get(at));
+        let in_table = |table_index: Option<usize>| {
+            let table = table_index.and_then(|table_index| self.script.job.tables.get(table_index));
             Vec::from_iter(trial.hazard().zip(table).map(|(kind, table)| {
                 PlanHazard::of_table(kind, &self.sink.name, &table.description)
             }))
@@ -208,14 +216,16 @@ impl Subject<'_> {
             // Transactions must hide a crash.
             Crash if self.is_transactional() => planned(&[NonDeterministic, Disorder]),
             Crash if self.sink.upsert_key.is_some() => planned(&[Recovery]),
-            // The hazard of another order is the last, after those of any replay.
+            // The reordering hazard comes last, after those that apply to any replay.
             ReplayOrder => Vec::from_iter(planned(&[Recovery]).pop()),
             Crash | BriefDeletes | SharedKeys => in_table(self.insert().target),
-            QuietTable(at) | KnownLateness(at) | KnownFault(at, _) => in_table(Some(at)),
+            QuietTable(table_index) | KnownLateness(table_index) | KnownFault(table_index, _) => {
+                in_table(Some(table_index))
+            }
             VersionDeletes | FaultyRecord(_) => in_table(struck_table),
         };
         if causes.is_empty() && self.hosted.is_some() && trial == Pauses {
-            // State of Flink can expire where ours does not.
+            // State can expire on Flink where it does not on the built-in engine.
             causes.extend(self.hazards.iter().find(|hazard| hazard.kind == Ttl).cloned());
         }
         if causes.is_empty() && self.basis == CheckBasis::FlinkUndisturbed {
@@ -228,6 +238,8 @@ impl Subject<'_> {
         Blame::of(self.causes(case.trial, case.struck_table(), comparison).first(), comparison)
     }
 
+    /// Returns the operator at which a hazard took effect: the owner of the expired state, or the
+    /// first that applied a rule for late or faulty records.
     fn operator(
         &self,
         cause: &PlanHazard,
@@ -245,6 +257,8 @@ impl Subject<'_> {
         self.operators.iter().find(|operator| operator.component == *bolt).cloned()
     }
 
+    /// Returns an unrelated record for each of the `ended` tables, far enough in the future to
+    /// close all windows and fire all timers.
     fn closing_records(&self, case: &Case, ended: &[String]) -> Vec<StepRecord> {
         let tables = self.script.job.tables.iter().enumerate();
         let timed = self.operators.iter().filter(|state| !state.expires);
@@ -262,6 +276,7 @@ impl Subject<'_> {
         records.collect()
     }
 
+    /// Converts a case to exact records, so that it can be saved and replayed.
     pub(super) fn save(&self, case: &Case, comparison: &Comparison) -> CheckCase {
         let steps = &comparison.input.schedule.steps;
         CheckCase {
@@ -277,8 +292,9 @@ impl Subject<'_> {
         }
     }
 
-    /// Returns the difference from a right run, if that lacks a missing row. The meaning bounds
-    /// each open cell on its own, so its example can be a row that no order of arrival gives.
+    /// Returns the difference from a correct run, if that run also lacks a missing row. The batch
+    /// result bounds each nondeterministic cell separately, so its example can be a row that no
+    /// arrival order produces.
     fn difference_from_right_run(
         &self,
         case: &CheckCase,
@@ -287,12 +303,13 @@ impl Subject<'_> {
         if !comparison.has_wrong_values || !comparison.openings.iter().any(depends_on_order) {
             return None;
         }
-        let meaning = self.reference.meaning(&case.disturbed.truth).ok()?;
-        let right = self.run_own(&case.undisturbed.schedule).ok()?;
-        let is_right = self.reference.wrong_values(&meaning, &self.table(&right)).is_empty();
-        let right = self.table(&self.with_sorted_maps(right));
-        let rows = surplus(&comparison.found, &right, &self.inexact_columns(&meaning));
-        (is_right && misses_row_outside(&comparison.wrong, &right) && !rows.is_empty())
+        let batch_result = self.reference.batch_result(&case.disturbed.truth).ok()?;
+        let correct = self.run_own(&case.undisturbed.schedule).ok()?;
+        let is_correct =
+            self.reference.wrong_values(&batch_result, &self.table(&correct)).is_empty();
+        let correct = self.table(&self.with_sorted_maps(correct));
+        let rows = surplus(&comparison.found, &correct, &self.inexact_columns(&batch_result));
+        (is_correct && misses_row_outside(&comparison.wrong, &correct) && !rows.is_empty())
             .then_some(rows)
     }
 

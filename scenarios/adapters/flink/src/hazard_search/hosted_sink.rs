@@ -1,4 +1,4 @@
-//! One sink of a script on the user's Flink.
+//! Runs the inserts into one sink of a script on the user's Flink.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -9,19 +9,20 @@ use stormglass_flink_host::graph::{JobGraph, JobSpec, ScriptSpec, ScriptTable};
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
 use stormglass_flink_jobs::script::HostedDriver;
-use stormglass_reference_sql::meaning::Row;
+use stormglass_reference_sql::batch_result::Row;
 use stormglass_reference_sql::schedule::Schedule;
 
 use super::subject::Void;
 
-/// Number of tasks of an operator in a race, unless the script sets its own.
+/// Parallelism for cases in which tasks race, unless the script sets its own.
 const RACING_TASKS: u16 = 2;
-/// The work of starting a task, in steps.
+/// The cost of starting a task, in steps.
 const WORK_OF_START: usize = 10;
 
 pub(super) struct HostedSink {
     /// The inserts into the sink, with one task per operator unless the script sets more.
     pub(super) job: Arc<LoadedJob>,
+    /// The same job with parallel tasks, loaded when the first case needs it.
     racing: OnceCell<Result<Arc<LoadedJob>, HostFailure>>,
     /// The first failure of the host. No case runs after it.
     pub(super) obstacle: OnceCell<HostFailure>,
@@ -39,11 +40,14 @@ fn variant(
 ) -> Result<Arc<LoadedJob>, HostFailure> {
     let mut spec: JobSpec = job.spec.clone();
     spec.options.insert("parallelism.default".into(), parallelism.to_string());
-    spec.script.iter_mut().for_each(change);
+    if let Some(script) = &mut spec.script {
+        change(script);
+    }
     LoadedJob::load(Arc::clone(&job.flink), spec, job.timeout)
 }
 
 impl HostedSink {
+    /// Loads the part of the `whole` job that writes to `table`.
     pub(super) fn load(whole: &Arc<LoadedJob>, table: &str) -> Result<HostedSink, HostFailure> {
         let has_others = written_tables(&whole.graph).count() > 1;
         variant(whole, 1, &|script| script.sink = has_others.then(|| table.into())).map(Self::of)
@@ -71,9 +75,9 @@ impl HostedSink {
 
     /// Returns a measure of the time that a schedule takes: the steps of all tasks.
     pub(super) fn work(&self, schedule: &Schedule) -> usize {
-        let least = if schedule.race.is_some() { RACING_TASKS } else { 1 };
+        let min_tasks = if schedule.race.is_some() { RACING_TASKS } else { 1 };
         let chains = self.job.graph.chains.iter();
-        let tasks: usize = chains.map(|chain| usize::from(chain.parallelism.max(least))).sum();
+        let tasks: usize = chains.map(|chain| usize::from(chain.parallelism.max(min_tasks))).sum();
         let starts = 1 + schedule.steps.iter().filter(|step| step.end.is_crash()).count();
         tasks * (schedule.steps.len() + starts * WORK_OF_START)
     }

@@ -1,7 +1,7 @@
-//! The search on the user's Flink.
+//! Runs the hazard search on the user's Flink.
 //!
-//! Flink first runs the cases with which our engine has shown hazards, and then cases of its own.
-//! Our engine runs beside it, because its audit tells whether a row was late or state has expired.
+//! Flink first runs the cases that showed hazards on the built-in engine, and then new cases. The
+//! built-in engine runs alongside, because its audit shows whether a row was late or state expired.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::HostFailure;
 use stormglass_flink_jobs::script::target_name;
 use stormglass_flink_rules::HazardKind;
-use stormglass_reference_sql::meaning::{Meaning, OpenCause, RowCounts, sorted_maps};
+use stormglass_reference_sql::batch_result::{BatchResult, OpenCause, RowCounts, sorted_maps};
 use stormglass_reference_sql::schedule::{Schedule, ScheduleResult, SinkChanges};
 use stormglass_sim::settings::SettingsError;
 use stormglass_sql_plan::Script;
@@ -30,7 +30,7 @@ const WORK_PER_CASE: usize = 100;
 const WORK_OF_SHRINKING: usize = 40_000;
 /// Minimum number of cases of a trial, however many sinks share the seeds.
 const LEAST_CASES: usize = 8;
-/// Divides the seeds of a job without an exchange, whose rows do not meet each other.
+/// Reduces the seeds for a job without an exchange, whose rows do not interact.
 const SINGLE_CHAIN_DIVISOR: usize = 4;
 
 /// A script that the user's Flink has planned.
@@ -38,12 +38,12 @@ const SINGLE_CHAIN_DIVISOR: usize = 4;
 pub struct FlinkScript<'a> {
     pub job: Arc<LoadedJob>,
     pub text: &'a str,
-    /// Unless `is_planned`, a stand-in that reads and writes the same tables.
+    /// Unless `is_planned`, a stub that reads and writes the same tables.
     pub script: &'a Script,
     /// Whether our engine has planned the queries, too.
     pub is_planned: bool,
     /// Whether the reference knows all queries, functions and settings.
-    pub has_meaning: bool,
+    pub has_batch_result: bool,
 }
 
 impl FlinkScript<'_> {
@@ -58,7 +58,7 @@ impl FlinkScript<'_> {
         asked: &[HazardKind],
         on_trial: &dyn Fn(&str, CheckTrial),
     ) -> Result<Vec<SinkCheck>, SettingsError> {
-        let own = match self.is_planned {
+        let built_in = match self.is_planned {
             true => search_hazards(self.script, self.text, data, seeds, asked, on_trial)?,
             false => {
                 let inserts =
@@ -66,22 +66,24 @@ impl FlinkScript<'_> {
                 inserts.map(|insert| SinkCheck::of(&insert.sink)).collect()
             }
         };
-        let (seeds_per_sink, mut checks) = (seeds.size_hint().0 / own.len().max(1), Vec::new());
-        for own in own {
-            let mut check = SinkCheck { basis: self.basis(&own), ..SinkCheck::of(&own.sink) };
-            check.commits.clone_from(&own.commits);
-            match self.part(&own.sink) {
+        let (seeds_per_sink, mut checks) =
+            (seeds.size_hint().0 / built_in.len().max(1), Vec::new());
+        for built_in in built_in {
+            let mut check =
+                SinkCheck { basis: self.basis(&built_in), ..SinkCheck::of(&built_in.sink) };
+            check.commits.clone_from(&built_in.commits);
+            match self.part(&built_in.sink) {
                 Err(obstacle) => {
                     check.obstacle = Some(obstacle);
-                    (check.findings, check.shrunk) = (own.findings, own.shrunk);
-                    check.unshown = own.unshown;
+                    (check.findings, check.shrunk) = (built_in.findings, built_in.shrunk);
+                    check.unshown = built_in.unshown;
                 }
                 Ok((script, hosted)) => {
                     let mut subject = self.subject(&script, &hosted, check.basis)?;
                     subject.source.set_data(data);
                     subject.asked = asked;
-                    let title = format!("{} on Flink", own.sink);
-                    check.confirm(&subject, own);
+                    let title = format!("{} on Flink", built_in.sink);
+                    check.confirm(&subject, built_in);
                     let divisor = if hosted.has_exchange() { 1 } else { SINGLE_CHAIN_DIVISOR };
                     let effort = |trial| {
                         on_trial(&title, trial);
@@ -99,12 +101,14 @@ impl FlinkScript<'_> {
         Ok(checks)
     }
 
-    fn basis(&self, own: &SinkCheck) -> CheckBasis {
-        let has_meaning = self.has_meaning && !own.is_mostly_undetermined();
-        if has_meaning { CheckBasis::Flink } else { CheckBasis::FlinkUndisturbed }
+    /// Chooses what Flink's rows are compared with: the batch result if it is mostly known, or else
+    /// an undisturbed run on Flink.
+    fn basis(&self, built_in: &SinkCheck) -> CheckBasis {
+        let has_batch_result = self.has_batch_result && !built_in.is_mostly_undetermined();
+        if has_batch_result { CheckBasis::Flink } else { CheckBasis::FlinkUndisturbed }
     }
 
-    /// Whether Flink has the sink of an insert. The other queries of a stand-in only read a table.
+    /// Whether Flink has the sink of an insert. The other queries of a stub only read a table.
     fn is_on_flink(&self, insert: &Insert) -> bool {
         let name = target_name(&self.script.job, insert);
         written_tables(&self.job.graph).any(|table| table.name == name)
@@ -117,13 +121,16 @@ impl FlinkScript<'_> {
         let (job, table) = (&self.script.job, target_name(&script.job, &script.job.inserts[0]));
         let hosted = HostedSink::load(&self.job, table).map_err(|why| why.to_string())?;
         let read = hosted.tables(|table| table.is_streamed || table.is_looked_up);
-        let gives_rows = |query: &&Insert| {
+        // A stub's insert reads nothing, so keep its queries of the tables that Flink reads. They
+        // make the generator produce rows for those tables.
+        let generates_input = |query: &&Insert| {
             let is_read = |at: &usize| read.contains(job.tables[*at].name.as_str());
             !self.is_planned && query.relation.scanned_tables().iter().any(is_read)
         };
-        script.job.inserts.extend(job.inserts.iter().filter(gives_rows).cloned());
-        let unknown =
-            read.into_iter().find(|name| script.sources().iter().all(|own| own.name != *name));
+        script.job.inserts.extend(job.inserts.iter().filter(generates_input).cloned());
+        let unknown = read
+            .into_iter()
+            .find(|name| script.sources().iter().all(|source| source.name != *name));
         match unknown {
             Some(name) => Err(format!("rows for the table `{name}` cannot be generated")),
             None => Ok((script, hosted)),
@@ -146,7 +153,8 @@ impl FlinkScript<'_> {
     }
 }
 
-/// Most defects need no disturbance, so the trials without one get most of the seeds.
+/// Returns the limits of a trial on Flink. Most defects need no disturbance, so the trials without
+/// one get most of the seeds.
 fn effort(trial: CheckTrial, first_seed: u64, seeds: usize) -> Effort {
     let seeds_per_case = match trial {
         CheckTrial::Changes => 3,
@@ -166,11 +174,11 @@ fn effort(trial: CheckTrial, first_seed: u64, seeds: usize) -> Effort {
 }
 
 impl SinkCheck {
-    /// Runs the findings of our engine on Flink.
-    fn confirm(&mut self, subject: &Subject<'_>, own: SinkCheck) {
-        self.unshown = own.unshown;
-        for (finding, case) in own.findings.into_iter().zip(own.shrunk) {
-            let result = subject.can_judge(case.trial).then(|| subject.compare(&case));
+    /// Reruns the built-in engine's findings on Flink.
+    fn confirm(&mut self, subject: &Subject<'_>, built_in: SinkCheck) {
+        self.unshown = built_in.unshown;
+        for (finding, case) in built_in.findings.into_iter().zip(built_in.shrunk) {
+            let result = subject.can_check(case.trial).then(|| subject.compare(&case));
             let finding = match (finding.blame, result) {
                 (Blame::Defect, _) | (_, None | Some(Err(_))) => finding,
                 (_, Some(Ok(comparison))) if comparison.is_wrong() => {
@@ -192,7 +200,7 @@ impl SinkCheck {
 }
 
 impl Subject<'_> {
-    /// Whether Flink takes a remedy, and gets a case right with it.
+    /// Whether Flink accepts a remedy, and passes the case with it.
     fn is_cured(&self, remedy: &TriedRemedy, case: &Case) -> bool {
         let changed = self.hosted.and_then(|hosted| hosted.with_text(&remedy.script).ok());
         changed.is_some_and(|hosted| {
@@ -220,62 +228,76 @@ impl Subject<'_> {
     /// Sorts the entries of maps if two engines are compared.
     pub(super) fn with_sorted_maps(&self, mut result: ScheduleResult) -> ScheduleResult {
         let changes = result.changes.iter_mut().flat_map(|step| step.values_mut()).flatten();
-        for change in changes.filter(|_| self.hosted.is_some()) {
-            for (value, column) in change[1..].iter_mut().zip(&self.sink.relation.columns) {
-                *value = sorted_maps(value, column.ty);
+        if self.hosted.is_some() {
+            for change in changes {
+                for (value, column) in change[1..].iter_mut().zip(&self.sink.relation.columns) {
+                    *value = sorted_maps(value, column.ty);
+                }
             }
         }
         result
     }
 
-    /// Runs an input on Flink, and compares the sink with its meaning. `own` is the result of our
-    /// engine.
+    /// Runs an input on Flink, and compares the sink with its batch result. `built_in` is the
+    /// result of the built-in engine.
     pub(super) fn run_beside(
         &self,
         hosted: &HostedSink,
         trial: CheckTrial,
         input: CaseInput,
-        own: ScheduleResult,
+        built_in: ScheduleResult,
     ) -> Result<Comparison, Void> {
-        let own = self.with_sorted_maps(own);
-        let own_table = self.table(&own);
-        let mut meaning = self.reference.meaning(&input.truth).map_err(Void::NoMeaning)?;
-        meaning.sort_maps();
+        let built_in = self.with_sorted_maps(built_in);
+        let built_in_table = self.table(&built_in);
+        let mut batch_result =
+            self.reference.batch_result(&input.truth).map_err(Void::NoBatchResult)?;
+        batch_result.sort_maps();
         let result = match self.run_hosted(hosted, &input.schedule) {
             Err(Void::Fails(error))
                 if !matches!(trial, CheckTrial::FaultyRecord(_) | CheckTrial::KnownFault(..)) =>
             {
-                return Ok(Comparison::failed(input, error, &own_table));
+                return Ok(Comparison::failed(input, error, &built_in_table));
             }
-            result => ScheduleResult { rules: own.rules, ..result? },
+            result => ScheduleResult { rules: built_in.rules, ..result? },
         };
-        let deviation = surplus(&self.table(&result), &own_table, &self.inexact_columns(&meaning));
-        let mut comparison = self.judge(input, result, &meaning, !deviation.is_empty())?;
+        let deviation =
+            surplus(&self.table(&result), &built_in_table, &self.inexact_columns(&batch_result));
+        let mut comparison =
+            self.check_result(input, result, &batch_result, !deviation.is_empty())?;
         if trial == CheckTrial::LateRow {
             let is_wrong =
-                comparison.is_wrong() && self.has_wrong_late_row(&comparison, &meaning)?;
+                comparison.is_wrong() && self.has_wrong_late_row(&comparison, &batch_result)?;
             comparison.wrong = if is_wrong { deviation } else { RowCounts::new() };
         }
         Ok(comparison)
     }
 
-    /// Whether a table is wrong also if the last record, which is late, counts as dropped.
-    fn has_wrong_late_row(&self, comparison: &Comparison, meaning: &Meaning) -> Result<bool, Void> {
+    /// Whether a table is still wrong if the last record, which is late, counts as dropped.
+    fn has_wrong_late_row(
+        &self,
+        comparison: &Comparison,
+        batch_result: &BatchResult,
+    ) -> Result<bool, Void> {
         use OpenCause::{Clock, Random, Rounding};
-        // The engines can differ in other open values, whatever they do with the record.
-        if meaning.openings().iter().any(|part| !matches!(part.cause, Clock | Random | Rounding)) {
+        // The engines can differ in other nondeterministic values, whatever they do with the
+        // record.
+        if batch_result
+            .openings()
+            .iter()
+            .any(|part| !matches!(part.cause, Clock | Random | Rounding))
+        {
             return Err(Void::Unfit);
         }
         let mut truth = comparison.input.truth.clone();
         let last = truth.iter().map(|change| change.arrival).max();
         truth.retain(|change| Some(change.arrival) != last);
-        let mut dropped = self.reference.meaning(&truth).map_err(Void::NoMeaning)?;
+        let mut dropped = self.reference.batch_result(&truth).map_err(Void::NoBatchResult)?;
         dropped.sort_maps();
         Ok(!self.reference.wrong_values(&dropped, &comparison.found).is_empty())
     }
 }
 
-/// Our engine stands in for Flink here.
+/// Our engine replaces Flink here.
 #[cfg(test)]
 mod tests {
     use stormglass_flink_rules::PlanHazard;
@@ -311,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn trials_that_need_the_meaning_are_listed_as_untried() {
+    fn trials_that_need_the_batch_result_are_listed_as_untried() {
         let (script, text) = parse("SELECT k, LAST_VALUE(v) FROM t GROUP BY k");
         let basis = CheckBasis::FlinkUndisturbed;
         let subject = Subject { basis, ..Subject::new(&script).unwrap() };

@@ -1,4 +1,8 @@
-//! Searches for JSON that fails a query over a `VARIANT`. Generated JSON fits the query.
+//! Searches for malformed or differently shaped JSON that fails a query over a `VARIANT`. Generated
+//! JSON always fits the query.
+//!
+//! A `Subject` is the part of a script that writes to one sink, and a `Case` is a generated input
+//! history for it.
 
 use serde_json::{Value as Json, json};
 use stormglass_api::value::Value;
@@ -31,8 +35,8 @@ fn other_shapes(document: &Json) -> Vec<Json> {
 /// Returns the rows in which one document has another shape, or is cut off.
 fn other_rows(row: &[Value]) -> Vec<Vec<Value>> {
     let mut rows = Vec::new();
-    for (at, value) in row.iter().enumerate() {
-        let others: Vec<Value> = match value {
+    for (column, value) in row.iter().enumerate() {
+        let variants: Vec<Value> = match value {
             Value::List(items) => other_rows(items).into_iter().map(list).collect(),
             Value::Str(text) if text.starts_with(['{', '[']) => {
                 let shapes = other_shapes(&text.parse::<Json>().unwrap_or_default());
@@ -46,7 +50,9 @@ fn other_rows(row: &[Value]) -> Vec<Vec<Value>> {
             _ => continue,
         };
         rows.extend(
-            others.into_iter().map(|other| [&row[..at], &[other], &row[at + 1..]].concat()),
+            variants
+                .into_iter()
+                .map(|variant| [&row[..column], &[variant], &row[column + 1..]].concat()),
         );
     }
     rows
@@ -56,22 +62,24 @@ impl Subject<'_> {
     /// Returns the error of a case. On Flink, only the cases that fail our engine are run.
     fn error_of(&self, case: &Case) -> Option<String> {
         let schedule = self.render(case).ok()?.schedule;
-        let own = self.run_own(&schedule).err()?;
-        match self.hosted.map_or(Err(own), |hosted| self.run_hosted(hosted, &schedule)) {
+        let own_error = self.run_own(&schedule).err()?;
+        match self.hosted.map_or(Err(own_error), |hosted| self.run_hosted(hosted, &schedule)) {
             Err(Void::Fails(error)) => Some(error.0),
             _ => None,
         }
     }
 
+    /// Takes cases that run without an error, alters one JSON document at a time, and returns the
+    /// first error that results.
     pub(super) fn error_by_other_json(&self) -> Option<String> {
         let seeds = (0..HISTORIES).filter(|_| self.source.has_variants());
         let cases =
             seeds.flat_map(|seed| self.draw(CheckTrial::Changes, seed, CaseRows::Generated));
         cases.filter(|case| self.error_of(case).is_none()).find_map(|case| {
-            case.events.iter().enumerate().find_map(|(at, (event, _))| {
+            case.events.iter().enumerate().find_map(|(index, (event, _))| {
                 other_rows(&event.row).into_iter().find_map(|row| {
                     let mut changed = case.clone();
-                    changed.events[at].0.row = row;
+                    changed.events[index].0.row = row;
                     self.error_of(&changed)
                 })
             })

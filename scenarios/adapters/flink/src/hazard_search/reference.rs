@@ -1,11 +1,17 @@
-//! The meaning of a sink for the true changes of a case, and the rows that differ from it.
+//! Computes a sink's batch result from the true changes of a case, and the rows that differ from
+//! it.
+//!
+//! The true changes are what really happened in the source tables, even if their records were
+//! faulty. An `OpenPart` is a part of the result that the query leaves nondeterministic.
 
 use std::collections::BTreeMap;
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_reference_sql::meaning::{Meaning, NoMeaning, OpenCause, OpenPart, Row, RowCounts};
+use stormglass_reference_sql::batch_result::{
+    BatchResult, NoBatchResult, OpenCause, OpenPart, Row, RowCounts,
+};
 use stormglass_reference_sql::naive::SinkQuery;
 use stormglass_reference_sql::schedule::StepRecord;
 use stormglass_reference_sql::table_input::TableInput;
@@ -41,6 +47,7 @@ fn add_up<'a>(rows: impl Iterator<Item = (&'a Row, i64)>, ignored: &ColumnSet) -
     for (row, times) in rows {
         *sums.entry(masked(row, ignored)).or_default().entry(row.clone()).or_default() += times;
     }
+    // Within a group, opposite counts cancel. Keep rows of the prevailing sign up to the net count.
     let remainder = |alike: RowCounts| {
         let total: i64 = alike.values().sum();
         let rows = alike.into_iter().filter(move |(_, times)| times.signum() == total.signum());
@@ -53,13 +60,14 @@ fn add_up<'a>(rows: impl Iterator<Item = (&'a Row, i64)>, ignored: &ColumnSet) -
     sums.into_values().flat_map(remainder).collect()
 }
 
-/// Returns the rows that `found` has more often than `other` (above 0), or less often.
+/// Returns `found` minus `other`: extra rows have a positive count, and missing rows a negative
+/// one. The `ignored` columns are not compared.
 pub(super) fn surplus(found: &RowCounts, other: &RowCounts, ignored: &ColumnSet) -> RowCounts {
     let missing = other.iter().map(|(row, times)| (row, -times));
     add_up(found.iter().map(|(row, times)| (row, *times)).chain(missing), ignored)
 }
 
-/// Whether the order of records decides a part of the result, and the query does not ask for it.
+/// Whether a part of the result depends on record order, although the query does not ask for that.
 pub(super) fn depends_on_order(part: &OpenPart) -> bool {
     matches!(part.cause, OpenCause::Tie | OpenCause::ArrivalOrder)
 }
@@ -98,31 +106,34 @@ impl<'a> SinkReference<'a> {
         Ok(inputs)
     }
 
-    /// Returns the meaning of the sink, if the changes arrive in their order.
-    pub(super) fn meaning(&self, changes: &[TrueChange]) -> Result<Meaning, NoMeaning> {
-        self.query.meaning(&self.inputs(changes).map_err(NoMeaning::Fails)?)
+    /// Returns the batch result of the sink, if the changes arrive in their order.
+    pub(super) fn batch_result(
+        &self,
+        changes: &[TrueChange],
+    ) -> Result<BatchResult, NoBatchResult> {
+        self.query.batch_result(&self.inputs(changes).map_err(NoBatchResult::Fails)?)
     }
 
     /// Returns the wrong rows of the sink. Retractions that differ from their rows only in the
     /// clock or in random numbers are left out.
-    pub(super) fn wrong_values(&self, meaning: &Meaning, found: &RowCounts) -> RowCounts {
-        meaning.difference(&surplus(found, &RowCounts::new(), &self.unstable))
+    pub(super) fn wrong_values(&self, batch_result: &BatchResult, found: &RowCounts) -> RowCounts {
+        batch_result.difference(&surplus(found, &RowCounts::new(), &self.unstable))
     }
 
-    /// Returns the rows that have lost their key to a row that differs in more than the clock and
-    /// random numbers.
-    pub(super) fn displaced(&self, meaning: &Meaning, found: &RowCounts) -> RowCounts {
-        let mut lost = meaning.displaced_rows(found);
+    /// Returns the rows that were overwritten by a row with the same key and different
+    /// deterministic values.
+    pub(super) fn displaced(&self, batch_result: &BatchResult, found: &RowCounts) -> RowCounts {
+        let mut lost = batch_result.displaced_rows(found);
         let stable = |row: &Row| masked(row, &self.unstable);
-        lost.retain(|row, _| found.keys().all(|kept| stable(kept) != stable(row)));
+        lost.retain(|row, _| found.keys().all(|surviving| stable(surviving) != stable(row)));
         lost
     }
 
     /// Returns the retractions that a reader cannot match, and the rows that they leave behind.
     pub(super) fn unmatched(&self, found: &RowCounts) -> RowCounts {
         let retractions = found.iter().filter(|(_, times)| **times < 0 && self.retracts_whole_rows);
-        let meant = Vec::from_iter(retractions.map(|(row, _)| masked(row, &self.unstable)));
-        let rows = found.iter().filter(|(row, _)| meant.contains(&masked(row, &self.unstable)));
+        let retracted = Vec::from_iter(retractions.map(|(row, _)| masked(row, &self.unstable)));
+        let rows = found.iter().filter(|(row, _)| retracted.contains(&masked(row, &self.unstable)));
         rows.map(|(row, times)| (row.clone(), *times)).collect()
     }
 
@@ -136,11 +147,11 @@ impl<'a> SinkReference<'a> {
     ) -> Option<(RowCounts, OpenPart)> {
         let mut inputs = self.inputs(changes).ok().filter(|_| found != other)?;
         let decoded = inputs.iter_mut().flat_map(|input| &mut input.changes);
-        // Within one step, the order of different rows is open.
+        // Within one step, the order of different rows is undefined.
         decoded.for_each(|change| change.step = Some(0));
-        let meaning = self.query.meaning(&inputs).ok()?;
+        let batch_result = self.query.batch_result(&inputs).ok()?;
         let (by_order, others): (Vec<_>, Vec<_>) =
-            meaning.openings().into_iter().partition(depends_on_order);
+            batch_result.openings().into_iter().partition(depends_on_order);
         // The case proves nothing if another cause can decide which rows exist.
         let ignored = others.iter().map(|part| part.column).collect::<Option<ColumnSet>>()?;
         let ignored = &ignored | &self.unstable;
@@ -149,6 +160,6 @@ impl<'a> SinkReference<'a> {
             surplus(found, other, &ignored.iter().copied().chain(part.column).collect()).len()
         };
         let cause = by_order.into_iter().min_by_key(rows_left_without)?;
-        (!wrong.is_empty() && meaning.key_conflicts().is_empty()).then_some((wrong, cause))
+        (!wrong.is_empty() && batch_result.key_conflicts().is_empty()).then_some((wrong, cause))
     }
 }

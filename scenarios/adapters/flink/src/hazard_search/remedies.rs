@@ -1,5 +1,5 @@
-//! Changes to the text of a script that may cure a hazard. Each is tried on the case that shows it,
-//! and then on the other cases.
+//! Edits of a script that may fix a hazard. Each is tried on the case that shows the hazard, and
+//! then on the other cases.
 
 use regex_lite::Captures;
 use stormglass_flink_rules::HazardKind;
@@ -19,11 +19,15 @@ use crate::regex;
 const REMEDY_SEEDS: u64 = 40;
 
 impl TriedRemedy {
+    /// Replaces the script, and records the description `change` if the script differs.
     fn with(mut self, change: String, script: String) -> Self {
-        self.changes.extend((script != self.script).then_some(change));
+        if script != self.script {
+            self.changes.push(change);
+        }
         TriedRemedy { script, ..self }
     }
 
+    /// Sets an option for the whole script, removing any existing `SET` of it.
     fn set(self, key: &str, value: &str) -> Self {
         let statement = format!("SET '{key}' = '{value}'");
         let old =
@@ -35,6 +39,7 @@ impl TriedRemedy {
         self.with(statement, script)
     }
 
+    /// Replaces each nonzero value in `STATE_TTL` hints by `ttl`.
     fn hints(self, ttl: &str) -> Self {
         let value = regex(r"=\s*'0*[1-9][^']*'");
         let raise =
@@ -49,7 +54,8 @@ impl TriedRemedy {
         self.with("write ON CONFLICT DO DEDUPLICATE".into(), script)
     }
 
-    /// Replaces the first match of `old` from a place in the unchanged script on.
+    /// Replaces the first match of the pattern `old` at or after `start`, a byte offset in the
+    /// unchanged script.
     fn replace_from(self, start: usize, old: &str, new: &str, change: String) -> Self {
         let (before, after) = self.script.split_at(start);
         let script = format!("{before}{}", regex(old).replace(after, regex_lite::NoExpand(new)));
@@ -88,7 +94,8 @@ fn duration_above(millis: i64) -> String {
 }
 
 impl Subject<'_> {
-    /// `duration` is that of the longest case in milliseconds.
+    /// Returns the edits to try for a kind of hazard. `duration` is that of the longest case in
+    /// milliseconds.
     fn candidates(&self, text: &str, kind: HazardKind, duration: i64) -> Vec<TriedRemedy> {
         use HazardKind::*;
         let edit = || TriedRemedy { changes: Vec::new(), script: text.to_string(), holds: false };
@@ -104,7 +111,7 @@ impl Subject<'_> {
         let mut keyless = self.script.sources();
         keyless.retain(|source| source.mode == ChangelogMode::All && source.key.is_empty());
         let keyed = keyless.into_iter().filter_map(|table| edit().primary_key(table));
-        let of_sources =
+        let source_remedies =
             [normalize(edit())].into_iter().chain(keyed.clone()).chain(keyed.map(normalize));
         match kind {
             Ttl => {
@@ -115,7 +122,7 @@ impl Subject<'_> {
             NonDeterministic => {
                 let resolve =
                     edit().set("table.optimizer.non-deterministic-update.strategy", "TRY_RESOLVE");
-                [resolve].into_iter().chain(of_sources).collect()
+                [resolve].into_iter().chain(source_remedies).collect()
             }
             Disorder => vec![edit().deduplicate(), materialize("AUTO"), materialize("FORCE")],
             Recovery => {
@@ -126,14 +133,14 @@ impl Subject<'_> {
                 let unbatched = edit().set("table.exec.mini-batch.enabled", "false");
                 transactional.into_iter().chain([unbatched]).collect()
             }
-            Duplicates | PartialOldRow | UnknownRetraction => of_sources.collect(),
+            Duplicates | PartialOldRow | UnknownRetraction => source_remedies.collect(),
             StuckWatermark => vec![edit().set("table.exec.source.idle-timeout", "1 min")],
             _ => Vec::new(),
         }
     }
 
-    /// Returns the cases that a remedy for a hazard has to get right: those that are right now,
-    /// and those that are wrong only by this hazard.
+    /// Returns the cases that a remedy must pass: those that pass now, and those that fail only
+    /// because of this hazard.
     fn other_cases(&self, found_by: CheckTrial, kind: HazardKind) -> Vec<Case> {
         let mut cases = Vec::new();
         for (trial, is_default) in self.trials() {
@@ -157,12 +164,13 @@ impl Subject<'_> {
 
     /// Returns the case with one more row, which has the key of a row of another shard.
     fn in_two_shards(&self, case: &Case) -> Option<Case> {
-        let twin = case.events.iter().rev().find_map(|(event, _)| self.source.twin(event))?;
-        Some(Case { events: [&case.events[..], &[(twin, false)]].concat(), ..case.clone() })
+        let duplicate =
+            case.events.iter().rev().find_map(|(event, _)| self.source.duplicate_key(event))?;
+        Some(Case { events: [&case.events[..], &[(duplicate, false)]].concat(), ..case.clone() })
     }
 
-    /// Returns `None` unless a changed script gets `case` right. The meaning stays that of the
-    /// user's script. `hosted` is the changed script on Flink.
+    /// Returns `None` unless the modified script passes `case`. The batch result is still that of
+    /// the user's script. `hosted` is the modified script on Flink.
     pub(super) fn try_remedy(
         &self,
         remedy: TriedRemedy,
@@ -182,7 +190,7 @@ impl Subject<'_> {
         is_right(case).then(|| TriedRemedy { holds: others.iter().all(is_right), ..remedy })
     }
 
-    /// Returns a change of the script with which the case is right, if possible one that holds.
+    /// Returns an edit that makes the case pass, preferably one that passes the other cases too.
     fn remedy(&self, text: &str, kind: HazardKind, case: &Case) -> Option<TriedRemedy> {
         // Remedies take too many runs to be searched on Flink.
         self.candidates(text, kind, 0).first().filter(|_| self.hosted.is_none())?;
@@ -196,7 +204,7 @@ impl Subject<'_> {
         cures.find(|remedy| remedy.holds).or(first)
     }
 
-    /// Explains a wrong case. A cause whose remedy cures it goes before the others.
+    /// Explains a failing case. A cause whose remedy fixes the case is preferred.
     pub(super) fn explain(&self, text: &str, case: &Case, comparison: Comparison) -> CheckFinding {
         let mut causes = self.causes(case.trial, case.struck_table(), &comparison);
         causes.dedup_by_key(|cause| cause.kind);

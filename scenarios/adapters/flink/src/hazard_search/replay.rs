@@ -1,8 +1,13 @@
-//! Runs the case of a finding again.
+//! Replays the saved input (the case) with which `check` found a hazard, and records what each step
+//! does.
+//!
+//! A `Subject` is the part of a script that writes to one sink. It is `hosted` if it runs on a real
+//! Flink. A `Rule` is a behaviour, such as state expiry, that can make rows differ from the batch
+//! result.
 
 use stormglass_audit::specification::Rule;
 use stormglass_flink_rules::{HazardKind, StateGrowth};
-use stormglass_reference_sql::meaning::Row;
+use stormglass_reference_sql::batch_result::Row;
 use stormglass_reference_sql::schedule::{BoltRule, Schedule, ScheduleDriver};
 use stormglass_sql_plan::Script;
 
@@ -20,6 +25,8 @@ pub struct StepEffects {
 }
 
 impl Subject<'_> {
+    /// Runs `schedule` and returns the effects of each step. On a real Flink, rules cannot be
+    /// observed.
     fn effects(&self, schedule: &Schedule) -> Vec<StepEffects> {
         if let Some(hosted) = self.hosted {
             let steps = self.run_hosted(hosted, schedule).unwrap_or_default().changes.into_iter();
@@ -27,16 +34,18 @@ impl Subject<'_> {
             return changes.map(|changes| StepEffects { rules: Vec::new(), changes }).collect();
         }
         let mut driver = ScheduleDriver::new(&self.script.job, &self.topology);
-        schedule.race.inspect(|seed| driver.harness.race(*seed));
+        if let Some(seed) = schedule.race {
+            driver.harness.race(seed);
+        }
         let at_operator = |rule: BoltRule| {
             let operator = self.operators.iter().find(|state| state.component == rule.bolt)?;
             Some((operator.clone(), rule.applied.rule))
         };
         let effects = schedule.steps.iter().map_while(|step| {
-            let earlier = driver.rules();
+            let earlier_rules = driver.rules();
             let changes = driver.step(step).ok()?.into_values().flatten().collect();
-            let new = driver.rules().into_iter().filter(|rule| !earlier.contains(rule));
-            Some(StepEffects { rules: new.filter_map(at_operator).collect(), changes })
+            let new_rules = driver.rules().into_iter().filter(|rule| !earlier_rules.contains(rule));
+            Some(StepEffects { rules: new_rules.filter_map(at_operator).collect(), changes })
         });
         effects.collect()
     }
@@ -81,7 +90,7 @@ impl CheckCase {
             Err(Void::Obstacle(why)) => Err(why),
             Err(Void::Unfit) => Err("rows are late, or wrong without the disturbance".into()),
             Err(Void::Fails(error)) => Err(format!("the job fails: {error}")),
-            Err(Void::NoMeaning(why)) => Err(why.to_string()),
+            Err(Void::NoBatchResult(why)) => Err(why.to_string()),
         }
     }
 }

@@ -1,9 +1,13 @@
-//! Chooses the trials for a sink, draws their cases, and shrinks those that are wrong.
+//! Chooses the trials for a sink, draws their cases, and shrinks those that fail.
+//!
+//! A trial is one kind of disturbance, such as a crash or a late row. To draw a case is to
+//! generate, from a seed, a history of table events, and to mark the events that the disturbance
+//! strikes.
 
 use stormglass_flink_rules::{HazardKind, copied_keys};
 use stormglass_generated_rows::history::TableEvent;
 use stormglass_generated_rows::user_data::FlawKind;
-use stormglass_reference_sql::meaning::OpenPart;
+use stormglass_reference_sql::batch_result::OpenPart;
 use stormglass_runner::shrink::ddmin;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::datetime::DAY;
@@ -19,11 +23,12 @@ use super::trial::{CheckBasis, CheckTrial};
 
 /// Maximum number of events in a case, after its first rows.
 const MAX_EVENTS: u64 = 16;
-/// Number of last events that a failed attempt reads early. Earlier damage is mostly overwritten.
+/// Number of last events that a failed attempt reads early. Earlier anomalies are mostly
+/// overwritten.
 const EVENTS_READ_AHEAD: usize = 6;
 /// A distance between events at which dates differ and caches expire.
 const LONG_GAP: i64 = DAY / 2;
-/// Flink runs one of this number of cases in which our engine writes nothing.
+/// Of the cases in which the built-in engine writes nothing, Flink runs one in this many.
 const SEEDS_PER_SILENT_CASE: u64 = 16;
 
 impl Subject<'_> {
@@ -43,7 +48,7 @@ impl Subject<'_> {
             && needs_duplicates(&self.sink.relation, part, self.script)
     }
 
-    /// Whether different rows can meet under one key of the sink, with no `ON CONFLICT` for that.
+    /// Whether different rows can share a key of the sink, without `ON CONFLICT`.
     fn can_lose_rows_by_key(&self) -> bool {
         let inserts = &self.script.job.inserts;
         self.sink.upsert_key.is_some()
@@ -51,7 +56,7 @@ impl Subject<'_> {
             && inserts.iter().any(|insert| insert.target.is_some() && insert.on_conflict.is_none())
     }
 
-    /// Returns the trials that apply, each with whether it is made without being asked for.
+    /// Returns the trials that apply, and whether each runs by default.
     pub(super) fn trials(&self) -> Vec<(CheckTrial, bool)> {
         use CheckTrial::*;
         use HazardKind::*;
@@ -59,21 +64,31 @@ impl Subject<'_> {
         let mut trials = vec![(Changes, true)];
         let is_keyed = self.sink.upsert_key.is_some();
         let hides_replays = is_keyed || self.is_transactional();
-        if let Some(hosted) = self.hosted.filter(|_| !self.is_planned) {
-            trials.extend(hosted.has_exchange().then_some((Races, true)));
+        if let Some(hosted) = self.hosted
+            && !self.is_planned
+        {
+            if hosted.has_exchange() {
+                trials.push((Races, true));
+            }
             trials.extend([(Restart, true), (Crash, hides_replays)]);
             return trials;
         }
-        trials.extend(self.source.streams_several_rows().then_some((Reordering, true)));
+        if self.source.streams_several_rows() {
+            trials.push((Reordering, true));
+        }
         // The run of a sample shows the duplicates that it has.
         let key = self.sink.upsert_key.as_deref().unwrap_or_default();
         let is_copied = !copied_keys(&self.sink.relation, key, self.script).is_empty();
-        trials.extend(self.can_lose_rows_by_key().then_some((SharedKeys, !is_copied)));
+        if self.can_lose_rows_by_key() {
+            trials.push((SharedKeys, !is_copied));
+        }
         if insert.settings.is_batch {
             return trials;
         }
         let mut add = |applies: bool, trial, is_default| {
-            trials.extend(applies.then_some((trial, is_default)))
+            if applies {
+                trials.push((trial, is_default));
+            }
         };
         let read = self.sink.relation.scanned_tables();
         let versioned = versioned_tables(&self.sink.relation);
@@ -86,18 +101,26 @@ impl Subject<'_> {
         add(self.depends_on_replay_order(), ReplayOrder, true);
         add(self.has_lookup_hazard(NonDeterministic), LookupChanges, true);
         let data = self.source.data();
-        let has_deletes = versioned
-            .iter()
-            .any(|at| tables[*at].mode != ChangelogMode::Insert && !data.is_never_deleted(*at));
+        let has_deletes = versioned.iter().any(|table_index| {
+            tables[*table_index].mode != ChangelogMode::Insert
+                && !data.is_never_deleted(*table_index)
+        });
         add(has_deletes, VersionDeletes, true);
-        let timed: Vec<usize> =
-            read.iter().copied().filter(|at| tables[*at].watermark.is_some()).collect();
+        let timed: Vec<usize> = read
+            .iter()
+            .copied()
+            .filter(|table_index| tables[*table_index].watermark.is_some())
+            .collect();
         if self.hosted.is_some() {
             add(!timed.is_empty() || insert.settings.mini_batch().is_some(), Bursts, true);
-            add(timed.iter().any(|at| tables[*at].mode == ChangelogMode::Insert), LateRow, true);
+            add(
+                timed.iter().any(|table_index| tables[*table_index].mode == ChangelogMode::Insert),
+                LateRow,
+                true,
+            );
         }
-        for at in &timed {
-            add(timed.len() > 1, QuietTable(*at), versioned.contains(at));
+        for table_index in &timed {
+            add(timed.len() > 1, QuietTable(*table_index), versioned.contains(table_index));
         }
         // A buffer hides nearly all of these deletes.
         let is_unbuffered = self.target().is_some_and(|table| {
@@ -105,27 +128,35 @@ impl Subject<'_> {
                 && table.option("sink.buffer-flush.max-rows") == Some("1")
         });
         add(is_keyed && self.sink.has_updates, BriefDeletes, is_unbuffered);
-        for at in &timed {
-            // With a lateness of just the delay, a row can be at the watermark but not behind it.
-            let (lateness, delay) = (data.lateness(*at), self.delay(*at));
-            add(lateness >= delay.max(1), KnownLateness(*at), lateness > delay);
+        for table_index in &timed {
+            // A row that is late by exactly the delay is at the watermark, but not behind it.
+            let (lateness, delay) = (data.lateness(*table_index), self.delay(*table_index));
+            add(lateness >= delay.max(1), KnownLateness(*table_index), lateness > delay);
         }
-        let has_no_bound = timed.iter().any(|at| data.stated_lateness(*at).is_none());
+        let has_no_bound =
+            timed.iter().any(|table_index| data.stated_lateness(*table_index).is_none());
         add(has_no_bound, FaultyRecord(LateRows), false);
         // A row from the future makes the next one late.
         add(has_no_bound, FaultyRecord(Watermark), false);
-        for at in read.iter().copied().filter(|at| self.script.job.is_streamed(*at)) {
-            for flaw in data.flaws(at) {
+        for table_index in
+            read.iter().copied().filter(|table_index| self.script.job.is_streamed(*table_index))
+        {
+            for flaw in data.flaws(table_index) {
                 let kind = match flaw.kind {
                     FlawKind::RepeatedKey => Duplicates,
                     FlawKind::PartialOldRow => PartialOldRow,
                     FlawKind::KeyChange => KeyChange,
                     _ => continue,
                 };
-                add(tables[at].mode == ChangelogMode::All, KnownFault(at, kind), true);
+                add(
+                    tables[table_index].mode == ChangelogMode::All,
+                    KnownFault(table_index, kind),
+                    true,
+                );
             }
         }
-        let reads_changes = read.iter().any(|at| tables[*at].mode == ChangelogMode::All);
+        let reads_changes =
+            read.iter().any(|table_index| tables[*table_index].mode == ChangelogMode::All);
         for kind in [Duplicates, PartialOldRow, UnknownRetraction, LostUpdate, KeyChange, Disorder]
         {
             add(reads_changes, FaultyRecord(kind), false);
@@ -133,7 +164,8 @@ impl Subject<'_> {
         trials
     }
 
-    /// Whether an operator waits for the watermark. Rankings are left to the cases: few of them do.
+    /// Whether an operator waits for the watermark. Rankings do not count, since few of them do;
+    /// only a failing case reports those.
     pub(super) fn can_drop_late_rows(&self) -> bool {
         use Operator::{Join, Match, Over, Sessions, Sort};
         self.sink.relation.any(&|part| match part.operator {
@@ -152,8 +184,8 @@ impl Subject<'_> {
         self.script.job.tables[table].watermark.map_or(0, |(_, delay)| delay)
     }
 
-    /// Draws gaps with rows just before the end of a window, and others as much later as a row of
-    /// the table can be late.
+    /// Draws gaps that put some rows just before the end of a window, and others after it by the
+    /// table's maximum lateness.
     fn draw_late_gaps(&self, table: usize, dice: &mut Dice) -> Vec<i64> {
         let (lateness, end) =
             (self.source.data().lateness(table), self.source.time_to_window_end());
@@ -168,7 +200,7 @@ impl Subject<'_> {
         gaps
     }
 
-    /// Draws the milliseconds before each event. Returns them with whether the clock follows.
+    /// Draws the milliseconds before each event, and whether the wall clock follows event time.
     fn draw_gaps(&self, trial: CheckTrial, seed: u64, dice: &mut Dice) -> (Vec<i64>, bool) {
         if let CheckTrial::KnownLateness(table) = trial
             && seed % 4 < 3
@@ -217,7 +249,8 @@ impl Subject<'_> {
         ((0..count).map(gap).collect(), is_paced)
     }
 
-    /// Returns one history, once for each event that the disturbance can strike, in random order.
+    /// Draws one history, and returns a case for each event that the disturbance can affect, in
+    /// random order.
     pub(super) fn draw(&self, trial: CheckTrial, seed: u64, rows: CaseRows) -> Vec<Case> {
         // A sample does not tell the true time of a delete.
         if rows == CaseRows::Sampled
@@ -233,7 +266,7 @@ impl Subject<'_> {
             CheckTrial::ReplayOrder => *dice.pick(&[1, 2, 2, 5]),
             _ => dice.between(1, 5),
         };
-        // Of a stand-in it is unknown which nulls fail the job.
+        // For a stub, it is unknown which nulls fail the job.
         let is_crowded =
             self.hosted.is_some() && dice.below(if self.is_planned { 2 } else { 4 }) == 0;
         let history = match rows {
@@ -247,6 +280,7 @@ impl Subject<'_> {
         let is_looked_up = |event: &TableEvent| self.script.is_looked_up(&tables[event.table].name);
         let replays_lookups = trial == CheckTrial::Crash && self.replays_lookups();
         let mut events = Vec::new();
+        // If the job streams only from databases, these trials disturb the initial scan.
         let strikes_scans = matches!(
             trial,
             CheckTrial::Restart
@@ -254,7 +288,7 @@ impl Subject<'_> {
                 | CheckTrial::ReplayOrder
                 | CheckTrial::Reordering
         ) && self.source.streams_only_databases();
-        // Of a query that we have not planned, only Flink knows the look-ups.
+        // If only Flink has planned the query, only Flink knows its lookup tables.
         let unplanned = self.hosted.filter(|_| !self.is_planned);
         let unchanging =
             unplanned.map(|hosted| hosted.tables(|table| table.is_looked_up)).unwrap_or_default();
@@ -264,27 +298,29 @@ impl Subject<'_> {
             event.is_initial &= !strikes_scans || is_looked_up(&event);
             event.is_initial |= unchanging.contains(tables[event.table].name.as_str());
             // Some events are the disturbance of one trial. All other trials leave them out.
-            let own_trial = match event.deletes && versioned.contains(&event.table) {
+            let disturbing_trial = match event.deletes && versioned.contains(&event.table) {
                 true => Some(CheckTrial::VersionDeletes),
                 false => (!event.is_initial && !replays_lookups && is_looked_up(&event))
                     .then_some(CheckTrial::LookupChanges),
             };
-            if own_trial.is_none_or(|own| own == trial) {
-                events.push((event, own_trial.is_some()));
+            if disturbing_trial.is_none_or(|disturbing| disturbing == trial) {
+                events.push((event, disturbing_trial.is_some()));
             }
         }
         let mut case = Case { trial, seed, events, is_paced };
         if trial == CheckTrial::Bursts {
             case.events.iter_mut().for_each(|(_, is_marked)| *is_marked = dice.below(4) > 0);
         }
+        // Whether the trial's disturbance can be applied to an event.
         let can_be_struck = |event: &TableEvent| {
             let table = &tables[event.table];
             let mut others = case.events.iter().filter(|(other, _)| other.table == event.table);
+            // Whether the event would be behind the watermark if it arrived last.
             let is_late_at_the_end = table.watermark.is_some_and(|(_, delay)| {
                 others.any(|(other, _)| other.time > event.time && other.time - delay >= event.time)
             });
             let data = self.source.data();
-            let is_in = |at| self.source.readers(at).any(|reader| reader == event.table);
+            let is_in = |index| self.source.readers(index).any(|reader| reader == event.table);
             match trial {
                 _ if event.is_initial || is_looked_up(event) => false,
                 CheckTrial::Reordering => {
@@ -292,12 +328,13 @@ impl Subject<'_> {
                         && case.events.last().is_some_and(|(last, _)| !std::ptr::eq(last, event))
                 }
                 CheckTrial::LateRow => is_late_at_the_end && table.mode == ChangelogMode::Insert,
-                CheckTrial::KnownFault(at, _) => is_in(at),
-                CheckTrial::KnownLateness(at) => {
+                CheckTrial::KnownFault(index, _) => is_in(index),
+                CheckTrial::KnownLateness(index) => {
                     let is_within_bound = |(other, _): &(TableEvent, bool)| {
-                        other.table != event.table || other.time - event.time <= data.lateness(at)
+                        other.table != event.table
+                            || other.time - event.time <= data.lateness(index)
                     };
-                    is_in(at) && is_late_at_the_end && case.events.iter().all(is_within_bound)
+                    is_in(index) && is_late_at_the_end && case.events.iter().all(is_within_bound)
                 }
                 CheckTrial::FaultyRecord(HazardKind::LateRows | HazardKind::Watermark)
                     if data.stated_lateness(event.table).is_some() =>
@@ -310,9 +347,9 @@ impl Subject<'_> {
                 _ => true,
             }
         };
-        let strike = |at: usize| {
+        let strike = |index: usize| {
             let mut case = case.clone();
-            let (event, is_marked) = &mut case.events[at];
+            let (event, is_marked) = &mut case.events[index];
             *is_marked = true;
             if trial == CheckTrial::FaultyRecord(HazardKind::Watermark) {
                 *event = self.source.stranger(event.table, event.time + 3_650 * DAY)?;
@@ -327,14 +364,14 @@ impl Subject<'_> {
             | CheckTrial::KnownLateness(_)
             | CheckTrial::KnownFault(..)
             | CheckTrial::FaultyRecord(_) => {
-                let mut places: Vec<usize> = (0..case.events.len())
-                    .filter(|at| can_be_struck(&case.events[*at].0))
+                let mut targets: Vec<usize> = (0..case.events.len())
+                    .filter(|index| can_be_struck(&case.events[*index].0))
                     .collect();
-                // Later places come first more often: fewer events follow that repair the damage.
-                places.sort_by_cached_key(|at| {
-                    dice.below(1_000 * (case.events.len() + 2 - at) as u64)
+                // Prefer later positions, since fewer events follow that could repair the anomaly.
+                targets.sort_by_cached_key(|index| {
+                    dice.below(1_000 * (case.events.len() + 2 - index) as u64)
                 });
-                places.into_iter().filter_map(strike).collect()
+                targets.into_iter().filter_map(strike).collect()
             }
             CheckTrial::LookupChanges | CheckTrial::VersionDeletes if case.marked().is_none() => {
                 Vec::new()
@@ -364,26 +401,28 @@ impl Subject<'_> {
         let is_partitioned = events
             .iter()
             .any(|other| other.table == slow.table && other.partition != slow.partition);
-        for (at, event) in events.iter().enumerate() {
-            case.events[at].1 = match events[..at].iter().position(|other| other.has_row_of(event))
-            {
-                Some(first) => case.events[first].1,
-                None if event.table != slow.table || event.is_initial => false,
-                None if is_partitioned => event.partition == slow.partition,
-                None => dice.below(2) == 0,
-            };
+        for (index, event) in events.iter().enumerate() {
+            case.events[index].1 =
+                match events[..index].iter().position(|other| other.has_row_of(event)) {
+                    Some(first) => case.events[first].1,
+                    None if event.table != slow.table || event.is_initial => false,
+                    None if is_partitioned => event.partition == slow.partition,
+                    None => dice.below(2) == 0,
+                };
         }
         Some(case)
     }
 
-    /// Whether a case is worth a run on Flink. Few are of those in which our engine writes nothing.
+    /// Whether a case is worth running on Flink. Few are if the built-in engine writes nothing.
     pub(super) fn is_promising(&self, case: &Case) -> bool {
         if self.basis != CheckBasis::Flink || case.seed.is_multiple_of(SEEDS_PER_SILENT_CASE) {
             return true;
         }
         self.work.set(self.work.get() + case.events.len());
-        let own = self.render(case).and_then(|input| self.run_own(&input.schedule));
-        own.ok().is_none_or(|own| own.changes.iter().flatten().any(|(_, rows)| !rows.is_empty()))
+        let built_in = self.render(case).and_then(|input| self.run_own(&input.schedule));
+        built_in.ok().is_none_or(|built_in| {
+            built_in.changes.iter().flatten().any(|(_, rows)| !rows.is_empty())
+        })
     }
 
     /// Removes crashes, then events, while the rows stay wrong and `has_time` holds.
@@ -403,8 +442,8 @@ impl Subject<'_> {
                 return false;
             };
             let smaller_blame = self.blame(smaller, &wrong);
-            // A hazard may turn out to be anything but a warning, and any case to be a function's
-            // value.
+            // Shrinking may change a hazard to any cause but a warning, and any cause to
+            // `OtherValue`.
             let is_alike = [blame, Blame::OtherValue].contains(&smaller_blame)
                 || matches!(blame, Blame::Hazard(_))
                     && smaller_blame != Blame::Hazard(HazardKind::RankTie);
@@ -415,17 +454,19 @@ impl Subject<'_> {
         };
         loop {
             case = case.single_attempts().into_iter().find(&mut stays_wrong).unwrap_or(case);
-            let all = 0..case.events.len();
+            let indices = 0..case.events.len();
             let (required, removable): (Vec<_>, _) =
-                all.clone().partition(|at| self.source.requires(&case.events[*at].0));
-            let with = |kept: &[usize]| {
-                let kept = all.clone().filter(|at| required.contains(at) || kept.contains(at));
-                Case { events: kept.map(|at| case.events[at].clone()).collect(), ..case }
+                indices.clone().partition(|index| self.source.requires(&case.events[*index].0));
+            let case_with = |kept: &[usize]| {
+                let kept = indices
+                    .clone()
+                    .filter(|index| required.contains(index) || kept.contains(index));
+                Case { events: kept.map(|index| case.events[index].clone()).collect(), ..case }
             };
-            case = with(&ddmin(removable, &mut |lists| {
-                lists.iter().position(|kept| stays_wrong(&with(kept)))
+            case = case_with(&ddmin(removable, &mut |lists| {
+                lists.iter().position(|kept| stays_wrong(&case_with(kept)))
             }));
-            if case.events.len() == all.len() {
+            if case.events.len() == indices.len() {
                 return (case, comparison);
             }
         }

@@ -55,17 +55,18 @@ pub fn state_sizes(script: &Script) -> Result<Vec<OperatorSize>, SettingsError> 
     let input = case.render(script, &source, script.processing_window(), &BTreeSet::new());
     let steps = input.unwrap_or_default().schedule.steps;
     let topology = planned.build()?;
-    let mut job = ScheduleDriver::new(&script.job, &topology);
+    let mut driver = ScheduleDriver::new(&script.job, &topology);
     let states = state_growth(&planned);
     let mut samples = vec![vec![(0, 0)]; states.len()]; // Keys and bytes, by operator and step.
     for step in steps.iter().filter(|step| step.ended.is_empty()).take(1 + STATE_SAMPLE) {
-        if job.step(step).is_err() {
+        if driver.step(step).is_err() {
             break;
         }
         for (state, samples) in states.iter().zip(&mut samples) {
-            samples.push(job.harness.state_size(&state.component));
+            samples.push(driver.harness.state_size(&state.component));
         }
     }
+    // The size of an entry is averaged over the steps in which both the keys and the bytes grew.
     let size = |(growth, samples): (StateGrowth, Vec<(u64, u64)>)| {
         let (mut keys, mut bytes) = (0_u64, 0_u64);
         for (&(old_keys, old_bytes), &(new_keys, new_bytes)) in samples.iter().zip(&samples[1..]) {

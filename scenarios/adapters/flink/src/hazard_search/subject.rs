@@ -1,4 +1,8 @@
-//! Runs cases on a script, and compares its sink with the meaning of its queries.
+//! Runs cases on a script, and compares its sink with the batch result of its queries.
+//!
+//! A case is a small input with one disturbance, whose kind is its trial. Its control is the same
+//! input without the disturbance. Cases run on the built-in engine, and also on the user's Flink if
+//! `hosted` is set.
 
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
@@ -9,7 +13,9 @@ use stormglass_api::topology::Topology;
 use stormglass_audit::specification::Rule;
 use stormglass_flink_rules::{HazardKind, PlanHazard, StateGrowth, sink_hazards, state_growth};
 use stormglass_generated_rows::history::HistorySource;
-use stormglass_reference_sql::meaning::{Meaning, NoMeaning, OpenCause, OpenPart, RowCounts};
+use stormglass_reference_sql::batch_result::{
+    BatchResult, NoBatchResult, OpenCause, OpenPart, RowCounts,
+};
 use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_reference_sql::schedule::{BoltRule, Schedule, ScheduleResult};
 use stormglass_reference_sql::with_reference;
@@ -32,10 +38,10 @@ const RACES: u64 = 8;
 /// Time in which the windows in processing time of an unknown query are taken to end.
 const UNKNOWN_TIMER_WAIT: Span = Span::secs(86_400);
 
-/// The inserts of a script into one sink, ready to run.
+/// The subject under test: the inserts of a script into one sink, ready to run.
 pub(super) struct Subject<'a> {
     pub(super) script: &'a Script,
-    /// Otherwise the script is a stand-in that gives rows to Flink.
+    /// If false, the script is a stub that only generates rows for Flink.
     pub(super) is_planned: bool,
     pub(super) basis: CheckBasis,
     /// Present if the cases run on Flink.
@@ -53,26 +59,28 @@ pub(super) struct Subject<'a> {
     pub(super) work: Cell<usize>,
 }
 
+/// The result of one case, compared with the batch result.
 #[derive(Default)]
 pub(super) struct Comparison {
     pub(super) input: CaseInput,
     pub(super) result: ScheduleResult,
-    /// A defect of Stormglass, in words.
+    /// A description of a defect in Stormglass.
     pub(super) violation: Option<String>,
-    /// The exception of a job that fails on Flink although it has a result.
+    /// The exception of a job that fails on Flink although the query has a batch result.
     pub(super) failure: Option<String>,
-    /// Whether Flink ends with another table than our engine.
+    /// Whether Flink's final table differs from the built-in engine's.
     pub(super) deviates: bool,
-    /// The table of the sink in the end.
+    /// The sink's final table.
     pub(super) found: RowCounts,
-    /// The rows that the sink has too often (above 0) or lacks (below 0).
+    /// The wrong rows, with their extra (positive) or missing (negative) copies.
     pub(super) wrong: RowCounts,
-    /// Whether these are more than retractions that differ from their rows in the clock.
+    /// Whether any wrong row is more than a retraction with a different clock value.
     pub(super) has_wrong_values: bool,
-    /// The rows of the meaning that have lost their key in the sink to another row.
+    /// The rows of the batch result that another row with the same sink key has overwritten.
     pub(super) displaced: RowCounts,
+    /// The parts of the result that the query leaves nondeterministic.
     pub(super) openings: Vec<OpenPart>,
-    /// The operator because of which another order of the records gives the expected rows.
+    /// The order-dependent operator, if another record order gives the expected rows.
     pub(super) order_dependence: Option<OpenPart>,
 }
 
@@ -87,12 +95,12 @@ impl Comparison {
     }
 }
 
-/// The reason why a case has no comparison.
+/// The reason why a case cannot be compared.
 pub(super) enum Void {
     /// The case has late rows, or is wrong without its disturbance.
     Unfit,
     Fails(ComponentError),
-    NoMeaning(NoMeaning),
+    NoBatchResult(NoBatchResult),
     /// The host of Flink has failed.
     Obstacle(String),
 }
@@ -132,6 +140,7 @@ impl<'a> Subject<'a> {
         self.hazards.iter().any(|hazard| hazard.kind == kind)
     }
 
+    /// Whether a replay that reads the input in another order can leave wrong rows in the sink.
     pub(super) fn depends_on_replay_order(&self) -> bool {
         let mut streamed = self.sink.relation.scanned_tables();
         streamed.retain(|at| self.script.job.is_streamed(*at));
@@ -185,61 +194,67 @@ impl<'a> Subject<'a> {
         self.script.processing_window().or(waits.max())
     }
 
+    /// Runs a schedule on the built-in engine.
     pub(super) fn run_own(&self, schedule: &Schedule) -> Result<ScheduleResult, Void> {
         schedule.run(&self.script.job, &self.topology).map_err(Void::Fails)
     }
 
-    /// Returns the table of the sink in the end.
+    /// Returns the sink's final table.
     pub(super) fn table(&self, result: &ScheduleResult) -> RowCounts {
         result.table(&self.sink.name, self.sink.upsert_key.as_deref())
     }
 
-    /// Runs an input, and compares the sink with its meaning.
+    /// Runs an input, and compares the sink with its batch result.
     fn run(&self, trial: CheckTrial, input: CaseInput) -> Result<Comparison, Void> {
         let result = match (self.run_own(&input.schedule), self.hosted) {
+            // If only the built-in engine fails, there is no result to compare Flink's with.
             (Err(Void::Fails(error)), Some(hosted)) => {
                 self.run_hosted(hosted, &input.schedule)?;
-                return Err(Void::NoMeaning(NoMeaning::Fails(error)));
+                return Err(Void::NoBatchResult(NoBatchResult::Fails(error)));
             }
             (result, _) => result?,
         };
         let changes = result.changes.iter().flat_map(|step| step.values()).flatten().count();
         self.work.set(self.work.get() + result.changes.len() + changes);
-        let has_other_cause = !trial.has_late_rows() && result.rules.iter().any(is_lateness);
-        if has_other_cause && result.violation.is_none() {
+        let has_unintended_late_rows =
+            !trial.has_late_rows() && result.rules.iter().any(is_lateness);
+        if has_unintended_late_rows && result.violation.is_none() {
             return Err(Void::Unfit);
         }
-        if let Some(hosted) = self.hosted.filter(|_| result.violation.is_none()) {
+        if let Some(hosted) = self.hosted
+            && result.violation.is_none()
+        {
             return self.run_beside(hosted, trial, input, result);
         }
-        let meaning = self.reference.meaning(&input.truth).map_err(Void::NoMeaning)?;
+        let batch_result =
+            self.reference.batch_result(&input.truth).map_err(Void::NoBatchResult)?;
         let deviates = false;
-        self.judge(input, result, &meaning, deviates)
+        self.check_result(input, result, &batch_result, deviates)
     }
 
-    pub(super) fn judge(
+    pub(super) fn check_result(
         &self,
         input: CaseInput,
         result: ScheduleResult,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         deviates: bool,
     ) -> Result<Comparison, Void> {
         let found = self.table(&result);
-        // In processing time, a meaning has a row for each window that a record might be in.
-        let meant_rows = meaning.cell_count() as usize / self.sink.relation.width().max(1);
+        // In processing time, a batch result has a row for each window that a record might be in.
+        let expected_rows = batch_result.cell_count() as usize / self.sink.relation.width().max(1);
         let changes = result.changes.iter().flat_map(|step| step.values()).flatten().count();
-        self.work.set(self.work.get() + meant_rows.saturating_sub(changes));
-        let mut wrong = self.reference.wrong_values(meaning, &found);
+        self.work.set(self.work.get() + expected_rows.saturating_sub(changes));
+        let mut wrong = self.reference.wrong_values(batch_result, &found);
         let has_expired = result.rules.iter().any(|acted| acted.applied.rule == Rule::Expiry);
-        if has_expired && wrong.is_empty() && !meaning.is_exact() && !deviates {
-            wrong = self.changed_by_expiry(&input, meaning, &found)?;
+        if has_expired && wrong.is_empty() && !batch_result.is_exact() && !deviates {
+            wrong = self.changed_by_expiry(&input, batch_result, &found)?;
         }
-        let displaced = self.reference.displaced(meaning, &found);
+        let displaced = self.reference.displaced(batch_result, &found);
         Ok(Comparison {
             has_wrong_values: !wrong.is_empty(),
             wrong: if wrong.is_empty() { self.reference.unmatched(&found) } else { wrong },
             displaced,
-            openings: meaning.openings(),
+            openings: batch_result.openings(),
             order_dependence: None,
             failure: None,
             deviates,
@@ -253,11 +268,11 @@ impl<'a> Subject<'a> {
         })
     }
 
-    /// Returns the rows that differ if no state expires, also where the query leaves them open.
+    /// Returns the rows that differ if no state expires, even where the query is nondeterministic.
     fn changed_by_expiry(
         &self,
         input: &CaseInput,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         found: &RowCounts,
     ) -> Result<RowCounts, Void> {
         let oracle = JobOracle::of(&self.topology).expect("the topology has a reference");
@@ -266,14 +281,15 @@ impl<'a> Subject<'a> {
         Ok(surplus(
             found,
             &self.table(&self.with_sorted_maps(result)),
-            &self.inexact_columns(meaning),
+            &self.inexact_columns(batch_result),
         ))
     }
 
-    /// Returns the columns in which two right runs differ by the clock, by chance or by rounding.
-    pub(super) fn inexact_columns(&self, meaning: &Meaning) -> ColumnSet {
+    /// Returns the columns in which two correct runs can differ by the clock, random numbers or
+    /// rounding.
+    pub(super) fn inexact_columns(&self, batch_result: &BatchResult) -> ColumnSet {
         let rounded =
-            meaning.openings().into_iter().filter(|part| part.cause == OpenCause::Rounding);
+            batch_result.openings().into_iter().filter(|part| part.cause == OpenCause::Rounding);
         let mut ignored = self.reference.unstable.clone();
         ignored.extend(rounded.filter_map(|part| part.column));
         ignored
@@ -289,7 +305,9 @@ impl<'a> Subject<'a> {
                 if times < 0 {
                     deleted.extend(live.take(&key));
                 } else {
-                    rewritten.extend(deleted.contains(&key).then(|| (row.to_vec(), -1)));
+                    if deleted.contains(&key) {
+                        rewritten.insert(row.to_vec(), -1);
+                    }
                     live.insert(key);
                 }
             }
@@ -297,12 +315,12 @@ impl<'a> Subject<'a> {
         rewritten
     }
 
-    /// Runs a case. Its rows are wrong only if they are right without its disturbance.
+    /// Runs a case. It fails only if it passes without its disturbance.
     pub(super) fn compare(&self, case: &Case) -> Result<Comparison, Void> {
         let once = |case: &Case| {
             self.compare_inputs(case.trial, self.render(case)?, &|| self.render(&case.control()))
         };
-        // Several races, so that neither a smaller case nor a remedy is right by luck.
+        // Try several orders, so that neither a smaller case nor a remedy passes by luck.
         if case.trial == CheckTrial::Races && self.plans(HazardKind::Disorder) {
             let other = |seed| once(&Case { seed, ..case.clone() }).ok();
             if let Some(wrong) = (0..RACES).filter_map(other).find(Comparison::is_wrong) {
@@ -312,47 +330,56 @@ impl<'a> Subject<'a> {
         once(case)
     }
 
+    /// Runs a disturbed input and, if needed, its control. Returns `Void::Unfit` if the control is
+    /// wrong too, since the disturbance is then not the cause.
     pub(super) fn compare_inputs(
         &self,
         trial: CheckTrial,
         input: CaseInput,
         undisturbed: &dyn Fn() -> Result<CaseInput, Void>,
     ) -> Result<Comparison, Void> {
-        if let Some(hosted) = self.hosted.filter(|_| self.basis == CheckBasis::FlinkUndisturbed) {
+        if let Some(hosted) = self.hosted
+            && self.basis == CheckBasis::FlinkUndisturbed
+        {
             return self.compare_with_undisturbed(hosted, trial, input, &undisturbed()?.schedule);
         }
-        let mut own = self.run(trial, input)?;
+        let mut disturbed = self.run(trial, input)?;
         match trial {
-            _ if own.violation.is_some() || own.failure.is_some() => return Ok(own),
-            CheckTrial::Changes if own.has_wrong_values && self.hosted.is_none() => {
-                let (job, steps) = (&self.script.job, &own.input.schedule.steps);
-                own.violation = defects::in_plan(job, &self.topology, &self.sink.name, steps);
-                return Ok(own);
+            _ if disturbed.violation.is_some() || disturbed.failure.is_some() => {
+                return Ok(disturbed);
             }
-            CheckTrial::Changes => return Ok(own),
-            CheckTrial::BriefDeletes => own.wrong = self.rewritten(&own.result),
-            CheckTrial::SharedKeys => own.wrong = own.displaced.clone(),
+            CheckTrial::Changes if disturbed.has_wrong_values && self.hosted.is_none() => {
+                let (job, steps) = (&self.script.job, &disturbed.input.schedule.steps);
+                disturbed.violation = defects::in_plan(job, &self.topology, &self.sink.name, steps);
+                return Ok(disturbed);
+            }
+            CheckTrial::Changes => return Ok(disturbed),
+            CheckTrial::BriefDeletes => disturbed.wrong = self.rewritten(&disturbed.result),
+            CheckTrial::SharedKeys => disturbed.wrong = disturbed.displaced.clone(),
             _ => {}
         }
         let can_depend_on_order = trial.hazard() == Some(HazardKind::ArrivalOrder)
-            || trial == CheckTrial::Races && own.openings.iter().any(depends_on_order);
-        if !own.is_wrong() && !can_depend_on_order {
-            return Ok(own);
+            || trial == CheckTrial::Races && disturbed.openings.iter().any(depends_on_order);
+        if !disturbed.is_wrong() && !can_depend_on_order {
+            return Ok(disturbed);
         }
         let control = self.run(CheckTrial::Changes, undisturbed()?)?;
         if control.violation.is_some() {
             return Ok(control);
         }
         // Retractions that differ only in the clock must not hide other wrong values.
-        if control.has_wrong_values || control.is_wrong() && !own.has_wrong_values {
+        if control.has_wrong_values || control.is_wrong() && !disturbed.has_wrong_values {
             return Err(Void::Unfit);
         }
-        if !own.is_wrong()
-            && let Some((wrong, cause)) =
-                self.reference.order_dependence(&own.input.truth, &own.found, &control.found)
+        if !disturbed.is_wrong()
+            && let Some((wrong, cause)) = self.reference.order_dependence(
+                &disturbed.input.truth,
+                &disturbed.found,
+                &control.found,
+            )
         {
-            (own.wrong, own.order_dependence) = (wrong, Some(cause));
+            (disturbed.wrong, disturbed.order_dependence) = (wrong, Some(cause));
         }
-        Ok(own)
+        Ok(disturbed)
     }
 }

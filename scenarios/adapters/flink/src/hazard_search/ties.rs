@@ -1,8 +1,11 @@
-//! Tells a tie for a place in a top-N from one that decides which version of a key is kept,
-//! and a tie that the query causes from one that needs duplicates in its input.
+//! Classifies ties in an `ORDER BY`: a tie for a top-N rank, or one that decides which version of a
+//! key is kept; and a tie that the query causes, or one that needs duplicates in the input.
+//!
+//! An `OpenPart` is a part of a result that the query does not determine, such as the choice
+//! between tied rows.
 
 use stormglass_flink_rules::copied_keys;
-use stormglass_reference_sql::meaning::{OpenCause, OpenPart};
+use stormglass_reference_sql::batch_result::{OpenCause, OpenPart};
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::expression::Node;
@@ -10,7 +13,7 @@ use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_plan::Script;
 use stormglass_sql_plan::relation::{Operator, Relation};
 
-/// Whether a part of a result is open by a tie for a place. In doubt it is not.
+/// Whether a part of a result is nondeterministic because of a tie for a rank. False if unsure.
 pub(super) fn is_rank_tie(query: &Relation, part: &OpenPart) -> bool {
     // A view can be the top-N of one reader and the deduplication of another.
     part.cause == OpenCause::Tie
@@ -18,15 +21,16 @@ pub(super) fn is_rank_tie(query: &Relation, part: &OpenPart) -> bool {
         && !query.any(&|relation| sorts_at(relation, part) && !ranks_places(relation))
 }
 
-/// Whether a part is open by a tie of rows whose sort keys are only copied from their tables.
+/// Whether a part is nondeterministic because of a tie on sort keys that are copied unchanged from
+/// the source tables.
 pub(super) fn needs_duplicates(query: &Relation, part: &OpenPart, script: &Script) -> bool {
-    let is_caused = |relation: &Relation| {
+    let is_caused_by_query = |relation: &Relation| {
         let columns = relation.operator.sort_columns();
         sorts_at(relation, part) && copied_keys(&relation.inputs[0], &columns, script).is_empty()
     };
     part.cause == OpenCause::Tie
         && query.any(&|relation| sorts_at(relation, part))
-        && !query.any(&is_caused)
+        && !query.any(&is_caused_by_query)
         && !is_rank_tie(query, part)
 }
 
@@ -40,26 +44,27 @@ fn sorts_at(relation: &Relation, part: &OpenPart) -> bool {
     }
 }
 
-/// Whether an operator keeps several rows, has no key besides its window, or sorts by a score.
+/// Whether a `Rank` operator is a real ranking and not a deduplication: it keeps several rows, has
+/// no key besides its window, or sorts by a score.
 fn ranks_places(relation: &Relation) -> bool {
     let Operator::Rank { partition, order, to, .. } = &relation.operator else { return false };
     let (input, Some(first)) = (&relation.inputs[0], order.first()) else { return false };
-    let is_bound =
-        |at: &usize| matches!(input.columns[*at].role, Role::WindowStart | Role::WindowEnd);
+    let is_window_bound =
+        |column: &usize| matches!(input.columns[*column].role, Role::WindowStart | Role::WindowEnd);
     // Without PARTITION BY, the planner appends a constant key.
     let is_global = matches!(&input.operator, Operator::Step(Step::Extend(keys))
         if partition[..] == [input.width() - 1]
             && keys.last().is_some_and(|key| matches!(key.node, Node::Literal(_))));
-    *to > 1 || is_global || partition.iter().all(is_bound) || is_score(input, first.column)
+    *to > 1 || is_global || partition.iter().all(is_window_bound) || is_score(input, first.column)
 }
 
 /// Whether a column is the count, sum or average of a group.
 fn is_score(relation: &Relation, column: usize) -> bool {
     let is_input_score =
-        |at: usize| at < relation.inputs[0].width() && is_score(&relation.inputs[0], at);
+        |index: usize| index < relation.inputs[0].width() && is_score(&relation.inputs[0], index);
     match &relation.operator {
         Operator::Group { keys, calls, .. } => {
-            column.checked_sub(keys.len()).and_then(|at| calls.get(at)).is_some_and(|call| {
+            column.checked_sub(keys.len()).and_then(|index| calls.get(index)).is_some_and(|call| {
                 matches!(call.function, Aggregate::Count | Aggregate::Sum | Aggregate::Average)
             })
         }

@@ -1,10 +1,14 @@
-//! The circumstances in which a script is tried.
+//! The trials of the hazard search: the ways in which a job is disturbed.
+//!
+//! The search runs a script on generated input histories (cases), and compares its rows with the
+//! expected ones. A fact is a user's statement about a table's data, and a sample is a file of its
+//! real records.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use stormglass_flink_rules::HazardKind;
 
-/// One way to disturb a job. A case counts against a trial only if it is right without the
-/// disturbance, so the trial names the cause.
+/// One way to disturb a job. A case fails a trial only if it passes without the disturbance, so the
+/// trial names the cause.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CheckTrial {
@@ -12,9 +16,10 @@ pub enum CheckTrial {
     Changes,
     /// Several records come between two watermarks and checkpoints, and share a mini-batch.
     Bursts,
-    /// A row is behind the watermark. Flink may take it, drop it, or do as our engine does.
+    /// A row is behind the watermark. Flink may accept it, drop it, or do as our engine does.
     LateRow,
-    /// A row of the table with this index is as late as a fact allows, or as one of its sample.
+    /// A row of the table with this index is as late as a fact allows, or as late as a row of its
+    /// sample.
     KnownLateness(usize),
     /// One partition of a sample is read after the others. It holds the watermark back.
     SlowPartition,
@@ -85,7 +90,7 @@ impl CheckTrial {
         })
     }
 
-    /// Whether late rows are the subject of the trial. In all others they void a case.
+    /// Whether the trial tests late rows. In all other trials, a late row invalidates the case.
     pub(super) fn has_late_rows(self) -> bool {
         use HazardKind::{LateRows, VersionTime, Watermark};
         self == CheckTrial::LateRow
@@ -97,10 +102,10 @@ impl CheckTrial {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CheckBasis {
-    /// Our engine, against the meaning of the query.
+    /// Our engine, against the batch result of the query.
     #[default]
     Stormglass,
-    /// Flink, against the meaning of the query.
+    /// Flink, against the batch result of the query.
     Flink,
     /// Flink, against its own run without the disturbance.
     FlinkUndisturbed,

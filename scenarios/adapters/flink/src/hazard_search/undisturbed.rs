@@ -1,10 +1,15 @@
-//! Compares Flink with its own undisturbed run, where the meaning of a query is unknown.
+//! Compares a disturbed run on Flink with an undisturbed one, for queries whose batch result is
+//! unknown.
+//!
+//! A trial is one way to disturb a job, such as a restart. A `Subject` is the part of a script that
+//! writes to one sink, and `hosted` is that part as Flink has planned it. `Void` is the reason why
+//! a case cannot be compared.
 
 use std::collections::BTreeMap;
 
 use stormglass_api::value::Value;
 use stormglass_flink_rules::{HazardKind, PlanHazard};
-use stormglass_reference_sql::meaning::RowCounts;
+use stormglass_reference_sql::batch_result::RowCounts;
 use stormglass_reference_sql::schedule::Schedule;
 use stormglass_sql_functions::datetime::DAY;
 use stormglass_sql_plan::relation::upsert_keys::ColumnSet;
@@ -19,23 +24,24 @@ use super::trial::{CheckBasis, CheckTrial};
 const CLOCK_SHIFTS: [i64; 3] = [1, 2, 400 * DAY + 3_661_003];
 
 /// Returns the number of copies of each value of a column.
-fn column(table: &RowCounts, at: usize) -> BTreeMap<&Value, i64> {
+fn column(table: &RowCounts, index: usize) -> BTreeMap<&Value, i64> {
     let mut counts = BTreeMap::new();
-    table.iter().for_each(|(row, times)| *counts.entry(&row[at]).or_default() += times);
+    table.iter().for_each(|(row, times)| *counts.entry(&row[index]).or_default() += times);
     counts
 }
 
 impl Subject<'_> {
-    /// Fits the rows of a stand-in to the comparisons in the `text` of its script.
+    /// Finds comparisons such as `status = 'paid'` in the script's `text`, so that the generated
+    /// rows can be fitted to them.
     pub(super) fn guess_demands(&mut self, text: &str) {
         let comparison = r"(?i)(\w+)`?(?:\s*[<>=]+|\s+IN\s*\(|\s+BETWEEN)\s*('[^']*'|-?[\w.`]+)";
-        for found in crate::regex(comparison).captures_iter(text) {
-            self.source.guess_comparison(&found[1], &found[2]);
+        for captures in crate::regex(comparison).captures_iter(text) {
+            self.source.guess_comparison(&captures[1], &captures[2]);
         }
     }
 
     /// Whether the reference knows the rows of a trial. Some disturbances change the right result.
-    pub(super) fn can_judge(&self, trial: CheckTrial) -> bool {
+    pub(super) fn can_check(&self, trial: CheckTrial) -> bool {
         use CheckTrial::*;
         match trial {
             _ if self.basis != CheckBasis::FlinkUndisturbed => true,
@@ -51,24 +57,25 @@ impl Subject<'_> {
         let (kind, message, remedy) = match trial {
             CheckTrial::Restart | CheckTrial::Crash | CheckTrial::ReplayOrder => (
                 HazardKind::Recovery,
-                "after a restore the job ends with other rows than without it",
+                "after a restore the final rows differ from a run without one",
                 "keep nothing in the fields of a function, and use no processing time",
             ),
             CheckTrial::Races => (
                 HazardKind::Disorder,
-                "parallel tasks end with other rows than a single task",
+                "the final rows of parallel tasks differ from those of a single task",
                 "look for a result that depends on the order of rows, and for rows that share a \
                  key of the sink",
             ),
             _ => (
                 HazardKind::NonDeterministic,
                 "the job retracts a row that it has not written",
-                "look for a function that gives another value for the same row",
+                "look for a function that gives different values for the same row",
             ),
         };
         PlanHazard::new(kind, &self.sink.name, &self.insert().location, message, remedy)
     }
 
+    /// Runs `input` and the `undisturbed` schedule on Flink, and compares their final tables.
     pub(super) fn compare_with_undisturbed(
         &self,
         hosted: &HostedSink,
@@ -76,13 +83,14 @@ impl Subject<'_> {
         input: CaseInput,
         undisturbed: &Schedule,
     ) -> Result<Comparison, Void> {
-        let calm = self.run_hosted(hosted, undisturbed)?;
-        let expected = self.table(&calm);
+        let baseline = self.run_hosted(hosted, undisturbed)?;
+        let expected = self.table(&baseline);
+        // This trial has no disturbance, so the baseline is only checked for unmatched retractions.
         if trial == CheckTrial::Changes {
             let wrong = self.reference.unmatched(&expected);
             return Ok(Comparison {
                 input,
-                result: calm,
+                result: baseline,
                 found: expected,
                 wrong,
                 ..Default::default()
@@ -93,6 +101,8 @@ impl Subject<'_> {
             result => result?,
         };
         let (found, mut unstable) = (self.table(&result), self.reference.unstable.clone());
+        // While rows differ, look for columns that change with the clock or at random, and exclude
+        // them from the comparison.
         for shift in CLOCK_SHIFTS {
             if !surplus(&found, &expected, &unstable).is_empty() {
                 unstable.extend(self.changed_columns(hosted, undisturbed, shift, &expected)?);
@@ -112,12 +122,12 @@ impl Subject<'_> {
     ) -> Result<ColumnSet, Void> {
         let mut later = schedule.clone();
         later.steps.iter_mut().for_each(|step| step.clock += shift);
-        let other = self.table(&self.run_hosted(hosted, &later)?);
-        if other.values().sum::<i64>() != table.values().sum::<i64>() {
+        let shifted_table = self.table(&self.run_hosted(hosted, &later)?);
+        if shifted_table.values().sum::<i64>() != table.values().sum::<i64>() {
             return Err(Void::Unfit);
         }
         Ok((0..self.sink.relation.width())
-            .filter(|at| column(table, *at) != column(&other, *at))
+            .filter(|index| column(table, *index) != column(&shifted_table, *index))
             .collect())
     }
 }

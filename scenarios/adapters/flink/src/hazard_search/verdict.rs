@@ -1,4 +1,7 @@
-//! The findings, doubts and warnings about a script, from the checks of its sinks.
+//! Combines the checks of all sinks into the findings, warnings and verdict for a script.
+//!
+//! A trial is one kind of disturbance, and a case is one small input for it. `allowed` always lists
+//! the hazards that the user accepts.
 
 use stormglass_flink_rules::{FlinkDefect, HazardKind, PlanHazard, sink_hazards};
 use stormglass_format::scenario::ScenarioScript;
@@ -10,11 +13,11 @@ impl CheckFinding {
     /// Returns the verdict that this finding would give alone.
     pub fn verdict(&self, allowed: &[String]) -> Verdict {
         if self.violation.is_some() || self.blame.is_on_flink() {
-            Verdict::Broken
+            Verdict::Failed
         } else if self.kind().is_none() {
-            Verdict::CouldNotJudge
+            Verdict::Inconclusive
         } else if self.is_allowed(allowed) {
-            Verdict::Holds
+            Verdict::Passed
         } else {
             Verdict::Hazard
         }
@@ -34,18 +37,18 @@ pub enum SearchGap {
     EmptyTrial { sink: String, trial: CheckTrial },
 }
 
-/// A way to go wrong that no case shows, or that loses nothing.
+/// A risk that no case demonstrates, or that loses no data.
 #[derive(Clone, Debug)]
 pub enum CheckWarning {
     Defect(FlinkDefect),
     Unshown(PlanHazard),
-    /// A case shows a tie for a place in a top-N.
+    /// A case shows a tie for a top-N rank.
     RankTie(PlanHazard),
     /// No excerpt of the samples had rows in this sink that could be compared.
     SilentSample(String),
-    /// Our engine has shown the hazard, and Flink has not.
+    /// The hazard appeared on the built-in engine, but not on Flink.
     Unconfirmed(PlanHazard),
-    /// The job's checkpoints are at least once, but those of the cases are exact.
+    /// The job's checkpoints are at-least-once, but those of the cases are exactly-once.
     AtLeastOnce,
     Commit {
         sink: String,
@@ -68,9 +71,9 @@ pub fn check_warnings(
     let unconfirmed =
         unconfirmed.filter(|hazard| !hazard.kind.is_allowed(&hazard.sink, allowed)).cloned();
     warnings.extend(unconfirmed.map(CheckWarning::Unconfirmed));
-    let refused =
+    let not_allowed =
         sinks.iter().flat_map(|sink| &sink.findings).filter(|found| !found.is_allowed(allowed));
-    let ties = refused.filter(|finding| finding.kind() == Some(HazardKind::RankTie));
+    let ties = not_allowed.filter(|finding| finding.kind() == Some(HazardKind::RankTie));
     warnings.extend(ties.filter_map(|finding| finding.cause.clone()).map(CheckWarning::RankTie));
     let silent = sinks.iter().filter(|check| check.sampled == Some(0));
     warnings.extend(silent.map(|check| CheckWarning::SilentSample(check.sink.clone())));
@@ -112,10 +115,11 @@ pub fn stale_allowances<'a>(
     let planned =
         job.iter().flat_map(|job| job.sinks.iter().flat_map(|sink| sink_hazards(job, sink)));
     let planned = Vec::from_iter(planned);
+    // Whether a sink has this hazard, or the search could not rule it out.
     let may_have = |check: &SinkCheck, kind: HazardKind| {
         let empty = check.tried.iter().filter(|(_, cases)| *cases == 0).map(|(trial, _)| trial);
         let mut untried = check.assumed.iter().chain(&check.untried).chain(empty);
-        untried.any(|trial| trial.hazard().is_none_or(|own| own == kind))
+        untried.any(|trial| trial.hazard().is_none_or(|trial_kind| trial_kind == kind))
             || check.obstacle.is_some()
             || planned.iter().any(|hazard| hazard.kind == kind && hazard.sink == check.sink)
             || check.findings.iter().any(|finding| finding.kind() == Some(kind))
@@ -133,6 +137,7 @@ pub fn stale_allowances<'a>(
     allowed.iter().filter(is_stale).map(String::as_str).collect()
 }
 
+/// Returns the first trial that compared no case, unless its hazard is allowed.
 fn empty_trial(check: &SinkCheck, allowed: &[String]) -> Option<SearchGap> {
     // A verdict assumes that no row is late.
     let is_allowed = |trial: CheckTrial| {

@@ -1,6 +1,6 @@
-//! Replies of the REST API, as an import saves them.
+//! The responses of Flink's REST API, as an import saves them.
 //!
-//! Configurations, stack traces and plans can hold secrets under any name. So only the fields that
+//! Configurations, stack traces and plans can hold secrets under any name, so only the fields that
 //! the import reads are kept.
 
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub struct Recording {
     pub(super) earlier: BTreeMap<String, Answers>,
 }
 
-/// One reading: replies by path.
+/// The replies from one round of requests, by path.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Answers {
     pub(super) rest: BTreeMap<String, Value>,
@@ -64,7 +64,7 @@ impl Answers {
         self.rest.get(path).unwrap_or(&Value::Null)
     }
 
-    /// Returns the metrics that were asked at a path.
+    /// Returns the metrics that were requested for the job or vertex at `path`.
     pub(super) fn metrics(&self, path: &str) -> impl Iterator<Item = &Value> + use<'_> {
         let query = format!("{path}/metrics?");
         self.rest
@@ -92,6 +92,8 @@ impl Answers {
         FlinkConfig::from_pairs(pairs, CONFIG_PATH, version)
     }
 
+    /// Masks the options that do not affect a scenario, and reduces all other replies to their
+    /// harmless fields.
     fn without_secrets(self) -> Answers {
         let config = self.config();
         let entry = |(key, value)| {
@@ -102,7 +104,7 @@ impl Answers {
             };
             serde_json::json!({ "key": short_name(key), "value": value })
         };
-        let kept = self.rest.into_iter().enumerate().filter_map(|(number, (path, reply))| {
+        let replies = self.rest.into_iter().enumerate().filter_map(|(number, (path, reply))| {
             match path.split_once('?') {
                 _ if path == CONFIG_PATH => Some((path, config.loaded().map(entry).collect())),
                 _ if path.ends_with(CONFIG_PATH) || path.ends_with("/metrics") => None,
@@ -111,7 +113,7 @@ impl Answers {
                 None => Some((path, harmless("", reply)?)),
             }
         });
-        Answers { rest: kept.collect() }
+        Answers { rest: replies.collect() }
     }
 }
 
@@ -130,6 +132,7 @@ fn harmless(field: &str, value: Value) -> Option<Value> {
         Value::String(_) if field == "value" => number(&value)?.into(),
         Value::String(name) if field == "name" => {
             let short = short_name(&name.replace("-> (", "-> "));
+            // The model recognises a transactional sink by this word, so it must survive.
             let lacks_committer = name.contains("Committer") && !short.contains("Committer");
             (short + if lacks_committer { " -> Committer" } else { "" }).into()
         }
@@ -163,7 +166,7 @@ impl Recording {
     pub fn parse(json: &str, wanted: Option<&str>) -> Result<Recording, Diagnostic> {
         let problem = |message: String| Diagnostic::new("", message);
         let recording: Recording = serde_json::from_str(json).map_err(|error| {
-            problem(format!("this is not the file of an import (line {})", error.line()))
+            problem(format!("this file was not written by `import flink` (line {})", error.line()))
                 .help("name an answers.json, or an address that begins with http:// or https://")
         })?;
         match wanted.filter(|wanted| !is_named(recording.latest.get(&recording.job_path()), wanted))

@@ -1,4 +1,4 @@
-//! The real job beside its simulated twin.
+//! Compares the metrics of the real job with those of its simulated model.
 
 use serde::Serialize;
 use stormglass_studies::failover::TriedSettings;
@@ -39,6 +39,8 @@ impl<'a> JobComparison<'a> {
     pub fn new(job: &'a FlinkJob<'_>, simulated: &TriedSettings) -> JobComparison<'a> {
         let steady = simulated.steady.as_ref().ok();
         let flows = steady.map(|steady| steady.scenario.vertex_flows()).unwrap_or_default();
+        // Simulated busy shares are in parts per million, and throughputs in thousandths. One
+        // simulated record can stand for many real ones, hence `scale`.
         let compare = |real: &'a FlinkVertex<'_>| {
             let mut components = steady.iter().flat_map(|steady| &steady.components);
             let facts = components.find(|facts| facts.component == real.name);

@@ -1,4 +1,4 @@
-//! The failures in a job's history, and their table for `calibrate`.
+//! Extracts the failures from a job's exception history, as a table for `import failures`.
 
 use super::answers::{LOSS_MESSAGES, deployment_millis, items, number, running_since, text};
 use super::job::FlinkJob;
@@ -13,7 +13,7 @@ const REPEATS: [&str; 4] = [
 /// Longest time between two exceptions of one failure, in milliseconds.
 const MAX_GAP: f64 = 70_000.0;
 
-/// Times are in milliseconds.
+/// One failure of the real job, which may span several exceptions. Times are in milliseconds.
 pub struct PastFailure<'a> {
     /// Times of the first and the last exception, since 1970.
     first: f64,
@@ -27,7 +27,8 @@ pub struct PastFailure<'a> {
     pub restart: Option<[f64; 2]>,
 }
 
-/// Returns the failures, oldest first. The death of a worker is one, however many restarts it took.
+/// Returns the failures, oldest first. The death of a worker counts as one failure, however many
+/// restarts it took.
 pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
     let (mut failures, mut awaits_removal) = (Vec::<PastFailure<'a>>::new(), false);
     for entry in items(&job.get("/exceptions")["exceptionHistory"]["entries"]).iter().rev() {
@@ -37,6 +38,8 @@ pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
         // After such a message, the job manager no longer uses the worker.
         let is_removal = LOSS_MESSAGES.contains(&text(&entry["stacktrace"]));
         let is_repeat = REPEATS.contains(&cause);
+        // An exception continues a recent worker loss if it comes from a restart on the dead
+        // worker, or is the removal that was still awaited.
         let continues = is_repeat || is_removal && awaits_removal;
         match failures.last_mut() {
             Some(failure) if continues && failure.is_worker_loss && at - failure.last < MAX_GAP => {
@@ -54,6 +57,8 @@ pub fn failure_history<'a>(job: &FlinkJob<'a>) -> Vec<PastFailure<'a>> {
         }
         awaits_removal = !is_removal;
     }
+    // Attribute each subtask to the failure after which it started. The slowest one gives the
+    // restart times.
     let mut until = f64::MAX;
     for failure in failures.iter_mut().rev() {
         let restarted = job.subtasks().filter(|subtask| {

@@ -1,4 +1,4 @@
-//! The numbers of a job, computed from the replies of Flink 1.20 or 2.
+//! Computes a job's metrics from the REST responses of Flink 1.20 or 2.
 //!
 //! Rates are per second, and times in milliseconds, as in the API.
 
@@ -8,7 +8,8 @@ use stormglass_format::problem::Diagnostic;
 use super::answers::{Answers, Recording, items, number, running_since, text};
 use crate::config::FlinkConfig;
 
-/// A rate is the count of this time, divided by it even if the task is younger.
+/// Flink's rates are counts over this window, divided by its full length even for a younger task,
+/// as in `MeterView` of Flink 1.20 and 2.3.
 pub(super) const RATE_WINDOW_MILLIS: f64 = 60_000.0;
 const RATE_IN: &str = "numRecordsInPerSecond";
 const RATE_OUT: &str = "numRecordsOutPerSecond";
@@ -17,15 +18,15 @@ const BACK_PRESSURED: &str = "backPressuredTimeMsPerSecond";
 const READ: &str = "numRecordsOut";
 const PENDING: &str = "pendingRecords";
 pub(super) const VERTEX_METRICS: [&str; 4] = [RATE_IN, RATE_OUT, BUSY, BACK_PRESSURED];
-/// Metrics of a source's operator. Its vertex counts only what passes the chained filters.
+/// The metrics of a source operator. Its vertex counts only the records that pass chained filters.
 pub(super) const SOURCE_METRICS: [&str; 3] = [RATE_OUT, READ, PENDING];
 
-/// A reason to doubt the twin.
+/// A reason to distrust the model.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ImportWarning {
     /// The age of the job manager's metrics, in seconds.
     StaleMetrics(f64),
-    /// Tasks have not run for as long as Flink's rates are counted.
+    /// Tasks have run for less time than the window of Flink's rates.
     YoungTasks,
     /// This source is saturated, but shows no backlog.
     SaturatedSource(String),
@@ -44,7 +45,7 @@ pub struct FlinkJob<'a> {
     /// `/jobs/ID`.
     path: String,
     pub config: FlinkConfig,
-    /// In the order of the flow.
+    /// In topological order.
     pub(super) vertices: Vec<FlinkVertex<'a>>,
     pub(super) warnings: Vec<ImportWarning>,
 }
@@ -97,14 +98,15 @@ pub(super) fn slug(name: &str) -> String {
 }
 
 fn unexpected(what: &str) -> Diagnostic {
-    Diagnostic::new("", format!("the answers lack {what}"))
+    Diagnostic::new("", format!("Flink's responses lack {what}"))
         .help("import a job that runs on Flink 1.16 or later")
 }
 
 /// Returns an aggregate of a metric over the subtasks of a vertex.
 fn metric(answers: &Answers, vertex: &str, id: &str, aggregate: &str) -> Option<f64> {
-    let found = answers.metrics(&format!("{vertex}/subtasks")).filter(|metric| metric["id"] == id);
-    found.map(|metric| number(&metric[aggregate])).reduce(|a, b| Some(a? + b?))?
+    let matching =
+        answers.metrics(&format!("{vertex}/subtasks")).filter(|metric| metric["id"] == id);
+    matching.map(|metric| number(&metric[aggregate])).reduce(|a, b| Some(a? + b?))?
 }
 
 impl<'a> FlinkJob<'a> {
@@ -150,6 +152,7 @@ impl<'a> FlinkJob<'a> {
         Ok(job)
     }
 
+    /// Returns `stem`, numbered if needed so that it is neither taken nor reserved.
     fn free_name(&self, stem: &str) -> String {
         let is_taken = |name: &str| self.vertices.iter().any(|vertex| vertex.name == name);
         let is_free =
@@ -158,6 +161,7 @@ impl<'a> FlinkJob<'a> {
         [stem.to_string()].into_iter().chain(numbered).find(is_free).unwrap_or_default()
     }
 
+    /// Reads the inputs, rates and load of one vertex. Its inputs must have been read already.
     fn vertex(
         &mut self,
         entry: &'a Value,
@@ -187,7 +191,7 @@ impl<'a> FlinkJob<'a> {
             false => RATE_IN,
         };
         let zero_if_finished = (entry["status"] == "FINISHED").then_some(0.0);
-        let counted = zero_if_finished.or(get(rate_metric, "sum")).ok_or_else(|| {
+        let reported_rate = zero_if_finished.or(get(rate_metric, "sum")).ok_or_else(|| {
             lacks("the metrics").help("try again; `metrics.fetcher.update-interval` must not be 0")
         })?;
         // The share of the last minute for which the tasks have run.
@@ -198,9 +202,10 @@ impl<'a> FlinkJob<'a> {
         if coverage < 0.97 && zero_if_finished.is_none() {
             self.warnings.push(ImportWarning::YoungTasks);
         }
-        let rate_in = counted / coverage;
+        let rate_in = reported_rate / coverage;
         let mut readings = recording.earlier.values();
         let arrival_rate = readings.find_map(|earlier| self.arrival_rate(earlier, &path, rate_in));
+        // Busy or back-pressured for more than 900 ms of each second.
         let is_saturated =
             get(BUSY, "max").unwrap_or(0.0) + get(BACK_PRESSURED, "avg").unwrap_or(0.0) > 900.0;
         if inputs.is_empty() && is_saturated && arrival_rate.is_none() {
@@ -218,9 +223,9 @@ impl<'a> FlinkJob<'a> {
             rate_in,
             rate_out: zero_if_finished.or(get(RATE_OUT, "sum")).unwrap_or(0.0) / coverage,
             arrival_rate,
-            skew: get(rate_metric, "max")
-                .filter(|_| counted > 0.0)
-                .map_or(1.0, |max| (max * f64::from(tasks) / counted).clamp(1.0, tasks.into())),
+            skew: get(rate_metric, "max").filter(|_| reported_rate > 0.0).map_or(1.0, |max| {
+                (max * f64::from(tasks) / reported_rate).clamp(1.0, tasks.into())
+            }),
             busy: get(BUSY, "sum")
                 .zip(get(BUSY, "max"))
                 .map(|(sum, max)| [sum / 1e3 / f64::from(tasks), max / 1e3]),
@@ -231,8 +236,8 @@ impl<'a> FlinkJob<'a> {
 
     /// Returns the rate of reading plus the growth of the backlog since an earlier reading. `None`
     /// without a backlog, or if the job has restarted since.
-    fn arrival_rate(&self, earlier: &Answers, vertex: &str, reading: f64) -> Option<f64> {
-        let both = |name: &str| {
+    fn arrival_rate(&self, earlier: &Answers, vertex: &str, read_rate: f64) -> Option<f64> {
+        let then_and_now = |name: &str| {
             let [then, now] = [earlier, self.answers]
                 .map(|answers| metric(answers, vertex, &format!("Source__.{name}"), "sum"));
             then.zip(now)
@@ -240,12 +245,12 @@ impl<'a> FlinkJob<'a> {
         let seconds =
             (self.answers.fetched_at(&self.path)? - earlier.fetched_at(&self.path)?) / 1e3;
         let is_same_run = earlier.get(&self.path)["timestamps"] == self.get("")["timestamps"];
-        let (then, now) = both(PENDING).filter(|_| is_same_run && seconds >= 1.0)?;
-        let read = both(READ).map(|(then, now)| (now - then) / seconds);
+        let (then, now) = then_and_now(PENDING).filter(|_| is_same_run && seconds >= 1.0)?;
+        let read = then_and_now(READ).map(|(then, now)| (now - then) / seconds);
         // The rate of the last minute says nothing about a backlog that has gone since.
         let backlog = if read.is_some() { now.max(then) } else { now };
-        (backlog > 2.0 * reading)
-            .then(|| (read.unwrap_or(reading) + (now - then) / seconds).max(0.0))
+        (backlog > 2.0 * read_rate)
+            .then(|| (read.unwrap_or(read_rate) + (now - then) / seconds).max(0.0))
     }
 
     /// Returns the reply for a path below that of the job.

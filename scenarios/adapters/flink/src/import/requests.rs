@@ -1,4 +1,4 @@
-//! The requests of an import to Flink's REST API, in their order.
+//! The sequence of requests that an import sends to Flink's REST API.
 
 use serde_json::Value;
 use stormglass_format::problem::Diagnostic;
@@ -9,19 +9,20 @@ use super::answers::{
 };
 use super::job::{RATE_WINDOW_MILLIS, SOURCE_METRICS, VERTEX_METRICS, completed_checkpoints};
 
-/// Time that the job manager gets to fetch metrics. A request only starts that.
+/// Time for the JobManager to fetch metrics. A request only triggers the fetch.
 const FETCH_TIME: Span = Span::secs(4);
 
 /// The connection to a job manager.
 pub trait JobManager {
-    /// Returns the reply for a path; null if the job manager does not know it. `metrics` is the
-    /// list of the query `get`.
+    /// Returns the reply for a path; null if the job manager does not know it. `metrics` are the
+    /// names for the query parameter `get`.
     ///
     /// # Errors
     /// If there is no valid reply.
     fn get(&self, path: &str, metrics: &[&str]) -> Result<Value, Diagnostic>;
     /// Lets real time pass.
     fn wait(&self, time: Span);
+    /// Reports progress.
     fn on_step(&self, step: RecordingStep);
 }
 
@@ -90,12 +91,13 @@ fn reading(manager: &dyn JobManager, job: &str, wait: Span) -> Result<Answers, D
     answers.rest.insert(format!("{job}/metrics?get"), running_time);
     for vertex in answers.vertex_ids(job) {
         let path = format!("{job}/vertices/{vertex}/subtasks/metrics");
-        let known = manager.get(&path, &[])?;
+        let available = manager.get(&path, &[])?;
         let is_wanted = |id: &&str| {
             id.starts_with("Source__")
                 && id.split_once('.').is_some_and(|(_, name)| SOURCE_METRICS.contains(&name))
         };
-        let of_source = items(&known).iter().map(|metric| text(&metric["id"])).filter(is_wanted);
+        let of_source =
+            items(&available).iter().map(|metric| text(&metric["id"])).filter(is_wanted);
         let metrics = manager.get(&path, &Vec::from_iter(of_source.chain(VERTEX_METRICS)))?;
         answers.rest.insert(format!("{path}?get"), metrics);
     }

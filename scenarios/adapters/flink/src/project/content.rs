@@ -1,11 +1,11 @@
-//! Knows a file by its text.
+//! Detects the kind of a file from its text.
 
 use super::{is_sql, regex};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FileContent {
     Sql,
-    /// Resources of Kubernetes.
+    /// Kubernetes resources.
     Manifest,
     DbtManifest,
     DbtProject,
@@ -14,18 +14,18 @@ pub enum FileContent {
     FlinkConfig,
     Compose,
     Json,
-    Program,
+    SourceCode,
     Binary,
     Unknown,
 }
 
-/// A key of Flink, flat or nested. `table` and `state` alone are common in other YAML.
+/// A Flink option key, flat or nested. `table` and `state` alone are common in other YAML.
 const FLINK_OPTION: &str = concat!(
     r"(?m)^(?:jobmanager|taskmanager|execution|parallelism)[\w.-]*:|",
     r"^(?:table|state)(?:\.[\w.-]+|:\s+(?:exec|optimizer|backend|checkpoints)[\w.-]*):",
 );
 
-/// The first pattern that a text has decides.
+/// The first matching pattern decides.
 const PATTERNS: [(FileContent, &str); 10] = [
     (FileContent::Binary, r"\x00"),
     (FileContent::DbtManifest, r#"\A\s*\{[^}]*"dbt_schema_version":\s*"[^"]*/manifest/"#),
@@ -36,7 +36,7 @@ const PATTERNS: [(FileContent, &str); 10] = [
     (FileContent::ProjectFile, r#"(?m)^scripts\s*=\s*[\["']"#),
     (FileContent::Compose, r"(?m)^services:"),
     (FileContent::FlinkConfig, FLINK_OPTION),
-    (FileContent::Program, r"(?m)\A#!|^(?:import|package) \w|^from [\w.]+ import "),
+    (FileContent::SourceCode, r"(?m)\A#!|^(?:import|package) \w|^from [\w.]+ import "),
 ];
 
 impl FileContent {

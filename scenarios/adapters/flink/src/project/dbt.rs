@@ -47,6 +47,7 @@ pub(super) fn is_template(text: &str) -> bool {
             .is_match(text)
 }
 
+/// Returns a JSON value as one line of unquoted text; null is empty.
 fn plain(value: &Json) -> String {
     match value {
         Json::String(text) => text.replace('\n', " "),
@@ -88,7 +89,9 @@ impl DbtNode<'_> {
         }
         let [column, strategy] =
             ["column", "strategy"].map(|key| plain(&self.config["watermark"][key]));
-        parts.extend((!column.is_empty()).then(|| format!("WATERMARK FOR {column} AS {strategy}")));
+        if !column.is_empty() {
+            parts.push(format!("WATERMARK FOR {column} AS {strategy}"));
+        }
         let options = self.with_clause();
         (!parts.is_empty() && !options.is_empty())
             .then(|| format!("CREATE TABLE `{}` ({}){options};", self.alias, parts.join(", ")))
@@ -96,15 +99,17 @@ impl DbtNode<'_> {
 
     /// Returns the text before the query of a model, in one line.
     fn header(&self) -> String {
-        let (own, name) = (plain(&self.config["sql_header"]), &self.alias);
+        let (sql_header, name) = (plain(&self.config["sql_header"]), &self.alias);
         if self.config["materialized"] == "view" {
-            return format!("{own} CREATE VIEW `{name}` AS");
+            return format!("{sql_header} CREATE VIEW `{name}` AS");
         }
         let mut sets = self.options("execution_config");
         let is_batch = self.config["type"] == "batch";
-        sets.extend(is_batch.then(|| "'execution.runtime-mode' = 'batch'".into()));
+        if is_batch {
+            sets.push("'execution.runtime-mode' = 'batch'".into());
+        }
         let sets = String::from_iter(sets.iter().map(|option| format!("SET {option}; ")));
-        format!("{own} {sets}CREATE TABLE `{name}`{} AS", self.with_clause())
+        format!("{sql_header} {sets}CREATE TABLE `{name}`{} AS", self.with_clause())
     }
 
     fn has_hooks(&self) -> bool {
@@ -127,7 +132,7 @@ impl DbtModels {
     /// Reads the manifest at `path` of the project in `folder`. `read` returns a file's text.
     ///
     /// # Errors
-    /// If the manifest is damaged, for another database, not compiled, or older than a model.
+    /// If the manifest is corrupt, for another database, not compiled, or older than a model.
     pub fn parse(
         text: &str,
         path: &str,
@@ -136,7 +141,7 @@ impl DbtModels {
     ) -> Result<DbtModels, Diagnostic> {
         let stale = |message: String| Diagnostic::new(path, message).help("run `dbt compile`");
         let manifest: DbtManifest<'_> = serde_json::from_str(text).map_err(|error| {
-            stale(format!("line {}, column {} is damaged", error.line(), error.column()))
+            stale(format!("line {}, column {} is corrupt", error.line(), error.column()))
         })?;
         let adapter = plain(&manifest.metadata["adapter_type"]);
         if !ADAPTERS.iter().any(|known| adapter.contains(known)) {
@@ -144,12 +149,15 @@ impl DbtModels {
                 .help("compile them with an adapter for Flink"));
         }
         let nodes = manifest.sources.values().chain(manifest.nodes.values());
+        // Qualified names are replaced by their aliases below, so the aliases must be unique.
         let mut relations = BTreeMap::new();
         for node in nodes.clone() {
             if let Some(name) = node.relation_name.as_ref().filter(|name| name.contains('.'))
-                && let Some(other) = relations.insert(&node.alias, name).filter(|it| *it != name)
+                && let Some(other) =
+                    relations.insert(&node.alias, name).filter(|other| *other != name)
             {
-                let problem = Diagnostic::new(path, format!("{other} and {name} have one name"));
+                let problem =
+                    Diagnostic::new(path, format!("{other} and {name} have the same name"));
                 return Err(problem.help("give one of them an alias"));
             }
         }
@@ -157,16 +165,17 @@ impl DbtModels {
         let has_originals = read(&in_folder("dbt_project.yml")).is_some();
         let mut models = DbtModels::default();
         for node in nodes {
-            let DbtNode { alias, original_file_path: own, package_name, .. } = node;
-            let packaged = in_folder(&format!("dbt_packages/{package_name}/{own}"));
-            let path = if read(&packaged).is_some() { packaged } else { in_folder(own) };
+            let DbtNode { alias, original_file_path: file_path, package_name, .. } = node;
+            let packaged = in_folder(&format!("dbt_packages/{package_name}/{file_path}"));
+            let path = if read(&packaged).is_some() { packaged } else { in_folder(file_path) };
             let original = read(&path).unwrap_or_default();
             let raw = node.raw_code.replace("\r\n", "\n");
             models.known.push(path.clone());
             match node.resource_type.as_str() {
                 "source" | "seed" => {
-                    let names_it = |line: &str| line.trim_end().ends_with(&format!(": {alias}"));
-                    let line = original.lines().position(names_it).unwrap_or(0) + 1;
+                    let declares_node =
+                        |line: &str| line.trim_end().ends_with(&format!(": {alias}"));
+                    let line = original.lines().position(declares_node).unwrap_or(0) + 1;
                     let file = |text| SqlFile { path, line, text, role: SqlRole::Catalog };
                     match node.declaration() {
                         Some(text) => models.files.push(file(text)),
@@ -184,11 +193,15 @@ impl DbtModels {
                         let whole = regex(&format!(r"{}(\W|\z)", regex_lite::escape(name)));
                         query = whole.replace_all(&query, format!("`{alias}`$1")).into_owned();
                     }
-                    // The lines of `config` are gone, so the query is aligned with the model's end.
-                    let lines = [original.trim_end(), query.trim()].map(|it| it.lines().count());
+                    // Compilation removes the `config` block, so line numbers are matched from the
+                    // end of the model.
+                    let lines =
+                        [original.trim_end(), query.trim()].map(|text| text.lines().count());
                     let line = lines[0].saturating_sub(lines[1]);
                     let text = format!("{}\n{}", node.header().trim_start(), query.trim());
-                    models.left_out.extend(node.has_hooks().then(|| (path.clone(), "only hooks")));
+                    if node.has_hooks() {
+                        models.left_out.push((path.clone(), "only hooks"));
+                    }
                     models.files.push(SqlFile { path, line, text, role: SqlRole::Found });
                 }
                 _ => {}

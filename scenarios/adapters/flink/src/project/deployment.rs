@@ -1,5 +1,6 @@
-//! The release, the settings and the SQL in the files that deploy a job: Compose files, manifests,
-//! images, build files and shell scripts. They have no common syntax, so their lines are searched.
+//! Finds the Flink release, the settings and the SQL in deployment files: Compose files, manifests,
+//! Dockerfiles, build files and shell scripts. They have no common syntax, so they are searched
+//! line by line.
 
 use stormglass_flink_rules::unsimulated::has_effect;
 
@@ -39,7 +40,8 @@ pub struct Deployment {
     pub settings: Vec<DeployedSetting>,
     /// The here-documents with SQL of Flink.
     pub scripts: Vec<SqlFile>,
-    /// The first line outside these that declares a table of Flink, or passes an insert to it.
+    /// The first line outside the here-documents that declares a Flink table or passes an insert to
+    /// the SQL client. Such SQL is not extracted.
     pub unread_line: Option<usize>,
 }
 
@@ -74,17 +76,20 @@ impl Deployment {
                     });
                 }
             }
-            let releases = release.captures_iter(line).map(|it| (it[1].replace('_', "."), number));
+            let releases =
+                release.captures_iter(line).map(|captures| (captures[1].replace('_', "."), number));
             deployment.releases.extend(releases);
-            for found in setting.captures_iter(line) {
-                let value =
-                    found.iter().skip(2).flatten().next().map_or("", |it| it.as_str().trim());
-                let (key, value) = (found[1].to_string(), value.to_string());
-                deployment.settings.extend(has_effect(&key, &value).then_some(DeployedSetting {
-                    key,
-                    value,
-                    line: number,
-                }));
+            for captures in setting.captures_iter(line) {
+                let value = captures
+                    .iter()
+                    .skip(2)
+                    .flatten()
+                    .next()
+                    .map_or("", |group| group.as_str().trim());
+                let (key, value) = (captures[1].to_string(), value.to_string());
+                if has_effect(&key, &value) {
+                    deployment.settings.push(DeployedSetting { key, value, line: number });
+                }
             }
             let is_piped =
                 line.contains("sql-client") && line.to_uppercase().contains("INSERT INTO");

@@ -1,4 +1,4 @@
-//! The steps from the files of a project to its script.
+//! Runs the steps that turn the files of a project into one script.
 
 use stormglass_format::problem::Diagnostic;
 
@@ -24,7 +24,7 @@ impl JoinedScript {
         }
         let mut script = JoinedScript::default();
         match &files[..] {
-            [only] if only.path == name && only.line == 1 && only.role != SqlRole::Program => {
+            [only] if only.path == name && only.line == 1 && only.role != SqlRole::SourceFile => {
                 script.text.clone_from(&only.text)
             }
             _ => {

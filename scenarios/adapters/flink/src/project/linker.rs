@@ -1,7 +1,8 @@
-//! Writes the sessions of a project one after the other, as one script.
+//! Links the SQL client sessions of a project into one script, one after the other.
 //!
-//! A statement that needs an object of another file gets that declaration put before it. Sessions
-//! share an object that they declare alike. Otherwise the later one drops and declares it again.
+//! If a statement needs an object from another file, that declaration is inserted before it.
+//! Sessions share an object that they declare identically. Otherwise the later session drops and
+//! redeclares it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +12,7 @@ use stormglass_format::problem::source_map::LINE_MARK;
 use stormglass_sql_syntax::{Definition, ObjectKind, Statement};
 
 use super::outline::{FileStatement, Outline, PartialName, StatementKind};
-use super::{JoinedScript, NOT_NEEDED, SqlRole, programs};
+use super::{JoinedScript, NOT_NEEDED, SqlRole, source_files};
 
 const DEFAULT_SCOPE: [&str; 2] = ["default_catalog", "default_database"];
 /// Maximum length of a chain of declarations that need each other.
@@ -21,8 +22,10 @@ const MAX_DEPTH: usize = 200;
 type StatementId = (usize, usize);
 
 struct DeclaredObject {
+    /// The statement that declared it.
     by: StatementId,
-    /// The object's statements, and the positions of the objects that they need.
+    /// The text of the object's statements, and the positions of the objects that they need. Two
+    /// declarations with the same meaning are interchangeable.
     meaning: String,
     /// Offset in the script.
     position: usize,
@@ -48,17 +51,19 @@ struct Linker<'a> {
     assumed: BTreeSet<Vec<String>>,
 }
 
+/// Appends one session for each job file to `script`. A session runs the init files, then the
+/// settings of the setup files (those without a job) that apply to it, and then the job.
 pub(super) fn link(files: &[Outline], script: &mut JoinedScript) {
-    let with_role = |role| (0..files.len()).filter(move |at| files[*at].file.role == role);
+    let with_role = |role| (0..files.len()).filter(move |index| files[*index].file.role == role);
     let (mut order, mut seen) = (Vec::new(), BTreeSet::new());
     with_role(SqlRole::Found).for_each(|file| visit(files, file, &mut seen, &mut order));
-    order.retain(|at| files[*at].file.role == SqlRole::Found);
+    order.retain(|index| files[*index].file.role == SqlRole::Found);
     let (jobs, setups): (Vec<usize>, Vec<usize>) =
-        order.iter().partition(|at| files[**at].is_job());
+        order.iter().partition(|index| files[**index].is_job());
     let named = Vec::from_iter(with_role(SqlRole::Named));
     let mut sessions = Vec::from_iter(jobs.iter().map(|job| vec![*job]));
     let mut init = Vec::from_iter(with_role(SqlRole::Init));
-    match jobs.is_empty() || named.iter().any(|at| files[*at].is_job()) {
+    match jobs.is_empty() || named.iter().any(|index| files[*index].is_job()) {
         true => sessions.push(named),
         false => init.extend(named),
     }
@@ -81,27 +86,33 @@ pub(super) fn link(files: &[Outline], script: &mut JoinedScript) {
     for session in &sessions {
         linker.begin_session();
         init.iter().for_each(|file| linker.run(*file));
-        // A program has no session of the SQL client.
-        let is_program = session.iter().any(|job| programs::is_parsed(&files[*job].file.path));
-        for setup in setups.iter().filter(|_| !is_program) {
-            // The file prepares the jobs of the nearest folder that has any.
-            let mut folders = path_of(&files[*setup]).ancestors();
-            let folder = folders.find(|it| sessions.iter().flatten().any(|job| is_below(job, it)));
-            if folder.is_none_or(|folder| session.iter().any(|job| is_below(job, folder))) {
-                linker.prepare(*setup);
+        // A source file has no session of the SQL client.
+        let is_source_file =
+            session.iter().any(|job| source_files::is_parsed(&files[*job].file.path));
+        if !is_source_file {
+            for setup in setups.iter() {
+                // The file prepares the jobs of the nearest folder that has any.
+                let mut folders = path_of(&files[*setup]).ancestors();
+                let folder = folders
+                    .find(|folder| sessions.iter().flatten().any(|job| is_below(job, folder)));
+                if folder.is_none_or(|folder| session.iter().any(|job| is_below(job, folder))) {
+                    linker.prepare(*setup);
+                }
             }
         }
         session.iter().for_each(|file| linker.run(*file));
     }
     let used = BTreeSet::from_iter(linker.used.iter().map(|(file, _)| &files[*file].file.path));
-    let setups = setups.iter().map(|at| &files[*at]).filter(|it| !it.statements.is_empty());
-    for path in BTreeSet::from_iter(setups.map(|it| &it.file.path)).difference(&used) {
+    let setups =
+        setups.iter().map(|index| &files[*index]).filter(|outline| !outline.statements.is_empty());
+    for path in BTreeSet::from_iter(setups.map(|setup| &setup.file.path)).difference(&used) {
         script.leave_out(path, NOT_NEEDED);
     }
-    let running = sessions.iter().flatten().map(|at| &files[*at]).filter(|it| it.is_job());
+    let running =
+        sessions.iter().flatten().map(|index| &files[*index]).filter(|outline| outline.is_job());
     script.jobs = running.map(|job| job.file.path.clone()).collect();
     script.jobs.dedup();
-    script.notes.extend(shared_sink(jobs.iter().map(|at| &files[*at])));
+    script.notes.extend(shared_sink(jobs.iter().map(|index| &files[*index])));
 }
 
 /// Returns a note on the first table that two jobs write: they may be versions of one job.
@@ -109,7 +120,9 @@ fn shared_sink<'a>(jobs: impl Iterator<Item = &'a Outline>) -> Option<String> {
     let mut writers = BTreeMap::new();
     for Outline { file, statements } in jobs {
         for table in statements.iter().flat_map(|statement| &statement.targets) {
-            if let Some(other) = writers.insert(table, &file.path).filter(|it| **it != file.path) {
+            if let Some(other) =
+                writers.insert(table, &file.path).filter(|other| **other != file.path)
+            {
                 let both = format!("{other} and {}", file.path);
                 return Some(format!(
                     "{both} write `{table}`; --exclude one unless both are deployed"
@@ -129,8 +142,9 @@ fn visit(files: &[Outline], file: usize, seen: &mut BTreeSet<usize>, order: &mut
     if !seen.insert(file) {
         return;
     }
-    let needs = files[file].statements.iter().flat_map(|it| &it.needs).map(PartialName::own);
-    for name in BTreeSet::from_iter(needs).into_iter().filter(|it| !files[file].declares(it)) {
+    let needs =
+        files[file].statements.iter().flat_map(|statement| &statement.needs).map(PartialName::own);
+    for name in BTreeSet::from_iter(needs).into_iter().filter(|name| !files[file].declares(name)) {
         for other in (0..files.len()).filter(|other| files[*other].declares(name)) {
             visit(files, other, seen, order);
         }
@@ -197,7 +211,7 @@ impl<'a> Linker<'a> {
         for at in 0..self.files[file].statements.len() {
             let statement = self.statement((file, at));
             match statement.kind {
-                // The mistake must be reported: the statement may be meant to write rows.
+                // The error must be reported: the statement may be meant to write rows.
                 _ if statement.parsed.is_none() && !self.used.contains(&(file, at)) => {}
                 StatementKind::Create(_, ObjectKind::Catalog | ObjectKind::Database, _)
                 | StatementKind::Use(_)
@@ -208,6 +222,8 @@ impl<'a> Linker<'a> {
         }
     }
 
+    /// Appends a statement after the declarations that it needs, and tracks its effect on the
+    /// session.
     fn execute(&mut self, id: StatementId) {
         let statement = self.statement(id);
         if statement.created().is_some() {
@@ -236,16 +252,19 @@ impl<'a> Linker<'a> {
                     self.scope.push(self.default_database(&self.scope));
                 }
             }
-            // A run does without such a setting, as it does if the job has none.
+            // Skip a setting from a source file whose value is an unfilled placeholder, unless it
+            // is a `table.*` option.
             StatementKind::Setting
                 if let Some(Statement::Set(set)) = &statement.parsed
-                    && programs::is_parsed(&self.files[id.0].file.path)
+                    && source_files::is_parsed(&self.files[id.0].file.path)
                     && set.value.contains("${")
                     && !set.key.starts_with("table.") =>
             {
                 let note =
                     format!("not set, for lack of a value (--var): {} = {}", set.key, set.value);
-                self.script.notes.extend((!self.script.notes.contains(&note)).then_some(note));
+                if !self.script.notes.contains(&note) {
+                    self.script.notes.push(note);
+                }
                 self.used.insert(id);
                 return;
             }
@@ -257,7 +276,8 @@ impl<'a> Linker<'a> {
     }
 
     fn default_database(&self, catalog: &[String]) -> String {
-        match self.objects.get(catalog).and_then(|it| self.statement(it.by).parsed.as_ref()) {
+        match self.objects.get(catalog).and_then(|object| self.statement(object.by).parsed.as_ref())
+        {
             Some(Statement::Create(_, _, Definition::Catalog(options))) => {
                 let option = options.iter().find(|option| option.key == "default-database");
                 option.map_or("default".into(), |option| option.value.clone())
@@ -272,7 +292,7 @@ impl<'a> Linker<'a> {
         for name in &self.statement(id).needs {
             let name = self.full_name(name);
             self.provide(&name, id.0);
-            positions.extend(self.objects.get(&name).map(|it| format!("{} ", it.position)));
+            positions.extend(self.objects.get(&name).map(|object| format!("{} ", object.position)));
         }
         positions
     }
@@ -280,24 +300,26 @@ impl<'a> Linker<'a> {
     /// Writes a `CREATE` and its `changes`, unless the object exists with this meaning.
     fn declare(&mut self, id: StatementId, changes: &[StatementId]) {
         let StatementKind::Create(name, kind, modifiers) = &self.statement(id).kind else { return };
-        let (name, all) = (self.full_name(name), [&[id], changes].concat());
+        let (name, statement_ids) = (self.full_name(name), [&[id], changes].concat());
         self.pending.push(id);
         self.provide(&name[..name.len() - 1], id.0);
         let mut meaning = self.provide_needs(id);
         self.pending.pop();
-        meaning.extend(all.iter().map(|id| without_indent(&self.statement(*id).text)));
-        self.used.extend(&all);
+        meaning.extend(statement_ids.iter().map(|id| without_indent(&self.statement(*id).text)));
+        self.used.extend(&statement_ids);
         let Linker { files, session, running, .. } = *self;
         if let Some(old) = self.objects.get_mut(&name) {
-            let is_own = old.session == session && old.running == running;
+            let is_same_file = old.session == session && old.running == running;
             let is_container = matches!(kind, ObjectKind::Catalog | ObjectKind::Database);
             let is_kept = modifiers.is_conditional && old.session == session;
-            if is_kept || !is_own && (is_container || old.meaning == meaning) {
+            // Reuse the object for `IF NOT EXISTS`, or if another file or session declared it
+            // alike.
+            if is_kept || !is_same_file && (is_container || old.meaning == meaning) {
                 (old.session, old.running) = (session, running);
                 return;
             }
-            // A conflict within a file, or with the initialisation, stays a mistake.
-            if (old.session != session || !is_own && files[old.running].is_job())
+            // A conflict within a file, or with the initialisation, stays an error.
+            if (old.session != session || !is_same_file && files[old.running].is_job())
                 && let StatementKind::Create(_, kind, how) =
                     files[old.by.0].statements[old.by.1].kind
                 && kind != ObjectKind::Function
@@ -309,7 +331,7 @@ impl<'a> Linker<'a> {
         }
         let position = self.script.text.len();
         self.objects.insert(name, DeclaredObject { by: id, meaning, position, session, running });
-        all.into_iter().for_each(|id| self.write(id));
+        statement_ids.into_iter().for_each(|id| self.write(id));
     }
 
     /// Whether the name that is `written` in a statement can stand for a full name. Returns the
@@ -328,6 +350,8 @@ impl<'a> Linker<'a> {
 
     /// Finds the declaration that the file `reader` most likely means. A tie gets a note.
     fn choose(&mut self, name: &[String], reader: usize) -> Option<StatementId> {
+        // Prefer the most fully qualified name, then the reader's own file, then the nearest
+        // folder, then a file that is not a job.
         let rank = |id: StatementId| {
             let open_parts = self.fits(id, self.statement(id).created()?, name)?;
             let file = &self.files[id.0];
@@ -356,8 +380,9 @@ impl<'a> Linker<'a> {
 
     /// Declares an empty catalog for one that only the cluster knows, or a database in it.
     fn assume(&mut self, name: &[String]) {
-        let is_unknown = |own: &str| {
-            !DEFAULT_SCOPE.contains(&own) && !self.files.iter().any(|file| file.declares(own))
+        let is_unknown = |catalog_name: &str| {
+            !DEFAULT_SCOPE.contains(&catalog_name)
+                && !self.files.iter().any(|file| file.declares(catalog_name))
         };
         match name {
             _ if self.assumed.contains(name) || self.objects.contains_key(name) => return,
@@ -366,7 +391,7 @@ impl<'a> Linker<'a> {
                     "'type' = 'generic_in_memory', 'default-database' = 'default_database'";
                 self.script.text += &format!("CREATE CATALOG {} WITH ({options});\n", quoted(name));
                 let note =
-                    format!("no file declares the catalog `{catalog}`: an empty one stands in");
+                    format!("no file declares the catalog `{catalog}`: it is assumed to be empty");
                 self.script.notes.push(note);
             }
             [_, _] if self.assumed.contains(&name[..1]) => {
@@ -390,6 +415,8 @@ impl<'a> Linker<'a> {
         if !statement.targets.is_empty() && old.is_some_and(|(_, by)| by == id) {
             return;
         }
+        // The `ALTER` statements that belong to the declaration: later ones in its own file, and
+        // those in files that are not jobs.
         let is_change = |other: &StatementId| {
             let StatementKind::Alter(table) = &self.statement(*other).kind else { return false };
             let file = &self.files[other.0];
@@ -398,6 +425,7 @@ impl<'a> Linker<'a> {
                 && self.fits(*other, table, name).is_some()
         };
         let changes = Vec::from_iter(self.ids().filter(is_change));
+        // Declare the object in the catalog and database that its own file would be using.
         let omitted = statement.created().map_or(0, |written| written.omitted);
         let mut scope = name[..omitted].to_vec();
         scope.extend(statement.scope[omitted..].iter().map_while(Clone::clone));
@@ -406,7 +434,9 @@ impl<'a> Linker<'a> {
         self.pending.pop();
         let before = self.scope.clone();
         if !before.starts_with(&scope) {
-            scope.extend((scope.len() == 1).then(|| self.default_database(&scope)));
+            if scope.len() == 1 {
+                scope.push(self.default_database(&scope));
+            }
             self.enter(scope);
         }
         self.declare(id, &changes);

@@ -1,4 +1,4 @@
-//! The job of a manifest for Flink's Kubernetes operator.
+//! Reads the job from a manifest of the Flink Kubernetes Operator.
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::yaml::{YamlNode, YamlValue};
@@ -57,6 +57,7 @@ impl ManifestJob {
                 .then(|| field("spec.deploymentName").unwrap_or_default().into()),
             ..ManifestJob::default()
         };
+        // Look for SQL in the arguments, or else in the environment, or else in `ConfigMap`s.
         for argument in items(resource, "spec.job.args") {
             match scripts_in(argument, path, argument.line) {
                 none if none.is_empty() => job.arguments.extend(argument.text().map(String::from)),
@@ -65,8 +66,9 @@ impl ManifestJob {
         }
         if job.scripts.is_empty() {
             let containers = items(resource, "spec.podTemplate.spec.containers").iter();
-            let values =
-                containers.flat_map(|it| items(it, "env")).filter_map(|it| it.find("value"));
+            let values = containers
+                .flat_map(|container| items(container, "env"))
+                .filter_map(|variable| variable.find("value"));
             job.scripts.extend(values.flat_map(|value| scripts_in(value, path, first_line(value))));
         }
         if job.scripts.is_empty() {
@@ -82,7 +84,10 @@ impl ManifestJob {
 pub fn session_cluster(text: &str) -> Option<String> {
     let documents = YamlNode::parse_all(text, "").ok()?;
     let last = flink_resources(&documents, "").ok()?.pop();
-    last.filter(|it| it.find("spec.job").is_none())?.find("metadata.name")?.text().map(String::from)
+    last.filter(|document| document.find("spec.job").is_none())?
+        .find("metadata.name")?
+        .text()
+        .map(String::from)
 }
 
 fn items<'a>(node: &'a YamlNode, key: &str) -> &'a [YamlNode] {
@@ -97,6 +102,7 @@ fn first_line(value: &YamlNode) -> usize {
     value.line + usize::from(value.text().is_some_and(|text| text.contains('\n')))
 }
 
+/// Returns the text of a node if it is SQL, or else the `.sql` paths that it names.
 fn scripts_in(node: &YamlNode, path: &str, line: usize) -> Vec<ManifestScript> {
     let text = node.text().unwrap_or_default();
     if is_sql(text) {

@@ -1,4 +1,4 @@
-//! The statements of a file, each with the names that it declares and needs.
+//! Splits a file into statements, each with the names that it declares and needs.
 
 use std::collections::BTreeSet;
 
@@ -20,14 +20,15 @@ pub(super) struct PartialName {
 }
 
 impl PartialName {
+    /// Creates an unqualified name. A function's ends with `()`, to keep it apart from a catalog's.
     fn bare(kind: ObjectKind, name: &str) -> PartialName {
-        let (own, omitted) = match kind {
+        let (last_part, omitted) = match kind {
             ObjectKind::Function => (format!("{}()", name.to_lowercase()), 0),
             ObjectKind::Catalog => (name.into(), 0),
             ObjectKind::Database => (name.into(), 1),
             ObjectKind::Table | ObjectKind::View => (name.into(), 2),
         };
-        PartialName { parts: vec![own], omitted }
+        PartialName { parts: vec![last_part], omitted }
     }
 
     fn new(kind: ObjectKind, name: &ObjectName) -> PartialName {
@@ -39,6 +40,7 @@ impl PartialName {
         written
     }
 
+    /// Returns the last part: the object's name without catalog and database.
     pub(super) fn own(&self) -> &str {
         self.parts.last().map_or("", String::as_str)
     }
@@ -81,6 +83,7 @@ impl FileStatement {
     }
 }
 
+/// A SQL file with its statements, from which the linker joins a project into one script.
 pub(super) struct Outline {
     pub(super) file: SqlFile,
     pub(super) statements: Vec<FileStatement>,
@@ -92,7 +95,11 @@ impl Outline {
     }
 
     pub(super) fn is_job(&self) -> bool {
-        self.writes() || self.statements.iter().any(|it| matches!(it.kind, StatementKind::Query))
+        self.writes()
+            || self
+                .statements
+                .iter()
+                .any(|statement| matches!(statement.kind, StatementKind::Query))
     }
 
     pub(super) fn declares(&self, name: &str) -> bool {
@@ -107,9 +114,12 @@ pub(super) fn outlines(files: Vec<SqlFile>) -> Vec<Outline> {
     // The parser must know the functions of the other files. Their types do not matter.
     let declaration = regex(r"(?i)\bFUNCTION\s+(?:IF\s+NOT\s+EXISTS\s+)?[\w.`]*?(\w+)`?\s+AS\s+'");
     let result = parse_type("STRING").expect("it is a type");
-    let found = files.iter().flat_map(|file| declaration.captures_iter(&file.text));
-    let functions =
-        Vec::from_iter(found.map(|it| UserFunction { name: it[1].into(), result, code: None }));
+    let declarations = files.iter().flat_map(|file| declaration.captures_iter(&file.text));
+    let functions = Vec::from_iter(declarations.map(|captures| UserFunction {
+        name: captures[1].into(),
+        result,
+        code: None,
+    }));
     files
         .into_iter()
         .map(|file| Outline { statements: statements(&file, &functions), file })
@@ -120,9 +130,9 @@ fn statements(file: &SqlFile, functions: &[UserFunction]) -> Vec<FileStatement> 
     let begins_set = regex(r"(?i)\A[\w\s,]*\bSTATEMENT\s+SET\b");
     let insert = regex(r#"(?i)\bINSERT\s+(?:INTO|OVERWRITE)\s+(?:\S*\.)?[`"]?([^\s(`"]+)"#);
     let text = &file.text;
-    let all = parse(text, Some(is_user_function), functions);
+    let parsed_statements = parse(text, Some(is_user_function), functions);
     let written = |parsed: &ParsedStatement| text.get(parsed.location.clone()).unwrap_or_default();
-    let (mut statements, mut rest) = (Vec::new(), &all[..]);
+    let (mut statements, mut rest) = (Vec::new(), &parsed_statements[..]);
     let mut scope = [None, None];
     while let Some(first) = rest.first() {
         let first_word = words(written(first)).next().unwrap_or_default().to_uppercase();
@@ -130,6 +140,7 @@ fn statements(file: &SqlFile, functions: &[UserFunction]) -> Vec<FileStatement> 
             break;
         }
         let is_end = |parsed: &ParsedStatement| written(parsed).eq_ignore_ascii_case("END");
+        // A statement set is kept together up to its `END`.
         let last = match begins_set.is_match(written(first)) {
             true => rest.iter().position(is_end).unwrap_or(rest.len() - 1),
             false => 0,
@@ -148,14 +159,16 @@ fn statements(file: &SqlFile, functions: &[UserFunction]) -> Vec<FileStatement> 
         let mut needs = Vec::from_iter(group.iter().flat_map(needed_names));
         let mut targets = Vec::from_iter(group.iter().filter_map(written_table));
         if group.iter().any(|parsed| parsed.statement.is_err()) {
-            // Flink may still take the statement.
+            // Flink may accept a statement that does not parse here, so any word may name a table.
             let names = BTreeSet::from_iter(words(body)).into_iter();
             needs.extend(names.map(|word| PartialName::bare(ObjectKind::Table, word)));
             targets.extend(insert.captures(body).map(|found| found[1].to_string()));
         }
         for UserFunction { name, .. } in functions {
             let is_called = words(body).any(|word| word.eq_ignore_ascii_case(name));
-            needs.extend(is_called.then(|| PartialName::bare(ObjectKind::Function, name)));
+            if is_called {
+                needs.push(PartialName::bare(ObjectKind::Function, name));
+            }
         }
         let kind = kind_of(first, &first_word);
         match &kind {
@@ -186,7 +199,7 @@ fn statements(file: &SqlFile, functions: &[UserFunction]) -> Vec<FileStatement> 
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_alphanumeric() && letter != '_')
-        .filter(|it| !it.is_empty())
+        .filter(|word| !word.is_empty())
 }
 
 fn written_table(parsed: &ParsedStatement) -> Option<String> {

@@ -1,4 +1,7 @@
-//! Placeholders as a shell writes them: `${NAME}` and `${NAME:-default}`.
+//! Fills in shell-style placeholders: `${NAME}` and `${NAME:-default}`.
+//!
+//! A placeholder without a value is tolerated where rows cannot depend on it: in options and in
+//! names. Secret values are replaced by substitutes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +22,7 @@ const TOKEN: &str = concat!(
     r"(?P<option>(?:'[\w.-]+'\s*=|(?i:\bJAR))\s*'(?:[^']|'')*')|'[^']*'|`[^`]*`|\$\{[^}]*\}",
 );
 
-/// A token as above, or the name of a table, database or catalog after its keyword.
+/// A comment, a string literal, or the name of a table, database or catalog after its keyword.
 const NAME: &str = concat!(
     r"--.*|/\*(?s:.*?)\*/|'[^']*'|(?P<name>`[^`]*`|(?:\$\{[^}]*\}|\w)+\.|",
     r"(?i:\b(?:(?:TABLE|INTO|OVERWRITE|FROM|JOIN|USE|CATALOG|DATABASE|EXISTS|VIEW)\s+)+)",
@@ -38,7 +41,7 @@ const OPTION: &str = r"--.*|(?P<option>'[^']*'\s*=\s*'(?:[^']|'')*')|(?P<other>\
 const COLUMN_KEYS: [&str; 5] =
     ["PARTITION_KEY", "PRIMARY_KEY", "SORT_KEY", "JOIN_KEY", "GROUP_KEY"];
 
-/// Whether a variable of the environment is named as the credentials of CI are.
+/// Whether the name of an environment variable looks like a CI credential.
 fn is_credential(name: &str) -> bool {
     name.ends_with("_PAT")
         || name.ends_with("_KEY") && !COLUMN_KEYS.iter().any(|key| name.ends_with(key))
@@ -51,15 +54,15 @@ pub struct Variables<'a> {
     /// Names of all placeholders that were met.
     pub seen: BTreeSet<String>,
     from_environment: BTreeSet<String>,
-    /// Names of the options of programs that have their defaults.
+    /// Names of the command-line options in source files that have their defaults.
     defaulted: BTreeSet<String>,
     /// Names of the placeholders without a value that stand for whole options.
     for_options: BTreeSet<String>,
     /// Names of the placeholders without a value that stand for themselves in a name.
     in_names: BTreeSet<String>,
-    /// Names of the placeholders that were met elsewhere than in the place of a password.
+    /// Names of the placeholders that occur anywhere except as a password.
     shown: BTreeSet<String>,
-    /// The values of their stand-ins, which can bear on the real result.
+    /// The secrets among their values, which can affect the real result.
     pub shown_secrets: Secrets,
 }
 
@@ -104,7 +107,7 @@ impl<'a> Variables<'a> {
         }
     }
 
-    /// Returns the value of a placeholder, with stand-ins for its secrets.
+    /// Returns the value of a placeholder, with substitutes for its secrets.
     fn value(&mut self, placeholder: &Captures<'_>) -> Option<String> {
         let name = &placeholder["name"];
         self.seen.insert(name.into());
@@ -113,7 +116,9 @@ impl<'a> Variables<'a> {
         });
         let value = match placeholder.name("default") {
             Some(default) if value.as_deref().is_none_or(str::is_empty) => {
-                self.defaulted.extend(name.contains('.').then(|| name.into()));
+                if name.contains('.') {
+                    self.defaulted.insert(name.into());
+                }
                 Some(default.as_str().into())
             }
             _ => value,
@@ -137,7 +142,8 @@ impl<'a> Variables<'a> {
             return sql.into();
         }
         let redacted = redact_secrets(sql);
-        for token in regex(TOKEN).captures_iter(&redacted).filter(|it| it.name("comment").is_none())
+        for token in
+            regex(TOKEN).captures_iter(&redacted).filter(|token| token.name("comment").is_none())
         {
             self.note_shown(&token[0]);
         }
@@ -165,14 +171,14 @@ impl<'a> Variables<'a> {
         }
         self.for_options.extend(names);
         let mut comma = "";
-        let kept = |found: &Captures<'_>| match (found.name("option"), found.name("other")) {
+        let rewrite = |found: &Captures<'_>| match (found.name("option"), found.name("other")) {
             (Some(option), _) => {
                 format!("{}{}", std::mem::replace(&mut comma, ","), option.as_str())
             }
             (_, Some(_)) => String::new(),
             _ => found[0].to_string(),
         };
-        token.replace_all(list, kept).into_owned()
+        token.replace_all(list, rewrite).into_owned()
     }
 
     /// Replaces the placeholders in names by their own names. No row depends on these.
@@ -203,7 +209,7 @@ impl<'a> Variables<'a> {
         self.replace(text, "'")
     }
 
-    /// `quote` stands for each apostrophe of a value.
+    /// Replaces the placeholders that have a value, writing `quote` for each apostrophe in it.
     fn replace(&mut self, text: &str, quote: &str) -> String {
         if !text.contains("${") {
             return text.into();
@@ -214,13 +220,15 @@ impl<'a> Variables<'a> {
         regex(PLACEHOLDER).replace_all(text, value).into_owned()
     }
 
-    /// Returns notes on a filled script. An option needs no value: no address is contacted, and
-    /// an option with an effect refuses the placeholder.
+    /// Returns notes on how the placeholders of a script were filled, or an error if one outside
+    /// the options has no value. One in an option may stay: no address is contacted, and an option
+    /// that has an effect rejects it.
     pub(super) fn account(&self, script: &str, text: &str) -> Result<Vec<String>, Diagnostic> {
         if self.seen.is_empty() {
             return Ok(Vec::new());
         }
-        let (mut kept, mut missing, mut first) = (BTreeSet::new(), BTreeSet::new(), None);
+        let (mut kept_in_options, mut missing, mut first_missing) =
+            (BTreeSet::new(), BTreeSet::new(), None);
         let mut hidden = BTreeSet::new();
         let (tokens, placeholder) = (regex(TOKEN), regex(PLACEHOLDER));
         for token in tokens.captures_iter(text).filter(|token| token.name("comment").is_none()) {
@@ -228,11 +236,13 @@ impl<'a> Variables<'a> {
                 hidden.extend(Secrets::names_in(&token[0]).map(String::from));
             }
             let names = placeholder.captures_iter(&token[0]).map(|found| found["name"].to_string());
-            for name in names.filter(|it| self.seen.contains(it) && !self.given.contains_key(it)) {
+            for name in
+                names.filter(|name| self.seen.contains(name) && !self.given.contains_key(name))
+            {
                 if token.name("option").is_some() {
-                    kept.insert(name);
+                    kept_in_options.insert(name);
                 } else {
-                    first = first.or(token.get(0).map(|all| all.start()));
+                    first_missing = first_missing.or(token.get(0).map(|whole| whole.start()));
                     missing.insert(name);
                 }
             }
@@ -240,7 +250,7 @@ impl<'a> Variables<'a> {
         let list = |names: &BTreeSet<String>| {
             Vec::from_iter(names.iter().map(|name| format!("${{{name}}}"))).join(", ")
         };
-        if let (Some(offset), Some(name)) = (first, missing.first()) {
+        if let (Some(offset), Some(name)) = (first_missing, missing.first()) {
             let place = ScriptPlace::new(script, text, offset);
             let help = format!(
                 "add --var {name}=VALUE, or set it in the environment; \
@@ -251,18 +261,21 @@ impl<'a> Variables<'a> {
         }
         let notes = [
             (&self.from_environment, "from the environment"),
-            (&kept, "kept in options, for lack of a value (--var)"),
+            (&kept_in_options, "kept in options, for lack of a value (--var)"),
             (&self.defaulted, "left at their defaults, for lack of a value (--var)"),
-            (&self.for_options, "taken for options without an effect, for lack of a value (--var)"),
-            (&self.in_names, "taken for names, for lack of a value (--var)"),
+            (
+                &self.for_options,
+                "treated as options without an effect, for lack of a value (--var)",
+            ),
+            (&self.in_names, "treated as names, for lack of a value (--var)"),
         ];
         let notes = notes.into_iter().filter(|(names, _)| !names.is_empty());
         let mut notes =
             Vec::from_iter(notes.map(|(names, label)| format!("{label}: {}", list(names))));
         if !hidden.is_empty() {
             notes.push(format!(
-                "queries compute with a stand-in for {}, so rows can differ from the real ones; \
-                 rename a placeholder that is no secret",
+                "queries compute with a substitute for {}, so rows can differ from the real ones; \
+                 rename a placeholder that is not a secret",
                 Vec::from_iter(hidden).join(", ")
             ));
         }

@@ -1,5 +1,8 @@
-//! The proof that two versions of a script define the same rows for a sink. Equal rows in a run
-//! prove nothing: the input may have missed the edit.
+//! Proves that two versions of a script define the same rows for a sink. Equal rows in a run are no
+//! proof, since the input may not exercise the edit.
+//!
+//! If the definitions differ, mutants of the edited conditions and branches show whether an input
+//! exercises them. In pairs, side 0 is the old version and side 1 the new one.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +23,7 @@ use super::normal_form::{Mutation, NormalPlan, Normalizer, Terms};
 pub struct ScriptVersion<'a> {
     pub(super) script: &'a Script,
     pub(super) statements: Vec<(ParsedStatement, Vec<&'a str>)>,
-    /// Whether `script` is the plan of the text, and not a stand-in.
+    /// Whether `script` is the plan of the text, and not a stub.
     is_planned: bool,
     words: Vec<&'a str>,
 }
@@ -52,11 +55,11 @@ impl<'a> ScriptVersion<'a> {
     }
 }
 
-/// Returns the settings that bear on the final rows. The others can only add hazards.
+/// Returns the settings that affect the final rows. The others can only add hazards.
 fn row_settings(insert: &Insert) -> ScriptSettings {
     ScriptSettings {
         parallelism: None,
-        // The tables that wait for it have it.
+        // The idle timeout is compared as a property of the tables that use it.
         idle_timeout: None,
         has_mini_batch: false,
         mini_batch_latency: None,
@@ -89,7 +92,8 @@ impl<'a> PlanComparison<'a> {
         PlanComparison { scripts, identities, terms: Terms::default() }
     }
 
-    /// Returns the normal form of a query of one side, and its possible mutations. Applies one.
+    /// Returns the normal form of a query of one side, and its possible mutations. If `mutation` is
+    /// given, it is applied to `query`.
     fn normalize(
         &mut self,
         side: usize,
@@ -105,59 +109,65 @@ impl<'a> PlanComparison<'a> {
     /// Whether two inserts have the same rows in the columns that both have.
     fn has_same_shared_columns(&mut self, both: [&Insert; 2]) -> bool {
         let position = |side: usize, name: &str| {
-            both[side].relation.columns.iter().position(|it| it.name == name)
+            both[side].relation.columns.iter().position(|column| column.name == name)
         };
         let names = both[0].relation.columns.iter().map(|column| &*column.name);
         let shared =
             Vec::from_iter(names.filter_map(|name| Some([position(0, name)?, position(1, name)?])));
-        let [was, is] = [0, 1].map(|side| {
+        let [old_plan, new_plan] = [0, 1].map(|side| {
             let (plan, _) = self.normalize(side, &mut both[side].relation.clone(), None);
             plan.select(shared.iter().map(|positions| positions[side]))
         });
-        was == is
+        old_plan == new_plan
     }
 
     /// Whether an old and a new insert give the same rows for any input.
     pub(super) fn is_same_insert(
         &mut self,
         [old, new]: [&ScriptVersion<'_>; 2],
-        both @ [was, is]: [&Insert; 2],
+        both @ [old_insert, new_insert]: [&Insert; 2],
     ) -> bool {
         if !old.is_planned || !new.is_planned {
-            return old.words == new.words && row_settings(was) == row_settings(is);
+            return old.words == new.words && row_settings(old_insert) == row_settings(new_insert);
         }
         let names = both.map(|insert| {
             Vec::from_iter(insert.relation.columns.iter().map(|column| (&column.name, column.ty)))
         });
         names[0] == names[1]
             && self.has_same_shared_columns(both)
-            && was.on_conflict == is.on_conflict
-            && row_settings(was) == row_settings(is)
+            && old_insert.on_conflict == new_insert.on_conflict
+            && row_settings(old_insert) == row_settings(new_insert)
     }
 
-    /// Returns the script of a sink with each mutation of a condition or branch that only one
-    /// version has, after the side of that version. An edit of the settings has no mutation.
+    /// Returns a side and a mutated script for each condition or branch that only that side has.
+    /// Returns `None` if the settings or `ON CONFLICT` differ, which no mutation can test.
     pub(super) fn mutants(&mut self, sinks: &[String; 2]) -> Option<Vec<(usize, Script)>> {
         let (old, new) = (self.scripts[0].only(&sinks[0])?, self.scripts[1].only(&sinks[1])?);
         let rules = |insert: &Insert| (insert.on_conflict, row_settings(insert));
-        if old.job.inserts.iter().zip(&new.job.inserts).any(|(was, is)| rules(was) != rules(is)) {
+        if old
+            .job
+            .inserts
+            .iter()
+            .zip(&new.job.inserts)
+            .any(|(old_insert, new_insert)| rules(old_insert) != rules(new_insert))
+        {
             return None;
         }
-        if let ([was], [is]) = (&old.job.inserts[..], &new.job.inserts[..])
-            && self.has_same_shared_columns([was, is])
+        if let ([old_insert], [new_insert]) = (&old.job.inserts[..], &new.job.inserts[..])
+            && self.has_same_shared_columns([old_insert, new_insert])
         {
             return Some(Vec::new());
         }
         let mut apply = |side: usize, script: &Script, mutation: Option<&Mutation>| {
-            let (mut script, mut all) = (script.clone(), BTreeSet::new());
+            let (mut script, mut mutations) = (script.clone(), BTreeSet::new());
             for insert in &mut script.job.inserts {
-                all.extend(self.normalize(side, &mut insert.relation, mutation.cloned()).1);
+                mutations.extend(self.normalize(side, &mut insert.relation, mutation.cloned()).1);
             }
-            (script, all)
+            (script, mutations)
         };
         let (parts, mut mutants) = ([apply(0, &old, None), apply(1, &new, None)], Vec::new());
-        for (side, (script, own)) in parts.iter().enumerate() {
-            let edited = own.difference(&parts[1 - side].1);
+        for (side, (script, side_mutations)) in parts.iter().enumerate() {
+            let edited = side_mutations.difference(&parts[1 - side].1);
             mutants.extend(edited.map(|mutation| (side, apply(side, script, Some(mutation)).0)));
         }
         Some(mutants)

@@ -1,4 +1,4 @@
-//! The result of an upgrade.
+//! The findings of an upgrade check: what happens to each state, and why.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -8,6 +8,7 @@ use stormglass_sim::units::Names;
 
 use self::StateEffect::*;
 
+/// The point at which the start of the new job from the savepoint fails.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Names)]
 pub enum RefusalPhase {
     Submission,
@@ -32,13 +33,13 @@ pub enum StateEffect {
     Replayed,
     Lost,
     Doubled,
-    /// The state is read with another meaning.
+    /// The new job misinterprets the state.
     Mixed,
     Refused(RefusalPhase),
 }
 
 impl StateEffect {
-    /// The harmful effects with which a job runs.
+    /// The harmful effects that Flink does not report as an error.
     pub const SILENT: [Self; 7] = [Outdated, Expired, Split, Replayed, Lost, Doubled, Mixed];
 
     pub fn name(self) -> &'static str {
@@ -72,7 +73,7 @@ pub enum UpgradeCause {
     MaxParallelism([u32; 2]),
     /// The saved maximum, and the new parallelism.
     Parallelism([u32; 2]),
-    /// A native savepoint meets another state backend.
+    /// A native savepoint is restored with another state backend.
     Backend,
     KeyType([String; 2]),
     StateType([String; 2]),
@@ -94,7 +95,7 @@ pub enum UpgradeCause {
     StartsEmpty,
     /// The state starts empty, and all its sources start again.
     Rebuilt,
-    /// This number of records of a place is read a second time.
+    /// This number of records of a topic or path is read a second time.
     Rereads(String, usize),
     Skips(String, usize),
     /// A source without state starts at the committed offsets of its group.
@@ -106,7 +107,7 @@ pub enum UpgradeCause {
     /// This number of keys expires during the pause.
     Pause(usize),
     Drain,
-    /// The words of a hosted Flink.
+    /// The reason that a real Flink reported.
     Reported(String),
 }
 
@@ -115,7 +116,7 @@ pub enum UpgradeCause {
 pub struct StateFinding {
     /// Flink's name of the operator.
     pub operator: &'static str,
-    /// The operator in the words of SQL. The name of `table` can follow it.
+    /// The operator's name in SQL terms. The name of `table` can follow it.
     pub sql_name: &'static str,
     pub table: Option<String>,
     /// Flink's names of its main states.
@@ -134,13 +135,13 @@ pub struct RestoreAttempt {
     pub states: Vec<StateFinding>,
     /// The sinks whose contents do not fit the new job.
     pub sinks: Vec<StateFinding>,
-    /// The sinks behind a finding, whose rows are expected to differ.
+    /// The sinks downstream of a finding, whose rows are expected to differ.
     pub affected_sinks: BTreeSet<String>,
     /// For each sink that an uninterrupted job gets right: whether its final table after the
-    /// upgrade is what the new script means.
-    pub is_as_meant: BTreeMap<String, bool>,
-    /// The final tables after the upgrade, and those of an uninterrupted job. Only for sinks with
-    /// updates that differ at the stop: for the others, the changes tell all.
+    /// upgrade equals the new script's batch result.
+    pub equals_batch_result: BTreeMap<String, bool>,
+    /// The final tables after the upgrade, and those of an uninterrupted job. Only for updating
+    /// sinks that differ at the stop; for the others, the changes suffice.
     pub tables: [SinkChanges; 2],
     /// The changes after the start; `None` if the job did not run.
     pub outputs: Option<SinkChanges>,
@@ -148,11 +149,11 @@ pub struct RestoreAttempt {
     pub failure: Option<String>,
     /// A wrong step of an operator, unless state is read with another meaning.
     pub violation: Option<String>,
-    /// The sinks behind a changed operator with restored keys that could not be audited.
+    /// The sinks downstream of a changed operator with restored keys that could not be audited.
     pub unaudited: BTreeSet<String>,
     /// Whether our operators cannot misread the state exactly as Flink's do.
     pub has_inexact_rows: bool,
-    /// Whether only Flink has judged the states, so that a change of their meaning is unknown.
+    /// Whether only Flink has checked the states, so that a change of their meaning is unknown.
     pub is_unmodelled: bool,
 }
 
@@ -171,6 +172,8 @@ impl RestoreAttempt {
     }
 }
 
+/// All results of checking one upgrade: the old job stops with a savepoint, and the new job starts
+/// from it.
 #[derive(Clone, Debug, Default)]
 pub struct UpgradeFindings {
     /// The start with the given value of `ignore-unclaimed-state`, then that with the other value
@@ -186,8 +189,8 @@ pub struct UpgradeFindings {
     pub restarted: Option<SinkChanges>,
     /// The errors of the old and of the new job on the records, without any upgrade.
     pub input_errors: [Option<String>; 2],
-    /// A difference from the specification of an operator or the meaning of a sink, without any
-    /// upgrade.
+    /// A difference from the specification of an operator or the batch result of a sink, without
+    /// any upgrade.
     pub violation: Option<String>,
     /// The version of Flink, if the jobs have run there.
     pub flink: Option<String>,

@@ -1,4 +1,7 @@
-//! A model of the graph of operators that Flink builds for a job, and of their ids.
+//! A model of the operator graph that Flink builds for a SQL job, and of its operator ids.
+//!
+//! A restore matches saved state to operators by these ids. The rows themselves are computed by the
+//! bolts of the built-in engine, so each operator also says where those bolts keep its state.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -114,7 +117,7 @@ pub(super) struct FlinkOperator {
 }
 
 impl FlinkOperator {
-    /// Whether two operators do the same, wherever they stand in their graphs.
+    /// Whether two operators do the same, wherever they are in their graphs.
     pub(super) fn is_like(&self, other: &FlinkOperator) -> bool {
         (self.kind, &self.key, &self.states) == (other.kind, &other.key, &other.states)
             && (&self.shape, &self.rules) == (&other.shape, &other.rules)
@@ -155,7 +158,7 @@ pub(super) enum StateShape {
     Pattern(Vec<(String, String)>),
 }
 
-/// The places at which one of our bolts stores the values of Flink's state.
+/// Where one of our bolts stores the values of Flink's state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct BoltLayout {
     pub(super) name: String,
@@ -175,25 +178,25 @@ pub(super) fn options(settings: &ScriptSettings) -> FlinkOptions {
     FlinkOptions::default().after(&settings.sets)
 }
 
-/// Assigns ids as `StreamGraphHasherV2` does: from the place in breadth-first order, the number of
-/// chained successors, and the ids of the inputs.
+/// Assigns ids as `StreamGraphHasherV2` of Flink 1.20 and 2.3 does: from the place in breadth-first
+/// order, the number of chained successors, and the ids of the inputs.
 pub(super) fn assign_ids(graph: &mut [FlinkOperator]) {
     let mut queue: VecDeque<_> =
-        (0..graph.len()).filter(|at| graph[*at].inputs.is_empty()).collect();
+        (0..graph.len()).filter(|index| graph[*index].inputs.is_empty()).collect();
     let mut done = BTreeSet::new();
-    while let Some(at) = queue.pop_front() {
-        if !graph[at].inputs.iter().all(|input| done.contains(input)) {
+    while let Some(index) = queue.pop_front() {
+        if !graph[index].inputs.iter().all(|input| done.contains(input)) {
             continue;
         }
-        let mut next: Vec<_> =
-            (at..graph.len()).filter(|other| graph[*other].inputs.contains(&at)).collect();
-        let chained = next.iter().filter(|other| graph[**other].is_chained).count();
-        let inputs = graph[at].inputs.iter().map(|input| graph[*input].id as i64);
+        let mut successors: Vec<_> =
+            (index..graph.len()).filter(|other| graph[*other].inputs.contains(&index)).collect();
+        let chained = successors.iter().filter(|other| graph[**other].is_chained).count();
+        let inputs = graph[index].inputs.iter().map(|input| graph[*input].id as i64);
         let parts = [done.len() as i64, chained as i64].into_iter().chain(inputs);
-        graph[at].id = fingerprint(&parts.map(Value::Int).collect::<Vec<_>>());
-        done.insert(at);
-        next.retain(|other| !queue.contains(other));
-        queue.extend(next);
+        graph[index].id = fingerprint(&parts.map(Value::Int).collect::<Vec<_>>());
+        done.insert(index);
+        successors.retain(|other| !queue.contains(other));
+        queue.extend(successors);
     }
 }
 
@@ -217,6 +220,7 @@ pub(super) fn rules_on_updates(graph: &[FlinkOperator], at: usize) -> BTreeSet<S
         .collect()
 }
 
+/// Returns the pair if its values differ.
 pub(super) fn differing<T: PartialEq>(pair: [T; 2]) -> Option<[T; 2]> {
     (pair[0] != pair[1]).then_some(pair)
 }

@@ -1,4 +1,4 @@
-//! The records that both jobs of an upgrade read.
+//! The input records that the old and the new job of an upgrade read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,8 @@ use stormglass_sql_plan::{SCRIPT_EPOCH, Script};
 /// The records of all tables, in order of arrival.
 #[derive(Clone, Debug)]
 pub struct UpgradeInput {
-    /// Each record with its place, such as `kafka:orders`. Its arrival sets the wall clock.
+    /// Each record with its place, the storage location such as `kafka:orders`. Its arrival sets
+    /// the wall clock.
     pub records: Vec<(String, Record)>,
     /// Number of records that arrive before the stop.
     pub stop: usize,
@@ -46,6 +47,7 @@ pub(super) fn places(table: &TableDescription) -> Vec<String> {
     }
 }
 
+/// Replaces each table index in a relation by the entry of `tables` at that index.
 fn renumber(relation: &mut Relation, tables: &[usize]) {
     if let Operator::Table(at) = &mut relation.operator {
         *at = tables[*at];
@@ -55,29 +57,29 @@ fn renumber(relation: &mut Relation, tables: &[usize]) {
 
 /// Returns a script with the queries of both, so that generated rows meet the demands of all.
 fn combine(old: &Script, new: &Script) -> Script {
-    let (mut both, mut indices) = (old.clone(), Vec::new());
+    let (mut combined, mut indices) = (old.clone(), Vec::new());
     for table in &new.job.tables {
-        let (tables, own) = (&mut both.job.tables, &table.description);
+        let (tables, description) = (&mut combined.job.tables, &table.description);
         let same = tables.iter().position(|other| {
             (&other.description.place, &other.description.columns, &other.computed, &other.key)
-                == (&own.place, &own.columns, &table.computed, &table.key)
+                == (&description.place, &description.columns, &table.computed, &table.key)
         });
-        let at = same.unwrap_or(tables.len());
+        let index = same.unwrap_or(tables.len());
         if same.is_none() {
             tables.push(table.clone());
-            tables[at].rename(format!("{} (new)", table.name));
+            tables[index].rename(format!("{} (new)", table.name));
         }
-        let used = tables[at].used.iter().zip(&table.used).map(|(a, b)| *a || *b).collect();
-        tables[at].watermark = tables[at].watermark.or(table.watermark);
-        tables[at].set_used_columns(used);
-        indices.push(at);
+        let used = tables[index].used.iter().zip(&table.used).map(|(a, b)| *a || *b).collect();
+        tables[index].watermark = tables[index].watermark.or(table.watermark);
+        tables[index].set_used_columns(used);
+        indices.push(index);
     }
     for mut insert in new.job.inserts.iter().cloned() {
         renumber(&mut insert.relation, &indices);
-        insert.target = insert.target.map(|at| indices[at]);
-        both.job.inserts.push(insert);
+        insert.target = insert.target.map(|index| indices[index]);
+        combined.job.inserts.push(insert);
     }
-    both
+    combined
 }
 
 impl UpgradeInput {
@@ -152,13 +154,13 @@ impl UpgradeInput {
         Ok(UpgradeInput { records, stop, epoch, sampled: given.keys().cloned().collect() })
     }
 
-    /// Returns the input without a stop, in which the tables that a script writes have the records
-    /// of their writers, unless they have a sample.
+    /// Returns an input without a stop in which each intermediate table, one that the script both
+    /// writes and reads, holds the records that the script writes to it. Samples are kept.
     pub(super) fn with_written_tables(&self, script: &Script) -> UpgradeInput {
         let mut records = self.records.clone();
         for storage in &script.intermediate_storages {
             let reader = script.sources().into_iter().find(|table| table.storage == *storage);
-            let Some(reader) = reader.filter(|it| !self.sampled.contains(&it.place)) else {
+            let Some(reader) = reader.filter(|reader| !self.sampled.contains(&reader.place)) else {
                 continue;
             };
             let ([place], Some(_)) = (&places(reader)[..], script.job.writers(storage).next())
@@ -167,8 +169,8 @@ impl UpgradeInput {
             };
             let records_of = |table: &TableDescription| {
                 let places = places(table);
-                let own = records.iter().filter(|(place, _)| places.contains(place));
-                own.map(|(_, record)| record.clone()).collect()
+                let table_records = records.iter().filter(|(place, _)| places.contains(place));
+                table_records.map(|(_, record)| record.clone()).collect()
             };
             let written = written_records(script, reader, &records_of, self.epoch);
             records.retain(|(other, _)| other != place);

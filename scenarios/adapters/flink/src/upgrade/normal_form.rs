@@ -1,7 +1,8 @@
-//! A form of plans that does not depend on views, names, or the order of columns and conditions.
+//! A normal form of query plans that does not depend on views, names, or the order of columns and
+//! conditions.
 //!
-//! Each expression and each set of rows becomes a term with a number. Two versions of a script
-//! share their terms, so equal numbers mean equal values for any input.
+//! Each expression and each set of rows becomes a numbered term. Two versions of a script share
+//! their terms, so equal numbers mean equal values for any input.
 
 use std::collections::BTreeSet;
 
@@ -32,6 +33,7 @@ enum Term {
 #[derive(Default)]
 pub(super) struct Terms(Vec<(Term, Vec<TermId>)>);
 
+/// A relation in normal form: the rows of `source` that pass all `filters`, with these `columns`.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct NormalPlan {
     source: TermId,
@@ -46,8 +48,8 @@ impl NormalPlan {
     }
 }
 
-/// A condition or a branch with a value in its place, or a call with an operand. If that changes no
-/// row, the input has not reached it.
+/// A mutation replaces a condition or a branch with a constant, or a call with an operand. If that
+/// changes no row, the input does not exercise the term.
 pub(super) type Mutation = (TermId, Value);
 
 pub(super) struct Normalizer<'a> {
@@ -62,11 +64,12 @@ pub(super) struct Normalizer<'a> {
 }
 
 impl Normalizer<'_> {
+    /// Returns the number of a term with these arguments, adding the term if it is new.
     fn term(&mut self, term: Term, arguments: Vec<TermId>) -> TermId {
-        let (all, new) = (&mut self.terms.0, (term, arguments));
-        all.iter().position(|known| known.1 == new.1 && known.0 == new.0).unwrap_or_else(|| {
-            all.push(new);
-            all.len() - 1
+        let (terms, new) = (&mut self.terms.0, (term, arguments));
+        terms.iter().position(|known| known.1 == new.1 && known.0 == new.0).unwrap_or_else(|| {
+            terms.push(new);
+            terms.len() - 1
         })
     }
 
@@ -74,10 +77,12 @@ impl Normalizer<'_> {
         self.term(Term::Label(text.to_string()), arguments)
     }
 
+    /// Registers a possible mutation, and applies it if it is the chosen one.
     fn mutate(&mut self, expression: &mut Expression, mutation: Mutation) {
         if self.mutation.as_ref() == Some(&mutation) {
             let literal = |value| Expression { node: Node::Literal(value), ty: expression.ty };
-            // A null that passes through a condition does not reach its other outcome.
+            // Keep nulls as they are, so that a null input does not count as exercising the other
+            // outcome of a condition.
             let node = Node::Call(Operation::IsNull, vec![expression.clone()]);
             let is_null = Expression { node, ty: SqlType::Boolean };
             let branches = vec![is_null, literal(Value::Null), literal(mutation.1.clone())];
@@ -86,8 +91,9 @@ impl Normalizer<'_> {
         self.mutations.insert(mutation);
     }
 
-    /// Adds a mutation that changes nothing. So an operator or an aggregate that only one version
-    /// has with this number of keys and conditions counts as reached only if rows differ.
+    /// Registers a mutation that can never change a row. If only one version has this operator or
+    /// aggregate, with this number of keys and conditions, mutants therefore cannot show that the
+    /// input exercises the edit.
     fn require_effect(&mut self, term: TermId, parts: usize) {
         let id = self.label(parts, vec![term]);
         self.mutations.insert((id, Value::Null));
@@ -153,7 +159,8 @@ impl Normalizer<'_> {
 
     fn aggregate(&mut self, call: &mut AggregateCall, row: &[TermId]) -> TermId {
         let mut ids = Vec::from_iter(call.args.iter_mut().map(|arg| self.expression(arg, row)));
-        let filter = Vec::from_iter(call.filter.iter_mut().map(|it| self.expression(it, row)));
+        let filter =
+            Vec::from_iter(call.filter.iter_mut().map(|condition| self.expression(condition, row)));
         ids.push(self.label("filter", filter));
         let function =
             self.term(Term::Aggregate(call.function, call.ty, call.distinct), Vec::new());
@@ -164,7 +171,8 @@ impl Normalizer<'_> {
     fn scan(&mut self, at: usize, has_event_time: bool) -> NormalPlan {
         let table = &self.tables[at];
         let declared = table.description.columns.iter().cloned();
-        let mut columns = Vec::from_iter(declared.map(|it| self.term(Term::Column(it), vec![])));
+        let mut columns =
+            Vec::from_iter(declared.map(|column| self.term(Term::Column(column), vec![])));
         for (at, computed) in table.computed.iter().enumerate() {
             if let Some(mut computed) = computed.clone() {
                 // A mutation changes only this copy, so an edit here counts as not reached.
@@ -187,6 +195,8 @@ impl Normalizer<'_> {
         self.relation(query, has_event_time)
     }
 
+    /// Normalizes a relation. Filters and projections merge into the plan of their input; any other
+    /// operator becomes a new source term.
     fn relation(&mut self, relation: &mut Relation, has_event_time: bool) -> NormalPlan {
         let inputs = relation.inputs.iter_mut().map(|input| self.relation(input, has_event_time));
         let (mut inputs, mut row, mut parts) = (Vec::from_iter(inputs), Vec::new(), Vec::new());
@@ -203,39 +213,40 @@ impl Normalizer<'_> {
                 inputs[0].filters.append(&mut self.conjuncts(condition, &row));
                 return inputs.remove(0);
             }
-            Operator::Step(Step::Project(own) | Step::Extend(own)) => {
-                let own = Vec::from_iter(own.iter_mut().map(|it| self.expression(it, &row)));
-                let columns = [&row[..width - own.len()], &own].concat();
+            Operator::Step(Step::Project(expressions) | Step::Extend(expressions)) => {
+                let expressions = Vec::from_iter(
+                    expressions.iter_mut().map(|expression| self.expression(expression, &row)),
+                );
+                let columns = [&row[..width - expressions.len()], &expressions].concat();
                 return NormalPlan { columns, ..inputs.remove(0) };
             }
             Operator::Group { keys, calls, ttl, total_keys, .. } => {
                 parts.extend(sorted(keys.iter().map(|at| row[*at]).collect()));
                 let keys = Vec::from_iter(keys.iter().map(|at| self.label("key", vec![row[*at]])));
-                let results = Vec::from_iter(calls.iter_mut().map(|it| self.aggregate(it, &row)));
+                let results =
+                    Vec::from_iter(calls.iter_mut().map(|call| self.aggregate(call, &row)));
                 row = [keys, results].concat();
                 Term::Label(format!("group {ttl:?} {total_keys:?}"))
             }
             Operator::Join { join_type, on, as_of: None, ttl, .. } => {
                 parts.extend(sorted(
-                    on.iter_mut().flat_map(|it| self.conjuncts(it, &row)).collect(),
+                    on.iter_mut().flat_map(|condition| self.conjuncts(condition, &row)).collect(),
                 ));
                 Term::Label(format!("join {join_type:?} {ttl:?}"))
             }
             Operator::LookupJoin { is_outer, on, .. } => {
                 parts.extend(sorted(
-                    on.iter_mut().flat_map(|it| self.conjuncts(it, &row)).collect(),
+                    on.iter_mut().flat_map(|condition| self.conjuncts(condition, &row)).collect(),
                 ));
                 Term::Label(format!("look-up {is_outer}"))
             }
             Operator::Rank { partition, order, from, to, .. } => {
                 parts.extend(sorted(partition.iter().map(|at| row[*at]).collect()));
-                for by in order.iter() {
-                    parts.push(
-                        self.label(
-                            format!("{:?}", Order { column: 0, ..*by }),
-                            vec![row[by.column]],
-                        ),
-                    );
+                for sort_key in order.iter() {
+                    parts.push(self.label(
+                        format!("{:?}", Order { column: 0, ..*sort_key }),
+                        vec![row[sort_key.column]],
+                    ));
                 }
                 Term::Label(format!("rank {from} {to}"))
             }
@@ -252,8 +263,8 @@ impl Normalizer<'_> {
         let kind = self.term(facts, Vec::new());
         self.require_effect(kind, parts.len());
         let source = self.label("operator", [vec![kind], parts].concat());
-        let kept = row.len();
-        row.extend((kept..width).map(|at| self.label(at - kept, vec![source])));
+        let passed_through = row.len();
+        row.extend((passed_through..width).map(|at| self.label(at - passed_through, vec![source])));
         row.truncate(width);
         NormalPlan { source, filters: BTreeSet::new(), columns: row }
     }
@@ -263,6 +274,7 @@ fn is_narrowed(from: SqlType, to: SqlType) -> bool {
     from.common_type(to) != Some(to)
 }
 
+/// Removes source locations and view names, which do not affect the rows.
 fn without_places(mut operator: Operator) -> Operator {
     use Operator::{Changelog, Join, Match, Over, Sessions};
     if let Over { view_path, .. } = &mut operator {

@@ -1,7 +1,12 @@
-//! Derives Flink's operators from our plan.
+//! Derives the operators that Flink's planner would create from our plan.
 //!
 //! Flink prunes the columns that nothing reads, and merges the filters and projections between two
-//! operators into one `Calc`. It has none where the next operator can read the rows as they are.
+//! operators into one `Calc`. It omits the `Calc` where the next operator can read the rows as they
+//! are.
+//!
+//! Planning works from the sources up. A `Flow` is the result so far, including the filters and
+//! projections that are still waiting to become a `Calc`. The meaning of a field is the expression
+//! that computes it, in terms of the source columns.
 
 use std::collections::BTreeSet;
 
@@ -138,12 +143,14 @@ pub(super) fn plan(job: &Job, topology: &Topology, old: &Job) -> Vec<FlinkOperat
 }
 
 impl GraphPlanner<'_> {
-    /// Adds an operator behind a flow, or finds an equal one.
+    /// Adds an operator that reads `flow`, derives its parallelism and chaining, and makes it the
+    /// flow's output. Reuses an equal operator if the graph has one.
     fn add(&mut self, flow: &mut Flow, mut new: FlinkOperator) {
         let options = options(&self.job.settings);
         let number = |key| options.value(key).positive_number().map(|number| number as u32);
         let default = number(table::TABLE_PARALLELISM).or(number(table::PARALLELISM)).unwrap_or(1);
         let chains = *options.value(table::CHAINING) != OptionValue::Flag(false);
+        // The only input, if it is connected without a shuffle.
         let forward_input = match flow.from[..] {
             [input]
                 if new.key.is_none() || self.graph[input].kind == StreamRecordTimestampInserter =>
@@ -153,6 +160,7 @@ impl GraphPlanner<'_> {
             _ => None,
         };
         new.max_parallelism = number(table::MAX_PARALLELISM);
+        // An empty key sends all rows to a single task.
         if new.key.as_ref().is_some_and(Vec::is_empty) {
             (new.parallelism, new.max_parallelism) = (1, Some(1));
         } else if new.parallelism == 0 {
@@ -203,6 +211,8 @@ impl GraphPlanner<'_> {
         columns
     }
 
+    /// Plans the query of an insert and the operators of its sink. `materializer` names our bolt
+    /// for Flink's `SinkMaterializer`, if there is one.
     fn plan_insert(&mut self, materializer: Option<String>) {
         let Insert { relation: query, target, settings, on_conflict, .. } = self.insert;
         let all_columns = (0..query.width()).collect();
@@ -291,23 +301,25 @@ impl GraphPlanner<'_> {
         stored: &[usize],
         key: &[usize],
     ) -> FlinkOperator {
-        let real: Vec<usize> = key.iter().copied().filter(|at| stored.contains(at)).collect();
+        let stored_key: Vec<usize> = key.iter().copied().filter(|at| stored.contains(at)).collect();
         let layout = BoltLayout {
             name: bolt.into(),
-            key: key.iter().map(|at| real.iter().position(|other| other == at)).collect(),
+            key: key.iter().map(|at| stored_key.iter().position(|other| other == at)).collect(),
             rows: vec![(input.columns.clone(), stored.to_vec())],
             ttl: self.insert.settings.state_ttl,
             ..BoltLayout::default()
         };
-        let key = Some(input.fields(&real));
+        let key = Some(input.fields(&stored_key));
         FlinkOperator { kind, key, bolts: vec![layout], ..FlinkOperator::default() }
     }
 
+    /// Removes and returns the operator of our physical plan that computes a relation.
     fn take_traced(&mut self, relation: &Relation) -> Option<TracedOperator> {
         let at = self.traced.iter().position(|stage| stage.relation == *relation)?;
         Some(self.traced.remove(at))
     }
 
+    /// Whether a bolt declares this kind of state.
     fn has_cell(&self, bolt: &str, wanted: SqlCell) -> bool {
         let cells = self.topology.find(bolt).into_iter().flat_map(|bolt| bolt.cells.iter());
         cells.filter_map(SqlCell::of).any(|cell| cell == wanted)
@@ -315,8 +327,8 @@ impl GraphPlanner<'_> {
 
     /// Plans the `needed` columns of a relation. A window aggregate follows if `is_aggregated`.
     fn plan(&mut self, relation: &Relation, needed: &ColumnSet, is_aggregated: bool) -> Flow {
-        let own = relation.operator.location().unwrap_or(&self.location).clone();
-        let outer = std::mem::replace(&mut self.location, own);
+        let clause = relation.operator.location().unwrap_or(&self.location).clone();
+        let outer = std::mem::replace(&mut self.location, clause);
         let flow = self.plan_clause(relation, needed, is_aggregated);
         self.location = outer;
         flow
@@ -430,31 +442,35 @@ impl GraphPlanner<'_> {
 
     /// Describes the columns of a table by the names that the old job has for the same values.
     fn columns_of(&self, table: &Table) -> Vec<StateField> {
-        let own = &table.description;
+        let description = &table.description;
         let old_tables = self.old.tables.iter().map(|table| &table.description);
-        let same_place = old_tables.filter(|other| other.place == own.place);
-        let old = same_place.min_by_key(|other| other.name != own.name).unwrap_or(own);
+        let same_place = old_tables.filter(|other| other.place == description.place);
+        let old =
+            same_place.min_by_key(|other| other.name != description.name).unwrap_or(description);
         let is_by_position = matches!(table.format_name, Some("csv" | "raw"));
         let mut columns = Vec::new();
-        for (at, column) in own.columns.iter().enumerate() {
-            let position =
-                own.columns[..at].iter().filter(|other| other.origin == column.origin).count();
+        for (index, column) in description.columns.iter().enumerate() {
+            let position = description.columns[..index]
+                .iter()
+                .filter(|other| other.origin == column.origin)
+                .count();
             let old_column =
                 old.columns.iter().filter(|other| other.origin == column.origin).nth(position);
             let name = &old_column.filter(|_| is_by_position).unwrap_or(column).name;
             let field = StateField::new(format!("{}.{name}", old.declared_name), column.ty);
             columns.push(field.not_null(column.is_not_null));
         }
-        for (at, computed) in table.computed.iter().enumerate() {
+        for (index, computed) in table.computed.iter().enumerate() {
             if let Some(computed) =
                 computed.as_ref().filter(|expr| expr.as_literal() != Some(&Value::Null))
             {
-                columns[at] = StateField::of(computed, &columns);
+                columns[index] = StateField::of(computed, &columns);
             }
         }
         columns
     }
 
+    /// Plans a source, with the watermark, mini-batch and changelog operators that follow it.
     fn plan_source(
         &mut self,
         table_index: usize,

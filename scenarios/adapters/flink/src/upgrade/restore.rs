@@ -1,9 +1,15 @@
-//! Flink's checks of a savepoint, and the effect of a restore that passes them.
+//! Models a restore from a savepoint: Flink's compatibility checks, and the effect of a restore
+//! that passes them.
+//!
+//! A restore that Flink accepts can still lose, repeat or misread state; each such result is a
+//! `StateEffect`. A place is a storage location such as `kafka:orders`. The meaning of a field is
+//! the expression that computes it, and rules are the conditions that decide which rows reach a
+//! state.
 
 use std::collections::BTreeSet;
 
 use stormglass_audit::auditor::Auditor;
-use stormglass_flink_host::protocol::StateFate;
+use stormglass_flink_host::protocol::RestoreStatus;
 use stormglass_flink_rules::options::table::STATE_BACKEND;
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::description::{TableConnector, TableDescription};
@@ -39,8 +45,9 @@ type Effects = Vec<(StateEffect, UpgradeCause)>;
 
 /// Returns the pairs of states with the same name.
 fn shared<'a>(old: &'a FlinkOperator, new: &'a FlinkOperator) -> Vec<[&'a NamedState; 2]> {
-    let pair =
-        |was: &'a NamedState| Some([was, new.states.iter().find(|state| state.name == was.name)?]);
+    let pair = |old_state: &'a NamedState| {
+        Some([old_state, new.states.iter().find(|state| state.name == old_state.name)?])
+    };
     old.states.iter().filter_map(pair).collect()
 }
 
@@ -60,7 +67,9 @@ fn describe(shape: &StateShape) -> Option<String> {
                 (true, _) => format!("CUMULATE {} by {}", span(windows.size), span(windows.step)),
                 _ => format!("HOP {} by {}", span(windows.size), span(windows.step)),
             };
-            text.extend((windows.offset != 0).then(|| format!(" OFFSET {} ms", windows.offset)));
+            if windows.offset != 0 {
+                text += &format!(" OFFSET {} ms", windows.offset);
+            }
             text.extend(
                 windows.zone.map(|zone| format!(" UTC{:+} min", zone.to_local(0) / 60_000)),
             );
@@ -187,8 +196,10 @@ impl Restore<'_> {
         };
         let (driver, matches) = old.upgraded(loaded, self.new.now.as_millis())?;
         (self.new.flink, self.new.needs_own_state) = (Some(driver), false);
+        // Flink's own report replaces the model's if Flink finds unclaimed state that the model
+        // does not predict.
         let misses_loss = version.claims_all_of(self.old.version)
-            && matches.iter().any(|state| state.fate == StateFate::Unclaimed);
+            && matches.iter().any(|state| state.status == RestoreStatus::Unclaimed);
         let reported = on_flink::findings(matches, self.options.ignores_unclaimed);
         let modelled = std::mem::take(&mut self.attempt.states);
         let has_model = version.is_modelled && modelled.is_empty() && !misses_loss;
@@ -197,8 +208,11 @@ impl Restore<'_> {
             (self.attempt.states, self.attempt.is_unmodelled) = (reported, true);
             for ((table, place), next) in &mut self.new.offsets {
                 let name = &version.job.tables[*table].name;
-                let is_streamed =
-                    loaded.graph.tables.iter().any(|it| it.is_streamed && it.name == *name);
+                let is_streamed = loaded
+                    .graph
+                    .tables
+                    .iter()
+                    .any(|table| table.is_streamed && table.name == *name);
                 if is_streamed && self.old.offsets.keys().any(|(_, read)| read == place) {
                     *next = self.input.position(place);
                 }
@@ -207,13 +221,17 @@ impl Restore<'_> {
         Ok(())
     }
 
+    /// Finds the sinks that the upgrade affects, and those whose existing rows do not fit the new
+    /// job.
     fn check_sinks(&mut self) {
         let (old, new) = (self.old.version, self.new.version);
         for (at, sink) in sinks::sinks(new) {
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
             let effect = sinks::effect([old, new], at, sink, resumes);
             let before = upstream(&new.graph, at);
-            if effect.is_some() || before.iter().any(|is| self.affected.contains(&is.id)) {
+            if effect.is_some()
+                || before.iter().any(|operator| self.affected.contains(&operator.id))
+            {
                 self.attempt.affected_sinks.insert(sink.name.clone());
             }
             self.attempt.sinks.extend(effect.map(|effect| StateFinding {
@@ -227,29 +245,34 @@ impl Restore<'_> {
 
     fn refusals(&self) -> Vec<StateFinding> {
         let old = self.old.version;
-        let refused = |was| Some(finding(old, was, vec![self.refusal(was)?]));
+        let refused = |operator| Some(finding(old, operator, vec![self.refusal(operator)?]));
         old.graph.iter().filter_map(refused).collect()
     }
 
     /// Applies Flink's checks to a saved operator, in their order.
-    fn refusal(&self, was: &FlinkOperator) -> Option<(StateEffect, UpgradeCause)> {
-        let Some(is) = self.new.version.graph.iter().find(|operator| operator.id == was.id) else {
-            let is_refused = !was.states.is_empty() && !self.options.ignores_unclaimed;
+    fn refusal(&self, old_operator: &FlinkOperator) -> Option<(StateEffect, UpgradeCause)> {
+        let Some(new_operator) =
+            self.new.version.graph.iter().find(|operator| operator.id == old_operator.id)
+        else {
+            let is_refused = !old_operator.states.is_empty() && !self.options.ignores_unclaimed;
             return is_refused.then_some((Refused(Submission), UpgradeCause::Unclaimed));
         };
-        // Flink's `KeyGroupRangeAssignment.computeDefaultMaxParallelism`.
-        let derived = (was.parallelism.min(1 << 15) * 3 / 2).next_power_of_two();
-        let saved = was.max_parallelism.unwrap_or(derived.clamp(128, 1 << 15));
-        if let Some(both) = differing([saved, is.max_parallelism.unwrap_or(saved)]) {
+        // As in `KeyGroupRangeAssignment.computeDefaultMaxParallelism` of Flink 1.20 and 2.3.
+        let derived = (old_operator.parallelism.min(1 << 15) * 3 / 2).next_power_of_two();
+        let saved = old_operator.max_parallelism.unwrap_or(derived.clamp(128, 1 << 15));
+        if let Some(both) = differing([saved, new_operator.max_parallelism.unwrap_or(saved)]) {
             return Some((Refused(Submission), UpgradeCause::MaxParallelism(both)));
         }
-        if is.parallelism > saved {
-            return Some((Refused(Submission), UpgradeCause::Parallelism([saved, is.parallelism])));
+        if new_operator.parallelism > saved {
+            return Some((
+                Refused(Submission),
+                UpgradeCause::Parallelism([saved, new_operator.parallelism]),
+            ));
         }
-        if was.states.is_empty() || is.states.is_empty() {
+        if old_operator.states.is_empty() || new_operator.states.is_empty() {
             return None;
         }
-        let keys = [was.key.as_deref()?, is.key.as_deref()?];
+        let keys = [old_operator.key.as_deref()?, new_operator.key.as_deref()?];
         let backend = |version: &JobVersion| {
             options(&version.job.settings).value(STATE_BACKEND).name().unwrap_or("file").to_string()
         };
@@ -257,12 +280,15 @@ impl Restore<'_> {
             return Some((Refused(TaskStart), UpgradeCause::Backend));
         }
         let ty = |state: &NamedState| format!("{} {}", state.kind, row_type(&state.fields));
-        let types = shared(was, is).into_iter().find_map(|pair| differing(pair.map(ty)));
+        let types =
+            shared(old_operator, new_operator).into_iter().find_map(|pair| differing(pair.map(ty)));
         let keys = differing(keys.map(row_type)).map(UpgradeCause::KeyType);
         if let Some(cause) = keys.or(types.map(UpgradeCause::StateType)) {
             return Some((Refused(TaskStart), cause));
         }
-        let (StateShape::Pattern(old), StateShape::Pattern(new)) = (&was.shape, &is.shape) else {
+        let (StateShape::Pattern(old), StateShape::Pattern(new)) =
+            (&old_operator.shape, &new_operator.shape)
+        else {
             return None;
         };
         let (gone, _) = old.iter().find(|(name, _)| new.iter().all(|(other, _)| other != name))?;
@@ -270,15 +296,21 @@ impl Restore<'_> {
     }
 
     /// Sets the offsets of a new source. Returns the effects, each with the place that it concerns.
-    fn assign_offsets(&mut self, is: &FlinkOperator) -> Vec<(String, (StateEffect, UpgradeCause))> {
+    fn assign_offsets(
+        &mut self,
+        new_operator: &FlinkOperator,
+    ) -> Vec<(String, (StateEffect, UpgradeCause))> {
         let (old, mut effects) = (self.old.version, Vec::new());
-        let Some((table, at)) = source(self.new.version, is).zip(is.table) else { return effects };
-        let was = old.graph.iter().find(|operator| operator.id == is.id);
-        let saved = was.and_then(|was| source(old, was));
-        let (own, saved_places) = (places(table), saved.map(places).unwrap_or_default());
+        let Some((table, at)) = source(self.new.version, new_operator).zip(new_operator.table)
+        else {
+            return effects;
+        };
+        let old_operator = old.graph.iter().find(|operator| operator.id == new_operator.id);
+        let saved = old_operator.and_then(|old_operator| source(old, old_operator));
+        let (new_places, saved_places) = (places(table), saved.map(places).unwrap_or_default());
         let default = if table.connector == TableConnector::Kafka { "group-offsets" } else { "" };
         let mode = table.option("scan.startup.mode").unwrap_or(default).to_ascii_lowercase();
-        for place in &own {
+        for place in &new_places {
             let sources = old.graph.iter().filter_map(|operator| source(old, operator));
             let readers: Vec<_> = sources.filter(|source| places(source).contains(place)).collect();
             let (position, group) = (self.input.position(place), "properties.group.id");
@@ -286,6 +318,7 @@ impl Restore<'_> {
                 readers.iter().any(|reader| reader.option(group) == table.option(group));
             let resets_to_end = table.option("properties.auto.offset.reset") == Some("latest");
             let mut add = |effect, cause| effects.push((place.clone(), (effect, cause)));
+            // A source resumes from saved offsets if it has any, and else follows its startup mode.
             let start = match saved {
                 Some(_) if saved_places.contains(place) => position,
                 Some(saved) if is_kafka(saved) && is_kafka(table) => 0,
@@ -316,8 +349,9 @@ impl Restore<'_> {
             }
             self.new.offsets.insert((at, place.clone()), start);
         }
+        // A Kafka source keeps reading the topics in its restored state, even if they were removed.
         if is_kafka(table) && saved.is_some_and(is_kafka) {
-            for place in saved_places.into_iter().filter(|place| !own.contains(place)) {
+            for place in saved_places.into_iter().filter(|place| !new_places.contains(place)) {
                 self.new.offsets.insert((at, place.clone()), self.input.position(&place));
                 effects.push((place.clone(), (Mixed, UpgradeCause::StillReads(place))));
             }
@@ -330,83 +364,97 @@ impl Restore<'_> {
         let before = upstream(&self.new.version.graph, at);
         let sources = before.iter().filter(|operator| operator.inputs.is_empty());
         let reads = |table| sources.clone().any(|source| source.table == Some(table));
-        let own = self.new.offsets.iter().filter(|((table, _), _)| reads(*table));
-        own.map(|((_, place), start)| (place, *start)).collect()
+        let offsets = self.new.offsets.iter().filter(|((table, _), _)| reads(*table));
+        offsets.map(|((_, place), start)| (place, *start)).collect()
     }
 
+    /// Gives each saved state to the new operator with the same id, and returns the effects. Also
+    /// reports stateful operators that start empty in the middle of their input.
     fn assign_states(&mut self) -> Vec<StateFinding> {
         let (old, new) = (self.old.version, self.new.version);
-        let mut of_places = Vec::new();
-        for is in &new.graph {
-            let effects = self.assign_offsets(is);
-            self.affected
-                .extend(effects.iter().any(|(_, (effect, _))| *effect > Dropped).then_some(is.id));
-            of_places.extend(effects);
+        let mut offset_effects = Vec::new();
+        for new_operator in &new.graph {
+            let effects = self.assign_offsets(new_operator);
+            if effects.iter().any(|(_, (effect, _))| *effect > Dropped) {
+                self.affected.insert(new_operator.id);
+            }
+            offset_effects.extend(effects);
         }
         let (mut findings, mut restored) = (Vec::new(), BTreeSet::new());
         let mut lost_kinds = Vec::new();
-        for (at, was) in old.graph.iter().enumerate().filter(|(_, was)| !was.states.is_empty()) {
-            // The heir is the new operator that gets the state.
-            let heir = new.graph.iter().position(|operator| operator.id == was.id);
+        for (at, old_operator) in
+            old.graph.iter().enumerate().filter(|(_, old_operator)| !old_operator.states.is_empty())
+        {
+            // `heir` is the new operator that receives the state.
+            let heir = new.graph.iter().position(|operator| operator.id == old_operator.id);
             let unread = heir.map_or(UpgradeCause::Unclaimed, |heir| {
                 UpgradeCause::Unread(new.graph[heir].kind.name())
             });
-            let heir = heir.filter(|heir| !shared(was, &new.graph[*heir]).is_empty());
+            let heir = heir.filter(|heir| !shared(old_operator, &new.graph[*heir]).is_empty());
             let places = places_before(old, at);
             let starts_again = |place: &String| {
                 let starts = self.new.offsets.iter().filter(|((_, read), _)| read == place);
                 starts.map(|(_, start)| *start).max() == Some(0)
             };
-            let of_source = of_places
+            let source_effects = offset_effects
                 .iter()
-                .filter(|(place, _)| was.inputs.is_empty() && places.contains(place));
-            let of_source: Effects = of_source.map(|(_, effect)| effect.clone()).collect();
+                .filter(|(place, _)| old_operator.inputs.is_empty() && places.contains(place));
+            let source_effects: Effects =
+                source_effects.map(|(_, effect)| effect.clone()).collect();
             let effects = match heir {
-                _ if !of_source.is_empty() => of_source,
-                Some(_) if was.key.is_none() => Vec::new(),
+                _ if !source_effects.is_empty() => source_effects,
+                Some(_) if old_operator.key.is_none() => Vec::new(),
                 Some(heir) => {
-                    [self.compare(at, heir), self.transfer(was, &new.graph[heir])].concat()
+                    [self.compare(at, heir), self.transfer(old_operator, &new.graph[heir])].concat()
                 }
                 // A stop with a savepoint commits all that a sink has written.
-                None if was.key.is_none() => vec![(Dropped, unread)],
+                None if old_operator.key.is_none() => vec![(Dropped, unread)],
                 None if places.iter().all(starts_again) => vec![(Replayed, UpgradeCause::Rebuilt)],
                 None => vec![(Lost, unread)],
             };
-            self.affected
-                .extend(effects.iter().any(|(effect, _)| *effect > Dropped).then_some(was.id));
+            if effects.iter().any(|(effect, _)| *effect > Dropped) {
+                self.affected.insert(old_operator.id);
+            }
             restored.extend(heir);
-            lost_kinds
-                .extend(effects.iter().any(|(effect, _)| *effect == Lost).then_some(was.kind));
-            findings.push(finding(old, was, effects));
+            if effects.iter().any(|(effect, _)| *effect == Lost) {
+                lost_kinds.push(old_operator.kind);
+            }
+            findings.push(finding(old, old_operator, effects));
         }
-        for (at, is) in new.graph.iter().enumerate().filter(|(_, is)| !is.bolts.is_empty()) {
+        for (at, new_operator) in
+            new.graph.iter().enumerate().filter(|(_, new_operator)| !new_operator.bolts.is_empty())
+        {
             let resumes = self.starts(at).iter().any(|(_, start)| *start > 0);
             let starts_empty = resumes && !restored.contains(&at);
-            self.affected.extend(starts_empty.then_some(is.id));
-            if starts_empty && !lost_kinds.contains(&is.kind) {
-                lost_kinds.push(is.kind);
+            if starts_empty {
+                self.affected.insert(new_operator.id);
+            }
+            if starts_empty && !lost_kinds.contains(&new_operator.kind) {
+                lost_kinds.push(new_operator.kind);
                 let effects = vec![(Lost, UpgradeCause::StartsEmpty)];
-                findings.push(StateFinding { is_new: true, ..finding(new, is, effects) });
+                findings.push(StateFinding { is_new: true, ..finding(new, new_operator, effects) });
             }
         }
         findings
     }
 
-    /// Compares what Flink does not: the meaning of a state in the two jobs.
-    fn compare(&mut self, at: usize, heir: usize) -> Effects {
+    /// Compares the meaning of a state in the two jobs, which Flink does not check.
+    fn compare(&mut self, old_index: usize, heir: usize) -> Effects {
         let (old, new) = (self.old.version, self.new.version);
-        let (was, is, mut effects) = (&old.graph[at], &new.graph[heir], Vec::new());
-        let keys = [was, is].map(|operator| operator.key.as_deref().unwrap_or_default());
+        let (old_operator, new_operator, mut effects) =
+            (&old.graph[old_index], &new.graph[heir], Vec::new());
+        let keys = [old_operator, new_operator]
+            .map(|operator| operator.key.as_deref().unwrap_or_default());
         if let Some(cause) = other_meanings(keys).map(UpgradeCause::KeyMeaning) {
             effects.extend([(Mixed, cause.clone()), (Lost, cause)]);
         }
-        for pair in shared(was, is) {
+        for pair in shared(old_operator, new_operator) {
             let both = other_meanings(pair.map(|state| &state.fields[..]));
-            self.attempt.has_inexact_rows |= both.is_some() && is.bolts[0].recomputes;
+            self.attempt.has_inexact_rows |= both.is_some() && new_operator.bolts[0].recomputes;
             effects.extend(both.map(|both| (Mixed, UpgradeCause::Meaning(both))));
         }
-        let shapes =
-            [was, is].map(|operator| describe(&operator.shape).unwrap_or("SESSION".into()));
+        let shapes = [old_operator, new_operator]
+            .map(|operator| describe(&operator.shape).unwrap_or("SESSION".into()));
         let hop = |operator: &FlinkOperator| match operator.shape {
             StateShape::Windows(windows)
                 if !windows.is_cumulative
@@ -417,46 +465,52 @@ impl Restore<'_> {
             }
             _ => None,
         };
-        match (&was.shape, &is.shape, differing(shapes)) {
+        match (&old_operator.shape, &new_operator.shape, differing(shapes)) {
             (StateShape::Rows(old), StateShape::Rows(new), _) if new < old => {
                 effects.push((Mixed, UpgradeCause::Length([*old, *new])));
             }
             // The slices of a hopping window do not depend on its size.
-            _ if hop(was).is_some() && hop(was) == hop(is) => {}
+            _ if hop(old_operator).is_some() && hop(old_operator) == hop(new_operator) => {}
             // A drain leaves no open window.
-            (StateShape::Windows(_), ..) if self.options.drains && !was.bolts[0].recomputes => {}
+            (StateShape::Windows(_), ..)
+                if self.options.drains && !old_operator.bolts[0].recomputes => {}
             (.., Some(both)) => {
-                self.attempt.has_inexact_rows |= is.bolts[0].slicing.is_none() || !is.is_recorded;
+                self.attempt.has_inexact_rows |=
+                    new_operator.bolts[0].slicing.is_none() || !new_operator.is_recorded;
                 effects.push((Mixed, UpgradeCause::Meaning(both.clone())));
-                effects.extend(hop(is).map(|_| (Lost, UpgradeCause::Meaning(both))));
+                effects.extend(hop(new_operator).map(|_| (Lost, UpgradeCause::Meaning(both))));
             }
             _ => {}
         }
-        let old_places = places_before(old, at);
+        let old_places = places_before(old, old_index);
         for (place, start) in self.starts(heir) {
             let reread = self.input.position(place).saturating_sub(start);
             if reread > 0 && old_places.contains(place) {
                 effects.push((Doubled, UpgradeCause::Rereads(place.clone(), reread)));
             }
         }
-        let passed = [rules_on_updates(&old.graph, at), rules_on_updates(&new.graph, heir)];
-        if let Some(only) = exclusive(passed).filter(|_| is.reads_updates) {
-            effects.push((Mixed, UpgradeCause::Retractions(only)));
+        let passed = [rules_on_updates(&old.graph, old_index), rules_on_updates(&new.graph, heir)];
+        if let Some(exclusive_rules) = exclusive(passed)
+            && new_operator.reads_updates
+        {
+            effects.push((Mixed, UpgradeCause::Retractions(exclusive_rules)));
         }
-        let (mut old_rules, mut new_rules) = (rules(old, at), rules(new, heir));
+        let (mut old_rules, mut new_rules) = (rules(old, old_index), rules(new, heir));
         old_rules.extend(old_places);
         new_rules.extend(places_before(new, heir));
-        if let Some(only) = exclusive([old_rules, new_rules]).filter(|_| effects.is_empty()) {
-            effects.push((Stale, UpgradeCause::Rules(only)));
+        if let Some(exclusive_rules) = exclusive([old_rules, new_rules])
+            && effects.is_empty()
+        {
+            effects.push((Stale, UpgradeCause::Rules(exclusive_rules)));
         }
         effects
     }
 
     /// Moves the contents of a state to the new job.
-    fn transfer(&mut self, was: &FlinkOperator, is: &FlinkOperator) -> Effects {
+    fn transfer(&mut self, old_operator: &FlinkOperator, new_operator: &FlinkOperator) -> Effects {
         let (mut expired, mut is_drained) = (0, false);
-        for (at, new) in is.bolts.iter().enumerate() {
-            let old = was.bolts.get(at).unwrap_or(&was.bolts[0]);
+        for (at, new) in new_operator.bolts.iter().enumerate() {
+            let old = old_operator.bolts.get(at).unwrap_or(&old_operator.bolts[0]);
             let from = self.old.version.topology.find(&old.name);
             let Some((from, to)) = from.zip(self.new.version.topology.find(&new.name)) else {
                 continue;
@@ -469,9 +523,10 @@ impl Restore<'_> {
                 stopped_at: self.old.now.0 as i64,
                 restored_at: self.new.now.0 as i64,
             };
-            let is_pattern = matches!(is.shape, StateShape::Pattern(_));
+            let is_pattern = matches!(new_operator.shape, StateShape::Pattern(_));
             if !transfer.is_possible()
-                || is_pattern && (was.shape != is.shape || old.rows[0].1 != new.rows[0].1)
+                || is_pattern
+                    && (old_operator.shape != new_operator.shape || old.rows[0].1 != new.rows[0].1)
             {
                 self.attempt.has_inexact_rows = true;
                 continue;
@@ -481,11 +536,14 @@ impl Restore<'_> {
                 keys = keys.iter().flat_map(|key| transfer.convert(key)).collect();
             }
             expired = keys.iter().filter(|key| transfer.expires(key)).count();
-            let has_windows = is.kind.has_windows();
+            let has_windows = new_operator.kind.has_windows();
             is_drained = self.options.drains && has_windows && !from.timing.has_processing_timers;
 
-            let watermark =
-                if is.kind.stores_watermark() && !is_drained { watermark } else { i64::MIN };
+            let watermark = if new_operator.kind.stores_watermark() && !is_drained {
+                watermark
+            } else {
+                i64::MIN
+            };
             self.new.driver.harness.import_state(to.id, watermark, &keys);
             self.new.driver.auditor.get().adopt_states(&self.old_audit, from.id, to.id);
         }

@@ -1,9 +1,9 @@
-//! The final rows of two versions of a script that both read the whole input.
+//! Compares the final rows of two versions of a script that both read the whole input.
 
 use std::collections::BTreeSet;
 
 use stormglass_api::value::Value;
-use stormglass_reference_sql::meaning::RowCounts;
+use stormglass_reference_sql::batch_result::RowCounts;
 use stormglass_runner::difference::RowDifference;
 use stormglass_sql_operators::stateless::Step;
 use stormglass_sql_plan::Script;
@@ -50,7 +50,7 @@ impl RowChanges {
     fn new(names: [Vec<String>; 2], key: Option<&[usize]>, tables: [RowCounts; 2]) -> RowChanges {
         let columns = names[1].iter().filter(|name| names[0].contains(name)).cloned().collect();
         let mut rows = RowChanges { columns, ..RowChanges::default() };
-        let index = |all: &[String], name: &String| all.iter().position(|other| other == name);
+        let index = |items: &[String], name: &String| items.iter().position(|other| other == name);
         let [old, new] = [0, 1].map(|side| {
             let shared = rows.columns.iter().filter_map(|name| index(&names[side], name));
             let shared = Vec::from_iter(shared);
@@ -65,8 +65,8 @@ impl RowChanges {
         let key: Option<Vec<usize>> =
             key.and_then(|key| key.iter().map(|at| index(&rows.columns, &names[1][*at])).collect());
         let is_unique = |key: &Vec<usize>| {
-            [&rows.gone, &rows.added].iter().all(|all| {
-                BTreeSet::from_iter(all.iter().map(|row| project(row, key))).len() == all.len()
+            [&rows.gone, &rows.added].iter().all(|items| {
+                BTreeSet::from_iter(items.iter().map(|row| project(row, key))).len() == items.len()
             })
         };
         let key = key.filter(is_unique);
@@ -91,12 +91,12 @@ impl RowChanges {
 /// Returns the columns of a sink that follow from the keys of its last aggregation.
 fn group_key(script: &Script, sink: &str) -> Option<Vec<usize>> {
     fn is_key(relation: &Relation, at: usize) -> bool {
-        let below = match &relation.operator {
+        let read_columns = match &relation.operator {
             Operator::Group { keys, .. } => return at < keys.len(),
             Operator::Step(Step::Filter(_)) => Some([at].into()),
             _ => projection(relation).and_then(|row| row.get(at).map(columns_read)),
         };
-        let both = relation.inputs.first().zip(below);
+        let both = relation.inputs.first().zip(read_columns);
         both.is_some_and(|(input, read)| {
             !read.is_empty() && read.iter().all(|at| is_key(input, *at))
         })
@@ -108,7 +108,8 @@ fn group_key(script: &Script, sink: &str) -> Option<Vec<usize>> {
 
 /// Gives a table that has moved to another place the same records in both places.
 fn with_moved_tables(scripts: [&Script; 2], input: &UpgradeInput) -> UpgradeInput {
-    let read = scripts.map(|it| BTreeSet::from_iter(it.sources().into_iter().flat_map(places)));
+    let read =
+        scripts.map(|script| BTreeSet::from_iter(script.sources().into_iter().flat_map(places)));
     let mut records = input.records.clone();
     for [old, new] in source_pairs(scripts).into_iter().map(|pair| pair.map(places)) {
         let ([old], [new]) = (&old[..], &new[..]) else { continue };
@@ -118,15 +119,19 @@ fn with_moved_tables(scripts: [&Script; 2], input: &UpgradeInput) -> UpgradeInpu
         let has_old = records.iter().any(|(place, _)| place == old);
         let (from, to) = if has_old { (old, new) } else { (new, old) };
         for (place, record) in std::mem::take(&mut records) {
-            records.extend((place == *from).then(|| (to.clone(), record.clone())));
-            records.extend((place != *to).then_some((place, record)));
+            if place == *from {
+                records.push((to.clone(), record.clone()));
+            }
+            if place != *to {
+                records.push((place, record));
+            }
         }
     }
     UpgradeInput { stop: records.len(), records, sampled: input.sampled.clone(), ..*input }
 }
 
-/// Whether the inputs reach each condition and branch in which the versions of a sink differ. One
-/// is reached if another value in its place changes a row, or fails the job.
+/// Whether the inputs exercise each condition and branch in which the versions of a sink differ.
+/// One is exercised if replacing it with a constant changes a row, or fails the job.
 pub fn reaches_edits(scripts: [&Script; 2], sink: &SinkPair, inputs: &[UpgradeInput]) -> bool {
     let inputs = scripts.map(|script| {
         let moved = inputs.iter().map(|input| with_moved_tables(scripts, input));
@@ -168,7 +173,8 @@ pub fn compare_rows(
         let changes = job.finish(input).map_err(|error| error.0);
         let defect = job.violation().map(|why| format!("a defect of Stormglass in {why}"));
         let obstacle = job.host_failure.take().map(|failure| failure.to_string()).or(defect);
-        let planned: Vec<PlannedSink> = version.sinks.iter().map(|(it, _)| it.clone()).collect();
+        let planned: Vec<PlannedSink> =
+            version.sinks.iter().map(|(sink, _)| sink.clone()).collect();
         obstacle.map_or(Ok(changes.map(|changes| (planned, changes))), Err)
     };
     let runs = match [run(0)?, run(1)?] {
@@ -179,7 +185,8 @@ pub fn compare_rows(
         let table = |side: usize| {
             let (planned, changes) = &runs[side];
             let sink = planned.iter().find(|sink| sink.name == pair.names[side])?;
-            let output = scripts[side].outputs().into_iter().find(|it| it.sink == sink.name)?;
+            let output =
+                scripts[side].outputs().into_iter().find(|output| output.sink == sink.name)?;
             let names = Vec::from_iter(output.columns.into_iter().map(|(name, _)| name));
             let key = sink.upsert_key.clone().or_else(|| group_key(scripts[side], &sink.name));
             Some((names, key, final_table(sink, &[changes])?))

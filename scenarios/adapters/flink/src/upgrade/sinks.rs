@@ -1,4 +1,7 @@
-//! The rows that the old job leaves in sinks whose results are updated.
+//! Checks whether the rows that the old job left in updating sinks fit the new job.
+//!
+//! A place is a storage location such as a topic. The meaning of a field is the expression that
+//! computes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,14 +20,16 @@ pub(super) fn sinks(version: &JobVersion) -> impl Iterator<Item = (usize, &SinkL
 }
 
 /// Returns the reason why the rows in a sink are not those that the new job assumes to be there.
+/// `at` is the sink's last operator, and `resumes` says whether its sources continue from an
+/// offset.
 pub(super) fn effect(
     [old, new]: [&JobVersion; 2],
     at: usize,
-    is: &SinkLayout,
+    new_sink: &SinkLayout,
     resumes: bool,
 ) -> Option<(StateEffect, UpgradeCause)> {
-    let place = is.place.as_ref()?;
-    let difference = |(old_at, was): (usize, &SinkLayout)| {
+    let place = new_sink.place.as_ref()?;
+    let difference = |(old_at, old_sink): (usize, &SinkLayout)| {
         let by_name = |sink: &SinkLayout| -> BTreeSet<_> {
             let meanings = sink.row.iter().map(|field| field.meaning.clone());
             sink.names.iter().cloned().zip(meanings).collect()
@@ -33,20 +38,22 @@ pub(super) fn effect(
             let fields = Vec::from_iter(sink.key.iter().map(|at| sink.row[*at].clone()));
             format!("the key {}({})", sink.key_format, meanings(&fields))
         };
-        let rows = differing([was, is].map(|sink| meanings(&sink.row)));
+        let rows = differing([old_sink, new_sink].map(|sink| meanings(&sink.row)));
         let rules = [rules_on_updates(&old.graph, old_at), rules_on_updates(&new.graph, at)];
         let rules = exclusive(rules).map(|both| {
             both.map(|conditions| {
                 if conditions.is_empty() { "no condition".into() } else { conditions.join(", ") }
             })
         });
-        differing([was, is].map(key)).or(rules).or(rows.filter(|_| by_name(was) != by_name(is)))
+        differing([old_sink, new_sink].map(key))
+            .or(rules)
+            .or(rows.filter(|_| by_name(old_sink) != by_name(new_sink)))
     };
-    let earlier = sinks(old).filter(|(_, was)| was.place.as_ref() == Some(place));
+    let earlier = sinks(old).filter(|(_, old_sink)| old_sink.place.as_ref() == Some(place));
     // The minimum is `Some(None)` if any old sink of this place writes the same rows.
-    match earlier.map(difference).min().filter(|_| is.has_updates) {
+    match earlier.map(difference).min().filter(|_| new_sink.has_updates) {
         Some(both) => Some((Outdated, UpgradeCause::OldRows(both?))),
-        None => (resumes && is.has_updates).then_some((Lost, UpgradeCause::NewSink)),
+        None => (resumes && new_sink.has_updates).then_some((Lost, UpgradeCause::NewSink)),
     }
 }
 

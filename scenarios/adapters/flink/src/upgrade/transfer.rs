@@ -1,4 +1,8 @@
-//! Converts the state of one of our bolts for another, by position, as Flink reads its bytes.
+//! Converts the state of an old bolt for a new one by field position, as Flink does when it
+//! deserializes the bytes.
+//!
+//! A bolt of the built-in engine keeps the state of a key in named cells. Its `BoltLayout` says
+//! which of those values Flink would store, and in which order.
 
 use std::collections::BTreeMap;
 
@@ -35,6 +39,7 @@ fn int(value: &Value) -> i64 {
     value.as_int().unwrap_or(0)
 }
 
+/// Packs rows into the paged list in which a bolt stores many rows.
 fn paged(rows: impl Iterator<Item = Vec<Value>>) -> Value {
     let mut pages = Vec::new();
     for row in rows {
@@ -67,8 +72,8 @@ impl<'a> StateTransfer<'a> {
         first(self.old_cells) == first(self.new_cells) && self.old.rows.len() == self.new.rows.len()
     }
 
-    /// Returns the old column for each column of a new row. Those that only we store follow their
-    /// meaning.
+    /// Returns the old column for each column of a new row. Columns that Flink stores are matched
+    /// by position, and those that only our bolt stores by their meaning.
     fn columns(&self, side: usize) -> Vec<Option<usize>> {
         let ((old, old_stored), (new, stored)) = (&self.old.rows[side], &self.new.rows[side]);
         let source = |at: usize| match stored.iter().position(|other| *other == at) {
@@ -125,6 +130,7 @@ impl<'a> StateTransfer<'a> {
         let side = usize::from(matches!(known, Some(Right | RightBuffer | Versions)));
         let named = |name| self.old_cells.iter().zip(saved).find(|(cell, _)| cell.name == name);
         let index = named(AllRows.name()).map_or(&[][..], |(_, value)| value.items());
+        // A cell that the old bolt lacks is empty, unless it must be built for a new time to live.
         let Some((old_cell, value)) = named(cell.name) else {
             return match known {
                 Some(Expires) => now.saturating_add(nanos(new.ttl)).into(),
@@ -203,6 +209,7 @@ impl<'a> StateTransfer<'a> {
         }
     }
 
+    /// Converts the state of one key. Window slices can yield several keys, or none.
     pub(super) fn convert(&self, (key, saved): &KeyState) -> Vec<KeyState> {
         let StateTransfer { old, new, .. } = self;
         let value = |(at, field): (usize, &Option<usize>)| {
@@ -214,20 +221,24 @@ impl<'a> StateTransfer<'a> {
             false => new.key.iter().enumerate().map(value).collect(),
         };
         let cells: Vec<Value> = self.new_cells.iter().map(|cell| self.cell(cell, saved)).collect();
-        let (Some(was), Some(is)) = (&old.slicing, &new.slicing) else { return vec![(key, cells)] };
+        let (Some(old_slicing), Some(new_slicing)) = (&old.slicing, &new.slicing) else {
+            return vec![(key, cells)];
+        };
         // Flink finds a slice by its end, so those off the new grid form series of their own. Each
         // gets a longer key, which no row has.
         let (all_slices, next_end) = (cells[0].items(), int(&cells[1]));
         let end = |slice: &Value| int(&slice.items()[0]);
-        let phase = |end: i64| (end - is.windows.offset).rem_euclid(is.windows.step);
+        let phase =
+            |end: i64| (end - new_slicing.windows.offset).rem_euclid(new_slicing.windows.step);
         let mut series = BTreeMap::<i64, Vec<Value>>::new();
-        for slice in all_slices.iter().filter(|slice| was.last_end(end(slice)) >= next_end) {
+        for slice in all_slices.iter().filter(|slice| old_slicing.last_end(end(slice)) >= next_end)
+        {
             series.entry(phase(end(slice))).or_default().push(slice.clone());
         }
         let state = |(own_phase, slices): (i64, Vec<Value>)| {
             let ends = slices.iter().map(end).chain([next_end]);
             let first_end = ends.filter(|end| *end >= next_end && phase(*end) == own_phase).min();
-            let timer = first_end.map(|end| is.deadline(end));
+            let timer = first_end.map(|end| new_slicing.deadline(end));
             let [first_end, timer] =
                 [first_end, timer].map(|time| time.map_or(Value::Null, Value::Int));
             let key =

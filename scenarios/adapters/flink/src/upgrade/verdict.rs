@@ -1,4 +1,7 @@
-//! The verdict on a start from a savepoint, and the rows in which it differs.
+//! The verdict on a start from a savepoint, and the rows that differ from an uninterrupted job's.
+//!
+//! An effect is something that a restore does to state without an error, such as losing it. A sink
+//! is audited if the operators before it were checked against their specifications.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,8 +33,8 @@ impl UpgradeAllowance {
         if name == Scenario::FLINK_REFUSAL {
             return Ok(Self::FlinkRefusal);
         }
-        let found = StateEffect::SILENT.into_iter().find(|effect| effect.name() == name);
-        found
+        let known = StateEffect::SILENT.into_iter().find(|effect| effect.name() == name);
+        known
             .map(Self::Effect)
             .ok_or_else(|| suggest(name, StateEffect::SILENT.map(StateEffect::name), "effects"))
     }
@@ -45,11 +48,11 @@ impl UpgradeAllowance {
     }
 }
 
-/// A failure of a start, a doubt about it, or the claim that holds without either.
+/// A failure of a start, a reason why it is inconclusive, or the claim if it passes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StartFinding {
     /// Stormglass differs from its references in this way.
-    Broken(String),
+    InvariantViolated(String),
     Refused(RefusalPhase),
     /// Flink reports no error, but state is harmed in these ways, of which not all are allowed.
     Wrong(Vec<StateEffect>),
@@ -74,8 +77,8 @@ pub enum StartFinding {
     Stale,
     NoRows,
     EqualRows,
-    /// Changes differ, but the final tables are what the script means.
-    AsMeant,
+    /// Changes differ, but the final tables equal the batch result.
+    AsBatchResult,
     /// The rows are those after a restart of the unchanged new job.
     AsAfterRestart,
 }
@@ -98,9 +101,10 @@ pub struct ChangeSample {
 }
 
 /// Returns the changes of a sink that `others` lacks. The sample prefers new rows to retractions.
-fn surplus(sink: &str, own: &SinkChanges, others: &SinkChanges) -> ChangeSample {
-    let [others, own] = [others, own].map(|changes| changes.get(sink).into_iter().flatten());
-    let difference = RowDifference::between(others, own, |row| *row);
+fn surplus(sink: &str, changes_here: &SinkChanges, others: &SinkChanges) -> ChangeSample {
+    let [others, changes_here] =
+        [others, changes_here].map(|changes| changes.get(sink).into_iter().flatten());
+    let difference = RowDifference::between(others, changes_here, |row| *row);
     let mut rows = Vec::from_iter(difference.surplus());
     rows.sort_by_key(|row| row[0].as_str() == Some("-U"));
     let first = rows.iter().map(|row| row.iter().map(Value::unquoted).collect());
@@ -128,8 +132,8 @@ impl UpgradeFindings {
         differing.map(|rows| rows.sink).filter(|sink| attempt.unaudited.contains(sink)).collect()
     }
 
-    /// Judges an attempt to start the `new` script, and compares it with an uninterrupted job.
-    pub fn judge(
+    /// Checks an attempt to start the `new` script, and compares it with an uninterrupted job.
+    pub fn verdict(
         &self,
         attempt: &RestoreAttempt,
         new: &Script,
@@ -145,14 +149,18 @@ impl UpgradeFindings {
         let is_as_restart = |difference: &SinkDifference| {
             let is_other = |other: &SinkDifference| other.sink != difference.sink;
             !difference.is_final_table
-                && restarted.as_ref().is_some_and(|all| all.iter().all(is_other))
+                && restarted.as_ref().is_some_and(|remaining| remaining.iter().all(is_other))
         };
-        let is_as_meant =
-            |difference: &SinkDifference| attempt.is_as_meant.get(&difference.sink) == Some(&true);
+        let equals_batch_result = |difference: &SinkDifference| {
+            attempt.equals_batch_result.get(&difference.sink) == Some(&true)
+        };
         let is_affected =
             |difference: &SinkDifference| attempt.affected_sinks.contains(&difference.sink);
+        // A difference is harmless if the upgrade does not affect the sink, and either its table
+        // equals the batch result or a plain restart gives the same changes.
         let (harmless, sinks): (Vec<_>, Vec<_>) = sinks.into_iter().partition(|difference| {
-            !is_affected(difference) && (is_as_meant(difference) || is_as_restart(difference))
+            !is_affected(difference)
+                && (equals_batch_result(difference) || is_as_restart(difference))
         });
         let unexplained = sinks.iter().find(|difference| !is_affected(difference));
         let states = attempt.states.iter().chain(&attempt.sinks);
@@ -164,31 +172,31 @@ impl UpgradeFindings {
         let mut unaudited = self.unaudited_sinks(attempt, new);
         unaudited.retain(|sink| !allowed.contains(&UpgradeAllowance::UnauditedSink(sink.clone())));
         let violation = self.violation.as_ref().or(attempt.violation.as_ref());
-        let mut failures = Vec::from_iter(violation.cloned().map(Broken));
+        let mut failures = Vec::from_iter(violation.cloned().map(InvariantViolated));
         failures.extend(attempt.refusal().map(Refused));
         if !harms.iter().all(is_allowed) {
             failures.push(Wrong(harms.clone()));
         }
-        let mut doubts = Vec::from_iter(attempt.outputs.is_none().then_some(NotRun));
-        doubts.extend(self.replaced_function.clone().map(ReplacedFunction));
-        doubts.extend(self.moved_table.clone().map(MovedTable));
-        // Each of these doubts would explain wrong rows.
-        if doubts.is_empty() {
+        let mut reasons = Vec::from_iter(attempt.outputs.is_none().then_some(NotRun));
+        reasons.extend(self.replaced_function.clone().map(ReplacedFunction));
+        reasons.extend(self.moved_table.clone().map(MovedTable));
+        // Each of these reasons would explain wrong rows.
+        if reasons.is_empty() {
             failures.extend(self.wrong_on_flink.clone().map(WrongOnFlink));
             match unexplained.map(|difference| difference.sink.clone()) {
                 Some(sink)
                     if self.flink.is_some()
                         && !self.is_changed
-                        && attempt.is_as_meant.contains_key(&sink) =>
+                        && attempt.equals_batch_result.contains_key(&sink) =>
                 {
                     failures.push(WrongAfterRestore(sink))
                 }
-                sink => doubts.extend(sink.map(Unexplained)),
+                sink => reasons.extend(sink.map(Unexplained)),
             }
         }
-        doubts.extend(unaudited.into_iter().map(Unaudited));
+        reasons.extend(unaudited.into_iter().map(Unaudited));
         if harms.is_empty() && has_no_rows && self.is_changed {
-            doubts.push(ChangedWithoutRows);
+            reasons.push(ChangedWithoutRows);
         }
         let claim = if !harms.is_empty() {
             Allowed(harms)
@@ -198,14 +206,14 @@ impl UpgradeFindings {
             NoRows
         } else if sinks.is_empty() && harmless.is_empty() {
             EqualRows
-        } else if sinks.is_empty() && harmless.iter().all(is_as_meant) {
-            AsMeant
+        } else if sinks.is_empty() && harmless.iter().all(equals_batch_result) {
+            AsBatchResult
         } else {
             AsAfterRestart
         };
-        let failures = failures.into_iter().map(|failure| (Verdict::Broken, failure));
-        let doubts = doubts.into_iter().map(|doubt| (Verdict::CouldNotJudge, doubt));
-        let (verdict, finding) = decide(claim, failures.chain(doubts));
+        let failures = failures.into_iter().map(|failure| (Verdict::Failed, failure));
+        let reasons = reasons.into_iter().map(|reason| (Verdict::Inconclusive, reason));
+        let (verdict, finding) = decide(claim, failures.chain(reasons));
         (verdict, finding, sinks)
     }
 }

@@ -1,4 +1,7 @@
-//! One of the two jobs of an upgrade, and the schedule by which it reads the input.
+//! The old or the new job of an upgrade, and how it is run over the input.
+//!
+//! The built-in engine computes the rows and the state, unless the job runs on a real Flink. A
+//! place is a storage location such as `kafka:orders`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +14,7 @@ use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
 use stormglass_flink_jobs::script::HostedDriver;
 use stormglass_flink_jobs::script::topology::{check_tables, insert_into};
-use stormglass_reference_sql::meaning::{Meaning, RowCounts};
+use stormglass_reference_sql::batch_result::{BatchResult, RowCounts};
 use stormglass_reference_sql::naive::SinkQuery;
 use stormglass_reference_sql::run_oracle::on_flink::{column_types, with_sorted_maps};
 use stormglass_reference_sql::schedule::{
@@ -45,22 +48,22 @@ pub(super) struct JobVersion {
     pub(super) sinks: Vec<(PlannedSink, SinkQuery)>,
 }
 
-/// The meaning of a sink over the whole input.
-pub(super) struct SinkMeaning<'a> {
+/// The batch result of a sink over the whole input.
+pub(super) struct SinkBatchResult<'a> {
     pub(super) sink: &'a PlannedSink,
-    meaning: Meaning,
+    batch_result: BatchResult,
 }
 
-impl SinkMeaning<'_> {
+impl SinkBatchResult<'_> {
     /// Whether the query leaves at most some values open, and not which rows exist.
     pub(super) fn knows_all_rows(&self) -> bool {
-        self.meaning.openings().iter().all(|part| part.column.is_some())
+        self.batch_result.openings().iter().all(|part| part.column.is_some())
     }
 
     /// Whether the table after these changes is one that the query allows.
     pub(super) fn allows(&self, before: &SinkChanges, after: &SinkChanges) -> bool {
         final_table(self.sink, &[before, after])
-            .is_some_and(|table| self.meaning.difference(&table).is_empty())
+            .is_some_and(|table| self.batch_result.difference(&table).is_empty())
     }
 }
 
@@ -77,7 +80,9 @@ impl JobVersion {
     /// Whether each operator with state in the `old` job finds its id in this one.
     pub(super) fn claims_all_of(&self, old: &JobVersion) -> bool {
         let mut saved = old.graph.iter().filter(|operator| !operator.states.is_empty());
-        saved.all(|was| self.graph.iter().any(|is| is.id == was.id))
+        saved.all(|old_operator| {
+            self.graph.iter().any(|new_operator| new_operator.id == old_operator.id)
+        })
     }
 
     pub(super) fn new(
@@ -89,12 +94,12 @@ impl JobVersion {
         // Our stored rows have columns that Flink prunes. A retraction finds its row only if both
         // jobs fill the same ones.
         for table in &mut job.tables {
-            let (own, mut used) = (&table.description, table.used.clone());
+            let (description, mut used) = (&table.description, table.used.clone());
             let tables = both.iter().flat_map(|version| &version.job.tables);
-            for other in tables.filter(|table| table.description.place == own.place) {
+            for other in tables.filter(|table| table.description.place == description.place) {
                 for (column, &is_read) in other.description.columns.iter().zip(&other.used) {
                     let is_stored = is_read && column.origin != ColumnOrigin::Computed;
-                    for (own_column, is_used) in own.columns.iter().zip(&mut used) {
+                    for (own_column, is_used) in description.columns.iter().zip(&mut used) {
                         *is_used |= is_stored && own_column == column;
                     }
                 }
@@ -185,6 +190,7 @@ impl<'a> RunningJob<'a> {
         Ok(())
     }
 
+    /// Runs a step on Flink if the job runs there, and else on the built-in engine.
     fn execute(&mut self, step: &InputStep) -> Result<SinkChanges, ComponentError> {
         let Some((flink, loaded)) = self.flink.as_mut().zip(self.version.loaded.as_ref()) else {
             return self.driver.step(step);
@@ -192,7 +198,8 @@ impl<'a> RunningJob<'a> {
         self.needs_own_state = self.needs_own_state && self.driver.step(step).is_ok();
         let rows = flink.step(step).map_err(|failure| {
             let error = ComponentError(failure.to_string());
-            self.host_failure = Some(failure).filter(|it| it.kind != HostFailureKind::Exception);
+            self.host_failure =
+                Some(failure).filter(|failure| failure.kind != HostFailureKind::Exception);
             error
         })?;
         let mut changes = SinkChanges::new();
@@ -209,18 +216,18 @@ impl<'a> RunningJob<'a> {
     pub(super) fn own_changes(&self) -> Option<SinkChanges> {
         let schedule = Schedule { race: None, steps: self.steps.clone() };
         let result = schedule.run(&self.version.job, &self.version.topology).ok()?;
-        let mut all = SinkChanges::new();
+        let mut by_sink = SinkChanges::new();
         for (sink, changes) in result.changes.into_iter().flatten() {
-            all.entry(sink).or_default().extend(changes);
+            by_sink.entry(sink).or_default().extend(changes);
         }
-        Some(all)
+        Some(by_sink)
     }
 
     /// Processes the unread records before `end`. Each is a step, and a checkpoint follows each
     /// series of records of one place.
     pub(super) fn read(&mut self, input: &UpgradeInput, end: usize) -> Outcome {
         let (records, mut last_offsets) = (&input.records[..end], BTreeMap::new());
-        for (at, (place, record)) in records.iter().enumerate() {
+        for (index, (place, record)) in records.iter().enumerate() {
             let offset = *last_offsets.entry(place).and_modify(|last| *last += 1).or_insert(0);
             let mut step = InputStep::default();
             for ((table, table_place), next) in &mut self.offsets {
@@ -231,7 +238,9 @@ impl<'a> RunningJob<'a> {
                     step.records.push(StepRecord { table, position, record: record.clone() });
                 }
             }
-            if at + 1 != input.stop && records.get(at + 1).is_some_and(|(next, _)| next == place) {
+            if index + 1 != input.stop
+                && records.get(index + 1).is_some_and(|(next, _)| next == place)
+            {
                 step.end = StepEnd::Nothing;
             }
             self.now = self.now.max(input.epoch + record.arrival.since(Instant::ZERO) + self.lag);
@@ -299,23 +308,28 @@ impl<'a> RunningJob<'a> {
         defects::in_plan(&self.version.job, &self.version.topology, sink, &self.steps)
     }
 
-    /// Returns the meanings that the sinks have for the records so far.
-    pub(super) fn meanings(&self) -> Result<Vec<SinkMeaning<'a>>, ComponentError> {
+    /// Returns the batch results that the sinks have for the records so far.
+    pub(super) fn batch_results(&self) -> Result<Vec<SinkBatchResult<'a>>, ComponentError> {
         let mut inputs = Vec::new();
         for table in &self.version.job.tables {
             let mut input = TableInput { in_order: true, ..TableInput::default() };
             for (number, step) in (0..).zip(&self.steps) {
-                for own in step.records.iter().filter(|record| record.table == table.name) {
-                    input.push_record(table, &own.record, own.position, Some(number))?;
+                for step_record in step.records.iter().filter(|record| record.table == table.name) {
+                    input.push_record(
+                        table,
+                        &step_record.record,
+                        step_record.position,
+                        Some(number),
+                    )?;
                 }
             }
             inputs.push(input);
         }
-        let meanings = self.version.sinks.iter().filter_map(|(sink, query)| {
-            let mut meaning = query.meaning(&inputs).ok()?;
-            meaning.sort_maps();
-            Some(SinkMeaning { sink, meaning })
+        let batch_results = self.version.sinks.iter().filter_map(|(sink, query)| {
+            let mut batch_result = query.batch_result(&inputs).ok()?;
+            batch_result.sort_maps();
+            Some(SinkBatchResult { sink, batch_result })
         });
-        Ok(meanings.collect())
+        Ok(batch_results.collect())
     }
 }

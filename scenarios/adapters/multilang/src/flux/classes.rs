@@ -48,11 +48,11 @@ pub(super) fn refuse(entry: &Entry, help: &str) -> Diagnostic {
 
 /// Returns the `ref` and `reflist` values at any depth.
 fn references(entry: &Entry) -> Vec<Entry> {
-    let own =
+    let direct =
         entry.require("ref").into_iter().chain(entry.get("reflist").items().unwrap_or_default());
     let items = entry.items().unwrap_or_default();
     let inner = items.into_iter().chain(entry.fields().unwrap_or_default().into_values());
-    own.chain(inner.flat_map(|item| references(&item))).collect()
+    direct.chain(inner.flat_map(|item| references(&item))).collect()
 }
 
 impl FluxComponent {
@@ -78,7 +78,7 @@ impl FluxComponent {
                 return Err(refuse(
                     entry,
                     &format!(
-                        "replace it with a program: `className: {shell}` and `constructorArgs: \
+                        "replace it with a subprocess: `className: {shell}` and `constructorArgs: \
                          [[python3, FILE.py], [FIELD]]`; an include with `override: true` does \
                          that by id"
                     ),
@@ -103,7 +103,7 @@ impl FluxComponent {
             streams: BTreeMap::new(),
             inputs: Vec::new(),
         };
-        match kind.is_program() {
+        match kind.is_subprocess() {
             true => component.read_shell(entry)?,
             false => component.read_kafka(entry, beans, notes)?,
         }
@@ -122,6 +122,7 @@ impl FluxComponent {
         Ok(component)
     }
 
+    /// Reads the command and streams of a `FluxShellSpout` or `FluxShellBolt`.
     fn read_shell(&mut self, entry: &Entry) -> Result<(), Diagnostic> {
         let arguments = entry.require("constructorArgs")?;
         match &arguments.items()?[..] {
@@ -131,13 +132,15 @@ impl FluxComponent {
             }
             _ => {
                 return Err(arguments
-                    .error("these are not a command and its fields")
+                    .error("the arguments must be a command and its fields")
                     .help("write [[python3, split.py], [word]]"));
             }
         }
         for property in entry.get("properties").items()? {
             let mut name = property.with_keys("name value")?.require("name")?.text()?;
-            name.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
+            if let Some(first) = name.get_mut(..1) {
+                first.make_ascii_uppercase();
+            }
             self.call(&property, &format!("set{name}"), &[property.get("value")])?;
         }
         for method in entry.get("configMethods").items()? {
@@ -158,6 +161,7 @@ impl FluxComponent {
         Ok(())
     }
 
+    /// Applies a configuration method or property setter of a shell component.
     fn call(&mut self, entry: &Entry, method: &str, arguments: &[Entry]) -> Result<(), Diagnostic> {
         match (method, arguments) {
             ("setDefaultStream", [fields]) => self.declare(DEFAULT_STREAM.into(), fields)?,
@@ -183,15 +187,17 @@ impl FluxComponent {
         Ok(())
     }
 
-    /// Copies the properties of a Kafka object that bear on the result to `conf`, where the
-    /// scenario accounts for them.
+    /// Copies the properties of a Kafka object that affect the result to `conf`, where the scenario
+    /// reports them.
     fn keep_unsimulated(&mut self, object: &Entry) -> Result<(), Diagnostic> {
         for call in
             [object.get("properties").items()?, object.get("configMethods").items()?].concat()
         {
             let name = call.require("name")?.text()?;
             let mut name = name.strip_prefix("set").unwrap_or(&name).to_string();
-            name.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
+            if let Some(first) = name.get_mut(..1) {
+                first.make_ascii_lowercase();
+            }
             let argument = call.get("args").items()?.into_iter().next();
             let value = argument.unwrap_or_else(|| call.get("value")).json();
             if kafka_property(&name, &value).is_some() {
@@ -209,8 +215,8 @@ impl FluxComponent {
         notes: &mut Vec<String>,
     ) -> Result<(), Diagnostic> {
         self.keep_unsimulated(entry)?;
-        let (mut open, mut seen) = (references(entry), BTreeSet::new());
-        while let Some(reference) = open.pop() {
+        let (mut unvisited, mut seen) = (references(entry), BTreeSet::new());
+        while let Some(reference) = unvisited.pop() {
             let id = reference.text()?;
             let bean = beans
                 .get(id.as_str())
@@ -246,7 +252,7 @@ impl FluxComponent {
                 }));
             }
             if seen.insert(id) {
-                open.extend(references(bean));
+                unvisited.extend(references(bean));
             }
         }
         if self.kind.is_spout() {

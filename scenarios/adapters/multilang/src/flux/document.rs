@@ -1,4 +1,4 @@
-//! A Flux file as a tree: placeholders, merge keys, and the scalars of YAML 1.1.
+//! Parses a Flux file into a tree, with placeholders, merge keys, and the scalars of YAML 1.1.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::secrets::Secrets;
 use stormglass_format::yaml::{YamlNode, YamlValue, error_at};
 
-/// The surroundings of a Flux file.
+/// The files, properties and environment that a Flux file can refer to.
 pub struct FluxFiles<'a> {
     /// Returns the text of a file, by its path from the working directory.
     pub read: &'a dyn Fn(&str) -> Result<String, Diagnostic>,
@@ -55,15 +55,16 @@ fn properties(text: &str) -> BTreeMap<String, String> {
 }
 
 impl FluxFiles<'_> {
-    /// Reads a file. In each line, Flux takes the text from the last `${` to the last `}` as a
-    /// name.
+    /// Reads a file and fills in its placeholders. In each line, Flux takes the text from the last
+    /// `${` to the last `}` as the placeholder's name.
     pub(super) fn load(
         &self,
         path: &str,
         notes: &mut Vec<String>,
         secrets: &mut Secrets,
     ) -> Result<Entry, Diagnostic> {
-        let known = self.filter.map(self.read).transpose()?.map(|text| properties(&text));
+        let filter_properties =
+            self.filter.map(self.read).transpose()?.map(|text| properties(&text));
         let placeholder =
             |line: &str| Some(line.rsplit_once('}')?.0.rsplit_once("${")?.1.to_string());
         let mut text = String::new();
@@ -75,12 +76,20 @@ impl FluxFiles<'_> {
             // `${list[2]}` is an element of a property that is a list.
             let element = || {
                 let (list, index) = name.strip_suffix(']')?.rsplit_once('[')?;
-                let items = Entry::parse(known.as_ref()?.get(list)?, path).ok()?.items().ok()?;
+                let items = Entry::parse(filter_properties.as_ref()?.get(list)?, path)
+                    .ok()?
+                    .items()
+                    .ok()?;
                 items.get(index.parse::<usize>().ok()?)?.text().ok()
             };
-            let value = match (self.environment.as_ref().zip(name.strip_prefix("ENV-")), &known) {
+            let value = match (
+                self.environment.as_ref().zip(name.strip_prefix("ENV-")),
+                &filter_properties,
+            ) {
                 (Some((environment, variable)), _) => environment.get(variable).cloned(),
-                (None, Some(known)) => element().or_else(|| known.get(&name).cloned()),
+                (None, Some(filter_properties)) => {
+                    element().or_else(|| filter_properties.get(&name).cloned())
+                }
                 (None, None) => {
                     return Err(error_at(path, number, format!("`${{{name}}}` has no value"))
                         .help(
@@ -101,7 +110,7 @@ impl FluxFiles<'_> {
             notes.extend(placeholder(&line).map(|_| {
                 format!(
                     "{path}:{number}: a placeholder stays as text; Flux replaces one only if it \
-                     is known, and has the last `}}` of its line"
+                     is known, and ends at the last `}}` of its line"
                 )
             }));
             text += &line;

@@ -4,6 +4,10 @@
 //! schema, [`ActionKind`], the effect for the budget, the description and the reference are
 //! generated from that entry. A new action also needs an arm in two exhaustive matches: the faults
 //! of `sim` that it injects, and the ranges that random generators use.
+//!
+//! An action has two forms. `Stated` is the form in scenarios, whose quantities are ranges. `Drawn`
+//! is the form in plans, in which a seed has chosen each value. A `Pick` converts the quantities
+//! from one form to another.
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, json};
@@ -14,7 +18,8 @@ use stormglass_sim::settings::{self, SettingsError, SettingsValue, TreeEntry, Tr
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Drift, Names, Share, SignedSpan, Size, Text};
 
-use self::field::{ActionField, Each, Lasting, LinkEnd, Maybe, Plain, Symmetric};
+use self::field::{ActionDuration, ActionField, Each, LinkEnd, Maybe, Plain, Symmetric};
+pub(super) use self::words::DescribeValue;
 use self::words::FOREVER_NAME;
 use crate::scenario::Target;
 use crate::units::{Drawn, Form, Pick, PickMin, Quantum, Stated};
@@ -89,6 +94,7 @@ impl Harm {
         matches!(self, Harm::Corruption | Harm::LostWrites | Harm::LostDisk)
     }
 
+    /// Returns a short description for users.
     pub const fn description(self) -> &'static str {
         match self {
             Harm::Delay => "work takes longer, nothing is lost",
@@ -110,7 +116,9 @@ impl Harm {
 /// An action with its keys, for references and schemas.
 #[derive(Clone, Copy, Debug)]
 pub struct ActionEntry {
+    /// The action that the entry describes.
     pub kind: ActionKind,
+    /// Documentation of the action, from the table of actions.
     pub doc: &'static str,
     /// Part of the cluster that the action affects.
     pub scope: Scope,
@@ -118,9 +126,12 @@ pub struct ActionEntry {
     pub keys: &'static [ActionKey],
 }
 
+/// A key of an action, such as `who` or `for`.
 #[derive(Clone, Copy, Debug)]
 pub struct ActionKey {
+    /// Name of the key in scenarios and plans.
     pub name: &'static str,
+    /// Documentation of the key, from the table of actions.
     pub doc: &'static str,
     /// All values, if they are a closed set of names.
     pub names: &'static [&'static str],
@@ -128,6 +139,7 @@ pub struct ActionKey {
     pub optional: bool,
 }
 
+/// Expands to whether an optional macro argument is present.
 macro_rules! is_some {
     () => {
         false
@@ -285,6 +297,7 @@ macro_rules! define {
                 };
                 TreeNode::table(entries.into_iter().flatten().collect())
             }
+            /// Returns the kind of the action.
             pub const fn kind(&self) -> ActionKind {
                 match self {
                     $(Action::$variant { .. } => ActionKind::$variant,)+
@@ -302,11 +315,11 @@ macro_rules! define {
             }
             /// Returns the action's duration, or `None` if it has none or a supervisor restarts the
             /// process.
-            pub fn lasting(&self) -> Option<&F::Of<Span>> {
+            pub fn duration(&self) -> Option<&F::Of<Span>> {
                 match self {
                     $(Action::$variant { $($field),* } => {
                         let spans: &[Option<&F::Of<Span>>] =
-                            &[$(<$kind as ActionField>::lasting::<F>($field)),*];
+                            &[$(<$kind as ActionField>::duration::<F>($field)),*];
                         spans.iter().copied().flatten().next()
                     })+
                 }
@@ -335,7 +348,8 @@ macro_rules! define {
                         format!($says)
                     })+
                 };
-                self.name().to_string() + &says.replace("for forever", FOREVER_NAME)
+                let says = says.replace("for forever", FOREVER_NAME);
+                self.name().to_string() + &says.replace(", 1 times", ", once")
             }
             /// Returns the details that distinguish kinds of faults in campaigns.
             fn details(&self) -> Vec<String> {
@@ -353,6 +367,7 @@ table::actions!(define);
 /// An action as written in a scenario, with ranges as quantities.
 pub type ActionSpec = Action<Stated>;
 
+/// Reads the value of a key, accepting `forever` where the action can be permanent.
 fn read_value<T: SettingsValue>(kind: ActionKind, entry: &TreeEntry) -> Result<T, SettingsError> {
     if entry.value.as_text() != Some(FOREVER_NAME) {
         return T::read(&entry.value);
@@ -362,7 +377,7 @@ fn read_value<T: SettingsValue>(kind: ActionKind, entry: &TreeEntry) -> Result<T
     }
     let names = ActionKind::PERMANENT.map(ActionKind::name).join(", ");
     let message = format!("`{}` of `{kind}` cannot be \"{FOREVER_NAME}\"", entry.key);
-    Err(entry.value.error(message, format!("faults that can last are {names}")))
+    Err(entry.value.error(message, format!("only these faults can be permanent: {names}")))
 }
 
 fn write_entry(kind: ActionKind, key: &str, value: TreeNode) -> TreeEntry {
@@ -372,6 +387,7 @@ fn write_entry(kind: ActionKind, key: &str, value: TreeNode) -> TreeEntry {
     TreeEntry::new(key, value)
 }
 
+/// A `Pick` that leaves each range as it is.
 struct KeepRange;
 
 impl Pick<Stated, Stated> for KeepRange {
@@ -387,6 +403,7 @@ impl ActionSpec {
         let target = table.find(keys[0].name).map(Target::read).transpose()?;
         let action =
             Action::from_table(kind, keys, table, &mut KeepRange).map_err(|mut error| {
+                // The user wrote a bare target in place of the table, so suggest the target's key.
                 if Target::read(table).is_ok() {
                     error.suggested_key = format!("{kind}.{}", keys[0].name);
                 }
@@ -449,6 +466,7 @@ impl<F: Form> Action<F> {
         let table = TreeNode::table(Vec::from([who])).concat(self.to_table());
         TreeNode::table(Vec::from([TreeEntry::new(self.name(), table)]))
     }
+    /// Writes the action in the form used in plans, which store the target separately.
     pub fn write_without_target(&self) -> TreeNode {
         TreeNode::table(Vec::from([TreeEntry::new(self.name(), self.to_table())]))
     }
@@ -512,7 +530,7 @@ impl ActionKind {
 impl Action<Drawn> {
     /// Whether the fault never heals.
     pub fn is_permanent(&self) -> bool {
-        ActionKind::PERMANENT.contains(&self.kind()) && self.lasting() == Some(&FOREVER)
+        ActionKind::PERMANENT.contains(&self.kind()) && self.duration() == Some(&FOREVER)
     }
 
     /// Returns the label by which campaigns count faults: action and kind of target, without

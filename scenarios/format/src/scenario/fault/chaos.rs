@@ -19,6 +19,7 @@ use crate::scenario::{ActionKind, Role};
 /// A `[[chaos]]` entry of a scenario.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ChaosSpec {
+    /// The generator and its parameters.
     pub generator: Generator,
     /// Share of seeds that use the generator.
     pub chance: Share,
@@ -123,24 +124,25 @@ pub enum Generator {
         #[setting(default = Share::percent(25))]
         triggered: Share,
     },
-    /// Every action on every role at every event: each seed tries one combination, neighbouring
+    /// Every action on every role at every event. Each seed tries one combination, and consecutive
     /// seeds enumerate all of them.
     Aimed {},
-    /// Faults at the steps of the systems that the job uses, such as between a write of its sink's
-    /// service and the sync. Most come with a second fault: in the recovery from the first, at
-    /// another replica, or at a process that talks to the system.
+    /// Faults at the protocol steps of the systems that the job uses, such as between a write and
+    /// its sync in the sink system. Most are followed by a second fault: during recovery from the
+    /// first, on another replica, or on a client of the system.
     Systems {
-        /// Whether no fault hits a worker. A restart would heal a client that is stuck.
+        /// Whether workers are exempt from faults. A restart would hide a client that is stuck.
         #[setting(default)]
         spare_workers: bool,
     },
-    /// Faults that never heal, on the workers, coordinators, stores and brokers outside of a core
-    /// that suffices for the job (TigerBeetle's liveness mode).
-    Lasting {
+    /// Faults that never heal. They hit the workers, coordinators, stores and brokers outside a
+    /// healthy core that is enough to run the job (TigerBeetle's liveness mode).
+    Permanent {
         /// Number of faults: a number or a range.
         #[setting(default = Between { min: 1, max: 3 }, range = 1..=ChaosSpec::MAX_FAULTS)]
         faults: Between<u32>,
-        /// Whether processes only fail as a whole, so that missing heartbeats reveal each fault.
+        /// Whether faults are limited to fail-stop failures, which missing heartbeats always
+        /// reveal.
         #[setting(default)]
         fail_stop: bool,
     },
@@ -149,7 +151,7 @@ pub enum Generator {
 /// A generator of random faults: one key besides `chance`.
 #[settings]
 struct Written {
-    /// Share of seeds that have the generator.
+    /// Share of seeds that use the generator.
     #[setting(default = ChaosSpec::CERTAIN)]
     chance: Share,
 }

@@ -1,4 +1,8 @@
 //! Events that can trigger a fault.
+//!
+//! An `Observation` is something that a simulated process reports. The table below maps
+//! observations to the event names that scenarios use. In the descriptions, `it` is the fault
+//! target that stands for the reporting process.
 
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_cluster::observation::acking::AckingEvent;
@@ -12,8 +16,11 @@ use crate::scenario::Role;
 /// The checkpoint, generation and task to which an observation refers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct EventSubject {
+    /// The checkpoint, if the observation concerns one.
     pub checkpoint: Option<CheckpointId>,
+    /// The generation, if the observation concerns one.
     pub generation: Option<Generation>,
+    /// The task, if the observation concerns one.
     pub task: Option<TaskId>,
 }
 
@@ -38,15 +45,17 @@ macro_rules! events {
         #[names(what = "an event", plural = "events")]
         pub enum EventKind {
             $($(#[$doc])* #[name = $name] $kind,)+
-            /// A process has read a file, as in its recovery. This and the following need `by`.
+            /// A process has read a file, for example during recovery. This event and the following
+            /// ones need `by`.
             FileRead,
             /// A process has written to a file, which is not synced yet.
             FileWritten,
             /// A process has renamed or removed a file, and its directory is not synced yet.
             FileRenamed,
-            /// A process has synced a file or its directory, and has sent what waited for that.
+            /// A process has synced a file or its directory, and has sent the messages that waited
+            /// for the sync.
             FileSynced,
-            /// A process has sent a message, such as an answer.
+            /// A process has sent a message, such as a reply.
             MessageSent,
         }
 
@@ -62,8 +71,8 @@ macro_rules! events {
                 }
             }
 
-            /// Returns the role of the process that reports such an observation. `None` for input
-            /// and output, which any process has.
+            /// Returns the role of the process that reports such an observation. `None` for I/O
+            /// events, which any process can report.
             pub const fn role(self) -> Option<Role> {
                 match self {
                     $(EventKind::$kind => Some(Role::$role),)+
@@ -128,7 +137,7 @@ events! {
     WorkerStarted = "worker-started", Worker: Observation::WorkerStarted {},
     /// The coordinator suspects a worker.
     Suspected = "suspected", Coordinator: Observation::Suspected {},
-    /// A new generation was decided.
+    /// The coordinator decided on a new generation, that is, a new deployment of the job's tasks.
     Granted = "granted", Coordinator: Observation::Granted { restore: checkpoint, generation },
     /// Every task of a generation runs.
     Running = "running", Coordinator: Observation::Running { generation },
@@ -154,13 +163,13 @@ events! {
         Observation::CheckpointUnreadable { checkpoint },
     /// A service learnt of a new generation.
     Fenced = "fenced", Broker: Observation::Fenced { generation },
-    /// A sink task's transaction is durable at the receiver.
+    /// A sink task's transaction is durable at the sink system.
     PreCommitted = "pre-committed", Broker:
         Observation::PreCommitted { checkpoint, generation, task },
     /// An output became visible.
     Published = "published", Broker: Observation::Published { checkpoint, generation, task },
-    /// A transaction timed out at the receiver.
-    /// Not drawn: the run is then seldom judged.
+    /// A transaction timed out at the sink system.
+    /// Not drawn: the run is then mostly inconclusive.
     TransactionExpired = "transaction-expired", Broker:
         Observation::TransactionExpired { checkpoint, generation, task },
     /// The checkpoint spout advances to the next state of a transaction.

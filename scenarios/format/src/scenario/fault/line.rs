@@ -37,8 +37,10 @@ pub(crate) fn expand_lines(scenario: &mut TreeNode) -> Result<(), SettingsError>
     {
         for fault in faults {
             let Some(line) = fault.as_text() else { continue };
-            let mut table = to_table(line, action_keys, &COMMON_PATHS)
-                .map_err(|error| fault.error(error.message, error.help))?;
+            let mut table = to_table(line, action_keys, &COMMON_PATHS).map_err(|error| {
+                let example = "write e.g. \"crash worker-1 at 2s\"; keys are";
+                fault.error(error.message, error.help.replace("keys are", example))
+            })?;
             table.locate(&fault.span);
             *fault = table;
         }

@@ -50,19 +50,19 @@ pub enum Phase {
     PreCommitted,
     /// A transaction's checkpoint is complete; readers do not see the transaction.
     Committing,
-    /// Every task runs, and no backlog from a failure remains.
+    /// All tasks are running, and no backlog from a failure remains.
     Running,
     /// The first generation is being deployed.
     Deployment,
-    /// A generation is being deployed that replaces one that had not failed.
+    /// A new generation is being deployed to replace one that has not failed.
     Rescale,
     /// A fault has made a worker unresponsive, and no worker is suspected yet.
     Detection,
     /// A worker is suspected, or the generation has failed; the next one is not decided.
-    Decision,
-    /// A new generation is decided; some task does not run with restored state.
+    Rescheduling,
+    /// A new generation is decided; some task has not restored its state yet.
     Restore,
-    /// Sources have not passed the offsets that they had at the fault.
+    /// Sources have not yet passed the offsets that they had reached at the fault.
     Replay,
     /// The lag is higher than before the faults.
     CatchUp,
@@ -71,19 +71,20 @@ pub enum Phase {
     JobEnded,
     /// There is no leader, or a candidate has a newer term.
     Election,
-    /// A coordinator has the votes of a quorum and does not serve yet.
+    /// A coordinator has the votes of a quorum but is not serving requests yet.
     ElectedNotServing,
-    /// A leader serves.
+    /// A leader is serving requests.
     Serving,
     /// The leader transfers leadership.
     Transferring,
-    /// A joint membership is in force.
+    /// A joint membership configuration is in effect (Raft paper, section 6).
     MembershipChange,
     /// The leader sends a snapshot to a coordinator that has not installed it.
     SendingSnapshot,
 }
 
 impl Phase {
+    /// Returns the protocol to which the phase belongs.
     pub const fn protocol(self) -> ProtocolKind {
         let index = self as usize;
         if index < Phase::SinksOpen as usize {
@@ -103,6 +104,7 @@ impl Phase {
 pub struct ProtocolPhases([Phase; ProtocolKind::ALL.len()]);
 
 impl ProtocolPhases {
+    /// The phases at the start of a run.
     pub const INITIAL: ProtocolPhases = ProtocolPhases([
         Phase::BetweenCheckpoints,
         Phase::SinksOpen,
@@ -110,9 +112,11 @@ impl ProtocolPhases {
         Phase::Election,
     ]);
 
+    /// Returns the current phase of a protocol.
     pub const fn phase_of(self, protocol: ProtocolKind) -> Phase {
         self.0[protocol as usize]
     }
+    /// Whether `phase` is the current phase of its protocol.
     pub fn contains(self, phase: Phase) -> bool {
         self.phase_of(phase.protocol()) == phase
     }
@@ -148,7 +152,7 @@ pub enum ProtocolRole {
     Leader,
     /// A coordinator that does not lead.
     Follower,
-    /// A coordinator that stands for election, or was elected and does not serve yet.
+    /// A coordinator that is a candidate in an election, or was elected and is not serving yet.
     Candidate,
     /// A worker.
     Worker,
@@ -158,8 +162,8 @@ pub enum ProtocolRole {
     Broker,
     /// A store of checkpoints.
     Store,
-    /// The receiver of the sinks.
-    Receiver,
+    /// The system to which sinks publish.
+    SinkSystem,
     /// A client of the metadata.
     Client,
     /// The operator.

@@ -20,14 +20,14 @@ pub enum Role {
     /// Holds checkpoints. A scenario can have several stores.
     Store,
     /// Receives what sinks publish.
-    Receiver,
+    SinkSystem,
     /// Uses the replicated metadata.
     Client,
     /// Carries out the operations of the scenario, if it has any.
     Operator,
     /// Reads keyed state from outside of the topology.
     QueryClient,
-    /// Has a replica of the distributed table, if there is one.
+    /// Holds a replica of the distributed table, if there is one.
     Table,
     /// Appends the input to files, if the broker is of the kind "hdfs".
     Writer,
@@ -38,7 +38,7 @@ pub enum Role {
 impl Role {
     /// Whether a cluster has at most one process of this role, so that it needs no number.
     pub const fn is_single(self) -> bool {
-        matches!(self, Role::Receiver | Role::Operator)
+        matches!(self, Role::SinkSystem | Role::Operator)
     }
     /// Whether the role is part of the cluster, as opposed to an external user of it.
     pub const fn is_in_cluster(self) -> bool {
@@ -62,10 +62,10 @@ pub enum Actor {
     LastToAck,
     /// The worker of the sink with the latest transaction that is pre-committed and not visible.
     PreCommittedSink,
-    /// The worker of a task that has not restored its state in a generation that does not run yet.
-    /// If all tasks have, the worker of the last one.
+    /// The worker of a task that has not restored its state yet while a generation is being
+    /// deployed. If all tasks have, the worker of the last one.
     RestoringWorker,
-    /// The coordinator that stands for election, or was elected and does not serve yet.
+    /// The coordinator that is a candidate in an election, or was elected and is not serving yet.
     Candidate,
     /// The coordinator that was elected and does not serve yet; otherwise the leader.
     NewLeader,
@@ -74,6 +74,7 @@ pub enum Actor {
 }
 
 impl Actor {
+    /// Returns the role of the selected process.
     pub const fn role(self) -> Role {
         match self {
             Actor::Candidate | Actor::NewLeader | Actor::Voter => Role::Coordinator,
@@ -125,6 +126,7 @@ impl Target {
         })
     }
 
+    /// Whether the target is known to be a coordinator before the run.
     pub const fn is_coordinator(&self) -> bool {
         matches!(self.role(), Some(Role::Coordinator))
     }
@@ -138,6 +140,7 @@ impl Target {
         }
     }
 
+    /// Returns the component in a `worker-of:` target, also inside `supervisor-of:`.
     pub fn component(&self) -> Option<&str> {
         match self {
             Target::WorkerOf(component) => Some(component),

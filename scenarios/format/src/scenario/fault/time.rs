@@ -7,8 +7,8 @@ use stormglass_sim::units::{Between, Share, Text, UnitError};
 /// A time as written in a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Time {
-    /// Any time within the fault window (`phases.storm`).
-    Storm,
+    /// Any time within the fault phase (`phases.faults`).
+    FaultPhase,
     /// A share of the input's duration.
     Share(Between<Share>),
     /// Time since the start of the run.
@@ -21,7 +21,7 @@ impl Time {
         let (name, value) = match self {
             Time::At(time) => ("at", time.write()),
             Time::Share(share) => ("share", share.write()),
-            Time::Storm => return "storm".into(),
+            Time::FaultPhase => return "fault-phase".into(),
         };
         TreeNode::table(Vec::from([TreeEntry::new(name, value)]))
     }
@@ -45,7 +45,7 @@ impl Time {
         match self {
             Time::At(time) => *time,
             Time::Share(Between { min, max }) => Between { min: part(*min), max: part(*max) },
-            Time::Storm => Between { min: part(window.min), max: part(window.max) },
+            Time::FaultPhase => Between { min: part(window.min), max: part(window.max) },
         }
     }
 }
@@ -53,24 +53,24 @@ impl Time {
 impl Text for Time {
     const WHAT: &'static str = "a time";
     const EXAMPLE: &'static str = "20%..40%";
-    const PATTERN: &'static str = "^(storm|[0-9].*)$";
+    const PATTERN: &'static str = "^(fault-phase|[0-9].*)$";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
         match text {
-            "storm" => Ok(Time::Storm),
+            "fault-phase" => Ok(Time::FaultPhase),
             text if text.contains('%') => Between::parse(text).map(Time::Share),
             text if text.starts_with(|c: char| c.is_ascii_digit()) => {
                 Between::parse(text).map(Time::At)
             }
             text => Err(UnitError::new(
                 format!("`{text}` is not a time"),
-                "write \"30s\", \"20%..40%\" of the input's duration, or \"storm\"",
+                "write \"30s\", \"20%..40%\" of the input's duration, or \"fault-phase\"",
             )),
         }
     }
     fn print(&self) -> String {
         match self {
-            Time::Storm => "storm".to_string(),
+            Time::FaultPhase => "fault-phase".to_string(),
             Time::Share(share) => share.print(),
             Time::At(time) => time.print(),
         }

@@ -1,14 +1,15 @@
 //! Triggers: the events and phases that a fault waits for.
 //!
-//! A trigger counts the observations of one kind, or the entries into a phase. Only occurrences
-//! that meet every condition count, and the trigger fires at the `nth`. Conditions on phases are
-//! evaluated after the observation is applied. With `after`, counting starts at the first
-//! observation after the other trigger has fired.
+//! An observation is an event that a simulated process reports, and a phase is a stage of a
+//! protocol, such as barrier alignment. A trigger counts the observations of one kind, or the
+//! entries into a phase. Only occurrences that meet every condition count, and the trigger fires at
+//! the `nth`. Conditions on phases are evaluated after the observation is applied. With `after`,
+//! counting starts at the first observation after the other trigger has fired.
 //!
 //! ```toml
 //! on = { event = "checkpoint-acked", checkpoint = 7, share = "50%" }   # half of them
 //! on = { event = "cut", checkpoint = "3..9", left = 1 }                 # all but one
-//! on = { phase = "aligning", since = "storm" }                         # the next time
+//! on = { phase = "aligning", since = "fault-phase" }                         # the next time
 //! on = { event = "published", while = ["restore", "replay"], nth = 2 }
 //! on = { event = "leads", after = { phase = "half-acknowledged", checkpoint = 7 } }
 //! ```
@@ -23,6 +24,7 @@ use stormglass_sim::settings::{
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Between, Share, Text};
 
+use super::action::DescribeValue;
 use super::event::Named;
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{EventKind, Phase, ProtocolKind, Role, Target, Time};
@@ -31,6 +33,7 @@ use crate::units::{Drawn, Form, Stated};
 /// A trigger that counts events or phase entries. `T` is the type of the time in `since`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventTrigger<F: Form, T: Text> {
+    /// The event or phase that is counted.
     pub event: TriggerEvent,
     /// Occurrence at which the trigger fires, counted from 1.
     pub nth: F::Of<u32>,
@@ -59,8 +62,10 @@ pub type EventTriggerSpec = EventTrigger<Stated, Time>;
 /// An event trigger in a plan, with the seed's values. `since` is relative to the start of the run.
 pub type PlannedEventTrigger = EventTrigger<Drawn, Span>;
 
+/// What a trigger counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TriggerEvent {
+    /// Occurrences of an event.
     Observed(EventKind),
     /// Entries into a phase. Checkpoint and sink phases refer to the trigger's checkpoint. Without
     /// one, they refer to the newest checkpoint and to all transactions.
@@ -77,6 +82,7 @@ pub enum TaskThreshold {
 }
 
 impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
+    /// Creates a trigger that fires at the `nth` occurrence, without further conditions.
     pub fn new(event: TriggerEvent, nth: F::Of<u32>) -> Self {
         EventTrigger {
             event,
@@ -101,6 +107,7 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
         }
     }
 
+    /// Returns the name of the counted event or phase.
     pub const fn event_name(&self) -> &'static str {
         match self.event {
             TriggerEvent::Observed(kind) => kind.name(),
@@ -108,6 +115,7 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
         }
     }
 
+    /// Whether the trigger counts entries into a phase.
     pub const fn is_phase(&self) -> bool {
         matches!(self.event, TriggerEvent::Entered(_))
     }
@@ -122,7 +130,7 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
         role.unwrap_or(Role::Coordinator)
     }
 
-    /// Whether the trigger waits for input or output, which is no observation.
+    /// Whether the trigger waits for an I/O event, such as a file sync, rather than an observation.
     pub const fn is_io(&self) -> bool {
         matches!(self.event, TriggerEvent::Observed(kind) if kind.role().is_none())
     }
@@ -153,8 +161,8 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
                 TaskThreshold::AllBut(_) => "left",
             };
             if !matches!(self.event, TriggerEvent::Observed(kind) if kind.is_once_per_task()) {
-                let all = EventKind::ALL.iter().filter(|kind| kind.is_once_per_task());
-                let names: Vec<&str> = all.map(|kind| kind.name()).collect();
+                let per_task_kinds = EventKind::ALL.iter().filter(|kind| kind.is_once_per_task());
+                let names: Vec<&str> = per_task_kinds.map(|kind| kind.name()).collect();
                 let message = format!("`{name}` does not happen once per task");
                 return invalid(key, message, format!("wait for {}", names.join(", ")));
             }
@@ -174,7 +182,7 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
             return invalid("by", message, "remove `by`, or wait for an event");
         }
         if self.reporter.as_ref().is_some_and(Target::needs_reporter) {
-            let message = "`it` is always the process that makes the observation";
+            let message = "`by` cannot be `it`, which already means the reporting process";
             return invalid("by", message, "name a role, a process or \"leader\"");
         }
         Ok(())
@@ -182,20 +190,28 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
 }
 
 impl EventTriggerSpec {
-    /// Creates a trigger for the first entry into a phase after a random time in the fault window.
+    /// Creates a trigger for the first entry into a phase after a random time in the fault phase.
     pub fn phase(phase: Phase) -> EventTriggerSpec {
         let on = EventTrigger::new(TriggerEvent::Entered(phase), Between::just(1));
-        EventTriggerSpec { since: Some(Time::Storm), ..on }
+        EventTriggerSpec { since: Some(Time::FaultPhase), ..on }
     }
 }
 
-/// Formats the trigger in one line, using its keys: `cut 3 of count checkpoint 7 while serving`.
+/// Describes the trigger for reports: "the 3rd `cut` event of count while serving".
 impl fmt::Display for PlannedEventTrigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.event_name(), self.nth)?;
+        let suffix = match (self.nth % 100, self.nth % 10) {
+            (11..=13, _) => "th",
+            (_, 1) => "st",
+            (_, 2) => "nd",
+            (_, 3) => "rd",
+            _ => "th",
+        };
+        let noun = if matches!(self.event, TriggerEvent::Entered(_)) { "phase" } else { "event" };
+        write!(f, "the {}{suffix} `{}` {noun}", self.nth, self.event_name())?;
         match self.tasks {
-            Some(TaskThreshold::Share(share)) => write!(f, " share {}", share.print())?,
-            Some(TaskThreshold::AllBut(left)) => write!(f, " left {left}")?,
+            Some(TaskThreshold::Share(share)) => write!(f, " in {} of the tasks", share.print())?,
+            Some(TaskThreshold::AllBut(left)) => write!(f, " in all but {left} of the tasks")?,
             None => {}
         }
         let write_key =
@@ -203,57 +219,59 @@ impl fmt::Display for PlannedEventTrigger {
                 value.map_or(Ok(()), |value| write!(f, " {key} {value}"))
             };
         write_key(f, "of", self.component.as_ref().map(|component| component as _))?;
-        write_key(f, "checkpoint", self.checkpoint.as_ref().map(|id| id as _))?;
-        write_key(f, "generation", self.generation.as_ref().map(|id| id as _))?;
+        write_key(f, "for checkpoint", self.checkpoint.as_ref().map(|id| id as _))?;
+        write_key(f, "in job generation", self.generation.as_ref().map(|id| id as _))?;
         write_key(f, "by", self.reporter.as_ref().map(|by| by as _))?;
         for (at, phase) in self.during.iter().enumerate() {
             write!(f, "{} {phase}", if at == 0 { " while" } else { "," })?;
         }
-        write_key(f, "since", self.since.as_ref().map(|since| since as _))?;
+        let since = self.since.as_ref().map(DescribeValue::describe);
+        write_key(f, "after", since.as_ref().map(|since| since as _))?;
         write_key(f, "after", self.after.as_ref().map(|on| on as _))
     }
 }
 
-/// The trigger of a fault: it strikes when an observation that meets every condition has been made
-/// `nth` times. Needs `event` or `phase`.
+/// The trigger of a fault. It fires at the `nth` observation that meets every condition. Needs
+/// `event` or `phase`.
 #[settings]
 struct Written<Number, Since, After> {
     /// The kind of observation that is counted.
     #[setting(default)]
     event: Option<EventKind>,
-    /// The phase whose beginnings are counted.
+    /// The phase whose entries are counted.
     #[setting(default)]
     phase: Option<Phase>,
     /// Which occurrence, counting from 1: a number or a range such as "3..9". Default 1 if there is
     /// any other condition.
     #[setting(default)]
     nth: Option<Number>,
-    /// Counts once per checkpoint or generation, when this share of the tasks has had the event:
-    /// "50%".
+    /// Counts once per checkpoint or generation, when this share of the tasks has reported the
+    /// event: "50%".
     #[setting(default)]
     share: Option<Share>,
-    /// Counts once per checkpoint or generation, when all but this number of tasks have had the
-    /// event.
+    /// Counts once per checkpoint or generation, when all but this number of tasks have reported
+    /// the event.
     #[setting(default)]
     left: Option<u16>,
-    /// Only for this checkpoint: its number, or a range of which the seed draws one.
+    /// Only for this checkpoint: its number, or a range from which the seed draws one.
     #[setting(default)]
     checkpoint: Option<Number>,
-    /// Only for this generation: its number, or a range of which the seed draws one.
+    /// Only for this generation: its number, or a range from which the seed draws one.
     #[setting(default)]
     generation: Option<Number>,
     /// Only for tasks of this component.
     #[setting(default, key = "of")]
     component: Option<String>,
-    /// Only observations of this process: a role, a member, "leader", "worker-of:count", ...
+    /// Only observations reported by this process: a role, a member, "leader", "worker-of:count",
+    /// ...
     #[setting(default, key = "by")]
     reporter: Option<Target>,
-    /// Only while each protocol of which phases are named is in one of them: a phase or a list of
-    /// phases.
+    /// Only during this phase, or during these phases. If the list has several phases of one
+    /// protocol, any of them matches.
     #[setting(default, key = "while")]
     during: Option<PhaseList>,
-    /// Counting starts at this time: "30s", "20%..40%" of the input's duration, or "storm" for any
-    /// time at which faults are injected.
+    /// Counting starts at this time: "30s", "20%..40%" of the input's duration, or "fault-phase"
+    /// for any time at which faults are injected.
     #[setting(default)]
     since: Option<Since>,
     /// Counting starts when this trigger has fired.
@@ -299,7 +317,9 @@ impl<F: Form, T: Text + Clone + PartialEq> EventTrigger<F, T> {
             since: keys.since,
             after: keys.after,
         };
-        if let Some(kind) = trigger.unconditional_event().filter(|_| !has_nth) {
+        if let Some(kind) = trigger.unconditional_event()
+            && !has_nth
+        {
             let message = format!("the trigger does not say which `{kind}`");
             return invalid("", message, "add `nth = 1` or another condition");
         }

@@ -1,4 +1,5 @@
-//! The pace of a topic, and the times of a run that follow from recorded ones.
+//! The pace of a topic: records arrive at a fixed rate or at their recorded times. With recorded
+//! times, faults are placed in the periods in which records arrive.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use stormglass_sim::units::{Between, Names};
 pub enum Pace {
     /// Evenly, at `rate`.
     Rate,
-    /// At the times that the records have.
+    /// At the timestamps of the records.
     Recorded,
 }
 
@@ -22,24 +23,28 @@ pub enum Pace {
 pub enum PaceSource {
     /// The timestamps of records or of change events.
     Timestamps,
+    /// The values of the column with this name.
     Column(String),
-    /// None: a bounded table is there from the start.
+    /// No times: a bounded table is available from the start.
     Start,
-    /// None: the records are spread among those of the other topics.
+    /// No times: the records are spread among those of the other topics.
     Spread,
 }
 
 /// Facts about an input that arrives at its recorded times. Empty for any other input.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct RecordedPace {
-    /// Each table or topic with [`Pace::Recorded`], if one has times or state can expire.
+    /// The source of the times of each table or topic with [`Pace::Recorded`]. Empty unless one of
+    /// them has times or state can expire.
     pub sources: Vec<(String, PaceSource)>,
-    /// By table: the number of times that set no arrival, if that can change a result.
+    /// By table: the number of recorded times that were not used as arrival times, if that can
+    /// change a result.
     pub unused_times: Vec<(String, u64)>,
     /// Time since 1970 at the start of the run, on the clock of the samples.
     pub epoch: Option<Span>,
     /// Time from the first recorded time to the last. The input can have another length.
     pub recorded: Span,
+    /// The periods in which records arrive.
     pub busy: BusyTime,
 }
 
@@ -53,8 +58,8 @@ impl RecordedPace {
     }
 }
 
-/// The periods in which records arrive. Shares of the input refer to these, because a fault in a
-/// quiet night tests little. Without periods, all time is busy.
+/// The periods in which records arrive. Percentages of the input, as in `at = "20%"`, refer to this
+/// time, because a fault during a long pause tests little. Without periods, all time is busy.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct BusyTime {
     /// For each period: the busy time before it, and its start.
@@ -67,8 +72,11 @@ impl BusyTime {
     /// Time after a record that counts as busy, unless there are few records.
     const AFTER_RECORD: Span = Span::secs(1);
 
-    /// `arrivals` are sorted. `min_length` is the duration of an input that has room for faults.
+    /// Finds the busy periods in the sorted `arrivals`. `min_length` is the shortest input duration
+    /// that leaves enough time for faults.
     pub fn new(arrivals: &[Instant], min_length: Span) -> BusyTime {
+        // A gap longer than `max_gap` is a pause: only `max_gap` of it counts as busy, and the next
+        // record starts a new period.
         let max_gap = min_length.scale(1, arrivals.len().max(1) as u64).max(Self::AFTER_RECORD);
         let mut periods = Vec::from_iter(arrivals.first().map(|first| (Span::ZERO, *first)));
         let mut total = Span::ZERO;
@@ -104,10 +112,12 @@ impl BusyTime {
         whole.scale((*before + at.since(*start)).min(end).as_nanos(), self.total.as_nanos().max(1))
     }
 
+    /// Returns the time since the start of the run at which half of the input has passed.
     pub fn middle(&self, duration: Span) -> Span {
         self.place(duration.scale(1, 2), duration)
     }
 
+    /// Applies [`BusyTime::place`] to both ends of a range.
     pub fn place_range(&self, parts: Between<Span>, whole: Span) -> Between<Span> {
         Between { min: self.place(parts.min, whole), max: self.place(parts.max, whole) }
     }

@@ -1,4 +1,5 @@
-//! Scaling down: a scenario has the real numbers, and a run has fewer records that each cost more.
+//! Scales a scenario down. The scenario states real rates and sizes; the run simulates fewer
+//! records, each of which costs proportionally more.
 
 use stormglass_cluster::cluster::FlowSettings;
 use stormglass_cluster::cluster::buffers::BufferSettings;
@@ -8,15 +9,16 @@ use stormglass_sim::units::{Rate, Size};
 use super::{InputSettings, InputSource, MAX_RECORDS};
 use crate::scenario::{Exchange, Scenario};
 
-/// Number of records at which a chosen scale aims.
+/// Number of simulated records to aim for when the scale is chosen automatically.
 const TARGET_RECORDS: u64 = 10_000;
-/// Raises the target, for each task of the widest component.
+/// Minimum number of records to aim for per task of the component with the highest parallelism.
 const RECORDS_PER_TASK: u64 = 600;
 /// Maximum factor by which the target rises, so that records fit into buffers.
 const MAX_REFINEMENT: u64 = 10;
 /// Number of keys below which a vocabulary is not scaled, so that tasks keep even shares.
 const MIN_KEYS: u64 = 2_000;
-/// Number of packets for the whole state, if their size is chosen.
+/// Number of packets into which the whole state is split, if the packet size is chosen
+/// automatically.
 const PACKETS: u64 = 1_000;
 
 impl Scenario {
@@ -34,9 +36,12 @@ impl Scenario {
             choice.vertices.values().map(|vertex| &vertex.tasks).chain(choice.parallelism.values());
         let widest = tasks.max().map_or(0, |most| u64::from(*most));
         let records = TARGET_RECORDS.max(RECORDS_PER_TASK * widest);
+        // Choose the smallest of 1, 2, 5, 10, 20, ... that gives at most twice the target count.
         let scales = (0..18).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
         let scale_for = |records: u64| scales.clone().find(|scale| count / scale <= 2 * records);
         let [finest, usual] = [records * MAX_REFINEMENT, records].map(scale_for);
+        // If network buffers matter, refine the scale until they can be simulated, down to
+        // `finest`.
         let fills_buffers =
             self.input.backlog.is_some() || self.buffers().is_some_and(|buffers| buffers.debloat);
         let fitting = fills_buffers.then(|| self.scale_of_buffers()).flatten();
@@ -49,16 +54,18 @@ impl Scenario {
         self.flow.buffers.or_else(|| has_sizes.then(BufferSettings::default))
     }
 
-    /// Returns the largest scale at which the buffers between vertices keep their size. A simulated
-    /// channel holds two records or more, and its sender one.
+    /// Returns the largest scale at which the network buffers between vertices can still be
+    /// simulated at their real size. A simulated channel holds at least two records, and its sender
+    /// one more.
     pub fn scale_of_buffers(&self) -> Option<u64> {
         let (buffers, choice) = (self.buffers()?, &self.topology);
         let tasks = |name: &String| {
-            let own = choice.vertices.get(name).map(|vertex| &vertex.tasks);
-            choice.parallelism.get(name).or(own).map_or(1, |tasks| usize::from(*tasks).max(1))
+            let declared = choice.vertices.get(name).map(|vertex| &vertex.tasks);
+            choice.parallelism.get(name).or(declared).map_or(1, |tasks| usize::from(*tasks).max(1))
         };
         let rates = self.topic_places().map(|place| place.settings.rate.as_per_second());
         let debloated = rates.fold(0.0, f64::max) * buffers.debloat_target.as_secs_f64();
+        // The fewest real records that any channel can hold.
         let mut fewest = f64::INFINITY;
         for (to, vertex) in &choice.vertices {
             let record = vertex.record_size.unwrap_or(buffers.record_size);
@@ -77,13 +84,14 @@ impl Scenario {
         fewest.is_finite().then(|| (fewest as u64 / 3).max(1))
     }
 
-    /// Returns the simulated records per second of a stream of `topology.vertices`. A thin stream
-    /// is scaled less than the input, because each of its records would block a task for long.
+    /// Returns the simulated rate of a `topology.vertices` stream with `real` records per second. A
+    /// low-rate stream is scaled down less than the input, because each of its records would
+    /// otherwise block a task for a long time.
     pub(crate) fn simulated_rate(&self, real: f64) -> f64 {
         let rates = self.topic_places().map(|place| place.settings.rate.as_per_second());
         let scale = self.effective_scale() as f64;
-        let widest = rates.fold(0.0, f64::max) / scale;
-        (real / scale).clamp(widest / 4.0, widest * 4.0).min(real)
+        let highest_rate = rates.fold(0.0, f64::max) / scale;
+        (real / scale).clamp(highest_rate / 4.0, highest_rate * 4.0).min(real)
     }
 
     /// Returns the number of real keys that one simulated key stands for.
@@ -124,7 +132,7 @@ impl Scenario {
     /// Returns batching and flow control as they are simulated.
     pub fn simulated_flow(&self) -> FlowSettings {
         let (real, scale) = (self.flow, self.effective_scale());
-        // With less room, tasks would wait for each other instead of catching up.
+        // With lower limits, tasks would wait for each other instead of catching up.
         let scaled = |records: u32, min: u32| {
             (u64::from(records).div_ceil(scale) as u32).max(min.min(records))
         };
@@ -145,8 +153,8 @@ impl Scenario {
         }
     }
 
-    /// Returns the size of the packets of files, and that of send buffers. Unless the scenario
-    /// sets them, large state travels in large packets.
+    /// Returns the packet size for file transfers, and the send buffer size. Unless the scenario
+    /// sets them, both grow with the size of the state.
     pub fn simulated_packets(&self) -> (Size, Size) {
         let (packet, network) = (self.store.packet, &self.network);
         let is_described = !self.topology.vertices.is_empty() || self.effective_scale() > 1;
@@ -159,9 +167,9 @@ impl Scenario {
         let links = network.bandwidth.into_iter().chain(network.worker_bandwidth);
         let slowest = links.fold(self.disk.bandwidth.0, |slowest, link| slowest.min(link.0));
         let state: u64 = self.topology.vertices.values().map(|vertex| vertex.state.0).sum();
-        // A packet occupies a link for 20 to 100 ms, and the queue at the store must not end
-        // connections.
-        let limit = (slowest as f64 * network.patience.as_secs_f64() / 8.0) as u64
+        // A packet occupies a link for 20 to 100 ms, and queueing at the store must not cause TCP
+        // timeouts.
+        let limit = (slowest as f64 * network.tcp_timeout.as_secs_f64() / 8.0) as u64
             / u64::from(self.cluster.workers);
         let packet = (state / PACKETS).clamp(slowest / 50, slowest / 10).min(limit).max(packet.0);
         (Size(packet), network.send_buffer.max(Size(packet.saturating_mul(3))))

@@ -1,4 +1,6 @@
-//! The place of each topic of a scenario: its medium or its service.
+//! Where each topic of a scenario is stored: in a medium or in a named service.
+//!
+//! A medium is a built-in kind of storage, such as the broker's topics or local files.
 
 use std::ops::Range;
 
@@ -11,19 +13,23 @@ use stormglass_sql_plan::TableDescription;
 use crate::scenario::{ActionKind, Harm, Role};
 use crate::scenario::{InputSettings, InputSource, Medium, Scenario};
 
-/// A topic and the system in which its records lie.
+/// A topic and the system that stores its records.
 #[derive(Clone, Debug)]
 pub struct TopicPlace<'a> {
     /// Name in `topics`; `None` for `input`.
     name: Option<&'a str>,
+    /// The keys of the topic.
     pub settings: &'a InputSettings,
+    /// The topic's partitions. Partitions are numbered consecutively across all topics.
     pub partitions: Range<u16>,
-    /// `None` if the records lie in a named service.
+    /// `None` if a named service stores the records.
     pub medium: Option<Medium>,
+    /// The named service that stores the records, if any.
     pub service: Option<&'a str>,
 }
 
 impl TopicPlace<'_> {
+    /// Returns the name of the topic; the first one is `input`.
     pub fn name(&self) -> &str {
         self.name.unwrap_or("input")
     }
@@ -54,8 +60,9 @@ impl Scenario {
         })
     }
 
-    /// Writes the places into the settings of the topics, so that they stay when the upgrades are
-    /// removed. Only the place of the record that starts `VALUES` depends on these.
+    /// Writes the current medium and service of each topic into its settings, so that they do not
+    /// change when the upgrades are removed from the scenario. Only the internal topic of a
+    /// `VALUES` clause depends on upgrades.
     pub fn keep_topic_places(&mut self) {
         let is_moved = |place: TopicPlace<'_>| {
             self.starts_literal_rows(&place)
@@ -64,7 +71,8 @@ impl Scenario {
         if !self.topic_places().any(is_moved) {
             return;
         }
-        let places = self.topic_places().map(|it| (it.medium, it.service.map(str::to_string)));
+        let places =
+            self.topic_places().map(|place| (place.medium, place.service.map(str::to_string)));
         let places = Vec::from_iter(places);
         let topics = [&mut self.input].into_iter().chain(self.topics.values_mut());
         for (topic, place) in topics.zip(places) {
@@ -72,26 +80,28 @@ impl Scenario {
         }
     }
 
-    /// Whether a queue could remove the record that starts the rows of a script's `VALUES`.
+    /// Whether a queue could drop the single record that makes a script's `VALUES` clause emit its
+    /// rows.
     fn could_lose_literal_rows(&self, place: &TopicPlace<'_>) -> bool {
-        let has_rules = || {
+        let has_queue_settings = || {
             self.cluster.settings_of::<RabbitMqSettings>(Role::Broker).queue != Default::default()
         };
         self.starts_literal_rows(place)
             && self.kind_at(place) == Some(RabbitMqSettings::KIND)
             && (place.service.is_some()
-                || has_rules()
+                || has_queue_settings()
                 || !self.rescaled_from.is_empty()
                 || self.operations.iter().any(|spec| spec.operation.is_upgrade()))
     }
 
-    /// Returns the kind of the service in which a topic lies, if it lies in one.
+    /// Returns the kind of the service that stores a topic, if a service does.
     pub fn kind_at(&self, place: &TopicPlace<'_>) -> Option<&str> {
         let broker = (place.medium == Some(Medium::Topic)).then_some("broker");
         Some(self.cluster.kind_of(place.service.or(broker)?))
     }
 
-    /// Whether the topic holds only the record that starts the rows of a script's `VALUES`.
+    /// Whether this is the internal topic of a `VALUES` clause, whose single record makes the
+    /// clause emit its rows.
     pub fn starts_literal_rows(&self, place: &TopicPlace<'_>) -> bool {
         self.origin.script().is_some_and(|script| script.is_internal_topic(place.name))
     }
@@ -112,7 +122,8 @@ impl Scenario {
         place.expect("each partition belongs to a topic")
     }
 
-    /// Whether the records of a topic are statements for a database, whose changes spouts read.
+    /// Whether the topic is change data capture input: its records are statements for a database,
+    /// and spouts read the resulting changes.
     pub fn is_captured(&self, place: &TopicPlace<'_>) -> bool {
         self.kind_at(place) == Some(DebeziumSettings::KIND)
     }
@@ -127,7 +138,7 @@ impl Scenario {
         }
     }
 
-    /// Whether input records lie in files on the disks of `role`.
+    /// Whether input records are stored in files on the disks of `role`.
     pub fn stores_input_on(&self, role: Role) -> bool {
         match role {
             Role::Worker | Role::Supervisor => self.topic_in(Medium::LocalFiles).is_some(),
@@ -140,13 +151,14 @@ impl Scenario {
     }
 
     /// Whether a fault on a process of `role` can destroy records permanently. Misdirected writes
-    /// and rotten reads can damage any file, and only stores have replicas to fall back on.
+    /// and rotten reads can corrupt any file, and only stores have replicas to fall back on.
     pub fn loses_input(&self, fault: ActionKind, role: Role) -> bool {
-        let damages = matches!(fault, ActionKind::MisdirectedWrites | ActionKind::RottenReads);
+        let corrupts = matches!(fault, ActionKind::MisdirectedWrites | ActionKind::RottenReads);
         self.stores_input_on(role)
-            && (fault.harm() == Harm::LostDisk || damages && role != Role::Store)
+            && (fault.harm() == Harm::LostDisk || corrupts && role != Role::Store)
     }
 
+    /// Returns the first topic that is stored in `medium`.
     pub fn topic_in(&self, medium: Medium) -> Option<TopicPlace<'_>> {
         self.topic_places().find(|place| place.medium == Some(medium))
     }

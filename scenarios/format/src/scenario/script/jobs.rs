@@ -1,4 +1,4 @@
-//! The jobs of a script, and the origin of the rows of their tables.
+//! Splits a script into its jobs, and finds where the rows of each table come from.
 
 use stormglass_flink_rules::{CopiedKey, copied_keys};
 use stormglass_sql_plan::TableDescription;
@@ -11,30 +11,32 @@ use crate::scenario::{InputSettings, InputSource, Override, Scenario};
 /// The source of the records of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TableOrigin<'a> {
-    /// The file with this name.
+    /// The sample file with this name.
     Sample(&'a str),
-    /// The inserts that write to its storage.
+    /// The script's own inserts into the same storage.
     Inserts,
+    /// Generated rows.
     Generator,
 }
 
 impl Scenario {
-    /// Returns the setting that selects a job and those beside it; 0 selects all.
+    /// Returns the override that selects a job, together with the jobs that share its cluster
+    /// settings. 0 selects all jobs.
     pub fn job_setting(job: usize) -> Override {
         Override::new("topology.job", job as u64)
     }
 
-    /// Returns one scenario for each group of jobs with the same settings of the cluster, unless
-    /// the scenario selects a job. One from a file stays whole: its services and faults are those
-    /// of one run.
+    /// Returns one scenario for each group of jobs with the same cluster settings, unless the
+    /// scenario selects a job. A scenario from a file is never split, because its services and
+    /// faults describe one run.
     ///
     /// # Errors
     /// If the keys of the scenario contradict the settings of a job.
     pub fn split_jobs(&self) -> Result<Vec<Scenario>, Diagnostic> {
-        let is_implied = self.topology.script.as_deref() == Some(self.origin.source());
-        let is_open =
-            is_implied && self.hosting() != Hosting::Script && self.topology.job.is_none();
-        let parsed = self.origin.script().filter(|_| is_open);
+        let is_bare_script = self.topology.script.as_deref() == Some(self.origin.source());
+        let can_split =
+            is_bare_script && self.hosting() != Hosting::Script && self.topology.job.is_none();
+        let parsed = self.origin.script().filter(|_| can_split);
         match parsed.map(|parsed| parsed.job_groups()).filter(|groups| groups.len() > 1) {
             Some(groups) => groups.into_iter().map(|job| self.of_job(job)).collect(),
             None => Ok(vec![self.clone()]),
@@ -49,8 +51,8 @@ impl Scenario {
         self.set_all(&[Self::job_setting(job)])
     }
 
-    /// Returns the origin of a topic of [`Self::script_topics`]. A sample or a number of rows
-    /// takes the place of the inserts.
+    /// Returns the origin of the records of one of [`Self::script_topics`]. A sample file or an
+    /// explicit row count takes precedence over inserts.
     pub fn origin_of<'a>(
         &self,
         table: &TableDescription,
@@ -66,13 +68,15 @@ impl Scenario {
                 || written.has_key("input.rows.count") && std::ptr::eq(topic, &self.input)
         };
         let is_written = matches!(topic.source, InputSource::Rows { .. })
-            && planned.is_some_and(|it| it.script().intermediate_storages.contains(&table.storage))
+            && planned.is_some_and(|planned| {
+                planned.script().intermediate_storages.contains(&table.storage)
+            })
             && !has_count();
         if is_written { TableOrigin::Inserts } else { TableOrigin::Generator }
     }
 
-    /// Returns the assumptions that keep the key of a sink unique, if generated rows can break
-    /// them. Collisions under such a key are no hazard.
+    /// Returns the source keys that must be unique for the sink's key to be unique, if generated
+    /// rows can violate that. Collisions under such a key are not reported as a hazard.
     pub fn assumed_keys(&self, sink: &PlannedSink) -> Vec<CopiedKey> {
         let Some((parsed, key)) = self.origin.script().zip(sink.upsert_key.as_ref()) else {
             return Vec::new();
@@ -81,12 +85,16 @@ impl Scenario {
         let topics = topics.iter().filter(|(table, _)| !table.is_internal);
         let origins = topics.map(|(table, topic)| (&table.storage, self.origin_of(table, topic)));
         let origins = Vec::from_iter(origins);
-        let has = |test: fn(&TableOrigin<'_>) -> bool| origins.iter().any(|it| test(&it.1));
-        let has_only_samples = has(|it| matches!(it, TableOrigin::Sample(_)))
-            && !has(|it| *it == TableOrigin::Generator);
+        let any_origin = |predicate: fn(&TableOrigin<'_>) -> bool| {
+            origins.iter().any(|origin| predicate(&origin.1))
+        };
+        let has_only_samples = any_origin(|origin| matches!(origin, TableOrigin::Sample(_)))
+            && !any_origin(|origin| *origin == TableOrigin::Generator);
         let is_sampled = |copied: &CopiedKey| {
             let storage = &tables[copied.table].description.storage;
-            origins.iter().any(|it| it.0 == storage && matches!(it.1, TableOrigin::Sample(_)))
+            origins
+                .iter()
+                .any(|origin| origin.0 == storage && matches!(origin.1, TableOrigin::Sample(_)))
         };
         let keys = copied_keys(&sink.relation, key, parsed.script());
         if has_only_samples || keys.iter().all(is_sampled) { Vec::new() } else { keys }

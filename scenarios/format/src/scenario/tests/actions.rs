@@ -1,3 +1,5 @@
+//! Tests of fault actions: their schema, and the errors for invalid keys.
+
 use super::*;
 
 #[test]
@@ -35,7 +37,7 @@ fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
             ("{ who = 'worker', factor = 0, for = '1s' }", "`factor` must be at least 1")
         }
         ActionKind::CrashMachine => {
-            ("{ who = 'store', down = '1s', leaves = 'most' }", "`most` is not a remainder")
+            ("{ who = 'store', down = '1s', leaves = 'most' }", "`most` is not a power loss mode")
         }
         ActionKind::WipeAndRejoin => ("{ who = 'store', down = '0s' }", "must be greater than 0"),
         ActionKind::PowerLoss => {
@@ -44,7 +46,9 @@ fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
         ActionKind::RollingRestart => {
             ("{ who = 'worker', down = '2s', every = '1s' }", "`every` must be longer than `down`")
         }
-        ActionKind::Isolate => ("{ who = 'worker', for = '1s', ways = 'up' }", "`up` is not a way"),
+        ActionKind::Isolate => {
+            ("{ who = 'worker', for = '1s', ways = 'up' }", "`up` is not a direction")
+        }
         ActionKind::Cut => {
             ("{ from = 'worker-1', to = 'supervisor-1', for = '1s' }", "run on one machine")
         }
@@ -56,7 +60,7 @@ fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
             ("{ from = 'worker', to = 'store', for = '1s' }", "the key `extra` is missing")
         }
         ActionKind::Clog => ("{ who = 'worker', for = '0s..1s' }", "must be greater than 0"),
-        ActionKind::ThrottleLink | ActionKind::ThrottleCard => {
+        ActionKind::ThrottleLink | ActionKind::ThrottleNic => {
             ("{ who = 'worker', speed = '0B/s', for = '1s' }", "`speed` must be greater than 0")
         }
         ActionKind::LosePackets => {
@@ -98,7 +102,7 @@ fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
             ("{ from = 'worker', to = 'store', nth = '3..1' }", "ends before it begins")
         }
         ActionKind::Tamper => {
-            ("{ from = 'worker', to = 'worker', how = 'flip' }", "cannot be changed on their way")
+            ("{ from = 'worker', to = 'worker', how = 'flip' }", "cannot be tampered with")
         }
         ActionKind::SlowDisk => {
             ("{ who = 'store', factor = 0, for = '1s' }", "`factor` must be at least 1")
@@ -129,7 +133,7 @@ fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
         ActionKind::StepClock => ("{ who = 'worker', by = '0s' }", "`by` must not be 0s"),
         ActionKind::SetClock => ("{ who = 'worker', by = 'noon' }", "`noon` is not a duration"),
         ActionKind::FreezeClock => {
-            ("{ who = 'worker', for = '1s', then = 'melts' }", "`melts` is not a way to go on")
+            ("{ who = 'worker', for = '1s', then = 'melts' }", "`melts` is not a way to unfreeze")
         }
         ActionKind::SmearClock => {
             ("{ who = 'worker', by = '-3s', for = '2s' }", "the clock would run backwards")
@@ -152,7 +156,7 @@ fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
         ActionKind::RepeatSnapshot => {
             ("{ who = 'broker', down = '0s' }", "`down` must be greater than 0")
         }
-        ActionKind::CutKeyChange => ("{ who = 'broker' }", "is no database that Debezium reads"),
+        ActionKind::CutKeyChange => ("{ who = 'broker' }", "is not a database that Debezium reads"),
         ActionKind::RestoreOffsets => {
             ("{ who = 'broker', age = '0s' }", "`age` must be greater than 0")
         }

@@ -1,3 +1,5 @@
+//! Tests of `[[draw]]` alternatives and randomised knobs.
+
 use super::*;
 
 /// A scenario with two choices.
@@ -63,19 +65,19 @@ fn a_choice_that_makes_no_sense_is_refused_when_it_is_read() {
     assert!(empty.contains("`one-of` is empty"), "{empty}");
 }
 
-/// Parses [`TEXT`] with unusual settings enabled in `share` of all seeds.
-fn unusual(share: &str, settings: &[&str]) -> Scenario {
-    let text = format!("unusual-settings = '{share}'{TEXT}");
+/// Parses [`TEXT`] with randomised knobs enabled in `share` of all seeds.
+fn with_knobs(share: &str, settings: &[&str]) -> Scenario {
+    let text = format!("random-knobs = '{share}'{TEXT}");
     Scenario::parse_with(&text, "choices.toml", settings).unwrap()
 }
 
 #[test]
-fn every_unusual_value_is_drawn_by_some_seed() {
+fn every_knob_value_is_drawn_by_some_seed() {
     let mut missing = std::collections::BTreeSet::new();
-    for DrawSpec { name, one_of, .. } in DrawSpec::unusual() {
+    for DrawSpec { name, one_of, .. } in DrawSpec::random_knobs() {
         missing.extend(one_of.into_iter().map(|alternative| (name.clone(), alternative.label)));
     }
-    let scenario = unusual("50%", &[]);
+    let scenario = with_knobs("50%", &[]);
     for seed in 0..60 {
         let drawn = scenario.with_drawn_settings(seed);
         assert!((8..28).contains(&drawn.drew.len()), "{:?}", drawn.drew);
@@ -86,9 +88,9 @@ fn every_unusual_value_is_drawn_by_some_seed() {
 }
 
 #[test]
-fn unusual_values_replace_defaults_only_and_contradict_nothing() {
+fn knob_values_replace_defaults_only_and_contradict_nothing() {
     let set = ["flow.batch=100", "cluster.detector=fixed", "checkpoint.timeout=400ms"];
-    let (scenario, usual) = (unusual("100%", &set), unusual("0%", &set));
+    let (scenario, usual) = (with_knobs("100%", &set), with_knobs("0%", &set));
     for seed in 0..8 {
         let (drawn, usual) = (scenario.with_drawn_settings(seed), usual.with_drawn_settings(seed));
         assert_eq!(drawn.flow.batch, 100, "it is stated");
@@ -101,8 +103,9 @@ fn unusual_values_replace_defaults_only_and_contradict_nothing() {
 }
 
 #[test]
-fn a_scenario_built_in_rust_has_no_unusual_settings() {
-    let built = Scenario { origin: SourceText::default(), draws: Vec::new(), ..unusual("1%", &[]) };
+fn a_scenario_built_in_rust_has_no_random_knobs() {
+    let built =
+        Scenario { origin: SourceText::default(), draws: Vec::new(), ..with_knobs("1%", &[]) };
     let problem = built.check().unwrap_err().to_string();
     assert!(problem.contains("write the scenario in TOML"), "{problem}");
 }

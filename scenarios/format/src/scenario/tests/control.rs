@@ -1,6 +1,8 @@
+//! Tests of control plane settings, and of the faults that target coordinators.
+
 use stormglass_sim::units::Text;
 
-use super::mistakes::{aimed, in_fault};
+use super::errors::{aimed, in_fault};
 use super::*;
 
 #[test]
@@ -80,7 +82,7 @@ fn a_raft_that_never_elects() {
       |
     4 | raft.heartbeat = "100ms"
       | ^^^^
-    help: write the time of several heartbeats
+    help: write a timeout of several heartbeat intervals
     "#);
     insta::assert_snapshot!(wrong("raft.heartbeat = \"0s\""), @r#"
     mine.toml:4:18: 0s is out of range for `heartbeat`
@@ -91,7 +93,7 @@ fn a_raft_that_never_elects() {
     "#);
     let three = |line: &str| wrong(&format!("cluster.coordinators = 3\n{line}"));
     insta::assert_snapshot!(three("raft.election-timeout = \"200ms\""), @r#"
-    mine.toml:5:25: with equal timeouts all followers would stand for election at once
+    mine.toml:5:25: with equal timeouts all followers would start an election at once
       |
     5 | raft.election-timeout = "200ms"
       |                         ^^^^^^^
@@ -99,7 +101,7 @@ fn a_raft_that_never_elects() {
     "#);
     insta::assert_snapshot!(three("network.latency = \"50ms..100ms\""), @r#"
     mine.toml: an election timeout of 150ms is too short: a vote takes up to 205ms
-    help: write several times as much
+    help: write a timeout several times as long
     "#);
     assert!(with("network.latency = \"50ms..100ms\"").is_ok(), "one needs no vote of another");
     insta::assert_snapshot!(wrong("raft.append = \"0B\""), @r#"
@@ -143,7 +145,7 @@ fn a_raft_that_never_elects() {
 fn a_lease_needs_bounded_drift() {
     let drift = |by: &str| {
         format!(
-            "raft = {{ lease = true, drift-bound = \"10%\" }}\n[[fault]]\nat = \"storm\"\n\
+            "raft = {{ lease = true, drift-bound = \"10%\" }}\n[[fault]]\nat = \"fault-phase\"\n\
              drift-clock = {{ who = \"coordinator\", by = \"{by}\", for = \"1s\" }}"
         )
     };
@@ -227,15 +229,15 @@ fn faults_aimed_at_leaders_and_followers() {
     "#);
     let on = "on = { event = \"invoked\", nth = 1 }\ncrash = { who = \"it\", down = \"1s\" }";
     insta::assert_snapshot!(in_fault(on), @r#"
-    mine.toml:6:17: `it` cannot be crashed: it only uses the cluster
+    mine.toml:6:17: `it` cannot be crashed: it is outside the cluster
       |
     6 | crash = { who = "it", down = "1s" }
       |                 ^^^^
-    help: use `isolate` or `pause`: a crash would lose what it has requested
+    help: use `isolate` or `pause`: a crash would lose its pending requests
     "#);
     let some = |who: &str| {
         wrong(&format!(
-            "cluster.coordinators = \"2..5\"\n[[fault]]\nat = \"storm\"\n\
+            "cluster.coordinators = \"2..5\"\n[[fault]]\nat = \"fault-phase\"\n\
              crash = {{ who = \"{who}\", down = \"1s\" }}"
         ))
     };
@@ -247,7 +249,7 @@ fn faults_aimed_at_leaders_and_followers() {
     help: write `coordinator` for any of them, or raise `cluster.coordinators`
     "#);
     insta::assert_snapshot!(some("follower-5"), @r#"
-    mine.toml:7:17: `follower-5` does not exist: there are at most 4 followers
+    mine.toml:7:17: `follower-5` does not exist: the last follower is number 4
       |
     7 | crash = { who = "follower-5", down = "1s" }
       |                 ^^^^^^^^^^^^
@@ -261,8 +263,9 @@ fn faults_aimed_at_leaders_and_followers() {
 
 #[test]
 fn invalid_repetitions() {
-    let often =
-        |line: &str| in_fault(&format!("at = \"storm\"\n{line}\ncrash = {{ who = \"worker\" }}"));
+    let often = |line: &str| {
+        in_fault(&format!("at = \"fault-phase\"\n{line}\ncrash = {{ who = \"worker\" }}"))
+    };
     insta::assert_snapshot!(often("times = 0"), @r#"
     mine.toml:6:9: `times` must be at least 1
       |
@@ -297,7 +300,7 @@ fn invalid_repetitions() {
       |
     6 | every = "1s"
       |         ^^^^
-    help: remove it: each time waits for an event of its own
+    help: remove it: each repetition waits for its own event
     "#);
 }
 
@@ -318,7 +321,7 @@ fn invalid_clock_faults() {
       |
     6 | drift-clock = { who = "store", by = "0%", for = "1s" }
       |                                     ^^^^
-    help: write such as "10%"
+    help: write a drift such as "10%"
     "#);
     insta::assert_snapshot!(drift("10%..-10%"), @r#"
     mine.toml:6:37: the range `10%..-10%` ends before it begins
@@ -340,7 +343,7 @@ fn invalid_clock_faults() {
       |
     6 | step-clock = { who = "store", by = "0s" }
       |                                    ^^^^
-    help: write such as "-10s"
+    help: write a step such as "-10s"
     "#);
     insta::assert_snapshot!(step("-5"), @r#"
     mine.toml:6:36: `-5` has no unit
@@ -351,11 +354,11 @@ fn invalid_clock_faults() {
     "#);
     let ways = "isolate = { who = \"store\", for = \"1s\", ways = \"none\" }";
     insta::assert_snapshot!(aimed(ways), @r#"
-    mine.toml:6:47: `none` is not a way
+    mine.toml:6:47: `none` is not a direction
       |
     6 | isolate = { who = "store", for = "1s", ways = "none" }
       |                                               ^^^^^^
-    help: ways are both, out, in
+    help: directions are both, out, in
     "#);
 }
 

@@ -1,3 +1,5 @@
+//! Tests of faults that are written as single lines.
+
 use stormglass_runner::fault::FaultKind;
 
 use super::*;
@@ -39,7 +41,7 @@ fn a_line_and_a_table_give_the_same_fault_for_every_action() {
     let schema = fault_schema();
     let triggers = [
         ("at 2s times 3 every 4s chance 50%", "at = '2s', times = 3, every = '4s', chance = '50%'"),
-        ("at storm poisson 2s", "at = 'storm', poisson = '2s'"),
+        ("at fault-phase poisson 2s", "at = 'fault-phase', poisson = '2s'"),
         (
             "on cut on.nth 3 on.share 50% on.by worker since 1s",
             "on = { event = 'cut', nth = 3, share = '50%', by = 'worker', since = '1s' }",

@@ -1,6 +1,6 @@
 //! Tests of errors in the settings of the adaptive checkpoint interval.
 
-use super::mistakes::in_fault;
+use super::errors::in_fault;
 use super::wrong;
 
 #[test]
@@ -40,19 +40,19 @@ fn snapshots_of_components_that_do_not_exist() {
 fn invalid_poisson_faults() {
     let error = |lines: &str| in_fault(&format!("{lines}\ncrash = {{ who = \"worker\" }}"));
     insta::assert_snapshot!(error("at = \"50%\"\npoisson = \"2s\""), @r#"
-    mine.toml:6:11: `poisson` needs `at = "storm"`
+    mine.toml:6:11: `poisson` needs `at = "fault-phase"`
       |
     6 | poisson = "2s"
       |           ^^^^
     "#);
-    insta::assert_snapshot!(error("at = \"storm\"\npoisson = \"2s\"\nevery = \"1s\""), @r#"
+    insta::assert_snapshot!(error("at = \"fault-phase\"\npoisson = \"2s\"\nevery = \"1s\""), @r#"
     mine.toml:6:11: use either `poisson` or `every`, not both
       |
     6 | poisson = "2s"
       |           ^^^^
     help: remove one of them
     "#);
-    insta::assert_snapshot!(error("at = \"storm\"\npoisson = \"1ms\""), @r#"
+    insta::assert_snapshot!(error("at = \"fault-phase\"\npoisson = \"1ms\""), @r#"
     mine.toml:6:11: 1ms is out of range for `poisson`
       |
     6 | poisson = "1ms"

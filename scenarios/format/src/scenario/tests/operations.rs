@@ -1,3 +1,5 @@
+//! Tests of parsing and validating operations.
+
 use super::*;
 
 /// Returns the error message for a scenario with these `(time, request)` operations.
@@ -13,10 +15,10 @@ fn text(operations: &[(&str, &str)]) -> String {
 
 #[test]
 fn an_operator_may_give_up() {
-    let text = text(&[("50%", "patience = \"60ms\"\ntransfer = {}"), ("60%", "transfer = {}")]);
+    let text = text(&[("50%", "timeout = \"60ms\"\ntransfer = {}"), ("60%", "transfer = {}")]);
     let scenario = with(&text).unwrap();
-    let patience = scenario.operations.iter().map(|operation| operation.patience);
-    assert!(patience.eq([Some(Span::millis(60)), None]));
+    let timeout = scenario.operations.iter().map(|operation| operation.timeout);
+    assert!(timeout.eq([Some(Span::millis(60)), None]));
 }
 
 #[test]
@@ -65,7 +67,9 @@ fn invalid_operations() {
     help: write at least 1
     "#);
     let too_many = error(&[("50%", "rebalance = { executors = { count = 99 } }")]);
-    assert!(too_many.starts_with("mine.toml:7:37: `count` has 4 tasks for 99 executors"));
+    assert!(
+        too_many.starts_with("mine.toml:7:37: `count` cannot have 99 executors with parallelism 4")
+    );
     assert!(too_many.contains("write 1 to 4, or raise topology.parallelism.count"));
     insta::assert_snapshot!(error(&[("50%", "leave = { who = \"worker-1\" }")]), @r#"
     mine.toml:7:17: `worker-1` is not a supervisor with a number
@@ -75,7 +79,7 @@ fn invalid_operations() {
     help: write a name such as "supervisor-3"
     "#);
     insta::assert_snapshot!(error(&[("50%", "join = { who = \"supervisor-5\" }")]), @r#"
-    mine.toml:7:16: `supervisor-5` does not exist: the cluster has 4 supervisors
+    mine.toml:7:16: `supervisor-5` does not exist: the last supervisor is number 4
       |
     7 | join = { who = "supervisor-5" }
       |                ^^^^^^^^^^^^^^
@@ -105,7 +109,7 @@ fn invalid_operations() {
       |
     6 | at = "noon"
       |      ^^^^^^
-    help: write "30s", "20%..40%" of the input's duration, or "storm"
+    help: write "30s", "20%..40%" of the input's duration, or "fault-phase"
     "#);
     insta::assert_snapshot!(wrong("[[operation]]\nat = \"50%\"\ntransfer = {}"), @r#"
     mine.toml:6:12: there is no other coordinator that could lead
@@ -138,7 +142,7 @@ fn joins_and_leaves_must_alternate() {
       |
     6 | at = "60%"
       |      ^^^^^
-    help: let it join and leave in turn
+    help: alternate between `join` and `leave`
     "#);
     let joining =
         |operations: &[(&str, &str)]| with(&text(operations)).unwrap().joining_supervisors();
@@ -157,13 +161,13 @@ fn an_inactive_topology_is_activated_or_killed() {
       |
     7 | deactivate = {}
       |              ^^
-    help: add an operation `activate = {}` or `kill = {}` behind it
+    help: add a later operation `activate = {}` or `kill = {}`
     "#);
     insta::assert_snapshot!(error(&[("50%", "kill = {}"), ("60%", "savepoint = {}")]), @r#"
     mine.toml:7:8: other operations may come after the topology was killed
       |
     7 | kill = {}
       |        ^^
-    help: move it behind all other operations
+    help: move it after all other operations
     "#);
 }

@@ -19,8 +19,8 @@ fn a_strategy_has_flinks_keys() {
     let other = scenario.set("restart-strategy.failure-rate.delay=2s").unwrap();
     assert!(matches!(other.restart_strategy, Some(RestartStrategy::FailureRate { .. })));
     // A restart delay extends the time that the job has to finish.
-    let patient = "phases.lull = \"1s\"\nrestart-strategy.fixed-delay.delay = \"5min\"";
-    assert!(with(patient).unwrap().drain_timeout(Span::ZERO) > Span::secs(300));
+    let long_delay = "phases.recovery = \"1s\"\nrestart-strategy.fixed-delay.delay = \"5min\"";
+    assert!(with(long_delay).unwrap().drain_timeout(Span::ZERO) > Span::secs(300));
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn a_plain_sink_cannot_claim_exactly_once() {
 #[test]
 fn only_sinks_are_sinks() {
     let error = wrong("[topology.sinks]\ncount = \"plain\"");
-    assert!(error.contains("`count` is no sink"), "{error}");
+    assert!(error.contains("`count` is not a sink"), "{error}");
     let error = wrong("[topology.sinks]\npublihs = \"plain\"");
     assert!(error.contains("has no component `publihs`"), "{error}");
     assert!(error.contains("did you mean `publish`?"), "{error}");
@@ -40,7 +40,7 @@ fn only_sinks_are_sinks() {
 }
 
 #[test]
-fn the_receiver_has_limits_and_assumptions_have_names() {
+fn the_sink_system_has_limits_and_assumptions_have_names() {
     let error = wrong("[sink]\ntransaction-timeout = \"0s\"");
     assert!(error.contains("0s is out of range for `transaction-timeout`"), "{error}");
     let error = wrong("assume = [\"no-outage\"]");

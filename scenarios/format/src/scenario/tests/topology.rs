@@ -7,7 +7,7 @@ use stormglass_topologies::words::{Count, Words};
 
 use super::*;
 
-/// How wide the counting is.
+/// Parallelism of the test topology.
 #[derive(Serialize, Deserialize, JsonSchema)]
 struct Width {
     /// Number of tasks that count.
@@ -47,15 +47,15 @@ fn a_topology_takes_its_settings() {
     assert_eq!(tasks("wide", "settings.counters = 5"), Ok(8));
     assert_eq!(tasks("wide", "settings = { counters = 5, readers = 1 }"), Ok(7));
     assert_eq!(tasks("wide", "settings.counters = 5\nparallelism.count = 1"), Ok(4));
-    let mistakes = [
+    let errors = [
         ("wide", "settings = { counters = 5, raeders = 1 }"),
         ("wide", "settings.counters = 'five'"),
         ("wide", "settings.readers = 1"),
         ("wide", ""),
         ("word-count", "settings.counters = 5"),
     ];
-    let mistakes = mistakes.map(|(name, settings)| tasks(name, settings).unwrap_err());
-    insta::assert_snapshot!(mistakes.join("\n"));
+    let errors = errors.map(|(name, settings)| tasks(name, settings).unwrap_err());
+    insta::assert_snapshot!(errors.join("\n"));
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn the_schema_knows_the_settings_of_registered_topologies() {
 }
 
 #[test]
-fn a_mistake_in_a_query_is_shown_at_its_place() {
+fn an_error_in_a_query_is_shown_at_its_place() {
     let wrong = |query: &str| {
         let text = format!(
             "name = 'mine'\ninput = {{ rate = '1k/s', words.count = 1000 }}\n[topology]\n\
@@ -79,12 +79,12 @@ fn a_mistake_in_a_query_is_shown_at_its_place() {
         let scenario = Scenario::parse(&text, "mine.toml").unwrap();
         scenario.topology(&Registry::default()).unwrap_err().to_string()
     };
-    let mistakes = [
+    let errors = [
         "SELECT wrod FROM words",
         "SELECT word, COUNT(*) FROM words",
         "SELECT word FROM words ORDER BY word",
         "SELECT word FROM words,",
         "SELECT word FROM words WHERE RAND(7) < 0.5",
     ];
-    insta::assert_snapshot!(mistakes.map(wrong).join("\n"));
+    insta::assert_snapshot!(errors.map(wrong).join("\n"));
 }

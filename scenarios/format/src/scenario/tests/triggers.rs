@@ -1,6 +1,8 @@
+//! Tests of parsing and validating event triggers.
+
 use stormglass_sim::units::Share;
 
-use super::mistakes::{aimed, in_fault};
+use super::errors::{aimed, in_fault};
 use super::*;
 use crate::plan::Trigger;
 use crate::scenario::{
@@ -18,7 +20,7 @@ fn on(lines: &str) -> EventTriggerSpec {
     }
 }
 
-fn mistake(lines: &str) -> String {
+fn error_of(lines: &str) -> String {
     in_fault(&format!("on = {{ {lines} }}\n{CRASH}"))
 }
 
@@ -33,9 +35,9 @@ fn a_trigger_is_a_conjunction() {
         plain,
         EventTrigger::new(TriggerEvent::Observed(EventKind::Cut), Between { min: 3, max: 9 })
     );
-    let whole = on("event = \"checkpoint-acked\", checkpoint = \"7..9\", share = \"50%\", \
-                    of = \"count\", by = \"leader\", while = [\"serving\", \"restore\"], nth = 2, \
-                    since = \"storm\", after = { phase = \"aligning\", while = \"serving\" }");
+    let whole = on("event = \"checkpoint-acked\", checkpoint = \"7..9\", share = \"50%\", of = \
+                    \"count\", by = \"leader\", while = [\"serving\", \"restore\"], nth = 2, since \
+                    = \"fault-phase\", after = { phase = \"aligning\", while = \"serving\" }");
     let once = Between::just(1);
     let aligning = EventTrigger::new(TriggerEvent::Entered(Phase::Aligning), once);
     assert_eq!(
@@ -49,7 +51,7 @@ fn a_trigger_is_a_conjunction() {
             component: Some("count".to_string()),
             reporter: Some(Target::Leader),
             during: vec![Phase::Serving, Phase::Restore],
-            since: Some(Time::Storm),
+            since: Some(Time::FaultPhase),
             after: Some(Box::new(EventTrigger { during: vec![Phase::Serving], ..aligning })),
         }
     );
@@ -81,126 +83,126 @@ fn a_trigger_prints_as_one_line() {
     let json = r#"{"on":{"event":"cut","nth":3,"left":1,"of":"count","checkpoint":7,"by":"worker",
         "while":["serving","aligning"],"since":"2s","after":{"phase":"restore"}}}"#;
     let Trigger::On(on) = trigger(json).unwrap() else { panic!() };
-    let expected = "cut 3 left 1 of count checkpoint 7 by worker while serving, aligning since 2s \
-                after restore 1";
+    let expected = "the 3rd `cut` event in all but 1 of the tasks of count for checkpoint 7 by \
+                    worker while serving, aligning after 2s after the 1st `restore` phase";
     assert_eq!(on.to_string(), expected);
 }
 
 #[test]
 fn invalid_triggers() {
-    insta::assert_snapshot!(mistake("nth = 3"), @r#"
+    insta::assert_snapshot!(error_of("nth = 3"), @r#"
     mine.toml:5:6: the trigger has neither `event` nor `phase`
       |
     5 | on = { nth = 3 }
       |      ^^^^^^^^^^^
     help: add one, such as `event = "cut"`
     "#);
-    insta::assert_snapshot!(mistake("event = \"cut\""), @r#"
+    insta::assert_snapshot!(error_of("event = \"cut\""), @r#"
     mine.toml:5:6: the trigger does not say which `cut`
       |
     5 | on = { event = "cut" }
       |      ^^^^^^^^^^^^^^^^^
     help: add `nth = 1` or another condition
     "#);
-    insta::assert_snapshot!(mistake("event = \"cut\", phase = \"aligning\""), @r#"
+    insta::assert_snapshot!(error_of("event = \"cut\", phase = \"aligning\""), @r#"
     mine.toml:5:31: a trigger cannot wait for both an `event` and a `phase`
       |
     5 | on = { event = "cut", phase = "aligning" }
       |                               ^^^^^^^^^^
     help: remove one of them; `while` is a condition on phases
     "#);
-    insta::assert_snapshot!(mistake("phase = \"alining\""), @r#"
+    insta::assert_snapshot!(error_of("phase = \"alining\""), @r#"
     mine.toml:5:16: `alining` is not a phase
       |
     5 | on = { phase = "alining" }
       |                ^^^^^^^^^
     help: did you mean `aligning`?
     "#);
-    insta::assert_snapshot!(mistake("event = \"cut\", while = [\"aligning\", \"restoring\"]"), @r#"
+    insta::assert_snapshot!(error_of("event = \"cut\", while = [\"aligning\", \"restoring\"]"), @r#"
     mine.toml:5:44: `restoring` is not a phase
       |
     5 | on = { event = "cut", while = ["aligning", "restoring"] }
       |                                            ^^^^^^^^^^^
     help: did you mean `restore`?
     "#);
-    insta::assert_snapshot!(mistake("event = \"cut\", while = 7"), @r#"
+    insta::assert_snapshot!(error_of("event = \"cut\", while = 7"), @r#"
     mine.toml:5:31: `7` is not a phase
       |
     5 | on = { event = "cut", while = 7 }
       |                               ^
     help: write a phase such as "between-checkpoints"
     "#);
-    insta::assert_snapshot!(mistake("event = \"leads\", share = \"50%\""), @r#"
+    insta::assert_snapshot!(error_of("event = \"leads\", share = \"50%\""), @r#"
     mine.toml:5:33: `leads` does not happen once per task
       |
     5 | on = { event = "leads", share = "50%" }
       |                                 ^^^^^
     help: wait for cut, barrier-sent, notified, restored, checkpoint-acked, pre-committed, published
     "#);
-    insta::assert_snapshot!(mistake("event = \"cut\", share = \"0%\""), @r#"
+    insta::assert_snapshot!(error_of("event = \"cut\", share = \"0%\""), @r#"
     mine.toml:5:31: `share` must be greater than 0%
       |
     5 | on = { event = "cut", share = "0%" }
       |                               ^^^^
     help: write a share such as "50%"
     "#);
-    insta::assert_snapshot!(mistake("event = \"cut\", share = \"50%\", left = 1"), @r#"
+    insta::assert_snapshot!(error_of("event = \"cut\", share = \"50%\", left = 1"), @r#"
     mine.toml:5:45: use either `share` or `left`, not both
       |
     5 | on = { event = "cut", share = "50%", left = 1 }
       |                                             ^
     help: remove one of them
     "#);
-    insta::assert_snapshot!(mistake("event = \"cut\", checkpoint = 0"), @r#"
+    insta::assert_snapshot!(error_of("event = \"cut\", checkpoint = 0"), @r#"
     mine.toml:5:36: `checkpoint` must be at least 1
       |
     5 | on = { event = "cut", checkpoint = 0 }
       |                                    ^
     "#);
-    insta::assert_snapshot!(mistake("event = \"raft-elected\", checkpoint = 3"), @r#"
+    insta::assert_snapshot!(error_of("event = \"raft-elected\", checkpoint = 3"), @r#"
     mine.toml:5:45: `raft-elected` does not belong to a checkpoint
       |
     5 | on = { event = "raft-elected", checkpoint = 3 }
       |                                             ^
     help: remove `checkpoint`, or wait for something else
     "#);
-    insta::assert_snapshot!(mistake("event = \"checkpoint-acked\", generation = 3"), @r#"
+    insta::assert_snapshot!(error_of("event = \"checkpoint-acked\", generation = 3"), @r#"
     mine.toml:5:49: `checkpoint-acked` does not belong to a generation
       |
     5 | on = { event = "checkpoint-acked", generation = 3 }
       |                                                 ^
     help: remove `generation`, or wait for something else
     "#);
-    insta::assert_snapshot!(mistake("event = \"cut\", by = \"worker-99\""), @r#"
+    insta::assert_snapshot!(error_of("event = \"cut\", by = \"worker-99\""), @r#"
     mine.toml:5:28: `worker-99` does not exist: the cluster has 4 workers
       |
     5 | on = { event = "cut", by = "worker-99" }
       |                            ^^^^^^^^^^^
     help: write `worker-1` to `worker-4`
     "#);
-    insta::assert_snapshot!(mistake("event = \"cut\", by = \"it\""), @r#"
-    mine.toml:5:28: `it` is always the process that makes the observation
+    insta::assert_snapshot!(error_of("event = \"cut\", by = \"it\""), @r#"
+    mine.toml:5:28: `by` cannot be `it`, which already means the reporting process
       |
     5 | on = { event = "cut", by = "it" }
       |                            ^^^^
     help: name a role, a process or "leader"
     "#);
-    insta::assert_snapshot!(mistake("phase = \"restore\", by = \"leader\""), @r#"
+    insta::assert_snapshot!(error_of("phase = \"restore\", by = \"leader\""), @r#"
     mine.toml:5:32: `by` needs an `event`: a phase is not entered by a process
       |
     5 | on = { phase = "restore", by = "leader" }
       |                                ^^^^^^^^
     help: remove `by`, or wait for an event
     "#);
-    insta::assert_snapshot!(mistake("event = \"cut\", since = \"2%\""), @r#"
+    insta::assert_snapshot!(error_of("event = \"cut\", since = \"2%\""), @r#"
     mine.toml:5:31: faults are injected only from 20% to 80% of the input's duration
       |
     5 | on = { event = "cut", since = "2%" }
       |                               ^^^^
-    help: move it, or set `phases.storm`
+    help: move it, or set `phases.faults`
     "#);
     insta::assert_snapshot!(
-        mistake("event = \"cut\", nth = 1, after = { event = \"leads\", nth = 0 }"), @r#"
+        error_of("event = \"cut\", nth = 1, after = { event = \"leads\", nth = 0 }"), @r#"
     mine.toml:5:65: `nth` must be at least 1
       |
     5 | on = { event = "cut", nth = 1, after = { event = "leads", nth = 0 } }
@@ -234,12 +236,12 @@ fn invalid_actor_targets() {
       |                 ^^^^^^^^^^^^^^^^^^^^^^
     help: name a worker, such as "supervisor-of:worker-2"
     "#);
-    insta::assert_snapshot!(aimed("crash = { who = \"other-receiver\", down = \"1s\" }"), @r#"
-    mine.toml:6:17: `other-receiver` does not exist: there is only one receiver
+    insta::assert_snapshot!(aimed("crash = { who = \"other-sink-system\", down = \"1s\" }"), @r#"
+    mine.toml:6:17: `other-sink-system` does not exist: there is only one sink-system
       |
-    6 | crash = { who = "other-receiver", down = "1s" }
-      |                 ^^^^^^^^^^^^^^^^
-    help: write "receiver"
+    6 | crash = { who = "other-sink-system", down = "1s" }
+      |                 ^^^^^^^^^^^^^^^^^^^
+    help: write "sink-system"
     "#);
     insta::assert_snapshot!(aimed("crash = { who = \"other-worker\" }"), @r#"
     mine.toml:6:17: `it` is the process whose observation fires a trigger, and this fault has none

@@ -1,4 +1,4 @@
-//! Components and functions that are programs, and the wiring between components.
+//! Components and functions that are subprocesses, and the wiring between components.
 
 use std::collections::BTreeMap;
 
@@ -17,29 +17,30 @@ pub struct ComponentSpec {
     /// topic, partition, offset, key and value; or a "sink".
     #[setting(default = ComponentRole::Bolt)]
     #[setting(structural)]
-    #[setting(not_drawn = "a generated job starts no program")]
+    #[setting(not_drawn = "a generated job starts no subprocess")]
     #[setting(values = "bolt|spout")]
     pub kind: ComponentRole,
-    /// The program and its arguments.
-    #[setting(default, not_drawn = "a generated job starts no program")]
+    /// The executable and its arguments.
+    #[setting(default, not_drawn = "a generated job starts no subprocess")]
     pub command: Vec<String>,
     /// Number of tasks. Each is a process.
     #[setting(default = 1)]
     pub tasks: u16,
     /// Fields of the default stream.
-    #[setting(default, not_drawn = "a generated job starts no program")]
+    #[setting(default, not_drawn = "a generated job starts no subprocess")]
     pub fields: Vec<String>,
     /// Fields of further streams, by name.
-    #[setting(default, not_drawn = "a generated job starts no program")]
+    #[setting(default, not_drawn = "a generated job starts no subprocess")]
     pub streams: BTreeMap<String, Vec<String>>,
     /// The streams that it reads.
     #[setting(default)]
     pub inputs: Vec<ComponentInput>,
-    /// Fields that identify a row of its results. Only the last row of each key counts.
+    /// Fields that identify a row of the component's results. Only the last row of each key is
+    /// compared.
     #[setting(default)]
     pub key: Vec<String>,
-    /// Further environment variables of the program.
-    #[setting(default, not_drawn = "a generated job starts no program")]
+    /// Further environment variables of the subprocess.
+    #[setting(default, not_drawn = "a generated job starts no subprocess")]
     pub env: BTreeMap<String, String>,
     /// Settings that override `topology.storm.conf`.
     #[setting(default)]
@@ -47,12 +48,13 @@ pub struct ComponentSpec {
     pub conf: TopologySettings,
 }
 
+/// The kind of a component of `topology.components`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 #[names(what = "a kind of component", plural = "kinds")]
 pub enum ComponentRole {
-    /// A child process that receives tuples.
+    /// A subprocess that receives tuples.
     Bolt,
-    /// A child process that is asked for one tuple per record of its topic.
+    /// A subprocess that is asked for one tuple per record of its topic.
     Spout,
     /// Emits the records of its topic.
     KafkaSpout,
@@ -61,9 +63,11 @@ pub enum ComponentRole {
 }
 
 impl ComponentRole {
-    pub const fn is_program(self) -> bool {
+    /// Whether the component runs as a multilang subprocess.
+    pub const fn is_subprocess(self) -> bool {
         matches!(self, ComponentRole::Bolt | ComponentRole::Spout)
     }
+    /// Whether the component is a source, which has no inputs.
     pub const fn is_spout(self) -> bool {
         matches!(self, ComponentRole::Spout | ComponentRole::KafkaSpout)
     }
@@ -81,7 +85,7 @@ pub struct ComponentInput {
     /// One of "shuffle", "fields", "all", "global", "direct", "local-or-shuffle", "none" and
     /// "partial-key".
     #[setting(default = StormGrouping::Shuffle)]
-    #[setting(not_drawn = "it needs a program that names the task")]
+    #[setting(not_drawn = "it needs a subprocess that names the task")]
     #[setting(values = "direct")]
     pub grouping: StormGrouping,
     /// The fields of "fields" and "partial-key".
@@ -89,6 +93,7 @@ pub struct ComponentInput {
     pub fields: Vec<String>,
 }
 
+/// A Storm stream grouping, which distributes the tuples of a stream over a component's tasks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 #[names(what = "a grouping", plural = "groupings")]
 pub enum StormGrouping {

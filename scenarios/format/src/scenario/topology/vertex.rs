@@ -1,4 +1,4 @@
-//! A job without code: vertices that are described by their costs.
+//! Vertices: the components of a job that is described only by its rates, costs and state sizes.
 
 use std::collections::BTreeMap;
 
@@ -17,18 +17,18 @@ pub struct Vertex {
     /// Number of tasks.
     #[setting(default = 1, range = 1..=32_768)]
     pub tasks: u16,
-    /// Highest number of tasks that can be advised. If absent, `topology.max-parallelism`.
+    /// Maximum number of tasks that `advise` may recommend. If absent, `topology.max-parallelism`.
     #[setting(default, not_drawn = "only `advise` reads it")]
     pub max_tasks: Option<u16>,
     /// The vertices whose records it receives, each with the exchange: "forward", "rescale",
     /// "rebalance", "shuffle", "hash", "broadcast" or "global".
     #[setting(default)]
     pub inputs: BTreeMap<String, Exchange>,
-    /// Time for which a record uses a core. The tasks of a machine share `cluster.cores`.
+    /// CPU time per record. The tasks of a machine share `cluster.cores`.
     #[setting(default = Span::ZERO, draw = "'1ms'")]
     pub cpu: Span,
-    /// Duration of the call that each record makes, which uses no core. Each call draws from a
-    /// range such as "500ms..15s". If absent, there is no call.
+    /// Duration of the external call made for each record, which uses no CPU. Each call draws its
+    /// duration from a range such as "500ms..15s". If absent, there is no call.
     #[setting(default, draw = "'5ms'|'1ms..20ms'")]
     pub wait: Option<Between<Span>>,
     /// Mean of the range `wait`. Near its minimum, most calls are short and a few are long. If
@@ -39,8 +39,8 @@ pub struct Vertex {
     /// its task.
     #[setting(default, draw = "1|4", when = "wait", range = 1..=1_000_000)]
     pub calls: Option<u32>,
-    /// Whether a call counts among `calls` until all earlier ones have ended, as in Flink's
-    /// `orderedWait` and by default in its lookup joins.
+    /// Whether a completed call still counts towards `calls` until all earlier ones have completed,
+    /// as in Flink's `orderedWait` and by default in its lookup joins.
     #[setting(default = false, when = "wait")]
     pub ordered: bool,
     /// Mean size of the records that it receives. If absent, `flow.buffers.record-size`.
@@ -49,8 +49,8 @@ pub struct Vertex {
     /// Number of records that it emits for each one that it receives.
     #[setting(default = 1.0, draw = "0.5|1.5", range = 0.0..=1e9)]
     pub selectivity: f64,
-    /// Number of records that it receives for each one that its inputs emit. It is below 1 behind
-    /// a side output.
+    /// Number of records that it receives for each one that its inputs emit. It is below 1 for a
+    /// vertex that reads a side output.
     #[setting(default = 1.0, draw = "0.5", when = "inputs", range = 0.0..=1e9)]
     pub intake: f64,
     /// With "hash": the records of the busiest task, as a multiple of the mean.
@@ -66,11 +66,12 @@ pub struct Vertex {
     /// Time for which a snapshot blocks each task.
     #[setting(default = Span::ZERO, draw = "'5ms'")]
     pub snapshot_cpu: Span,
-    /// Delivery mode of the sink NAME-sink behind this vertex. If absent, only a vertex that no
-    /// other reads has a sink, and that is "transactional".
+    /// Delivery mode of the sink NAME-sink that follows this vertex. If absent, the vertex has a
+    /// "transactional" sink if no other vertex reads it, and otherwise none.
     #[setting(default, structural)]
     pub sink: Option<Delivery>,
-    /// Number of equal parts of the state in the other deployments of the job.
+    /// Number of equal parts into which the state is split, fixed so that it is the same in all
+    /// deployments of the job.
     #[setting(skip)]
     pub state_parts: Option<u16>,
 }
@@ -78,11 +79,13 @@ pub struct Vertex {
 impl Vertex {
     /// Returns the calls of a simulated record that stands for `scale` real ones.
     ///
-    /// Fewer calls are in flight, and at least one. Their duration keeps the capacity of a task.
-    /// It varies as the mean of `scale` real calls does.
+    /// Fewer calls are in flight, but at least one. Their duration is adjusted so that a task keeps
+    /// its throughput, and varies like the mean of `scale` real calls.
     pub(crate) fn scaled_calls(&self, scale: f64) -> Option<Calls> {
         let Between { min, max } = self.wait?;
         let mean = self.mean_wait.unwrap_or((min + max).scale(1, 2));
+        // The mean number of real calls in progress. In an ordered queue, completed calls also
+        // occupy places.
         let real_calls = match self.calls.unwrap_or(1).max(1) {
             calls @ 2.. if self.ordered && min < mean && mean < max => {
                 active_ordered_calls(Between { min, max }, mean, calls)
@@ -100,14 +103,17 @@ impl Vertex {
     }
 }
 
-/// Returns the mean number of calls that have not ended, in a full ordered queue. No formula is
-/// known for it, so this follows the queue over a fixed sample of the engine's distribution.
+/// Returns the mean number of unfinished calls in a full ordered queue (`OrderedStreamElementQueue`
+/// in Flink 1.20). No closed formula is known, so this simulates the queue over a fixed sample of
+/// the engine's distribution.
 fn active_ordered_calls(Between { min, max }: Between<Span>, mean: Span, capacity: u32) -> f64 {
     const SAMPLES: usize = 20_000;
     let exponent = (max - mean).as_secs_f64() / (mean - min).as_secs_f64();
     // In a longer queue, the share of active calls hardly changes.
     let places = capacity.min(1_000) as usize;
     let (mut free_at, mut last_end, mut total) = (vec![0.0; places], 0.0_f64, 0.0);
+    // Each call starts when its place in the queue is free, and frees it once it and all earlier
+    // calls have ended.
     for call in 0..SAMPLES {
         let uniform = fingerprint(&(call as u64).to_le_bytes()) as f64 / u64::MAX as f64;
         let time = min.as_secs_f64() + (max - min).as_secs_f64() * libm::pow(uniform, exponent);
@@ -118,7 +124,8 @@ fn active_ordered_calls(Between { min, max }: Between<Span>, mean: Span, capacit
     (total / last_end * f64::from(capacity) / places as f64).max(1.0)
 }
 
-/// Distribution of records over the tasks of a vertex, with Flink's names.
+/// How records are distributed over the tasks of a vertex. The names follow the `StreamPartitioner`
+/// subclasses of Flink 1.20.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 #[names(what = "an exchange", plural = "exchanges")]
 pub enum Exchange {

@@ -1,5 +1,8 @@
 //! Systematic faults: every action on every role in every phase, and on the process that reports
 //! each event. Consecutive seeds enumerate all combinations.
+//!
+//! A template is an action with ranges for its parameters, and a target. The window is the time in
+//! which faults may be injected.
 
 use stormglass_format::plan::PlannedFault;
 use stormglass_format::scenario::{
@@ -32,11 +35,12 @@ impl Combination {
     }
 }
 
+/// Returns the fault of this seed's combination, after a crash if its trigger needs one to occur.
 pub(super) fn faults(window: &FaultWindow<'_>, rng: &KeyedRng, seed: u64) -> Vec<PlannedFault> {
-    let all = combinations(window);
-    let size = all.len() as u64;
+    let candidates = combinations(window);
+    let size = candidates.len() as u64;
     let (round, position) = (seed / size, u128::from(seed % size) * u128::from(stride(size)));
-    let combination = &all[(position % u128::from(size)) as usize];
+    let combination = &candidates[(position % u128::from(size)) as usize];
     // Key by name, so the random values do not depend on the other combinations.
     let keyed = rng.named(&combination.name()).child(round);
     let failure_rng = keyed.named("opening");
@@ -93,8 +97,8 @@ pub(super) fn combinations(window: &FaultWindow<'_>) -> Vec<Combination> {
             let exists = role.is_in_cluster() && window.scenario.cluster.members(role) > 0;
             let is_follower = matches!(target, Target::Follower(_));
             if exists && (!is_follower || window.scenario.cluster.coordinators.min > 1) {
-                // Named services are involved in the same phases as the receiver.
-                if role == Role::Receiver && window.scenario.cluster.members(Role::Service) > 0 {
+                // Named services are involved in the same phases as the sink system.
+                if role == Role::SinkSystem && window.scenario.cluster.members(Role::Service) > 0 {
                     add(on.clone(), &Target::Any(Role::Service), Role::Service);
                 }
                 add(on, &target, role);

@@ -1,4 +1,8 @@
 //! Correlated failures: attrition of machines, bursts, cascades, swizzled cuts, rolling restarts.
+//!
+//! A template is an action with ranges for its parameters, and a target. The window is the time in
+//! which faults may be injected. Each random value comes from a stream with its own name, so it
+//! does not depend on the others.
 
 use stormglass_format::plan::{PlannedFault, Trigger};
 use stormglass_format::scenario::{Action, ActionKind, Role, Target, Ways};
@@ -19,6 +23,8 @@ pub(super) struct AttritionLimits {
 }
 
 /// Generates power losses of the machines of a role, one after the other, at growing intervals.
+/// `kill` is their number, `live` the mean time before the first, and `backoff` the share by which
+/// that mean grows each time.
 pub(super) fn attrition(
     window: &FaultWindow<'_>,
     rng: &KeyedRng,
@@ -52,10 +58,12 @@ pub(super) fn attrition(
         let others_down =
             down_machines.iter().filter(|(_, machine)| *machine != victim_machine).count() as u32;
         let is_moved_earlier = when < at;
+        // Skip a fault that leaves too few machines up, or a later one that had to be moved
+        // earlier.
         if others_down + 1 + limits.min_up > machines || is_moved_earlier && number > 0 {
             continue;
         }
-        let until = when + fault.action.lasting().copied().unwrap_or_default();
+        let until = when + fault.action.duration().copied().unwrap_or_default();
         down_machines.push((until, victim_machine));
         faults.push(fault);
     }
@@ -128,22 +136,23 @@ fn templates_for(window: &FaultWindow<'_>, process: &Target) -> Vec<FaultTemplat
         (Target::Leader, place) => place.is_coordinator(),
         _ => false,
     };
-    let all = ActionKind::ALL.iter().flat_map(|kind| templates(*kind, window));
-    let applicable = all.filter(|template| applies(&template.target));
+    let every_template = ActionKind::ALL.iter().flat_map(|kind| templates(*kind, window));
+    let applicable = every_template.filter(|template| applies(&template.target));
     applicable.map(|template| FaultTemplate { target: process.clone(), ..template }).collect()
 }
 
 /// Isolates a random share of the machines. Each isolation starts in the first half of a period and
 /// ends in its second half.
 pub(super) fn swizzle(
-    storm: &FaultWindow<'_>,
+    fault_window: &FaultWindow<'_>,
     rng: &KeyedRng,
     share: Share,
     length_range: &Between<Span>,
 ) -> Vec<PlannedFault> {
-    let length = rng.sample("window", length_range).min(storm.length());
-    let latest = storm.length() - length;
-    let begins = storm.start + Span::nanos(rng.stream("begins").between(0, latest.as_nanos()));
+    let length = rng.sample("window", length_range).min(fault_window.length());
+    let latest = fault_window.length() - length;
+    let begins =
+        fault_window.start + Span::nanos(rng.stream("begins").between(0, latest.as_nanos()));
     let half = length.as_nanos() / 2;
     let isolate = |target: Target| {
         let keyed = rng.named(&target.to_string());
@@ -152,11 +161,11 @@ pub(super) fn swizzle(
         }
         let from = begins + Span::nanos(keyed.stream("from").between(0, half));
         let to = begins + Span::nanos(half + keyed.stream("to").between(0, half));
-        let lasting = Between::just(to.since(from).max(Span::millis(1)));
-        let action = Action::Isolate { lasting, ways: Ways::Both };
-        storm.fault_at(&FaultTemplate { action, target }, from, &keyed)
+        let duration = Between::just(to.since(from).max(Span::millis(1)));
+        let action = Action::Isolate { duration, ways: Ways::Both };
+        fault_window.fault_at(&FaultTemplate { action, target }, from, &keyed)
     };
-    storm.all_processes().into_iter().filter_map(isolate).collect()
+    fault_window.all_processes().into_iter().filter_map(isolate).collect()
 }
 
 /// Crashes every process of a role once, one after the other, in random order.

@@ -1,4 +1,4 @@
-//! The fault window: the period of a run in which faults are injected.
+//! The fault phase: the period of a run in which faults are injected.
 
 use stormglass_format::plan::{PlannedFault, Trigger};
 use stormglass_format::scenario::{
@@ -12,7 +12,7 @@ use super::template::{FaultTemplate, time_to_heal};
 use crate::faults::fault::{draw_fault, draw_trigger};
 use crate::faults::keyed_rng::KeyedRng;
 
-/// Period in which faults are injected (`phases.storm`), with its scenario.
+/// Period in which faults are injected (`phases.faults`), with its scenario.
 pub(super) struct FaultWindow<'a> {
     pub(super) scenario: &'a Scenario,
     input_duration: Span,
@@ -41,11 +41,11 @@ impl<'a> FaultWindow<'a> {
     ) -> Option<PlannedFault> {
         let when = Time::At(Between::just(at.since(Instant::ZERO)));
         let mut fault = self.instantiate(template, when.into(), rng);
-        let lasting = time_to_heal(&fault, self.scenario);
-        if lasting > self.length() {
+        let duration = time_to_heal(&fault, self.scenario);
+        if duration > self.length() {
             return None;
         }
-        let latest = self.start + (self.length() - lasting);
+        let latest = self.start + (self.length() - duration);
         fault.trigger = Trigger::At(at.clamp(self.start, latest));
         Some(fault)
     }
@@ -102,8 +102,8 @@ impl<'a> FaultWindow<'a> {
 
     /// Returns a target for each process of the cluster.
     pub(super) fn all_processes(&self) -> Vec<Target> {
-        let all = self.scenario.cluster.roles().into_iter();
-        all.flat_map(|role| self.members(&Target::Any(role))).collect()
+        let roles = self.scenario.cluster.roles().into_iter();
+        roles.flat_map(|role| self.members(&Target::Any(role))).collect()
     }
 
     pub(super) fn members(&self, target: &Target) -> Vec<Target> {

@@ -1,9 +1,11 @@
-//! Faults between a decision and its effect. One process fails at a specific step of a protocol,
-//! and a second one may fail while the cluster recovers.
+//! The chaos generator `handover`: faults between a decision and its effect. One process fails at a
+//! specific step of a protocol, and a second one may fail while the cluster recovers.
 //!
-//! A seed first draws the precondition of the step, and draws the role and the kind of a fault
-//! before its template. Otherwise most seeds would hit checkpoints, which have the most steps, and
-//! cuts, which have the most templates.
+//! A precondition is the failure that must happen for a step to occur, such as a lost worker. A
+//! template is an action with ranges for its parameters, and a target. A seed first draws the
+//! precondition of the step, and draws the role and the kind of a fault before its template.
+//! Otherwise most seeds would hit checkpoints, which have the most steps, and link cuts, which have
+//! the most templates.
 
 use stormglass_format::plan::{PlannedFault, PlannedOperation};
 use stormglass_format::scenario::{
@@ -78,6 +80,7 @@ struct Handover<'a> {
 type FaultChain = [Option<PlannedFault>; 3];
 
 impl Handover<'_> {
+    /// Draws an outage at about the time of an operator's request.
     fn at_operation(&self, requested: Instant, rng: &KeyedRng) -> Option<FaultChain> {
         let jitter = OPERATION_JITTER.as_nanos();
         let at = rng
@@ -90,6 +93,8 @@ impl Handover<'_> {
         Some([None, Some(first), second])
     }
 
+    /// Draws an outage at a protocol event or phase. Half of the time it aims at a process that
+    /// takes part in that step.
     fn at_trigger_point(&self, rng: &KeyedRng) -> Option<FaultChain> {
         let FaultWindow { scenario, start, end, .. } = *self.window;
         let cause = *rng.choose("cause", &PRECONDITIONS)?;
@@ -121,9 +126,9 @@ impl Handover<'_> {
         Some([prerequisite, Some(first), second])
     }
 
-    /// Draws a fault that exposes damage left by the first: a worker crash that forces a restore, a
-    /// power loss of the same machine, or any other outage. Often returns `None`, because a restart
-    /// would free a stuck job.
+    /// Draws a fault that exposes an inconsistency left by the first: a worker crash that forces a
+    /// restore, a power loss of the same machine, or any other outage. Often returns `None`,
+    /// because a restart would free a stuck job.
     fn follow_up(
         &self,
         first: &PlannedFault,

@@ -1,4 +1,7 @@
 //! Templates for every kind of fault, with the ranges of their parameters.
+//!
+//! A template is an action with ranges for its parameters, and a target. The chaos generators
+//! choose among templates, and then draw a value from each range.
 
 use std::collections::BTreeSet;
 
@@ -23,6 +26,7 @@ pub(super) fn templates(kind: ActionKind, window: &FaultWindow<'_>) -> Vec<Fault
     templates
 }
 
+/// Returns the templates of a kind, whether or not the fault budget allows them.
 pub(super) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
     let count = Between { min: 1, max: 5 };
     let within = Some(millis(200, 6_000));
@@ -36,9 +40,9 @@ pub(super) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultT
             after: millis(20, 800),
             down: downtime(target, millis(50, 500)),
         }),
-        ActionKind::Pause => for_each.processes(|_| Action::Pause { lasting: millis(50, 8_000) }),
+        ActionKind::Pause => for_each.processes(|_| Action::Pause { duration: millis(50, 8_000) }),
         ActionKind::SlowCpu => for_each
-            .machines(Action::SlowCpu { factor: (2..=30).into(), lasting: millis(300, 6_000) }),
+            .machines(Action::SlowCpu { factor: (2..=30).into(), duration: millis(300, 6_000) }),
         ActionKind::CrashMachine => {
             let leaves =
                 [None, Some(PowerLoss::Torn), Some(PowerLoss::Garbage), Some(PowerLoss::Nothing)];
@@ -68,51 +72,51 @@ pub(super) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultT
             roles.map(|target| FaultTemplate { action: action.clone(), target }).into()
         }
         ActionKind::Isolate => {
-            let lasting = millis(100, 6_000);
-            let with_direction = |ways| for_each.machines(Action::Isolate { lasting, ways });
+            let duration = millis(100, 6_000);
+            let with_direction = |ways| for_each.machines(Action::Isolate { duration, ways });
             Ways::ALL.iter().flat_map(|ways| with_direction(*ways)).collect()
         }
         ActionKind::Cut => {
-            let lasting = millis(100, 8_000);
-            let cut = |symmetric| for_each.links(move |to| Action::Cut { to, lasting, symmetric });
+            let duration = millis(100, 8_000);
+            let cut = |symmetric| for_each.links(move |to| Action::Cut { to, duration, symmetric });
             [true, false].into_iter().flat_map(cut).collect()
         }
         ActionKind::SlowLink => for_each.links(|to| {
-            let (extra, lasting) = (millis(5, 1_500), millis(300, 8_000));
-            Action::SlowLink { to, extra, lasting }
+            let (extra, duration) = (millis(5, 1_500), millis(300, 8_000));
+            Action::SlowLink { to, extra, duration }
         }),
         ActionKind::Partition => for_each.partitions(),
         ActionKind::Clog => {
-            let lasting = millis(100, 6_000);
-            for_each.traffic(|to, ways| Action::Clog { to, ways, lasting })
+            let duration = millis(100, 6_000);
+            for_each.traffic(|to, ways| Action::Clog { to, ways, duration })
         }
         ActionKind::ThrottleLink => for_each.traffic(|to, ways| {
             let speed = (Bandwidth(5_000)..=Bandwidth(2_000_000)).into();
-            Action::ThrottleLink { to, ways, speed, lasting: millis(300, 6_000) }
+            Action::ThrottleLink { to, ways, speed, duration: millis(300, 6_000) }
         }),
-        ActionKind::ThrottleCard => for_each.machines(Action::ThrottleCard {
+        ActionKind::ThrottleNic => for_each.machines(Action::ThrottleNic {
             speed: (Bandwidth(20_000)..=Bandwidth(5_000_000)).into(),
-            lasting: millis(300, 6_000),
+            duration: millis(300, 6_000),
         }),
         ActionKind::LosePackets => for_each.traffic(|to, ways| {
             let (share, run) = (percent(1, 60), (1..=5).into());
-            Action::LosePackets { to, ways, share, run, lasting: millis(300, 8_000) }
+            Action::LosePackets { to, ways, share, run, duration: millis(300, 8_000) }
         }),
         ActionKind::DuplicatePackets => for_each.traffic(|to, ways| {
             let (share, late) = (percent(1, 80), millis(0, 800));
-            Action::DuplicatePackets { to, ways, share, late, lasting: millis(300, 8_000) }
+            Action::DuplicatePackets { to, ways, share, late, duration: millis(300, 8_000) }
         }),
         ActionKind::ReorderPackets => for_each.traffic(|to, ways| {
             let (share, late) = (percent(1, 80), millis(1, 500));
-            Action::ReorderPackets { to, ways, share, late, lasting: millis(300, 8_000) }
+            Action::ReorderPackets { to, ways, share, late, duration: millis(300, 8_000) }
         }),
         ActionKind::CorruptPackets => for_each.traffic(|to, ways| {
             let share = percent(1, 40);
-            Action::CorruptPackets { to, ways, share, lasting: millis(300, 8_000) }
+            Action::CorruptPackets { to, ways, share, duration: millis(300, 8_000) }
         }),
         ActionKind::HeavyTail => for_each.traffic(|to, ways| {
             let (share, extra, most) = (percent(1, 50), millis(1, 30), millis(100, 4_000));
-            Action::HeavyTail { to, ways, share, extra, most, lasting: millis(300, 8_000) }
+            Action::HeavyTail { to, ways, share, extra, most, duration: millis(300, 8_000) }
         }),
         ActionKind::BreakConnections => {
             let with_mode = |how: &Break| {
@@ -147,17 +151,19 @@ pub(super) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultT
             Tampering::ALL.iter().map(template).collect()
         }
         ActionKind::SlowDisk => for_each
-            .machines(Action::SlowDisk { factor: (5..=300).into(), lasting: millis(300, 6_000) }),
+            .machines(Action::SlowDisk { factor: (5..=300).into(), duration: millis(300, 6_000) }),
         ActionKind::ThrottleDisk => for_each.machines(Action::ThrottleDisk {
             speed: (Bandwidth(20_000)..=Bandwidth(5_000_000)).into(),
-            lasting: millis(300, 6_000),
+            duration: millis(300, 6_000),
         }),
         ActionKind::StallDisk => {
-            for_each.machines(Action::StallDisk { lasting: millis(50, 5_000) })
+            for_each.machines(Action::StallDisk { duration: millis(50, 5_000) })
         }
         ActionKind::Rot => for_each.machines(Action::Rot { file: Between::ANY, bit: Between::ANY }),
         ActionKind::Wipe => for_each.machines(Action::Wipe {}),
-        ActionKind::LoseDisk => for_each.machines(Action::LoseDisk { lasting: millis(300, 4_000) }),
+        ActionKind::LoseDisk => {
+            for_each.machines(Action::LoseDisk { duration: millis(300, 4_000) })
+        }
         ActionKind::FailReads => for_each.machines(Action::FailReads { count, within }),
         ActionKind::FailWrites => for_each.machines(Action::FailWrites { count, within }),
         ActionKind::FailSyncs => for_each.machines(Action::FailSyncs { count, within }),
@@ -175,27 +181,27 @@ pub(super) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultT
         }
         ActionKind::DriftClock => for_each.machines(Action::DriftClock {
             by: (Drift(-50_000)..=Drift(50_000)).into(),
-            lasting: millis(1_000, 10_000),
+            duration: millis(1_000, 10_000),
         }),
         ActionKind::StepClock => for_each.machines(Action::StepClock { by: step_range(60) }),
         ActionKind::SetClock => for_each.machines(Action::SetClock { by: step_range(60) }),
         ActionKind::FreezeClock => {
-            let lasting = millis(100, 6_000);
-            let template = |then| for_each.machines(Action::FreezeClock { lasting, then });
+            let duration = millis(100, 6_000);
+            let template = |then| for_each.machines(Action::FreezeClock { duration, then });
             Thaw::ALL.iter().flat_map(|then| template(*then)).collect()
         }
         // A clock must not run backwards.
         ActionKind::SmearClock => for_each
-            .machines(Action::SmearClock { by: step_range(2), lasting: millis(3_000, 10_000) }),
-        // `period` never exceeds `lasting`, so the clock jumps at least once.
+            .machines(Action::SmearClock { by: step_range(2), duration: millis(3_000, 10_000) }),
+        // `period` never exceeds `duration`, so the clock jumps at least once.
         ActionKind::StrobeClock => for_each.machines(Action::StrobeClock {
             by: millis(4, 10_000),
             period: millis(10, 1_000),
-            lasting: millis(1_000, 5_000),
+            duration: millis(1_000, 5_000),
         }),
         ActionKind::Rewind => {
-            let (records, lasting) = ((1..=1_000).into(), millis(100, 4_000));
-            let action = Action::Rewind { records, lasting };
+            let (records, duration) = ((1..=1_000).into(), millis(100, 4_000));
+            let action = Action::Rewind { records, duration };
             let has_offsets = scenario.cluster.is_kafka(Role::Broker);
             let template = FaultTemplate { action, target: Target::Any(Role::Broker) };
             Vec::from_iter((scenario.cluster.brokers == 1 && has_offsets).then_some(template))
@@ -209,7 +215,7 @@ pub(super) fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultT
         ActionKind::LimitMemory => {
             let mut all = for_each.processes(|_| Action::LimitMemory {
                 size: (Size(4 << 10)..=Size(4 << 20)).into(),
-                lasting: millis(200, 5_000),
+                duration: millis(200, 5_000),
             });
             let has_allocation_site = |template: &FaultTemplate| {
                 let role = template.target.role();
@@ -254,7 +260,7 @@ impl TemplateBuilder<'_> {
     /// Returns one template per role. Leader and followers count as separate roles.
     fn processes(&self, action: impl Fn(&Target) -> ActionSpec) -> Vec<FaultTemplate> {
         let follower = (self.0.cluster.coordinators.min > 1).then_some(Target::Follower(None));
-        let others = [Role::Worker, Role::Supervisor, Role::Broker, Role::Store, Role::Receiver];
+        let others = [Role::Worker, Role::Supervisor, Role::Broker, Role::Store, Role::SinkSystem];
         let targets = std::iter::once(Target::Leader).chain(follower);
         let table = (self.0.cluster.members(Role::Table) > 0).then_some(Target::Any(Role::Table));
         let service =
@@ -265,10 +271,10 @@ impl TemplateBuilder<'_> {
 
     /// Returns one template per kind of machine, targeted through a process on that machine.
     fn machines(&self, action: ActionSpec) -> Vec<FaultTemplate> {
-        let mut all = self.processes(|_| action.clone());
+        let mut templates = self.processes(|_| action.clone());
         // A supervisor shares the machine of its worker.
-        all.retain(|template| template.target != Target::Any(Role::Supervisor));
-        all
+        templates.retain(|template| template.target != Target::Any(Role::Supervisor));
+        templates
     }
 
     /// Returns one template per direction of each link in use.
@@ -282,7 +288,7 @@ impl TemplateBuilder<'_> {
         if cluster.coordinators.min > 1 {
             pairs.push((Target::Leader, Target::Follower(None)));
         }
-        for service in [Role::Broker, Role::Store, Role::Receiver] {
+        for service in [Role::Broker, Role::Store, Role::SinkSystem] {
             pairs.push((worker(), Target::Any(service)));
             pairs.push((Target::Leader, Target::Any(service)));
         }
@@ -315,8 +321,8 @@ impl TemplateBuilder<'_> {
 
     /// Returns templates for all links of a machine, and for single links.
     fn traffic(&self, action: impl Fn(Option<Target>, Ways) -> ActionSpec) -> Vec<FaultTemplate> {
-        let all = Ways::ALL.iter().flat_map(|ways| self.machines(action(None, *ways)));
-        all.chain(self.links(|to| action(Some(to), Ways::Out))).collect()
+        let of_machines = Ways::ALL.iter().flat_map(|ways| self.machines(action(None, *ways)));
+        of_machines.chain(self.links(|to| action(Some(to), Ways::Out))).collect()
     }
 
     /// Returns every shape of partition for each group that has enough members.
@@ -328,7 +334,7 @@ impl TemplateBuilder<'_> {
             (Among::Workers, Target::Any(Role::Worker)),
             (Among::Stores, Target::Any(Role::Store)),
         ];
-        let mut all = Vec::new();
+        let mut templates = Vec::new();
         for (among, target) in groups {
             let members = match (among, target.role()) {
                 (Among::All, _) | (_, None) => u32::MAX,
@@ -339,11 +345,11 @@ impl TemplateBuilder<'_> {
                 continue;
             }
             for shape in Shape::ALL.iter().copied() {
-                let (lasting, deal) = (millis(300, 8_000), Between::ANY);
-                let action = Action::Partition { shape, among, lasting, deal };
-                all.push(FaultTemplate { action, target: target.clone() });
+                let (duration, deal) = (millis(300, 8_000), Between::ANY);
+                let action = Action::Partition { shape, among, duration, deal };
+                templates.push(FaultTemplate { action, target: target.clone() });
             }
         }
-        all
+        templates
     }
 }

@@ -16,6 +16,9 @@ use crate::faults::keyed_rng::KeyedRng;
 /// Probability of 50 %, in parts per million.
 const HALF: u32 = 500_000;
 
+/// Draws the faults of one run. `kinds` is the share of the fault kinds to enable, `each` the
+/// number of faults per kind, and `triggered` the probability that a kind waits for an event
+/// instead of a time.
 pub(super) fn faults(
     window: &FaultWindow<'_>,
     rng: &KeyedRng,
@@ -24,8 +27,9 @@ pub(super) fn faults(
     triggered: Share,
 ) -> Vec<PlannedFault> {
     let share = rng.stream("share").between(kinds.min.0.into(), kinds.max.0.into()) as u32;
-    let all = ActionKind::ALL.iter().map(|kind| (kind.name(), templates(*kind, window)));
-    let available = all.filter(|(_, templates)| !templates.is_empty());
+    let templates_by_kind =
+        ActionKind::ALL.iter().map(|kind| (kind.name(), templates(*kind, window)));
+    let available = templates_by_kind.filter(|(_, templates)| !templates.is_empty());
     let kinds = available.map(|(name, templates)| (name.to_string(), templates)).collect();
     let enabled = rng.choose_subset(kinds, share).into_iter();
     enabled
@@ -33,6 +37,8 @@ pub(super) fn faults(
         .collect()
 }
 
+/// Draws the faults of one enabled kind from a random subset of its templates. A template is a
+/// target and an action whose quantities are still ranges.
 fn faults_of_kind(
     window: &FaultWindow<'_>,
     rng: &KeyedRng,

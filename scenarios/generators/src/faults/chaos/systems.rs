@@ -1,10 +1,14 @@
-//! Faults at the systems that a job uses: one or two at a step of a protocol.
+//! The chaos generator `systems`: one or two faults at a protocol step of a system that the job
+//! uses.
 //!
-//! `discovery` finds the systems and their steps in the topology. `steps` draws a trigger, and
-//! `actions` an action that the scenario and its budget allow. This file combines them.
+//! A system is a group of processes, such as the workers or a Kafka cluster. A step is an event or
+//! a phase of its protocol, on which a fault can trigger. `discovery` finds the systems and their
+//! steps in the topology. `steps` draws a trigger, and `actions` an action that the scenario and
+//! its budget allow. This file combines them.
 //!
-//! The faults begin at shares of the input, so a generated job can state them in its text. Unlike
-//! those of the other generators, they share one random stream, and may outlast the fault window.
+//! Fault times are percentages of the input, so a generated job can write them into its scenario
+//! text. Unlike the faults of other generators, they share one random stream, and may outlast the
+//! fault phase.
 
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::{
@@ -22,11 +26,11 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-/// Each kind of action occurs in one of this many seeds, besides the outages.
+/// Besides the outages, each kind of action is added in one of this many seeds.
 const ODDS_OF_AN_ACTION: u64 = 20;
 /// The same for an action that destroys data. Few budgets allow one, so it is tried more often.
 const ODDS_OF_DATA_LOSS: u64 = 6;
-/// A later fault waits for at most this number of messages.
+/// Maximum number of messages between a fault and its follow-up fault.
 const MAX_MESSAGES: u64 = 10;
 const MAX_LOST_REPLIES: u64 = 4;
 
@@ -37,33 +41,39 @@ enum Pattern {
     AtSeveralSteps,
     AgainInRecovery,
     WithPeer,
-    /// A peer restarts, and relies on what the first fault has left.
+    /// A peer restarts afterwards, and relies on the state that the first fault has left.
     ThenPeer,
-    /// A process executes requests while its replies are held back. Then its connections end, so
-    /// that nothing is sent again.
+    /// A process executes requests while its replies are held back. Then its connections are
+    /// closed, so that the replies are never resent.
     LostReplies,
     /// The second fault hits a member that is still active.
     TwoMembers,
 }
 
+/// Collects the faults that this generator draws for one scenario.
 pub(crate) struct SystemFaults<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) topology: &'a Topology,
     pub(crate) random: &'a mut RandomStream,
+    /// Whether no fault may hit a worker or a supervisor.
     pub(crate) spares_workers: bool,
-    /// The share of the input at which the present round of faults begins, if there are rounds.
+    /// The point in the input at which the current round of faults begins, if faults come in
+    /// rounds.
     pub(crate) round: Option<Share>,
     /// The faults so far.
     pub(crate) faults: Vec<FaultSpec>,
 }
 
 impl SystemFaults<'_> {
-    /// Adds a fault that is certain to take effect. A system may never take a step.
+    /// Adds a timed crash, which is certain to take effect. A triggered fault is not, because its
+    /// step may never occur.
     pub(crate) fn crash_a_service(&mut self) {
         let service = self.draw_service();
-        self.add_outage(CRASHES, &Time::Storm.into(), &service.any);
+        self.add_outage(CRASHES, &Time::FaultPhase.into(), &service.any);
     }
 
+    /// Interrupts some services, often also the workers and the coordinators, and then adds each
+    /// kind of action with a small probability.
     pub(crate) fn interrupt_systems(&mut self) {
         for _ in 0..if self.spares_workers { 3 } else { 2 } {
             let service = self.draw_service();
@@ -87,8 +97,9 @@ impl SystemFaults<'_> {
         }
     }
 
-    /// Adds a fault for each eleventh of the input. Half of them follow a delay, which lets
-    /// requests pile up. The last one meets the last records, so no later one heals its damage.
+    /// Adds a fault after each eleventh of the input. Half of them follow a delay, which lets
+    /// requests pile up. The last fault hits the last records, so no later recovery can hide its
+    /// effects.
     pub(crate) fn interrupt_in_rounds(&mut self) {
         let services = discovery::services(self.scenario, self.topology);
         let workers = discovery::workers(self.scenario, &services);
@@ -96,8 +107,8 @@ impl SystemFaults<'_> {
         for percent in (9..100).step_by(9) {
             self.round = Some(Share::percent(percent));
             let service = self.draw_service();
-            let of_workers = if self.spares_workers { 0 } else { 8 };
-            let systems = [(of_workers, &workers), (5, &service), (1, &coordinators)];
+            let workers_weight = if self.spares_workers { 0 } else { 8 };
+            let systems = [(workers_weight, &workers), (5, &service), (1, &coordinators)];
             let [slow, system] = [(); 2].map(|()| self.weighted(systems).expect("one has weight"));
             if self.one_in(2) {
                 let before = Time::Share(Between::just(Share::percent(percent - 2)));
@@ -113,12 +124,15 @@ impl SystemFaults<'_> {
         }
     }
 
+    /// Draws a service by weight. Returns the coordinators if the job uses no service.
     fn draw_service(&mut self) -> System {
         let services = discovery::services(self.scenario, self.topology);
         self.weighted(services.into_iter().map(|service| (service.weight, service)))
             .unwrap_or_else(|| discovery::coordinators(self.scenario))
     }
 
+    /// Adds an outage at a random step of `system`, with the follow-up faults of a random
+    /// `Pattern`.
     fn interrupt(&mut self, system: &System) {
         let patterns = [
             (2, Pattern::Alone),
@@ -158,7 +172,7 @@ impl SystemFaults<'_> {
             Pattern::LostReplies => {
                 let member = self.pick(&system.members);
                 let replied = self.draw_next_message(&on, &member, MAX_LOST_REPLIES);
-                let hold_back = ActionSpec::Isolate { ways: Ways::Out, lasting: SECONDS };
+                let hold_back = ActionSpec::Isolate { ways: Ways::Out, duration: SECONDS };
                 self.add(FaultSpec::once(on, hold_back, member.clone()));
                 self.add_outage(ENDS_OF_CONNECTIONS, &replied.into(), &member);
             }
@@ -170,7 +184,8 @@ impl SystemFaults<'_> {
         }
     }
 
-    /// Adds an outage of the process that takes a step, or else of any process of the system.
+    /// Adds an outage of the process that performs the step or, if that is unknown, of any process
+    /// of the system.
     fn hit_actor(&mut self, kinds: &[(u64, ActionKind)], system: &System, on: &EventTriggerSpec) {
         let actor = self.pick(&system.actors(on));
         self.add_outage(kinds, &on.clone().into(), &actor);
@@ -183,14 +198,14 @@ impl SystemFaults<'_> {
         for system in systems {
             let member = self.pick(&system.members);
             let weight = if hits_files || kind.harm().destroys() { system.weight } else { 1 };
-            if let Some(fault) = self.draw_fault(kind, &Time::Storm.into(), &member) {
+            if let Some(fault) = self.draw_fault(kind, &Time::FaultPhase.into(), &member) {
                 candidates.push((weight, (system, fault)));
             }
         }
         let Some((system, fault)) = self.weighted(candidates) else { return };
         let on = self.draw_routine_step(system);
         self.add(FaultSpec::once(on.clone(), fault.action, fault.target.clone()));
-        // Damage shows only when a process reads the files again.
+        // Corruption shows only when a process reads the files again.
         if hits_files {
             let later = self.draw_next_message(&on, &fault.target, MAX_MESSAGES);
             let restores = system.role == Role::Store && !self.spares_workers && !self.one_in(3);
@@ -203,14 +218,14 @@ impl SystemFaults<'_> {
         self.random.below(odds) == 0
     }
 
-    fn pick<T: Clone>(&mut self, all: &[T]) -> T {
-        all[self.random.below(all.len() as u64) as usize].clone()
+    fn pick<T: Clone>(&mut self, values: &[T]) -> T {
+        values[self.random.below(values.len() as u64) as usize].clone()
     }
 
     /// Chooses a value by its weight (weighted reservoir sampling).
-    fn weighted<T>(&mut self, all: impl IntoIterator<Item = (u64, T)>) -> Option<T> {
+    fn weighted<T>(&mut self, candidates: impl IntoIterator<Item = (u64, T)>) -> Option<T> {
         let (mut total, mut chosen) = (0, None);
-        for (weight, value) in all {
+        for (weight, value) in candidates {
             total += weight;
             if weight > 0 && self.random.below(total) < weight {
                 chosen = Some(value);

@@ -50,7 +50,7 @@ pub(super) fn time_to_heal(fault: &PlannedFault, scenario: &Scenario) -> Span {
         action => {
             let mut limit = TimeLimitReader(Span::ZERO);
             action.map(None, &mut limit);
-            action.lasting().copied().unwrap_or(limit.0)
+            action.duration().copied().unwrap_or(limit.0)
         }
     }
 }

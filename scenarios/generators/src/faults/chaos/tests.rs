@@ -1,3 +1,5 @@
+//! Tests of the random fault generators.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::DrawScenario;
@@ -16,12 +18,12 @@ const LENGTH: Span = Span::secs(20);
 /// Returns a scenario with a replicated cluster and the given generators.
 fn with_chaos(chaos: &str) -> Scenario {
     let text = format!(
-        "name = 'stormy'\ntopology.name = 'word-count'\n\
+        "name = 'faulty'\ntopology.name = 'word-count'\n\
          input = {{ rate = '250/s', words = {{ count = 5_000 }} }}\n\
          cluster = {{ workers = 4, slots = 2, coordinators = '1..5', stores = 3 }}\n\
          store.replication = 2\n{chaos}"
     );
-    Scenario::parse(&text, "stormy.toml").unwrap_or_else(|problem| panic!("{problem}"))
+    Scenario::parse(&text, "faulty.toml").unwrap_or_else(|problem| panic!("{problem}"))
 }
 
 fn plan(scenario: &Scenario, seed: u64) -> Plan {
@@ -66,7 +68,7 @@ proptest! {
     #![proptest_config(proptest::test_runner::Config::with_cases(64))]
     #[test]
     #[ignore = "slow: a few seconds"]
-    fn medium_every_plan_is_admitted_and_lies_in_the_storm(
+    fn medium_every_plan_is_admitted_and_lies_in_the_fault_phase(
         seed: u64,
         which in 0..=GENERATORS.len()
     ) {
@@ -77,7 +79,7 @@ proptest! {
 
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_the_shipped_storms_keep_their_promises() {
+fn medium_the_shipped_storms_keep_their_guarantees() {
     for name in ["swarm", "aimed"] {
         let scenario = catalog::load(name, &[] as &[&str]).unwrap();
         (0..12).for_each(|seed| check(&scenario, seed));
@@ -204,7 +206,7 @@ fn attrition_keeps_enough_machines_up() {
                 panic!("{fault:?}")
             };
             let machine = scenario.cluster.machine_of(*role, *number).1;
-            (*at, *at + *fault.action.lasting().unwrap(), machine)
+            (*at, *at + *fault.action.duration().unwrap(), machine)
         };
         let downs: Vec<_> = faults.iter().map(down).collect();
         for (at, ..) in &downs {
@@ -228,7 +230,7 @@ fn a_swizzle_has_a_middle() {
         let times: Vec<(Instant, Instant)> = faults
             .iter()
             .map(|fault| match fault.trigger {
-                Trigger::At(at) => (at, at + *fault.action.lasting().unwrap()),
+                Trigger::At(at) => (at, at + *fault.action.duration().unwrap()),
                 _ => panic!("{fault:?}"),
             })
             .collect();
@@ -241,7 +243,7 @@ fn a_swizzle_has_a_middle() {
 }
 
 #[test]
-fn mistakes_are_answered() {
+fn errors_are_reported() {
     let problem = |chaos: &str| {
         let text = format!(
             "name = 'wrong'\ntopology.name = 'word-count'\n\
@@ -282,7 +284,7 @@ fn mistakes_are_answered() {
     5 | attrition = { who = 'worker', kill = 2, leave = 4 }
       |                                                 ^
     help: lower `leave`, or choose another role
-    wrong.toml:5:19: a client cannot be restarted: it only uses the cluster
+    wrong.toml:5:19: a client cannot be restarted: it is outside the cluster
       |
     5 | rolling = { who = 'client' }
       |                   ^^^^^^^^

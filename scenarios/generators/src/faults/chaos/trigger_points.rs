@@ -21,13 +21,17 @@ pub enum Precondition {
     Nothing,
     /// The topology has a transactional sink.
     Transactions,
+    /// A worker fails.
     WorkerLost,
+    /// The leading coordinator fails.
     LeaderLost,
+    /// An operator transfers leadership.
     Transfer,
     /// An operator changes the members of the Raft group.
     MembershipChange,
     /// A coordinator is down until the leader has compacted its log.
     CoordinatorLags,
+    /// An operator rebalances the job.
     Rebalance,
     /// An operator ends the job with a savepoint.
     StopWithSavepoint,
@@ -36,7 +40,7 @@ pub enum Precondition {
 /// Returns a phase's precondition, the worker whose loss matters most in it (`None` for any
 /// worker), and the services involved.
 const fn phase_profile(phase: Phase) -> (Precondition, Option<Actor>, &'static [ProtocolRole]) {
-    use ProtocolRole::{Broker, Receiver, Store};
+    use ProtocolRole::{Broker, SinkSystem, Store};
     match phase {
         // Every run begins with a deployment, long before the first fault.
         Phase::BetweenCheckpoints | Phase::Deployment => (Precondition::Nothing, None, &[]),
@@ -46,27 +50,27 @@ const fn phase_profile(phase: Phase) -> (Precondition, Option<Actor>, &'static [
         }
         Phase::Uploading => (Precondition::Nothing, Some(Actor::SlowestToAck), &[Store]),
         Phase::HalfAcknowledged => {
-            (Precondition::Nothing, Some(Actor::SlowestToAck), &[Store, Receiver])
+            (Precondition::Nothing, Some(Actor::SlowestToAck), &[Store, SinkSystem])
         }
         Phase::AllAcknowledged => {
-            (Precondition::Nothing, Some(Actor::LastToAck), &[Store, Receiver])
+            (Precondition::Nothing, Some(Actor::LastToAck), &[Store, SinkSystem])
         }
-        Phase::CompletedNotNotified => (Precondition::Nothing, None, &[Store, Receiver]),
-        Phase::SinksOpen => (Precondition::Transactions, None, &[Receiver]),
+        Phase::CompletedNotNotified => (Precondition::Nothing, None, &[Store, SinkSystem]),
+        Phase::SinksOpen => (Precondition::Transactions, None, &[SinkSystem]),
         Phase::PreCommitted | Phase::Committing => {
-            (Precondition::Transactions, Some(Actor::PreCommittedSink), &[Receiver])
+            (Precondition::Transactions, Some(Actor::PreCommittedSink), &[SinkSystem])
         }
         Phase::Running | Phase::Detection | Phase::CatchUp => {
             (Precondition::WorkerLost, None, &[Broker])
         }
-        Phase::Decision => (Precondition::WorkerLost, None, &[Broker, Store]),
+        Phase::Rescheduling => (Precondition::WorkerLost, None, &[Broker, Store]),
         Phase::Restore => {
-            (Precondition::WorkerLost, Some(Actor::RestoringWorker), &[Broker, Store, Receiver])
+            (Precondition::WorkerLost, Some(Actor::RestoringWorker), &[Broker, Store, SinkSystem])
         }
         Phase::Rescale => {
-            (Precondition::Rebalance, Some(Actor::RestoringWorker), &[Broker, Store, Receiver])
+            (Precondition::Rebalance, Some(Actor::RestoringWorker), &[Broker, Store, SinkSystem])
         }
-        Phase::Replay => (Precondition::WorkerLost, None, &[Broker, Receiver]),
+        Phase::Replay => (Precondition::WorkerLost, None, &[Broker, SinkSystem]),
         Phase::JobEnded => (Precondition::StopWithSavepoint, None, &[]),
         Phase::Election | Phase::Serving => (Precondition::LeaderLost, None, &[]),
         Phase::ElectedNotServing => (Precondition::LeaderLost, None, &[Store]),
@@ -103,14 +107,15 @@ pub fn phase_trigger(
         }),
         ProtocolRole::Broker if services.contains(&protocol_role) => Target::Any(Role::Broker),
         ProtocolRole::Store if services.contains(&protocol_role) => Target::Any(Role::Store),
-        ProtocolRole::Receiver if services.contains(&protocol_role) => {
-            Target::Member(Role::Receiver, 1)
+        ProtocolRole::SinkSystem if services.contains(&protocol_role) => {
+            Target::Member(Role::SinkSystem, 1)
         }
         _ => return None,
     };
     Some((EventTriggerSpec::phase(phase), target))
 }
 
+/// Returns the phases that can occur in a scenario.
 pub(super) fn phases(scenario: &Scenario) -> Vec<Phase> {
     Phase::ALL.iter().copied().filter(|phase| can_occur(*phase, scenario)).collect()
 }
@@ -131,6 +136,7 @@ fn can_occur(phase: Phase, scenario: &Scenario) -> bool {
         }
 }
 
+/// Whether the scenario has an operation that establishes the precondition `needed`.
 fn has_operation(needed: Precondition, scenario: &Scenario) -> bool {
     scenario.operations.iter().any(|spec| match spec.operation {
         Operation::Transfer {} => needed == Precondition::Transfer,
@@ -141,6 +147,7 @@ fn has_operation(needed: Precondition, scenario: &Scenario) -> bool {
     })
 }
 
+/// Returns the events that a trigger can wait for in a scenario.
 pub(super) fn events(scenario: &Scenario) -> Vec<EventKind> {
     let is_possible = |event: &EventKind| event_profile(*event, scenario).0;
     EventKind::ALL.iter().copied().filter(is_possible).collect()
@@ -180,7 +187,7 @@ fn event_profile(event: EventKind, scenario: &Scenario) -> (bool, Precondition, 
         EventKind::CheckpointUnreadable | EventKind::TransactionExpired => {
             (false, Precondition::Nothing, 2)
         }
-        // These need `by`.
+        // A trigger on these events must name the reporting process with `by`.
         EventKind::FileRead
         | EventKind::FileWritten
         | EventKind::FileRenamed
@@ -247,14 +254,14 @@ pub(super) fn participants(on: &EventTriggerSpec) -> Vec<(Role, Target)> {
     targets.filter_map(|(_, target)| Some((target.role()?, target))).collect()
 }
 
-/// Returns a trigger that starts counting at a random time within the fault window.
+/// Returns a trigger that starts counting at a random time within the fault phase.
 pub(super) fn random_trigger(event: TriggerEvent, scenario: &Scenario) -> EventTriggerSpec {
     let max = match event {
         TriggerEvent::Observed(event) => event_profile(event, scenario).2,
         TriggerEvent::Entered(_) => 2,
     };
     EventTriggerSpec {
-        since: Some(Time::Storm),
+        since: Some(Time::FaultPhase),
         ..EventTriggerSpec::new(event, Between { min: 1, max })
     }
 }

@@ -1,4 +1,8 @@
-//! The hard cases of Raft. Each needs settings, operations and several faults that fit together.
+//! The edge cases of Raft. Each needs settings, operations and several faults that fit together.
+//!
+//! Each entry of an `options!` table is one alternative: its name, its weight, optionally the edge
+//! case that it should reach and a condition, and then the scenario settings that it applies.
+//! `<<a|b>>` is a random choice between texts. A `Draft` is the job being generated.
 
 use crate::jobs::draft::{ClusterOption, Draft, options};
 
@@ -7,7 +11,8 @@ const MANY_CLIENTS: &str = "cluster.clients = 6";
 const SNAPSHOTS: &str = "raft.snapshot-after = <<3|5>>";
 const SLOW_SYNC: &str = "disk.sync = '10ms'";
 
-/// Short checkpoints set a fast disk, without which a large job cannot meet their timeout.
+/// Whether disk syncs may be slow. Short checkpoint timeouts need a fast disk, or a large job
+/// cannot meet them.
 fn may_sync_slowly(draft: &Draft<'_>) -> bool {
     !draft.has(("limits", "short checkpoints"))
 }
@@ -18,9 +23,9 @@ pub(super) const CONSENSUS: &[ClusterOption] = options! {
         CLIENTS,
         SNAPSHOTS,
         "raft.chunk = '200B'",
-        "fault += { at = 'storm', times = 2, isolate = { who = 'coordinator', for = \
+        "fault += { at = 'fault-phase', times = 2, isolate = { who = 'coordinator', for = \
          '500ms..2s' } }",
-        "fault += { on = { event = 'raft-compacted', since = 'storm' }, times = 2, \
+        "fault += { on = { event = 'raft-compacted', since = 'fault-phase' }, times = 2, \
          fail-<<writes|syncs>> = { who = 'it', count = '1..3', within = '1s' } }",
     ],
     "lost packets", 2, "raft-snapshot-drops-tail": [
@@ -31,7 +36,7 @@ pub(super) const CONSENSUS: &[ClusterOption] = options! {
         "network.duplicate = '5%'",
         "raft.append = '1B'",
         "raft.inflight = '400B'",
-        "fault += { at = 'storm', times = 3, cut = { from = 'follower', to = 'leader', for = \
+        "fault += { at = 'fault-phase', times = 3, cut = { from = 'follower', to = 'leader', for = \
          '100ms..500ms', symmetric = false } }",
     ],
     "many leaders", 2, "raft-commit-by-counting": [
@@ -39,8 +44,8 @@ pub(super) const CONSENSUS: &[ClusterOption] = options! {
         "network.latency = '5ms..10ms'",
         "raft.append = '1B'",
         "raft.inflight = '1B'",
-        "fault += { at = 'storm', times = 4, isolate = { who = 'leader', for = '250ms..450ms', \
-         ways = 'out' } }",
+        "fault += { at = 'fault-phase', times = 4, isolate = { who = 'leader', for = \
+         '250ms..450ms', ways = 'out' } }",
         "fault += { on = { event = 'raft-elected', nth = '2..8' }, times = 4, isolate = { who = \
          'it', for = '400ms..900ms' } }",
         "fault += { on = { event = 'raft-committed', after = { event = 'raft-elected', nth = \
@@ -49,8 +54,8 @@ pub(super) const CONSENSUS: &[ClusterOption] = options! {
     "leaders crash after a commit", 1, "raft-read-before-own-term" if may_sync_slowly: [
         MANY_CLIENTS,
         SLOW_SYNC,
-        "fault += { on = { event = '<<responded|raft-committed>>', since = 'storm' }, times = 8, \
-         crash = { who = 'leader', down = '100ms..400ms' } }",
+        "fault += { on = { event = '<<responded|raft-committed>>', since = 'fault-phase' }, times \
+         = 8, crash = { who = 'leader', down = '100ms..400ms' } }",
     ],
     "power is lost in elections", 2, "raft-elected" if may_sync_slowly: [
         CLIENTS,
@@ -60,8 +65,8 @@ pub(super) const CONSENSUS: &[ClusterOption] = options! {
          '400ms' } }",
         "fault += { on = { event = 'raft-<<elected|elected|vote-granted>>', nth = '2..6' }, \
          times = 4, crash-machine = { who = 'voter', down = '1ms..20ms' } }",
-        "fault += { on = { event = 'raft-compacted', since = 'storm' }, times = 2, crash-machine \
-         = { who = 'follower', down = '1ms..20ms' } }",
+        "fault += { on = { event = 'raft-compacted', since = 'fault-phase' }, times = 2, \
+         crash-machine = { who = 'follower', down = '1ms..20ms' } }",
     ],
     "lease of a deposed leader", 1, "drift-clock": [
         MANY_CLIENTS,
@@ -98,9 +103,9 @@ pub(super) const CONSENSUS: &[ClusterOption] = options! {
         "raft.snapshot-after = 10",
         "operation += { at = '20%', coordinators = { <<voters = [1]|voters = [1, 2]|voters = [3], \
          learners = [1, 2]>> } }",
-        "operation += { at = '40%', patience = '15ms', coordinators.voters = [1, 2, 3] }",
-        "operation += { at = '40%', patience = '1s', transfer = {} }",
-        "operation += { at = '60%', patience = '15ms', coordinators = { voters = [2, 3], learners \
+        "operation += { at = '40%', timeout = '15ms', coordinators.voters = [1, 2, 3] }",
+        "operation += { at = '40%', timeout = '1s', transfer = {} }",
+        "operation += { at = '60%', timeout = '15ms', coordinators = { voters = [2, 3], learners \
          = [1] } }",
         "operation += { at = '60%', coordinators.voters = [1, 2, 3] }",
         "fault += { on = { event = 'raft-membership-changed', since = '20%', nth = '1..6' }, \

@@ -1,11 +1,15 @@
-//! The faults of a generated job. All stay within what its cluster must tolerate.
+//! The faults of a generated job. All stay within its fault budget.
 //!
-//! Most come from the chaos `systems`. The job states them, so that a saved job keeps them. The
-//! lists here and in `consensus` add faults at random times, and more chaos. Some jobs have one of
-//! `hard_cases` instead.
+//! Most come from the chaos generator `systems`. They are written into the job's text, so that a
+//! saved job keeps them. The lists here and in `consensus` add faults at random times, and more
+//! chaos generators. Some jobs get one of the `edge_cases` instead.
 //!
-//! The duration of the input is not known yet. So a fault or an operation begins at a share of it
-//! or at an event, and never at an absolute time. The census checks that.
+//! The duration of the input is not known yet, so a fault or an operation starts at a percentage of
+//! it or at an event, never at an absolute time. The census test checks that.
+//!
+//! Each entry of an `options!` table is one alternative: its name, its weight, optionally the edge
+//! case that it should reach and a condition, and then the scenario settings that it applies.
+//! `<<a|b>>` is a random choice between texts. A `Draft` is the job being generated.
 
 use stormglass_format::scenario::{FaultSpec, Profile, TriggerSpec};
 use stormglass_sim::hash::split_mix;
@@ -31,28 +35,33 @@ pub(super) fn add(draft: &mut Draft<'_>, draw: fn(&mut SystemFaults<'_>)) {
     }
 }
 
-/// One in this number of the jobs that may restart has lasting faults: a tenth of large jobs.
-const LASTING_ONE_IN: u64 = 4;
+/// One in this many of the jobs that may restart gets permanent faults, which is a tenth of all
+/// large jobs.
+const PERMANENT_ONE_IN: u64 = 4;
+/// One in this many of those jobs is limited to fail-stop faults, even if its profile tolerates
+/// others.
 const FAIL_STOP_ONE_IN: u64 = 8;
 
-/// Adds lasting faults to some seeds. It makes no named choice, so the rest of a job stays.
-pub(super) fn add_lasting(draft: &mut Draft<'_>) {
+/// Adds permanent faults to some seeds. This makes no named choice, so it does not change the rest
+/// of the job.
+pub(super) fn add_permanent(draft: &mut Draft<'_>) {
     let mut random = draft.job.seed;
-    if !split_mix(&mut random).is_multiple_of(LASTING_ONE_IN) {
+    if !split_mix(&mut random).is_multiple_of(PERMANENT_ONE_IN) {
         return;
     }
-    // Flink and Storm do not tolerate the other faults.
+    // Flink and Storm tolerate only fail-stop faults.
     let is_fail_stop = draft.accepted().cluster.profile != Profile::Catalog
         || split_mix(&mut random).is_multiple_of(FAIL_STOP_ONE_IN);
-    let feature = ("lasting faults", if is_fail_stop { "fail-stop" } else { "any" });
+    let feature = ("permanent faults", if is_fail_stop { "fail-stop" } else { "any" });
     if (draft.allowed)(feature) {
         draft.job.offered.insert(feature);
         draft.job.features.insert(feature);
         let keys = format!("faults = '1..4', fail-stop = {is_fail_stop}");
-        draft.add("chaos", &format!("{{ lasting = {{ {keys} }} }}"));
+        draft.add("chaos", &format!("{{ permanent = {{ {keys} }} }}"));
     }
 }
 
+/// Whether a fault kills a process in every seed, without depending on an event or on chance.
 pub(super) fn is_certain_crash(fault: &FaultSpec) -> bool {
     matches!(fault.when, TriggerSpec::At(_))
         && fault.action.kind().kills()
@@ -60,7 +69,7 @@ pub(super) fn is_certain_crash(fault: &FaultSpec) -> bool {
         && fault.poisson.is_none()
 }
 
-/// Late in the input, there is more state to restore.
+/// A crash late in the input, when there is more state to restore.
 const CRASH: &str = "fault += { at = '40%..80%', crash.who = 'worker' }";
 
 pub(super) const WORKERS: &[ClusterOption] = options! {
@@ -68,8 +77,8 @@ pub(super) const WORKERS: &[ClusterOption] = options! {
     "worker crashes", 4, "restarted-in-place": [CRASH],
     "workers crash", 2, "restarted-in-place": [
         CRASH,
-        "fault += { at = 'storm', <<every = '1s..2s'|poisson = '1s'|chance = '80%'>>, times = 2, \
-         crash.who = 'worker' }",
+        "fault += { at = 'fault-phase', <<every = '1s..2s'|poisson = '1s'|chance = '80%'>>, times \
+         = 2, crash.who = 'worker' }",
     ],
     "worker is replaced", 2, "zombie-refused":
         ["fault += { at = '20%..70%', <<pause|isolate>> = { who = 'worker', for = '4s..12s' } }"],
@@ -105,7 +114,7 @@ pub(super) const CHAOS: &[ClusterOption] = options! {
     "systems", 1: ["chaos += { systems.spare-workers = true }"],
 };
 
-pub(super) const RARE_EVENTS: &[ClusterOption] = options! {
+pub(super) const BUGGIFY_POINTS: &[ClusterOption] = options! {
     "none", 2: [],
-    "some", 1, "checkpoint-declined": ["rare-events = '30%'"],
+    "some", 1, "checkpoint-declined": ["buggify = '30%'"],
 };

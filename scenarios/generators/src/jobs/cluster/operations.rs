@@ -1,23 +1,27 @@
-//! Enumerates each mechanism with each operation at each step of its protocol and of a recovery.
+//! Enumerates, for tiny jobs, every recovery mechanism with every operation at every step of its
+//! protocol and of a recovery.
 //!
-//! The number of a job gives its mechanism, its step, one of [`CHANGES`] and one of [`ENDS`]. A
+//! A job's number determines its mechanism, its step, one of [`CHANGES`] and one of [`ENDS`]. A
 //! random operation at another step can come before and after these.
+//!
+//! An operation is a request of the cluster operator, such as a rebalance. A step is an event of a
+//! protocol, and the operation is *aimed* at it: timed to coincide with it.
 
 use stormglass_format::scenario::EventKind::{
     CheckpointAborted, Executed, Granted, Leads, Restored, Suspected, Uploading,
 };
 use stormglass_format::scenario::{EventKind, RecoveryMechanism};
 
-use super::life::Life;
+use super::lifecycle::Lifecycle;
 use super::{RECOVERY, SHORT_WAIT, scales};
 use crate::jobs::choice::hash;
 use crate::jobs::draft::{ClusterOption, Draft, Feature, components, options};
 
 pub(super) const AIMED: &[ClusterOption] = options! {
-    "enumerated", 1: [SHORT_WAIT, "phases.storm = '5%..100%'", EARLY_CRASH] => draw,
+    "enumerated", 1: [SHORT_WAIT, "phases.faults = '5%..100%'", EARLY_CRASH] => draw,
 };
 
-/// A run is judged only if a fault takes effect before the job is killed.
+/// Ensures that a fault takes effect before the job is killed. Otherwise the run is inconclusive.
 const EARLY_CRASH: &str =
     "fault += { at = '5%..50%', crash = { who = <<'worker'|'leader', down = '100ms'>> } }";
 
@@ -28,13 +32,15 @@ enum Request {
     Transfer,
     /// A request, and the one that undoes it.
     Pair(&'static str, &'static str),
-    /// The way to stop.
+    /// An upgrade with this stop mode.
     Upgrade(&'static str),
+    /// A request that ends the job for good.
     Last(&'static str),
 }
 
 const JOBS_PER_STEP: usize = 5;
 
+/// The operations after which the same deployment continues.
 const CHANGES: [Request; JOBS_PER_STEP] = [
     Request::Rebalance,
     Request::Savepoint,
@@ -43,6 +49,7 @@ const CHANGES: [Request; JOBS_PER_STEP] = [
     Request::Pair("deactivate = {}", "activate = {}"),
 ];
 
+/// The operations that end a deployment.
 const ENDS: [Request; JOBS_PER_STEP] = [
     Request::Upgrade("savepoint"),
     Request::Upgrade("cancel"),
@@ -51,6 +58,8 @@ const ENDS: [Request; JOBS_PER_STEP] = [
     Request::Last("kill = {}"),
 ];
 
+/// Returns the steps of a mechanism, and the events of processing and recovery that all mechanisms
+/// have.
 fn steps(mechanism: RecoveryMechanism) -> Vec<EventKind> {
     [mechanism.steps(), &[Executed, Suspected, Granted, Restored, Leads]].concat()
 }
@@ -64,25 +73,34 @@ pub(crate) struct Combination {
 }
 
 impl Combination {
+    /// Returns the combination for a job number. Numbers wrap around after the last combination.
     pub(crate) fn numbered(number: u64) -> Combination {
         let protocols =
             RecoveryMechanism::ALL.iter().map(|mechanism| (*mechanism, steps(*mechanism)));
-        // Checkpoints have the most variants, so their own steps get a second turn.
+        // Checkpoints have the most variants, so their own steps are enumerated twice.
         let again = RecoveryMechanism::Checkpoints;
-        let mut all = Vec::new();
+        let mut combinations = Vec::new();
         for (mechanism, steps) in protocols.chain([(again, again.steps().to_vec())]) {
             for step in steps {
-                let shift = all.len() / JOBS_PER_STEP;
+                // Rotate the ends by one for each step, so that each change meets each end
+                // somewhere.
+                let shift = combinations.len() / JOBS_PER_STEP;
                 let pairs = CHANGES.into_iter().zip(ENDS.into_iter().cycle().skip(shift));
-                all.extend(pairs.map(|(change, end)| Combination { mechanism, step, change, end }));
+                combinations.extend(pairs.map(|(change, end)| Combination {
+                    mechanism,
+                    step,
+                    change,
+                    end,
+                }));
             }
         }
         // A fixed shuffle lets a short campaign meet each mechanism.
-        let mut order = Vec::from_iter(0..all.len());
-        order.sort_by_key(|at| hash(*at as u64, 0));
-        all.swap_remove(order[(number % order.len() as u64) as usize])
+        let mut order = Vec::from_iter(0..combinations.len());
+        order.sort_by_key(|index| hash(*index as u64, 0));
+        combinations.swap_remove(order[(number % order.len() as u64) as usize])
     }
 
+    /// Whether a job with this feature can reach the step and perform the change.
     pub(crate) fn allows(&self, feature: Feature) -> bool {
         match feature {
             ("recovery", name) => mechanism_of(name) == self.mechanism.name(),
@@ -98,25 +116,26 @@ pub(crate) fn allows_upgrades((dimension, name): Feature) -> bool {
     dimension != "recovery" || matches!(mechanism_of(name), "checkpoints" | "micro-batches")
 }
 
+/// Returns the name of the recovery mechanism that an alternative of `RECOVERY` selects.
 fn mechanism_of(alternative: &str) -> &'static str {
-    let own = RECOVERY.iter().filter(|option| option.name == alternative);
-    let mut settings = own.flat_map(|option| option.settings);
+    let matching = RECOVERY.iter().filter(|option| option.name == alternative);
+    let mut settings = matching.flat_map(|option| option.settings);
     let name = settings.find_map(|setting| setting.strip_prefix("recovery = "));
     name.map_or(RecoveryMechanism::Checkpoints.name(), |name| name.trim_matches('\''))
 }
 
 fn draw(draft: &mut Draft<'_>) {
-    let Combination { step, change, end, .. } = Combination::numbered(draft.turn.number);
+    let Combination { step, change, end, .. } = Combination::numbered(draft.position.number);
     let may_undo_late = matches!(end, Request::Upgrade(_));
     let undo_at = if may_undo_late { *draft.pick(&[45, 45, 75]) } else { 45 };
-    let mut operator = Operator { draft, life: Life::default(), undo_at };
+    let mut operator = Operator { draft, lifecycle: Lifecycle::default(), undo_at };
     operator.add_any(10, 15);
     for (request, percent) in [(change, 30), (end, 60)] {
         if !operator.add(request, step, percent) {
             operator.add(Request::Rebalance, step, percent);
         }
     }
-    // The last records and the final watermark make states of their own.
+    // Also cover the end of the input, where the final watermark leads to distinct states.
     operator.add_any(80, 100);
     if draft.between(0, 2) == 0 {
         draft.add("fault", "{ at = '70%..100%', crash.who = 'worker' }");
@@ -126,7 +145,8 @@ fn draw(draft: &mut Draft<'_>) {
 /// Adds operations to a job. Times are in percent of the input.
 struct Operator<'d, 'a> {
     draft: &'d mut Draft<'a>,
-    life: Life,
+    lifecycle: Lifecycle,
+    /// When the second request of a `Request::Pair` is sent.
     undo_at: u64,
 }
 
@@ -141,14 +161,14 @@ impl Operator<'_, '_> {
         }
     }
 
-    /// Returns false if the job is refused with the request.
+    /// Adds a request at a step. Returns false if that makes the job invalid.
     fn add(&mut self, request: Request, step: EventKind, percent: u64) -> bool {
         self.draft.try_change(|draft| {
             let text = match request {
                 Request::Rebalance => rebalance(draft),
                 Request::Savepoint => "savepoint = {}".to_string(),
                 Request::Transfer => "transfer = {}".to_string(),
-                Request::Upgrade(stop) => self.life.upgrade(draft, stop),
+                Request::Upgrade(stop) => self.lifecycle.upgrade(draft, stop),
                 Request::Pair(text, _) | Request::Last(text) => draft.expand(text),
             };
             aim(draft, &text, step, percent);
@@ -179,9 +199,9 @@ fn aim(draft: &mut Draft<'_>, request: &str, step: EventKind, percent: u64) {
         Some(_) if step.is_once_per_task() => "nth = '1..2'",
         Some(_) => "nth = 1",
     };
-    // The request may have to leave before the fault.
+    // The operator may have to send the request before the fault.
     let earliest = percent - 1;
-    // Each rehearsal would simulate the waits again.
+    // Finding the time of a trigger takes a trial run, which would simulate the long waits again.
     let on = match scales::waits(draft) {
         true => String::new(),
         false => format!("on = {{ event = '{step}', {condition} }}, "),

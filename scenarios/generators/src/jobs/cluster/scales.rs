@@ -1,4 +1,8 @@
-//! The sizes of a tiny job, and the scale of time.
+//! Draws the buffer and cache sizes of a tiny job, and its time scale: from busy to days between
+//! records.
+//!
+//! A tiny job has few records, so long waits between them are affordable: the simulator skips quiet
+//! time, in which only periodic work happens.
 
 use crate::jobs::connectors::tolerates_silence;
 use crate::jobs::draft::{ClusterOption, Draft, components, options};
@@ -9,7 +13,8 @@ pub(super) const SIZES: &[ClusterOption] = options! {
     "independent", 1: [] => draw_sizes,
 };
 
-/// Half of the jobs that can have such a key draw it anew, whatever an alternative has set.
+/// Size settings. Each is redrawn in half of the jobs that accept it, overriding earlier
+/// alternatives.
 const SIZE_KEYS: &[&str] = &[
     "flow.batch = <<1|2|5>>",
     "flow.credits = <<1|2|5|16>>",
@@ -35,7 +40,7 @@ pub(super) const PAUSES: &[ClusterOption] = options! {
     "for ever", 1 if tolerates_silence: ["input.endless = true"] => step_clocks,
 };
 
-/// Moves wall clocks soon after a record, while its timers wait.
+/// Steps wall clocks shortly after a record, while its processing-time timers are pending.
 fn step_clocks(draft: &mut Draft<'_>) {
     for bolt in components(draft, |bolt| bolt.timing.has_processing_timers).iter().take(2) {
         for since in [10, 35, 60] {
@@ -50,8 +55,8 @@ fn step_clocks(draft: &mut Draft<'_>) {
 
 const HOUR: u64 = 3_600;
 
-/// A job that is not busy outlasts the five minutes after which a run skips time. After 256 gaps
-/// it skips more.
+/// Time scales. All but "busy" last longer than the five minutes after which a run starts to skip
+/// quiet time. "many gaps" exceeds the 256 gaps after which it skips more.
 pub(super) const WAITS: &[ClusterOption] = options! {
     "busy", 9: [],
     "quiet", 3, "time-skipped": [] => |draft| spread_records(draft, &[8, 16], &[600, 900]),
@@ -63,7 +68,8 @@ pub(super) const WAITS: &[ClusterOption] = options! {
         [] => |draft| spread_records(draft, &[360], &[2 * HOUR]),
 };
 
-/// Replicas cost heartbeats. The short timers of object stores and of Cassandra end each skip.
+/// Whether long waits are cheap to simulate. Several coordinators exchange heartbeats, and the
+/// short timers of object stores and Cassandra interrupt each skip.
 fn waits_cheaply(draft: &Draft<'_>) -> bool {
     draft.has(("coordinators", "one"))
         && !draft.sets("store.objects")
@@ -74,8 +80,9 @@ fn skips_checkpoints(draft: &Draft<'_>) -> bool {
     draft.is_tiny() && waits_cheaply(draft) && !draft.sets("recovery")
 }
 
-/// Removes the keys with which waits would be simulated in full. After hours of drift, each record
-/// arrives for minutes. A rare event can follow each record, and a minute follows each restart.
+/// Removes the keys that would prevent a run from skipping quiet time. After hours of clock drift,
+/// the arrival of one record spans minutes. A buggify point can fire at each record, and each
+/// restart is followed by a minute without skips.
 pub(super) fn allow_skips(draft: &mut Draft<'_>) {
     if waits(draft) {
         draft.job.settings.remove("network.loss");
@@ -83,9 +90,9 @@ pub(super) fn allow_skips(draft: &mut Draft<'_>) {
         if !draft.has(("waits", "quiet")) {
             draft.job.settings.remove("clock.drift");
             draft.job.settings.remove("network.between-zones");
-            draft.job.settings.remove("rare-events");
-            if draft.sets("unusual-settings") {
-                // It leaves stated keys alone.
+            draft.job.settings.remove("buggify");
+            if draft.sets("random-knobs") {
+                // `random-knobs` does not change keys that are set explicitly.
                 draft.set_all(&["cluster.clients = 0", "network.loss = '0%'"]);
             }
         }
@@ -100,11 +107,12 @@ pub(super) fn can_wait(draft: &Draft<'_>) -> bool {
         && !["queries", "expected-rows"].iter().any(|key| draft.sets(key))
 }
 
+/// Whether the job has drawn any time scale other than "busy".
 pub(super) fn waits(draft: &Draft<'_>) -> bool {
     WAITS[1..].iter().any(|scale| draft.has(("waits", scale.name)))
 }
 
-/// Replacements by which timers fire in the middle of a wait.
+/// Text replacements that lengthen timers, so that they fire in the middle of a wait.
 const LONGER_TIMERS: &[(&str, &str)] = &[
     ("by = 'idle'", "by = 'long-idle'"),
     ("'300 ms'", "'30 s'"),
@@ -113,6 +121,8 @@ const LONGER_TIMERS: &[(&str, &str)] = &[
     ("x.pt + INTERVAL '0.", "x.pt + INTERVAL '2"),
 ];
 
+/// Gives each topic one of `counts` records over one of the durations in `seconds`, and lengthens
+/// the timers of the job to match.
 fn spread_records(draft: &mut Draft<'_>, counts: &[u64], seconds: &[u64]) {
     let (keys, seconds) = (Vec::from_iter(draft.job.settings.keys().cloned()), draft.pick(seconds));
     for topic in keys.iter().filter_map(|key| key.strip_suffix(RECORD_COUNT)) {
@@ -120,7 +130,7 @@ fn spread_records(draft: &mut Draft<'_>, counts: &[u64], seconds: &[u64]) {
         records::set_size(draft, topic, *count, *seconds);
     }
     draft.set("checkpoint.interval", "'1s'");
-    // A job that never skips must not take minutes.
+    // Limits the real time that a job takes if it never skips.
     draft.set("limits.events", 3_000_000);
     for key in ["topology.settings.components", &format!("scripts.{GENERATED_SCRIPT}")] {
         let Some(text) = draft.job.settings.get_mut(key) else { continue };

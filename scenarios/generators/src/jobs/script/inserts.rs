@@ -1,4 +1,8 @@
 //! The queries that scripts insert. Each has the columns `(k, v, note)`.
+//!
+//! Each entry of a `fragments!` table is a name, optional fields of `Fragment`, and SQL. In the
+//! SQL, `<<a|b>>` is a random choice between texts, and `{name}` is expanded by a rule of the
+//! grammar. `own` is a user-defined function that is replaced by a stub.
 
 use crate::jobs::fragment::{Fragment, Property, fragments};
 
@@ -40,7 +44,7 @@ pub(super) const RESULTS: &[Fragment] = fragments! {
     "hint of a join", hazard: "ttl", property: Property::StreamingOnly =>
         "SELECT /*+ STATE_TTL('<<x|y>>' = '{n}00 ms') */ x.k, y.v, 'x' FROM {r} x <<LEFT |>>JOIN a y
     ON x.k = y.v AND x.v = y.k";
-    "stand-in" => "SELECT k, <<v|own(v)>>, own(k, v) FROM {r}";
+    "stub" => "SELECT k, <<v|own(v)>>, own(k, v) FROM {r}";
     "clock", hazard: "non-deterministic" =>
         "SELECT k, v, CAST(<<NOW()|CURRENT_DATE|LOCALTIME|UNIX_TIMESTAMP()|LOCALTIMESTAMP|
     CURRENT_TIMESTAMP>> AS STRING) FROM {r}";
@@ -50,7 +54,7 @@ pub(super) const RESULTS: &[Fragment] = fragments! {
     "look-up", weight: 4, property: Property::NoConflictClause =>
         "SELECT p.k, p.v, n.name FROM (SELECT *, PROCTIME() AS pt FROM {r}) p <<LEFT |>>JOIN
     names FOR SYSTEM_TIME AS OF p.pt AS n ON <<p.k = n.k|p.k = n.k AND n.k < p.v|n.k = 1>>";
-    "type of a stand-in", weight: 2 =>
+    "type of a stub", weight: 2 =>
         "WITH o AS (SELECT k, own(v) AS w FROM {r}) SELECT k, <<w, 'x' FROM o GROUP BY k, w|w, 'x'
     FROM (SELECT * FROM o UNION ALL SELECT k, own(k) FROM {r})|w, 'x' FROM o JOIN {rows} c (m, z) ON
     k = m|SUM(w + 1), 'x' FROM o GROUP BY k>>";
@@ -58,7 +62,7 @@ pub(super) const RESULTS: &[Fragment] = fragments! {
     "changing look-up", hazard: "non-deterministic", property: Property::NoConflictClause =>
         "SELECT p.k, p.v, n.name FROM (SELECT *, PROCTIME() AS pt FROM {r}) p LEFT JOIN labels
     FOR SYSTEM_TIME AS OF p.pt AS n ON p.k = n.k";
-    "aggregate of a stand-in" => "SELECT k, <<own(v)|MAX(own(v) + 1)>>, 'x' FROM {r} GROUP BY k";
+    "aggregate of a stub" => "SELECT k, <<own(v)|MAX(own(v) + 1)>>, 'x' FROM {r} GROUP BY k";
 };
 
 const TRY_RESOLVE: &str =
@@ -113,6 +117,7 @@ pub(super) const ARRIVALS: &[Fragment] = fragments! {
     "values", property: Property::NoConflictClause => "VALUES (1, 2, 'x'), (3, NULL, 'yz')";
 };
 
+/// The `ON CONFLICT` clauses that can follow a query.
 pub(super) const CONFLICTS: &[Fragment] = fragments! {
     "none" => "";
     "deduplicate" => "ON CONFLICT DO DEDUPLICATE";

@@ -1,6 +1,8 @@
-//! Compares the plan of a generated script with its settings and the options of its tables.
+//! Checks that the plan of a generated script follows the script's settings and table options.
 //!
-//! The audit takes the settings of an operator from the plan, so it cannot see a wrong one.
+//! The audit, which compares each running operator with a model, takes the operator's settings from
+//! the plan, so it cannot detect a wrong one. This file derives the expected settings from the
+//! script a second time.
 
 use stormglass_api::time::WatermarkStrategy;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Topology};
@@ -19,10 +21,11 @@ use stormglass_sql_plan::{
     OnConflict, TableConnector, TableDescription, UpsertMaterialize, parse_duration,
 };
 
-/// The error names the property that differs.
+/// The result of comparing a plan with its script. The error names the property that differs.
 type Agreement = Result<(), &'static str>;
 
-/// The error describes the first component that does not follow the script.
+/// Checks every component of the topology. The error describes the first one that does not follow
+/// the script.
 pub(in super::super) fn check_plan(job: &Job, topology: &Topology) -> Result<(), String> {
     for insert in &job.inserts {
         let rules = InsertRules { job, insert, topology };
@@ -46,6 +49,7 @@ fn operator_of(bolt: &Component) -> Option<&OperatorDefinition> {
     Some(&bolt.definition()?.downcast_ref::<BoltDefinition>()?.operator)
 }
 
+/// Checks the components that feed the sink of one `INSERT`.
 struct InsertRules<'a> {
     job: &'a Job,
     insert: &'a Insert,
@@ -92,7 +96,8 @@ impl InsertRules<'_> {
         compare("flush interval", buffer.map(|batch| batch.latency), flush_interval(table))
     }
 
-    /// Returns the planned time to live if a hint has it, and otherwise that of the settings.
+    /// Returns the expected time to live: the planned one if a hint sets it, otherwise that of the
+    /// settings.
     fn ttl(&self, planned: Option<Span>) -> Option<Span> {
         let is_hinted = self.insert.relation.any(&|part| match &part.operator {
             Operator::Group { ttl, .. } => *ttl == planned,
@@ -102,7 +107,7 @@ impl InsertRules<'_> {
         planned.filter(|_| is_hinted).or(self.insert.settings.state_ttl)
     }
 
-    /// Whether a top-1 stands for a deduplication that updates its row.
+    /// Whether a top-1 implements a deduplication that keeps the earliest row, and may update it.
     fn keeps_earliest(&self, top: &TopN) -> bool {
         (top.to, top.window_end, top.ttl) == (1, None, None)
             && top.strategy == RankStrategy::AppendOnly
@@ -110,11 +115,14 @@ impl InsertRules<'_> {
             && self.insert.relation.any(&|part| part.is_deduplication())
     }
 
+    /// Returns the time to live that the keys of an operator should have, and what renews it.
     fn key_ttl(&self, operator: &OperatorDefinition) -> Option<KeyTtl> {
-        let is_direct = self.insert.settings.mini_batch().is_none();
+        let is_unbatched = self.insert.settings.mini_batch().is_none();
         let renewal = match &operator.kind {
-            SqlOperator::KeepLastRow(last) if last.time.is_some() && is_direct => Renewal::Output,
-            SqlOperator::TopN(top) if self.keeps_earliest(top) && is_direct => Renewal::Output,
+            SqlOperator::KeepLastRow(last) if last.time.is_some() && is_unbatched => {
+                Renewal::Output
+            }
+            SqlOperator::TopN(top) if self.keeps_earliest(top) && is_unbatched => Renewal::Output,
             SqlOperator::GroupAggregate(group) if group.window_end.is_none() => Renewal::EachRow,
             SqlOperator::TopN(top) if top.window_end.is_none() => Renewal::EachRow,
             SqlOperator::KeepLastRow(_)
@@ -131,6 +139,7 @@ impl InsertRules<'_> {
         Some(KeyTtl { after: self.ttl(operator.ttl.map(|ttl| ttl.after))?, renewal })
     }
 
+    /// Returns the mini-batch limits that an operator should have.
     fn batch(&self, operator: &OperatorDefinition) -> Option<BatchLimits> {
         let one_row = KeyResult::OneRow { repeats: operator.ttl.is_some() };
         // A mini-batch before an operator in event time would make its rows late.
@@ -145,11 +154,13 @@ impl InsertRules<'_> {
         };
         let settings = &self.insert.settings;
         let (latency, size) = settings.mini_batch_latency.zip(settings.mini_batch_size)?;
+        // With two phases, the size limit is squared.
         let size = size.saturating_pow(1 + u32::from(operator.is_two_phase()));
         let is_enabled = settings.has_mini_batch && !settings.is_batch;
         is_enabled.then_some(BatchLimits { latency, size, result })
     }
 
+    /// Checks the settings that are specific to the kind of operator.
     fn check_variant(&self, operator: &OperatorDefinition) -> Agreement {
         let ttl = operator.ttl.map(|ttl| ttl.after);
         match &operator.kind {
@@ -197,7 +208,11 @@ impl InsertRules<'_> {
             return Err("strategy for retractions");
         }
         let mut tables = self.insert.relation.scanned_tables().into_iter();
-        compare("cache", join.cache, tables.find_map(|at| cache(&self.job.tables[at].description)))
+        compare(
+            "cache",
+            join.cache,
+            tables.find_map(|index| cache(&self.job.tables[index].description)),
+        )
     }
 
     fn check_materializer(&self, planned: OnConflict) -> Agreement {
@@ -209,7 +224,8 @@ impl InsertRules<'_> {
 
 fn watermarks(table: &TableDescription, idle_timeout: Option<Span>) -> Option<WatermarkStrategy> {
     let (_, delay) = table.watermark?;
-    // A strategy stays 1 ms behind its disorder.
+    // A bounded strategy lags the highest timestamp by its bound plus 1 ms, as in
+    // `BoundedOutOfOrdernessWatermarks` of Flink 1.20. A SQL delay has no such extra millisecond.
     let mut strategy = WatermarkStrategy::bounded(Span::millis(delay.max(1) as u64 - 1));
     let own_timeout = table.option("scan.watermark.idle-timeout").and_then(parse_duration);
     strategy.idle = own_timeout.or(idle_timeout);
@@ -242,8 +258,9 @@ fn flush_interval(table: &TableDescription) -> Option<Span> {
 fn cache(table: &TableDescription) -> Option<LookupCache> {
     let partial = |name: &str| table.option(&format!("lookup.partial-cache.{name}"));
     let legacy = |name: &str| table.option(&format!("lookup.cache.{name}"));
-    let millis =
-        |text: Option<&str>| text.and_then(parse_duration).map_or(i64::MAX, |it| it.as_millis());
+    let millis = |text: Option<&str>| {
+        text.and_then(parse_duration).map_or(i64::MAX, |duration| duration.as_millis())
+    };
     let missing_keys = partial("cache-missing-key").or(legacy("caching-missing-key"));
     Some(LookupCache {
         max_rows: partial("max-rows").or(legacy("max-rows"))?.parse().ok()?,

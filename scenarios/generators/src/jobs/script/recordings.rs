@@ -1,26 +1,31 @@
-//! The parts of a script whose results are known beforehand.
+//! The parts of a generated script whose results are known in advance, from Flink recordings or its
+//! documentation.
 //!
-//! The reference shares scalar functions and formats with the engine, so only these judge them.
+//! The reference evaluator shares scalar functions and formats with the engine, so only these parts
+//! can check them.
 
 use stormglass_sql_functions::FLINK_EXPRESSIONS;
 
 use crate::jobs::draft::Draft;
 
 const TEXTS: [&str; 2] = [include_str!("recorded.txt"), include_str!("documented.txt")];
+/// Prefixes of the lines of a recording that hold an input record and an output record.
 const READ: &str = "< ";
 const WRITTEN: &str = "> ";
 
 /// Number of recorded expressions that one script checks.
 const EXPRESSIONS: usize = 30;
 
-/// A job without state from the table `{source}` to the table `{sink}`.
+/// A stateless job from the table `{source}` to the table `{sink}`, with known input and output.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordedScript {
+    /// Name of the job, from its `##` heading.
     pub name: &'static str,
     text: &'static str,
 }
 
 impl RecordedScript {
+    /// Iterates over all recorded and documented jobs.
     pub fn all() -> impl Iterator<Item = RecordedScript> {
         let sections = TEXTS.into_iter().flat_map(|text| text.split("\n## ").skip(1));
         let named = sections.filter_map(|section| section.split_once('\n'));
@@ -30,28 +35,31 @@ impl RecordedScript {
     /// Returns the contents of the [input](Self::input) or the [output](Self::output) of a job.
     pub fn file(file: &str) -> Option<String> {
         let stem = file.strip_prefix("recorded/")?.strip_suffix(".jsonl")?;
-        let (name, mark) = stem.strip_suffix(".records").map_or((stem, READ), |it| (it, WRITTEN));
+        let (name, mark) =
+            stem.strip_suffix(".records").map_or((stem, READ), |table| (table, WRITTEN));
         let job = RecordedScript::all().find(|job| job.name == name)?;
         Some(job.text.split_inclusive('\n').filter_map(|line| line.strip_prefix(mark)).collect())
     }
 
-    /// Returns the name of the file with the records that it reads.
+    /// Returns the name of the file with the records that the job reads.
     pub fn input(self) -> String {
         format!("recorded/{}.jsonl", self.name)
     }
 
-    /// Returns the name of the file with the records that it must write.
+    /// Returns the name of the file with the records that the job must write.
     pub fn output(self) -> String {
         format!("recorded/{}.records.jsonl", self.name)
     }
 
+    /// Returns the job's statements with these table names, followed by a `RESET` of its settings.
     pub fn statements(self, source: &str, sink: &str) -> String {
         let lines = self.text.split_inclusive('\n').take_while(|line| !line.starts_with(READ));
         String::from_iter(lines).replace("{source}", source).replace("{sink}", sink) + "RESET;"
     }
 }
 
-/// Returns the statements of two recorded jobs, and of the sink `wrong`.
+/// Returns the statements of two recorded jobs, and of the sink `wrong`, which receives a row for
+/// each value that differs from the recording, so it must stay empty.
 pub(super) fn draw(draft: &mut Draft<'_>) -> Vec<String> {
     let jobs = Vec::from_iter(RecordedScript::all().map(|job| (job.name, 1, job)));
     let mut statements = vec![wrong_values(draft)];
@@ -65,7 +73,8 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Vec<String> {
     statements
 }
 
-/// Adds a topic that its spout holds, because the medium of the job may drop records.
+/// Adds a topic whose records the spout generates itself, because the job's own medium may drop
+/// records.
 fn add_topic(draft: &mut Draft<'_>, table: &str, records: &str) {
     let topic = format!("{{ {records}, medium = 'spout', rate = '50/s', partitions = 1 }}");
     draft.set(&format!("topics.{table}"), topic);
@@ -93,8 +102,8 @@ const TYPED_FORMATS: &[TypedFormat] = &[
     },
 ];
 
-/// Returns the statements that write to `wrong` each expression and each record of all types whose
-/// value differs from Flink's.
+/// Returns the statements that write every mismatch to the sink `wrong`: each expression or typed
+/// record whose value differs from Flink's.
 fn wrong_values(draft: &mut Draft<'_>) -> String {
     let cases = expression_cases(draft);
     let TypedFormat { name, last_column, options } = draft.pick(TYPED_FORMATS);
@@ -115,7 +124,8 @@ EXECUTE STATEMENT SET BEGIN INSERT INTO wrong SELECT * FROM (SELECT CASE
     )
 }
 
-/// Returns a `WHEN` for each of some consecutive expressions. The first one names the alternative.
+/// Returns a `WHEN` clause for each expression in a random group of recorded expressions. The first
+/// expression names the group.
 fn expression_cases(draft: &mut Draft<'_>) -> String {
     let has_value = |line: &&str| !line.starts_with('#') && !line.contains("error: ");
     let lines = FLINK_EXPRESSIONS.lines().filter(has_value);
@@ -130,7 +140,8 @@ fn expression_cases(draft: &mut Draft<'_>) -> String {
     cases
 }
 
-/// Replaces Unicode literals, which the parser does not know. A scenario has no control characters.
+/// Replaces Unicode literals, which the parser does not support. A scenario cannot contain control
+/// characters.
 fn unescape(expression: &str) -> String {
     let plain = expression.replace("U&'", "'").replace(r"\2028", "\u{2028}");
     b"\n\x0b\r".iter().fold(plain, |text, code| {

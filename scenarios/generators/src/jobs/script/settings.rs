@@ -1,4 +1,7 @@
-//! The statements of a script that are no tables and no queries.
+//! The statements of a generated script other than tables and queries: settings and definitions.
+//!
+//! Each entry of a `fragments!` table is a name, optional fields of `Fragment`, and SQL. In the
+//! SQL, `<<a|b>>` is a random choice between texts.
 
 use crate::jobs::fragment::{Fragment, Property, fragments};
 
@@ -85,7 +88,7 @@ const JOB_OPTIONS: &[Fragment] = fragments! {
     SET 'restart-strategy.exponential-delay.attempts-before-reset-backoff' = '1000';";
 };
 
-/// Statements that leave the meaning of the script as it is.
+/// Statements that leave the result of the script as it is.
 pub(super) const DEFINITIONS: &[Fragment] = fragments! {
     "none" => "";
     "database" =>

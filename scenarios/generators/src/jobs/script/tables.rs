@@ -1,4 +1,8 @@
 //! The sources and sinks of scripts.
+//!
+//! Each entry of a `fragments!` table is a name, optional fields of `Fragment`, and SQL. In the
+//! SQL, `<<a|b>>` is a random choice between texts, and `{name}` is expanded by a rule of the
+//! grammar.
 
 use crate::jobs::fragment::{Fragment, Property, fragments};
 
@@ -69,7 +73,7 @@ pub(super) const TABLES: &[Fragment] = fragments! {
     "names" =>
         "CREATE TABLE names (k INT PRIMARY KEY NOT ENFORCED, name STRING) WITH ('connector' =
     'jdbc', 'table-name' = 'names');";
-    // The function has no code: its stand-in is what the job tests.
+    // The function has no code, because the job tests its stub.
     "own", hazard: "own", property: Property::Function =>
         "CREATE FUNCTION own AS 'org.example.Own';";
     "labels", generator: "labels" =>

@@ -1,4 +1,7 @@
-//! Jobs that recover many times in a row. The mechanisms, sinks and Raft take turns.
+//! Jobs that recover many times in a row. They cycle through the mechanisms, sinks and Raft.
+//!
+//! A `Feature` is one aspect of a generated job with one of its alternatives. The job's number
+//! selects a variant, whose features get so much weight that they are nearly always chosen.
 
 use crate::jobs::choice::Feature;
 
@@ -14,8 +17,9 @@ const REPLAYS: Feature = ("load", "completions fail");
 const SHUFFLE: Feature = ("grouping of a sink", "shuffle");
 const RAFT: &[Feature] = &[("coordinators", "three"), ("load", "elections")];
 
-/// An alternative of `recovery`, or empty for any, and the features that its job prefers.
-const TURNS: &[(&str, &[Feature])] = &[
+/// For each variant: the `recovery` alternative (empty for any), and the features that its jobs
+/// prefer.
+const VARIANTS: &[(&str, &[Feature])] = &[
     ("aligned", &[TRANSACTIONS, INCREMENTS]),
     ("changelog", &[TOPOLOGY, UNTIMED, ("operator", "remote-counter"), ("inputs", "union")]),
     ("unaligned", &[CONGESTED, TRANSACTIONS]),
@@ -44,7 +48,7 @@ const TURNS: &[(&str, &[Feature])] = &[
 
 /// Returns the weight of a feature in the job with this number.
 pub(super) fn weight(number: u64, feature: Feature, usual: u64) -> u64 {
-    let (recovery, preferred) = TURNS[(number % TURNS.len() as u64) as usize];
+    let (recovery, preferred) = VARIANTS[(number % VARIANTS.len() as u64) as usize];
     match feature {
         _ if preferred.contains(&feature) || feature == ("recovery", recovery) => 300,
         ("consensus", _) if preferred != RAFT => 0,

@@ -1,4 +1,7 @@
-//! Draws the stages of a valid pattern whose matches stay few.
+//! Draws the stages of a valid CEP pattern, while keeping the number of matches small.
+//!
+//! A stage is one step of the pattern. It is written as TOML keys, which are chosen at random from
+//! the weighted tables below. `<<a|b>>` is a random choice between texts.
 
 use crate::jobs::draft::{Draft, Weighted};
 
@@ -6,11 +9,13 @@ use crate::jobs::draft::{Draft, Weighted};
 #[derive(Clone, Copy)]
 struct StageKeys {
     text: &'static str,
-    /// 1 if they multiply the matches by a constant, and 2 if by the number of events.
+    /// 1 if the keys multiply the number of matches by a constant, and 2 if by the number of
+    /// events.
     growth: u64,
     role: Role,
 }
 
+/// The effect of some keys on a stage, which limits the keys that can follow.
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
     Plain,
@@ -57,7 +62,7 @@ const GREEDS: &[Weighted<StageKeys>] =
 
 const LIMITS: &str = "<<|||||, step = '200ms'|, step = '300ms'|, within = '500ms'>>";
 
-/// The time limit of a pattern, and the sum of the growths that its events allow.
+/// The time limit of a pattern, and the maximum total `growth` of its stages.
 #[derive(Clone, Copy)]
 pub(super) struct PatternBudget {
     within: &'static str,
@@ -66,7 +71,7 @@ pub(super) struct PatternBudget {
 
 pub(super) const IN_EVENT_TIME: &[PatternBudget] =
     &[PatternBudget { within: "400ms", growth: 4 }, PatternBudget { within: "700ms", growth: 3 }];
-/// The whole input can arrive at once.
+/// A lower budget, because in processing time the whole input can fall within the time limit.
 pub(super) const IN_PROCESSING_TIME: &[PatternBudget] =
     &[PatternBudget { within: "400ms", growth: 1 }];
 
@@ -75,10 +80,13 @@ struct StageDraft {
     text: String,
     growth_left: u64,
     roles: Vec<Role>,
+    /// The roles of the previous stage.
     roles_before: Vec<Role>,
 }
 
 impl StageDraft {
+    /// Whether `keys` fit the remaining growth and keep the pattern valid: no negation after an
+    /// optional stage, no optional stage after a greedy one, and only a repeated stage is greedy.
     fn allows(&self, keys: StageKeys) -> bool {
         let is_refused = match keys.role {
             Role::Negation => self.roles_before.contains(&Role::Optional),
@@ -89,8 +97,14 @@ impl StageDraft {
         !is_refused && keys.growth <= self.growth_left
     }
 
-    fn add(&mut self, draft: &mut Draft<'_>, dimension: &'static str, all: &[Weighted<StageKeys>]) {
-        let allowed = Vec::from_iter(all.iter().copied().filter(|(.., keys)| self.allows(*keys)));
+    fn add(
+        &mut self,
+        draft: &mut Draft<'_>,
+        dimension: &'static str,
+        alternatives: &[Weighted<StageKeys>],
+    ) {
+        let allowed =
+            Vec::from_iter(alternatives.iter().copied().filter(|(.., keys)| self.allows(*keys)));
         let keys = draft.weighted(dimension, &allowed);
         self.text += &draft.expand(keys.text);
         self.growth_left -= keys.growth;

@@ -56,11 +56,11 @@ fn columns_are_found_by_name() {
         ("alice,login\nbob,logout\n", "1:12: there is no column `k`"),
         ("k,s\n1,\"a\n2,\"b\n", "2:3: this quote is not closed"),
         (",s\n0,a\n", "1:3: there is no column `k`"),
-        ("k;s\n1;a\n", "1:1: this header has other separators"),
+        ("k;s\n1;a\n", "1:1: this header is not comma-separated"),
         ("k,s,k\n1,a,2\n", "1:5: the header has the column `k` twice"),
-        ("1,a\n2,b\n", "1:1: the header has the value `1` for a name"),
-        ("k,s\n1,\"a\nb\"\n2\n", "4:2: line 4 has 1 values, but there are 2 columns"),
-        ("k,s\n1,a,b\n", "2:5: line 2 has 3 values, but there are 2 columns"),
+        ("1,a\n2,b\n", "1:1: the header has the value `1` instead of a column name"),
+        ("k,s\n1,\"a\nb\"\n2\n", "4:2: line 4 has the wrong number of values: 1 instead of 2"),
+        ("k,s\n1,a,b\n", "2:5: line 2 has the wrong number of values: 3 instead of 2"),
         ("k,s\n1,\"a\n2,b\n", "2:3: this quote is not closed"),
         ("k,s\n1,\"a\n2,\"b\"\n", "2:3: this quote is not closed"),
     ] {
@@ -91,8 +91,11 @@ fn malformed_rows_reach_a_spout_that_handles_them() {
 fn a_row_of_no_table_is_refused() {
     let layout = RecordLayout::Tables(names(&["a", "b"]));
     assert_eq!(read("record\na,1\n\"b\",1,2\n\n", Some(&layout)), "a,1|\"b\",1,2");
-    assert_eq!(read("a,1\nb,2\n", Some(&layout)), "1:1: the header is a row of a table");
-    let refusal = "2:1: several tables read this file, and `A` is none of them";
+    assert_eq!(
+        read("a,1\nb,2\n", Some(&layout)),
+        "1:1: the first line is a data row, not a header"
+    );
+    let refusal = "2:1: several tables read this file, but none is named `A`";
     assert_eq!(read("record\nA,1\n", Some(&layout)), refusal);
 }
 
@@ -114,7 +117,7 @@ fn chunks_have_no_visible_borders() {
 }
 
 proptest::proptest! {
-    /// A named column makes the parser take each row apart.
+    /// Naming a column disables the fast path, so the parser splits each row.
     #[test]
     fn plain_rows_are_read_like_all_others(
         rows in r#"(([a-cä]{0,11},[a-c]{0,9}\r?\n){0,4}[a,"\r\n]{0,2}){0,4}"#,

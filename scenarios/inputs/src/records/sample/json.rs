@@ -1,5 +1,6 @@
-//! Writes decoded rows as the JSON that stands in for their format. The type of a column decides
-//! how a value is written: a timestamp is a number for `BIGINT`, and a text for `TIMESTAMP`.
+//! Writes decoded rows as JSON, which the simulation uses in place of their binary format. The
+//! column type decides how a value is written: a timestamp is a number for `BIGINT`, and a string
+//! for `TIMESTAMP`.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,7 @@ const MAX_DEPTH: usize = 64;
 
 pub(super) struct JsonWriter<'a> {
     columns: &'a [ColumnDescription],
-    /// The part of a column's name that its field lacks.
+    /// The prefix that column names have and the sample's field names lack.
     prefix: &'a str,
     /// The format in which the table is simulated.
     format: &'a str,
@@ -29,7 +30,7 @@ pub(super) struct JsonWriter<'a> {
     pub(super) reads_avro_json: bool,
 }
 
-/// Parses JSON at some depth, and keeps all digits of its numbers.
+/// Parses JSON, keeping all digits of its numbers. `depth` is the current nesting level.
 pub(super) fn from_json(json: &str, depth: usize) -> Option<SampleValue> {
     use serde_json::{Value, from_str};
     let inner = |json: &RawValue| from_json(json.get(), depth + 1);
@@ -76,6 +77,8 @@ fn mismatch(reason: impl Into<String>) -> Mismatch {
     Mismatch { path: Vec::new(), reason: reason.into() }
 }
 
+/// Joins fields into a JSON object. The name of a field that failed is added to the path of its
+/// error.
 fn object<N: AsRef<str>>(fields: impl Iterator<Item = (N, Json)>) -> Json {
     let fields = fields.map(|(name, json)| match json {
         Ok(json) => Ok(format!("{}:{json}", quoted(name.as_ref()))),
@@ -94,7 +97,8 @@ fn decimal_text(bytes: &[u8], scale: i64) -> Option<String> {
     Some(decimal::to_text(bytes.iter().try_fold(sign, append)?, scale.try_into().ok()?))
 }
 
-/// Formats fractions of a second since 1970 as `2026-01-31 10:00:00.5`.
+/// Formats a time since 1970, given as `count` units of 10^-`digits` seconds, as
+/// `2026-01-31 10:00:00.5`.
 fn time_text(count: i128, digits: u32) -> Option<String> {
     let per_second = 10_i128.pow(digits);
     let millis = i64::try_from(count.div_euclid(per_second)).ok()?.checked_mul(1_000)?;
@@ -107,7 +111,8 @@ impl<'a> JsonWriter<'a> {
     /// Creates the writer for the `key` or the `value` of a table's records.
     pub(super) fn new(table: Option<&'a TableDescription>, side: &str) -> Self {
         let is_key = side == "key";
-        let format = table.and_then(|it| if is_key { &it.key_format } else { &it.format }.as_ref());
+        let format =
+            table.and_then(|table| if is_key { &table.key_format } else { &table.format }.as_ref());
         let standard = format.and_then(|format| {
             table?.option(&format!("{}timestamp-format.standard", format.prefix))
         });
@@ -130,13 +135,15 @@ impl<'a> JsonWriter<'a> {
         self.format == "debezium-json" && row.field("op").and(row.field("after")).is_some()
     }
 
-    /// Whether the row in JSON is a value in the table's format. Otherwise it has to be encoded.
+    /// Whether the row's JSON is already a value in the table's format. Otherwise it has to be
+    /// encoded.
     pub(super) fn is_value(&self, row: &SampleValue) -> bool {
         self.format == "json" || self.is_change_event(row)
     }
 
     fn column(&self, field: &str) -> Option<&ColumnDescription> {
-        let mut stored = self.columns.iter().filter(|it| it.origin != ColumnOrigin::Computed);
+        let mut stored =
+            self.columns.iter().filter(|column| column.origin != ColumnOrigin::Computed);
         stored.find(|column| column.name.strip_prefix(self.prefix) == Some(field))
     }
 
@@ -159,7 +166,8 @@ impl<'a> JsonWriter<'a> {
     pub(super) fn columns_only(&self, row: &SampleValue) -> Result<String, String> {
         let mut row = row.clone();
         if let SampleValue::Row(fields) = &mut row {
-            let columns = self.columns.iter().filter(|it| it.origin == ColumnOrigin::Physical);
+            let columns =
+                self.columns.iter().filter(|column| column.origin == ColumnOrigin::Physical);
             let mut names = columns.map(|column| &column.name);
             if let Some(name) = names.find(|name| fields.iter().all(|(field, _)| field != *name)) {
                 return Err(format!("it has no field `{name}`"));
@@ -184,7 +192,7 @@ impl<'a> JsonWriter<'a> {
         }
     }
 
-    /// Returns the value in a union of Avro's JSON: an object whose only name is that of a type.
+    /// Unwraps a union in Avro's JSON encoding: an object whose only key is a type name.
     fn branch<'v>(
         &self,
         value: &'v SampleValue,
@@ -199,10 +207,10 @@ impl<'a> JsonWriter<'a> {
         }
     }
 
-    /// `ty` is `None` for a field that is no column.
+    /// Converts a value. `ty` is `None` for a field that is not a column.
     fn value(&self, value: &SampleValue, ty: Option<SqlType>) -> Json {
         let type_of = |name: &str| match ty? {
-            SqlType::Row(row) => row.fields.iter().find(|it| it.0 == name).map(|(_, ty)| *ty),
+            SqlType::Row(row) => row.fields.iter().find(|field| field.0 == name).map(|(_, ty)| *ty),
             SqlType::Map((_, ty)) => Some(*ty),
             _ => None,
         };
@@ -235,7 +243,7 @@ impl<'a> JsonWriter<'a> {
         }
     }
 
-    /// Returns `None` if the value does not fit the type.
+    /// Writes a scalar as the JSON of type `ty`. Returns `None` if the value does not fit the type.
     fn scalar(&self, value: &SampleValue, ty: SqlType) -> Option<String> {
         use SampleValue as V;
         let has_fraction = ty.is_number() && !ty.is_integer();
@@ -247,6 +255,7 @@ impl<'a> JsonWriter<'a> {
             {
                 return Some(raw(value));
             }
+            // Infinity and NaN are not JSON numbers, so they are quoted.
             (V::Float(text), _) if has_fraction && text.contains(['I', 'N']) => text.clone(),
             (V::Float(text), _) if has_fraction => return Some(text.clone()),
             // pandas writes a column of integers with nulls as floating-point numbers.
@@ -259,7 +268,8 @@ impl<'a> JsonWriter<'a> {
             }
             // Some consumers print a decimal with its digits, although Avro's JSON has its bytes.
             (V::Text(text), SqlType::Decimal(_, scale @ 1..))
-                if text.len() > 3 && decimal::parse(text).is_some_and(|(_, own)| own == scale) =>
+                if text.len() > 3
+                    && decimal::parse(text).is_some_and(|(_, text_scale)| text_scale == scale) =>
             {
                 text.clone()
             }
@@ -295,7 +305,7 @@ impl<'a> JsonWriter<'a> {
     }
 }
 
-/// Returns the type in which a value without parts is written if it has no column.
+/// Returns the type in which a scalar value is written if it has no column.
 fn own_type(value: &SampleValue) -> SqlType {
     match value {
         SampleValue::Bool(_) => SqlType::Boolean,

@@ -1,4 +1,4 @@
-//! The options of a table for the `key` or the `value` of its records.
+//! Reads a table's format options for the `key` or the `value` of its records.
 
 use stormglass_sql_plan::TableDescription;
 

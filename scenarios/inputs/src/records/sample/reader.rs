@@ -1,4 +1,7 @@
 //! Turns the lines and rows of a sample into the records of its topic.
+//!
+//! A sample is an input file exported from a real system: a dump of a Kafka topic with one line per
+//! record, or an Avro, Parquet or Protobuf file.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +32,7 @@ pub(crate) struct SampleReader<'a> {
     pub(crate) partitions: u16,
 }
 
-/// Converts the keys or the values in a dump to the JSON that stands in for their format.
+/// Converts the keys or the values in a dump to the JSON that replaces their format.
 struct Transcoder<'a> {
     writer: JsonWriter<'a>,
     is_avro: bool,
@@ -57,7 +60,7 @@ impl<'a> Transcoder<'a> {
                 return Err(format!("`{source}`: {message}; {}", help.as_deref().unwrap_or("")));
             }
             None if self.is_avro => json().ok_or(match bytes.first() {
-                Some(b'{') => "this is no complete JSON object",
+                Some(b'{') => "this is not a complete JSON object",
                 _ => BINARY_AVRO,
             })?,
             None => return Ok(bytes),
@@ -80,7 +83,9 @@ impl Offsets {
     ) -> Result<(), (String, &'static str)> {
         let Some(offset) = record.offset else { return Ok(()) };
         let previous = self.0.insert((record.topic.clone(), record.partition), offset);
-        if let Some(previous) = previous.filter(|it| record.partition.is_some() && *it >= offset) {
+        if let Some(previous) =
+            previous.filter(|previous| record.partition.is_some() && *previous >= offset)
+        {
             let message = format!("offset {offset} follows offset {previous} of its partition");
             return Err((message, "keep each record once, in the order of its partition"));
         }
@@ -89,7 +94,8 @@ impl Offsets {
         let mut modes = keys.filter_map(|key| table?.option(key));
         if offset != simulated && modes.any(|mode| mode.eq_ignore_ascii_case("specific-offsets")) {
             let message = format!(
-                "the table scans 'specific-offsets', but offset {offset} is {simulated} in a run"
+                "the table scans 'specific-offsets', but offset {offset} becomes {simulated} in a \
+                 run"
             );
             return Err((
                 message,
@@ -127,11 +133,13 @@ impl<'a> SampleReader<'a> {
         }
     }
 
+    /// Returns the record if every spout that reads it accepts it.
     fn checked(self, record: Record) -> Result<Record, String> {
         let checked = self.readers.iter().try_for_each(|spout| spout.check_record(&record));
         checked.map(|()| record).map_err(|why| why.0)
     }
 
+    /// Converts a decoded row of a binary file to a record in the format of its table.
     fn of_row(self, writer: &JsonWriter<'_>, row: SampleValue) -> Result<Record, String> {
         let mut named = self.named.names().into_iter();
         if let Some((setting, name)) = named.find(|(_, name)| row.field(name).is_none()) {
@@ -147,6 +155,7 @@ impl<'a> SampleReader<'a> {
         }
     }
 
+    /// Iterates over the records of a dump, checking their topic, partition and offset.
     fn of_dump(
         self,
         dump: DumpFormat,
@@ -167,20 +176,25 @@ impl<'a> SampleReader<'a> {
             let Some(whole) = dump.parse(line).map_err(|why| error(why, dump.help()))? else {
                 continue;
             };
-            if let Some(topic) = whole.topic.as_ref().filter(|_| has_one_topic)
+            if let Some(topic) = whole.topic.as_ref()
+                && has_one_topic
                 && let first = first_topic.get_or_insert_with(|| topic.clone())
                 && *first != *topic
             {
-                let message = format!("this record is of topic `{topic}`, the first of `{first}`");
+                let message = format!(
+                    "this record belongs to topic `{topic}`, but the first one to `{first}`"
+                );
                 return Err(error(message, "write one file per topic"));
             }
             let partition =
                 whole.partition_in(sample.table).map_err(|why| error(why, dump.help()))?;
-            if let Some(at) = partition.filter(|at| *at >= self.partitions) {
+            if let Some(index) = partition.filter(|index| *index >= self.partitions) {
                 let count = self.partitions;
-                let message =
-                    format!("partition {at} does not exist: the topic has `partitions = {count}`");
-                return Err(error(message, &format!("set `partitions` to {} or more", at + 1)));
+                let message = format!(
+                    "partition {index} does not exist: the topic has `partitions = \
+                             {count}`"
+                );
+                return Err(error(message, &format!("set `partitions` to {} or more", index + 1)));
             }
             offsets.check(&whole, sample.table).map_err(|(why, help)| error(why, help))?;
             let record = self.of_line(dump, whole, &transcoders);
@@ -189,6 +203,8 @@ impl<'a> SampleReader<'a> {
         std::iter::from_fn(move || next().transpose())
     }
 
+    /// Converts a parsed line of a dump to a record. Fails if the table needs a key that the dump
+    /// lacks.
     fn of_line(
         self,
         dump: DumpFormat,
@@ -206,7 +222,9 @@ impl<'a> SampleReader<'a> {
             return self.checked(record);
         };
         let is_key_in_value = record.value().is_some()
-            && table.option("value.fields-include").is_none_or(|it| it.eq_ignore_ascii_case("ALL"));
+            && table
+                .option("value.fields-include")
+                .is_none_or(|value| value.eq_ignore_ascii_case("ALL"));
         match (dump.has_keys(), table.connector) {
             (false, _) if !is_key_in_value => {
                 Err("the table needs the key: consume with `--property print.key=true`".into())

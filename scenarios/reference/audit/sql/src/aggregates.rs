@@ -1,7 +1,10 @@
-//! The aggregate functions over a multiset of rows.
+//! Reference implementations of the aggregate functions, over a multiset of rows.
 //!
-//! As in Flink, a retraction without its row counts as a negative copy. Sums and variances are
-//! folded in the order of arrival, which defines their rounding.
+//! As in Flink, an unmatched retraction counts as a negative copy. Sums and variances are folded in
+//! arrival order, which defines their rounding.
+//!
+//! A *call* is one aggregate of a query, such as `SUM(v)`. A `Group` holds the state of all calls
+//! for one key or window, and the operator models compute their expected results with it.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
@@ -21,7 +24,7 @@ use crate::changes::Row;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Calls<'a> {
     pub(crate) list: &'a [AggregateCall],
-    /// Whether rows can leave. If not, a value that can never be the result is forgotten.
+    /// Whether rows can be retracted. If not, a value that can never be the result is discarded.
     pub(crate) retracts: bool,
 }
 
@@ -39,7 +42,7 @@ pub(crate) struct ValueTtl {
     pub(crate) deadline: i64,
 }
 
-/// The rows of a group, as far as its calls need them.
+/// The state of all calls over the rows of one group.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Group {
     pub(crate) rows: i64,
@@ -53,8 +56,8 @@ impl Group {
         self.add_expiring(calls, row, weight, None, &[]).map(drop)
     }
 
-    /// Like [`Group::add`]. Returns whether the row has met an expired value. The calls at
-    /// `monotonic` see no retractions.
+    /// Like [`Group::add`], under a time to live. Returns whether any stored value that the row
+    /// reads had expired. The calls whose indexes are in `monotonic` ignore retractions.
     pub(crate) fn add_expiring(
         &mut self,
         calls: Calls<'_>,
@@ -66,8 +69,8 @@ impl Group {
         self.rows += weight;
         self.prepare(calls);
         let mut has_expired = false;
-        for (at, (call, arguments)) in calls.list.iter().zip(&mut self.arguments).enumerate() {
-            let is_monotonic = monotonic.contains(&at);
+        for (index, (call, arguments)) in calls.list.iter().zip(&mut self.arguments).enumerate() {
+            let is_monotonic = monotonic.contains(&index);
             if call.function.is_ranking() || is_monotonic && weight < 0 {
                 continue;
             }
@@ -81,8 +84,8 @@ impl Group {
         Ok(has_expired)
     }
 
-    /// Takes expired values out of the results that list them, and renews those that a row writes.
-    /// Returns whether there were any.
+    /// For calls that list their values, such as `LISTAGG`, removes the expired values and renews
+    /// those that `row` writes. Returns whether any had expired.
     pub(crate) fn expire_lists(
         &mut self,
         calls: Calls<'_>,
@@ -113,20 +116,23 @@ impl Group {
     }
 
     /// Returns the result of one call. Ranking functions need a position, and give null.
-    pub(crate) fn result(&self, calls: Calls<'_>, at: usize) -> Value {
-        match self.arguments.get(at) {
-            Some(arguments) => arguments.result(&calls.list[at]),
-            None => Arguments::default().result(&calls.list[at]),
+    pub(crate) fn result(&self, calls: Calls<'_>, index: usize) -> Value {
+        match self.arguments.get(index) {
+            Some(arguments) => arguments.result(&calls.list[index]),
+            None => Arguments::default().result(&calls.list[index]),
         }
     }
 
     pub(crate) fn results(&self, calls: Calls<'_>) -> Vec<Value> {
-        (0..calls.list.len()).map(|at| self.result(calls, at)).collect()
+        (0..calls.list.len()).map(|index| self.result(calls, index)).collect()
     }
 
     /// Returns the values of `head`, followed by the results.
     pub(crate) fn row_after(&self, head: &[Value], calls: Calls<'_>) -> Row {
-        head.iter().cloned().chain((0..calls.list.len()).map(|at| self.result(calls, at))).collect()
+        head.iter()
+            .cloned()
+            .chain((0..calls.list.len()).map(|index| self.result(calls, index)))
+            .collect()
     }
 
     fn prepare(&mut self, calls: Calls<'_>) {
@@ -135,11 +141,13 @@ impl Group {
         }
     }
 
-    /// Returns the results, with each observed one that another order of the rows can explain.
+    /// Returns the results, keeping each `observed` one that a different row order could explain.
     pub(crate) fn results_near(&self, calls: Calls<'_>, observed: &[Value]) -> Vec<Value> {
         let mut results = self.results(calls);
-        for (at, (result, observed)) in results.iter_mut().zip(observed).enumerate() {
-            if result != observed && self.arguments[at].allows(&calls.list[at], result, observed) {
+        for (index, (result, observed)) in results.iter_mut().zip(observed).enumerate() {
+            if result != observed
+                && self.arguments[index].allows(&calls.list[index], result, observed)
+            {
                 result.clone_from(observed);
             }
         }
@@ -155,7 +163,8 @@ impl Group {
     }
 }
 
-/// The counts and extremes of inserts that enter and leave a [`Group`] together.
+/// The counts, minimums and maximums of inserts that are added to and removed from a [`Group`]
+/// together.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Summary {
     rows: i64,
@@ -239,7 +248,7 @@ impl Group {
         for ((call, arguments), result) in pairs.zip(&rows.results) {
             if is_extreme(call) {
                 let argument = Typed { value: result.clone(), ty: call.args[0].ty };
-                arguments.add(Update::lasting(call, argument, weight))?;
+                arguments.add(Update::non_expiring(call, argument, weight))?;
             } else if let Value::Int(count) = result {
                 arguments.count += weight * count;
             }
@@ -257,14 +266,14 @@ impl Group {
         let pairs = calls.list.iter().zip(&mut self.arguments);
         for (call, arguments) in pairs.filter(|(call, _)| !Summary::covers(call)) {
             if let Some(argument) = argument_of(call, row)? {
-                arguments.add(Update::lasting(call, argument, weight))?;
+                arguments.add(Update::non_expiring(call, argument, weight))?;
             }
         }
         Ok(())
     }
 }
 
-/// A value in the order of SQL.
+/// A value that is ordered by its SQL type.
 #[derive(Clone, Debug)]
 struct Typed {
     value: Value,
@@ -302,7 +311,7 @@ struct Update<'a> {
 
 impl<'a> Update<'a> {
     /// Creates an update whose value stays until it is retracted.
-    fn lasting(call: &'a AggregateCall, argument: Typed, weight: i64) -> Self {
+    fn non_expiring(call: &'a AggregateCall, argument: Typed, weight: i64) -> Self {
         Update { call, retracts: true, argument, weight, deadline: i64::MAX }
     }
 }
@@ -321,7 +330,7 @@ struct Arguments {
     sorted: BTreeMap<Typed, Copies>,
     /// Under a time to live, the result of `MIN` or `MAX` is stored, and holds while `count` > 0.
     stores_extreme: bool,
-    /// The same result, or that of a call without retractions.
+    /// That stored result, or the result of a call without retractions.
     extreme: Option<Typed>,
     by_arrival: VecDeque<Value>,
     /// The deadlines of these values, if they expire.
@@ -372,7 +381,9 @@ impl Arguments {
             }
             _ if weight < 0 => {
                 let oldest = self.by_arrival.iter().position(|other| *other == value);
-                oldest.and_then(|at| self.by_arrival.remove(at));
+                if let Some(at) = oldest {
+                    self.by_arrival.remove(at);
+                }
             }
             Aggregate::FirstValue if !retracts && self.count > 1 => {}
             Aggregate::LastValue if !retracts => self.by_arrival = [value].into(),
@@ -384,13 +395,14 @@ impl Arguments {
         Ok(())
     }
 
-    /// Flink searches the stored values only when the last copy of the result is retracted.
+    /// Updates the stored result of `MIN` or `MAX`. Flink searches the stored values only when the
+    /// last copy of the result is retracted.
     fn update_extreme(&mut self, update: &Update<'_>) {
-        let (own, has_flipped) = (&update.argument, self.count_copy(update));
+        let (argument, has_flipped) = (&update.argument, self.count_copy(update));
         self.count += if has_flipped { update.weight } else { 0 };
         let candidates = match self.extreme.as_ref() {
-            old if update.weight > 0 => [old, Some(own)],
-            Some(old) if has_flipped && old == own => {
+            old if update.weight > 0 => [old, Some(argument)],
+            Some(old) if has_flipped && old == argument => {
                 [self.sorted.keys().next(), self.sorted.keys().next_back()]
             }
             old => [old, None],
@@ -427,6 +439,7 @@ impl Arguments {
         self.squared_deviations += pull * (number - self.mean);
     }
 
+    /// Whether the key of a `JSON_OBJECTAGG` pair is neither null nor already present.
     fn is_new_member(&self, member: &Value) -> bool {
         let name = &member.items()[0];
         *name != Value::Null && self.by_arrival.iter().all(|other| other.items()[0] != *name)
@@ -441,7 +454,7 @@ impl Arguments {
         }
         if is_extreme(call) && update.weight < 0 {
             self.sorted.retain(|_, copies| copies.deadline > now);
-        } else if self.sorted.get(&update.argument).is_some_and(|own| own.deadline <= now) {
+        } else if self.sorted.get(&update.argument).is_some_and(|entry| entry.deadline <= now) {
             self.sorted.remove(&update.argument);
         }
         self.sorted.len() < stored
@@ -489,6 +502,7 @@ impl Arguments {
         };
         let epsilon = if call.ty == SqlType::Float { f32::EPSILON.into() } else { f64::EPSILON };
         let divisor = if call.function == Aggregate::Average { self.count.abs() } else { 1 };
+        // The worst-case rounding error of adding the terms in any order.
         let bound = (sum.terms + 1) as f64 * epsilon * sum.magnitude / divisor as f64;
         sum.can_overflow(call) || (result - observed).abs() <= bound
     }

@@ -1,4 +1,9 @@
 //! The specification of a bolt or spout, with the steps that are chained to it.
+//!
+//! A specification checks each step of one key (a tuple, a watermark or a timer) in two parts. The
+//! `Model` of the operator predicts its changes, the *intermediate* tuples. The *chain*, the
+//! stateless steps such as filters and projections that follow in the same bolt, must turn those
+//! into the emitted tuples.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -7,7 +12,7 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::Effects;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_input::HardInput;
+use stormglass_audit::edge_case::EdgeCase;
 use stormglass_audit::specification::{
     AppliedRule, Cause, KeyStatus, Mismatch, Rule, Specification, Step,
 };
@@ -22,7 +27,7 @@ use crate::model::{AnyModel, Configured, Expectation, Model, OutputOrder, config
 use crate::retention::RetainedKey;
 use crate::{deduplications, groups, joins, over, rankings, sinks, stateless, windows};
 
-/// Gives each operator the model of the first row that fits its settings.
+/// Maps each operator to its model: the first entry that matches the operator's settings.
 macro_rules! models {
     ($settings:ident; $($operator:ident $(if $condition:expr)? => $model:ty,)*) => {
         pub(crate) fn specification(definition: &BoltDefinition) -> Box<dyn Specification> {
@@ -35,8 +40,8 @@ macro_rules! models {
             }
         }
 
-        pub(crate) fn declared_hard_inputs() -> Vec<HardInput> {
-            [$(<$model as Model>::HARD_INPUTS),*].concat()
+        pub(crate) fn declared_edge_cases() -> Vec<EdgeCase> {
+            [$(<$model as Model>::EDGE_CASES),*].concat()
         }
     };
 }
@@ -71,6 +76,8 @@ models! {
     FirstRowWins => sinks::OldestWins,
 }
 
+/// Feeds one step to the model of a key, and compares the operator's changes, the chain's output
+/// and the late-row reports with the expected ones.
 fn check_bolt(
     definition: &BoltDefinition,
     key: &mut RetainedKey,
@@ -109,7 +116,7 @@ fn check_bolt(
     step.check_late_reports(&cx.late)
 }
 
-/// Contains its model, which saves a cache miss for each step and an allocation for each clone.
+/// Stores its model inline, which saves a cache miss per step and an allocation per clone.
 #[derive(Clone, Debug)]
 struct BoltSpecification<C> {
     bolt: Arc<BoltDefinition>,
@@ -129,8 +136,8 @@ impl<M: Model> Specification for BoltSpecification<Configured<M>> {
         self.key.model.model.clear_cache();
     }
 
-    /// Continues with the old inputs if only the chained steps have changed. The settings stay:
-    /// they call this job's functions.
+    /// Keeps the old job's inputs if only the chained steps have changed. The settings stay this
+    /// job's, because they call its functions.
     fn adopt(&mut self, old: &dyn Any) -> bool {
         let Some(old) = old.downcast_ref::<Self>() else { return false };
         let is_same = old.bolt.operator == self.bolt.operator;
@@ -200,6 +207,7 @@ fn agree(expected: &[Change], effects: &Effects, model: &dyn AnyModel) -> bool {
         OutputOrder::Kinds => expected.clone().zip(actual.clone()).all(|((a, _), (b, _))| a == b),
         OutputOrder::PerRow => true,
     };
+    // The sort is stable, so the changes of each row keep their order.
     let mut both = [Vec::from_iter(expected), Vec::from_iter(actual)];
     both.iter_mut().for_each(|changes| changes.sort_by_key(|(_, row)| *row));
     may_be_reordered && both[0] == both[1]

@@ -1,4 +1,7 @@
-//! The stateless steps, applied one by one and without fusing.
+//! The specification of the stateless steps: it applies them one by one, without fusing them.
+//!
+//! The steps (filters, projections and so on) form the *chain* that follows an operator in its
+//! bolt. The operator's own output, before the chain, is recorded as intermediate tuples.
 
 use std::cell::{Cell, RefCell};
 
@@ -6,8 +9,8 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::audit::{Effects, Reading};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_input::{HardInput, HardInputProbe};
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_case::{EdgeCase, EdgeCaseProbe};
+use stormglass_audit::edge_cases;
 use stormglass_sql_functions::environment::{Environment, FixedEnvironment};
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_functions::types::SqlType;
@@ -29,7 +32,7 @@ pub(crate) struct RecordedEnvironment<'a> {
     readings: RefCell<std::slice::Iter<'a, Reading>>,
     /// Number of rows that the `NOT NULL` enforcer has dropped.
     pub(crate) dropped: Cell<usize>,
-    pub(crate) probe: Option<&'a HardInputProbe>,
+    pub(crate) probe: Option<&'a EdgeCaseProbe>,
 }
 
 impl Environment for RecordedEnvironment<'_> {
@@ -64,7 +67,7 @@ impl<'a> ChainReplay<'a> {
         steps: &'a [Step],
         effects: &'a Effects,
         clock: i64,
-        probe: Option<&'a HardInputProbe>,
+        probe: Option<&'a EdgeCaseProbe>,
     ) -> Self {
         let environment = RecordedEnvironment {
             millis: clock.div_euclid(1_000_000),
@@ -86,7 +89,8 @@ impl<'a> ChainReplay<'a> {
         matched.chain(self.differing.iter().cloned()).collect()
     }
 
-    /// Processes the first `count` inputs.
+    /// Runs the chain on the intermediate tuples that it has not processed yet, up to the first
+    /// `count`.
     pub(crate) fn advance_to(&mut self, count: usize) -> Outcome {
         let drops_before = |step: &Step| matches!(step, Step::DropUpdateBefore);
         while self.processed < count
@@ -97,6 +101,7 @@ impl<'a> ChainReplay<'a> {
             if kind == RowKind::UpdateBefore && self.steps.iter().any(drops_before) {
                 continue;
             }
+            // A final `Format` step writes the change kind as text, such as `+I`.
             let is_named = matches!(self.steps.last(), Some(Step::Format(..)));
             let head = if is_named { kind.name().into() } else { tuple[0].clone() };
             apply(self.steps, &tuple[1..], &self.environment, &mut |row| {
@@ -127,7 +132,7 @@ impl IncomingTime {
     }
 }
 
-hard_inputs! {
+edge_cases! {
     "window assignment", new: IncomingTime;
     "first millisecond of a window" => new.millis_into_step() == 0;
     "last millisecond of a window" => new.millis_into_step() == new.shape.step - 1;
@@ -135,8 +140,8 @@ hard_inputs! {
     "time before 1970" => new.time < 0;
 }
 
-pub(crate) fn declared_hard_inputs() -> Vec<HardInput> {
-    HARD_INPUTS.to_vec()
+pub(crate) fn declared_edge_cases() -> Vec<EdgeCase> {
+    EDGE_CASES.to_vec()
 }
 
 /// Passes a row through all steps, depth first. Random numbers are drawn in that order.
@@ -163,7 +168,7 @@ pub(crate) fn apply(
         Step::Windows(column, shape) => {
             let Some(time) = row[*column].as_int() else { return Ok(()) };
             if let Some(probe) = environment.probe {
-                note_hard_inputs(&IncomingTime { shape: *shape, time }, probe);
+                note_edge_cases(&IncomingTime { shape: *shape, time }, probe);
             }
             for window in windows_around(shape, time) {
                 let bounds = [window.start, window.end, window_time(shape, window.end)];
@@ -256,7 +261,7 @@ impl ListJoin<'_> {
     }
 }
 
-/// Returns a collection as a table.
+/// Returns the rows into which `UNNEST` expands a collection.
 fn elements(unnest: &Unnest, collection: &Value) -> Vec<Vec<Value>> {
     let as_row = |(element, position): (&Value, i64)| {
         let mut row =
@@ -273,14 +278,14 @@ fn elements(unnest: &Unnest, collection: &Value) -> Vec<Vec<Value>> {
 /// Returns the row as the sink takes it, or `None` if it is dropped.
 fn enforce(constraints: &SinkConstraints, row: &[Value]) -> Outcome<Option<Vec<Value>>> {
     let violation = |name| Err(ComponentError(format!("`{name}` violates its constraint")));
-    for (at, column) in &constraints.columns {
-        if column.is_not_null && row[*at] == Value::Null {
+    for (index, column) in &constraints.columns {
+        if column.is_not_null && row[*index] == Value::Null {
             return if constraints.drops_nulls { Ok(None) } else { violation(&column.name) };
         }
     }
     let mut row = row.to_vec();
-    for (at, column) in &constraints.columns {
-        let Some(text) = row[*at].as_str() else { continue };
+    for (index, column) in &constraints.columns {
+        let Some(text) = row[*index].as_str() else { continue };
         let mut characters = Vec::from_iter(text.chars());
         match column.ty {
             SqlType::Char(length) => characters.resize(length as usize, ' '),
@@ -290,7 +295,7 @@ fn enforce(constraints: &SinkConstraints, row: &[Value]) -> Outcome<Option<Vec<V
         let fitted = String::from_iter(characters);
         match constraints.lengths {
             LengthEnforcer::Error if fitted != text => return violation(&column.name),
-            LengthEnforcer::TrimPad => row[*at] = fitted.into(),
+            LengthEnforcer::TrimPad => row[*index] = fitted.into(),
             _ => {}
         }
     }

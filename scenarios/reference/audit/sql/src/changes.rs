@@ -1,4 +1,4 @@
-//! Rows, their changes, and their order.
+//! Helpers for rows and changes: weights, identities and sort order.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(crate) fn nulls(width: usize) -> Vec<Value> {
 }
 
 pub(crate) fn project(row: &[Value], columns: &[usize]) -> Row {
-    columns.iter().map(|at| row[*at].clone()).collect()
+    columns.iter().map(|column| row[*column].clone()).collect()
 }
 
 /// Returns the values by which a change finds its row: the upsert key, or else all.
@@ -45,18 +45,21 @@ pub(crate) fn identity(row: &[Value], upsert_key: Option<&[usize]>) -> Row {
     upsert_key.map_or_else(|| row.into(), |key| project(row, key))
 }
 
+/// Compares two rows by the sort keys of an `ORDER BY`.
 #[inline]
 pub(crate) fn compare(order: &[Order], a: &[Value], b: &[Value]) -> Ordering {
-    for by in order {
-        let (a, b) = (&a[by.column], &b[by.column]);
+    for sort_key in order {
+        let (a, b) = (&a[sort_key.column], &b[sort_key.column]);
+        // Fast path for integers.
         if let (Value::Int(a), Value::Int(b)) = (a, b)
             && a != b
         {
-            return if by.descending { b.cmp(a) } else { a.cmp(b) };
+            return if sort_key.descending { b.cmp(a) } else { a.cmp(b) };
         }
-        let is_last = |value: &Value| matches!(value, Value::Null) != by.nulls_first;
-        let (low, high) = if by.descending { (b, a) } else { (a, b) };
-        let ordering = is_last(a).cmp(&is_last(b)).then_with(|| cast::compare(low, high, by.ty));
+        let is_last = |value: &Value| matches!(value, Value::Null) != sort_key.nulls_first;
+        let (low, high) = if sort_key.descending { (b, a) } else { (a, b) };
+        let ordering =
+            is_last(a).cmp(&is_last(b)).then_with(|| cast::compare(low, high, sort_key.ty));
         if ordering.is_ne() {
             return ordering;
         }

@@ -1,10 +1,13 @@
-//! The first or the last row of each key.
+//! The specification of deduplication, which keeps the first or the last row of each key.
+//!
+//! A `Model` holds the inputs of one key and predicts the operator's output, which it writes to the
+//! `Expectation`. `Incoming` is an arriving change, with the model before it in `kept`.
 
 use std::cmp::Ordering;
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::Due;
 use stormglass_sql_functions::environment::FixedEnvironment;
 use stormglass_sql_operators::bolt::InputChange;
@@ -14,13 +17,16 @@ use crate::chain::satisfies;
 use crate::changes::Row;
 use crate::model::{Expectation, Incoming, Model};
 
+/// The model of keeping the last row of a key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastRow {
     row: Option<Row>,
+    /// Whether an equal row is emitted again, because the key has been updated before.
     repeats: bool,
 }
 
 impl Incoming<'_, LastRow> {
+    /// Compares the event time of the arriving row with that of the stored row.
     fn against_kept_time(&self) -> Option<Ordering> {
         let column = self.settings.time?;
         Some(self.row[column].cmp(&self.kept.row.as_ref()?[column]))
@@ -30,7 +36,7 @@ impl Incoming<'_, LastRow> {
 impl Model for LastRow {
     type Settings = KeepLastRow;
 
-    hard_inputs! {
+    edge_cases! {
         "last row", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "duplicate" => new.kind.adds() && new.kept.row.as_deref() == Some(new.row);
@@ -51,11 +57,13 @@ impl Model for LastRow {
         let exists =
             input.change.adds() && satisfies(input.row, keep.filter.as_ref(), &FixedEnvironment)?;
         let new = exists.then_some(input.row);
+        // With event time, a row replaces the stored one unless it is older. Without, it must
+        // differ, unless equal rows are emitted again.
         let replaces = match (&self.row, &new, keep.time) {
             (Some(old), Some(new), Some(time)) => new[time] >= old[time],
             (Some(old), Some(new), None) => {
-                let mut compared = (0..new.len()).filter(|at| !keep.ignored.contains(at));
-                keep.repeats || self.repeats || compared.any(|at| old[at] != new[at])
+                let mut compared = (0..new.len()).filter(|column| !keep.ignored.contains(column));
+                keep.repeats || self.repeats || compared.any(|column| old[column] != new[column])
             }
             _ => true,
         };
@@ -72,6 +80,8 @@ impl Model for LastRow {
     }
 }
 
+/// The model of keeping the first row of a key. With event time, the earliest row waits for the
+/// watermark.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum FirstRow {
     #[default]
@@ -97,7 +107,7 @@ impl Incoming<'_, FirstRow> {
 impl Model for FirstRow {
     type Settings = KeepFirstRow;
 
-    hard_inputs! {
+    edge_cases! {
         "first row", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "time behind the watermark" => new.is_behind_watermark(new.time());
@@ -120,7 +130,7 @@ impl Model for FirstRow {
             return Ok(());
         };
         let Some(time) = input.row[column].as_int() else { return Ok(()) };
-        // Flink takes a row at the watermark itself.
+        // Flink accepts a row whose time equals the watermark.
         if cx.report_if_late(time + 1, 0) {
             return Ok(());
         }

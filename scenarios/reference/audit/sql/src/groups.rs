@@ -1,4 +1,8 @@
-//! `GROUP BY` with one group per key.
+//! The specification of `GROUP BY` aggregation, with one group per key.
+//!
+//! The audit compares each step of a running operator with a `Model`, a plain reimplementation that
+//! tracks one key and records the expected output in `cx`. In `edge_cases!`, `new` is the arriving
+//! change and `new.kept` the model before it.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +10,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
 use stormglass_api::value::{Value, fingerprint};
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
@@ -44,6 +48,7 @@ impl LiveRows {
     }
 }
 
+/// A group that also reports retractions of rows that it does not contain.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TrackedGroup {
     pub(crate) group: Group,
@@ -73,7 +78,7 @@ pub(crate) struct UpdatingGroup {
 impl Model for UpdatingGroup {
     type Settings = GroupAggregate;
 
-    hard_inputs! {
+    edge_cases! {
         "aggregation", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();
@@ -120,7 +125,8 @@ impl Model for UpdatingGroup {
             0 => *self = Self::default(),
             _ => self.output = Some(self.group.row_after(cx.step.key, calls)),
         }
-        // An equal row renews the state of the next operator.
+        // With a time to live, an unchanged row is emitted too, because it renews the state of the
+        // next operator.
         if before != self.output || ttl.is_some() || aggregate.feeds_variance(input.row)? {
             cx.replace(before, self.output.clone());
         }
@@ -136,6 +142,7 @@ impl Model for UpdatingGroup {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WindowGroup {
     rows: TrackedGroup,
+    /// The watermark that closes the window.
     closes: Option<i64>,
 }
 
@@ -148,7 +155,7 @@ impl Incoming<'_, WindowGroup> {
 impl Model for WindowGroup {
     type Settings = GroupAggregate;
 
-    hard_inputs! {
+    edge_cases! {
         "unsliced window", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();

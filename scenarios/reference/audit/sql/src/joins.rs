@@ -1,4 +1,4 @@
-//! Joins: [`unbounded`] ones, [`timed`] ones, and the [`lookup`]. Side 0 is the left input.
+//! The specifications of joins: [`unbounded`], [`timed`] and [`lookup`]. Side 0 is the left input.
 
 use stormglass_api::component::Outcome;
 use stormglass_api::value::Value;

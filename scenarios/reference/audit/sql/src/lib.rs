@@ -1,20 +1,22 @@
-//! The specifications of the operators of SQL.
+//! Executable specifications of the SQL operators, against which the audit checks each step of a
+//! run.
 //!
-//! They read the settings of an operator, and share scalar expressions with its code, the last
-//! step of a few aggregates, and the rules by which a join orders and identifies its stored rows.
-//! Where a model follows a mechanism of Flink, the recordings in `tests/golden` judge it: the
-//! conformance tests run audited.
+//! A specification reads an operator's settings. It shares only a little code with the operator:
+//! scalar expressions, the last step of a few aggregates, and the rules by which a join orders and
+//! identifies its stored rows. Where a model follows a mechanism of Flink, the recordings in
+//! `tests/golden` check it: the conformance tests run with the audit on.
 //!
 //! * Each operator has a `model` of one key, which says which `changes` a step must emit.
 //! * The models are in `stateless`, `groups`, `windows`, `over`, `joins`, `rankings`,
-//!   `deduplications` and `sinks`. Several use the `aggregates`. A top-N can expire by `ties`.
+//!   `deduplications` and `sinks`. Several use the `aggregates`. `ties` models state expiry in a
+//!   top-N.
 //! * `retention` adds a time to live or mini-batches to a model.
 //! * `bolt` compares the changes with those of the operator, and then the results of its `chain` of
 //!   stateless steps.
 
 use std::any::Any;
 
-use stormglass_audit::hard_input::HardInput;
+use stormglass_audit::edge_case::EdgeCase;
 use stormglass_audit::specification::Specification;
 use stormglass_sql_operators::definition::SpoutDefinition;
 
@@ -48,11 +50,11 @@ pub fn specification(definition: &dyn Any) -> Option<Box<dyn Specification>> {
     }
 }
 
-/// Returns the hard inputs of all built-in operators, of SQL and of the Rust API.
-pub fn declared_hard_inputs() -> Vec<HardInput> {
-    let mut all = bolt::declared_hard_inputs();
-    all.extend(retention::declared_hard_inputs());
-    all.extend(chain::declared_hard_inputs());
-    all.extend(stormglass_audit::operators::declared_hard_inputs());
+/// Returns the edge cases of all built-in operators, of SQL and of the Rust API.
+pub fn declared_edge_cases() -> Vec<EdgeCase> {
+    let mut all = bolt::declared_edge_cases();
+    all.extend(retention::declared_edge_cases());
+    all.extend(chain::declared_edge_cases());
+    all.extend(stormglass_audit::operators::declared_edge_cases());
     all
 }

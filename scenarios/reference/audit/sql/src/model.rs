@@ -1,4 +1,8 @@
-//! The interface of the models of operators.
+//! The interface of an operator model, which computes the changes that one key must emit.
+//!
+//! The audit feeds each *step* of a running SQL operator (a change, a watermark or a timer) to the
+//! model of its key. The model records what must happen in an `Expectation`, and `bolt` compares
+//! that with what did happen.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -7,7 +11,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::LateKind;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_input::{HardInput, HardInputProbe};
+use stormglass_audit::edge_case::{EdgeCase, EdgeCaseProbe};
 use stormglass_audit::specification::{AppliedRule, Due, KeyStatus, Rule, Step};
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::datetime::zone::{Zone, window_deadline};
@@ -16,17 +20,18 @@ use stormglass_sql_operators::bolt::InputChange;
 use crate::chain::{ChainReplay, RecordedEnvironment};
 use crate::changes::{Change, Row};
 
-/// The inputs of one key that can still matter, and the changes that follow from them.
+/// A plain reimplementation of an operator for one key. It keeps the inputs that can still affect
+/// the output, and derives the expected changes from them.
 ///
-/// A model evaluates an expression only for rows for which the operator must. A user's function
-/// then answers from its earlier calls, and its process gets no further request.
+/// A model evaluates an expression only for rows for which the operator must. A user-defined
+/// function can then be answered from its earlier calls, so its process gets no extra request.
 pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
     type Settings: Debug + Send + Sync;
     const ORDER: OutputOrder = OutputOrder::Exact;
 
-    /// Defined by [`stormglass_audit::hard_inputs!`], as is the next function.
-    const HARD_INPUTS: &[HardInput];
-    fn note_hard_inputs(new: &Incoming<'_, Self>, probe: &HardInputProbe);
+    /// Defined by [`stormglass_audit::edge_cases!`], as is the next function.
+    const EDGE_CASES: &[EdgeCase];
+    fn note_edge_cases(new: &Incoming<'_, Self>, probe: &EdgeCaseProbe);
 
     fn on_change(
         &mut self,
@@ -40,6 +45,7 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
         Ok(())
     }
 
+    /// Returns the next time at which the key has work to do.
     fn due(&self, _: &Self::Settings) -> Option<Due> {
         None
     }
@@ -48,7 +54,7 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
 
     fn clear_cache(&mut self) {}
 
-    /// Whether rows wait that keep the key from expiring.
+    /// Whether pending rows keep the key from expiring.
     fn defers_expiry(&self) -> bool {
         false
     }
@@ -62,6 +68,7 @@ pub(crate) trait Model: Clone + Default + Debug + Send + Sync + 'static {
 /// A change that arrives at an operator, and the earlier inputs of its key.
 pub(crate) struct Incoming<'a, M: Model> {
     pub(crate) settings: &'a M::Settings,
+    /// The model before the change.
     pub(crate) kept: &'a M,
     pub(crate) key: &'a [Value],
     pub(crate) side: usize,
@@ -132,7 +139,7 @@ impl<M: Model> AnyModel for Configured<M> {
                 row: input.row,
                 watermark: cx.watermark,
             };
-            M::note_hard_inputs(&new, probe);
+            M::note_edge_cases(&new, probe);
         }
         self.model.on_change(&self.settings, input, cx)
     }
@@ -205,6 +212,8 @@ impl<'a> Expectation<'a> {
         }
     }
 
+    /// Records that a rule which can make the output differ from the batch result, such as expiry,
+    /// has applied to the input `side`.
     pub(crate) fn report(&mut self, rule: Rule, side: usize) {
         self.rules.push(AppliedRule { rule, side: side as u8 });
     }
@@ -214,7 +223,8 @@ impl<'a> Expectation<'a> {
         self.late.push(LateKind::Dropped);
     }
 
-    /// Whether the watermark has reached a time of an input row, which is then reported as late.
+    /// Reports the input row as late and dropped if the watermark has reached `time`. Returns
+    /// whether it has.
     pub(crate) fn report_if_late(&mut self, time: i64, side: usize) -> bool {
         let is_late = time <= self.watermark;
         if is_late {
@@ -223,7 +233,7 @@ impl<'a> Expectation<'a> {
         is_late
     }
 
-    pub(crate) fn probe(&self) -> Option<&'a HardInputProbe> {
+    pub(crate) fn probe(&self) -> Option<&'a EdgeCaseProbe> {
         self.chain.environment.probe
     }
 
@@ -231,7 +241,7 @@ impl<'a> Expectation<'a> {
         self.clock.div_euclid(1_000_000)
     }
 
-    /// Returns the reading of the clock at which state that is written now expires.
+    /// Returns the clock time at which state that is written now expires.
     pub(crate) fn deadline(&self, ttl: Span) -> i64 {
         self.clock.saturating_add_unsigned(ttl.0)
     }
@@ -241,7 +251,8 @@ impl<'a> Expectation<'a> {
         self.chain.effects.intermediate_at(self.changes.len()).map_or(&[], |tuple| &tuple[1..])
     }
 
-    /// Returns the readings that are left after the chain has processed the changes so far.
+    /// Returns the recorded clock and random numbers. The chain first processes the changes
+    /// expected so far, so that the numbers are consumed in the bolt's order.
     pub(crate) fn environment(&mut self) -> Outcome<&RecordedEnvironment<'a>> {
         self.chain.advance_to(self.changes.len())?;
         Ok(&self.chain.environment)

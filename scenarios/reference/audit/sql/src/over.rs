@@ -1,4 +1,8 @@
-//! `OVER`: each row gets the aggregates of the frame that ends with it.
+//! The specification of `OVER`: each row gets the aggregates of the frame that ends with it.
+//!
+//! The audit compares each step of a running operator with a `Model`, a plain reimplementation that
+//! tracks one key and records the expected output in `cx`. In `edge_cases!`, `new` is the arriving
+//! change and `new.kept` the model before it. *Peers* are rows that are equal in the `ORDER BY`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,7 +11,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
 use stormglass_sql_operators::bolt::InputChange;
@@ -92,6 +96,7 @@ impl Partition {
         Ok(())
     }
 
+    /// Adds a row to the frame, and removes the rows that fall out of it.
     fn move_frame(&mut self, window: OverWindow<'_>, position: i64, row: &Row) -> Outcome {
         if let Some(preceding) = window.frame.preceding {
             self.start_frame_at(position.saturating_sub(preceding), window.calls)?;
@@ -100,6 +105,8 @@ impl Partition {
         self.group.add(window.calls, row, 1)
     }
 
+    /// Removes the rows before `start`: by retracting them if that is exact, and otherwise by
+    /// aggregating the remaining rows again.
     fn start_frame_at(&mut self, start: i64, calls: Calls<'_>) -> Outcome {
         let leaving = self.frame.partition_point(|old| old.position < start);
         if leaving == 0 || calls.retracts && !self.group.can_overflow(calls) {
@@ -113,9 +120,11 @@ impl Partition {
         self.frame.iter().try_for_each(|kept| self.group.add(calls, &kept.row, 1))
     }
 
+    /// Returns the row followed by the result of each call. Ranking functions and `LAG` come from
+    /// its position.
     fn with_results(&self, row: &[Value], calls: Calls<'_>, rank: i64) -> Outcome<Row> {
         let mut output = self.group.row_after(row, calls);
-        for (at, call) in calls.list.iter().enumerate() {
+        for (index, call) in calls.list.iter().enumerate() {
             let result = match call.function {
                 Aggregate::RowNumber => self.rows.into(),
                 Aggregate::Rank => rank.into(),
@@ -126,13 +135,13 @@ impl Partition {
                 },
                 _ => continue,
             };
-            Row::make_mut(&mut output)[row.len() + at] = result;
+            Row::make_mut(&mut output)[row.len() + index] = result;
         }
         Ok(output)
     }
 }
 
-/// Inserts in the order of event time or of their arrival. Each result is final.
+/// `OVER` on an insert-only input, ordered by event time or processing time. Each result is final.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ByTime {
     waiting: BTreeMap<i64, SmallVec<[Row; 1]>>,
@@ -173,7 +182,7 @@ impl Incoming<'_, ByTime> {
 impl Model for ByTime {
     type Settings = OverTime;
 
-    hard_inputs! {
+    edge_cases! {
         "OVER by time", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();
@@ -197,13 +206,14 @@ impl Model for ByTime {
             return self.emit(over, cx.clock_millis().max(last_emitted), &[input.row.into()], cx);
         };
         let Some(time) = input.row[column].as_int() else { return Ok(()) };
+        // With a bounded frame, a row is late only if it is not after the last emitted one.
         let late_until = if over.frame.preceding.is_some() { last_emitted } else { cx.watermark };
         if time <= late_until {
             cx.drop_late(0);
             return Ok(());
         }
         self.waiting.entry(time).or_default().push(input.row.into());
-        // After a restart has set the watermark back, a row is taken behind later ones.
+        // After a restart has reset the watermark, a row can be accepted after later ones.
         if time <= last_emitted {
             cx.report(Rule::LateRow, 0);
         }
@@ -239,7 +249,8 @@ impl Model for ByTime {
     }
 }
 
-/// Changing rows in the order of ordinary columns. The output is the difference of two tables.
+/// `OVER` on an updating input, ordered by ordinary columns. Each change recomputes the partition,
+/// and the rows that differ are emitted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ByValue {
     rows: Vec<Row>,
@@ -262,7 +273,7 @@ impl ByValue {
 impl Model for ByValue {
     type Settings = OverValue;
 
-    hard_inputs! {
+    edge_cases! {
         "OVER by value", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();
@@ -279,12 +290,13 @@ impl Model for ByValue {
     ) -> Outcome {
         let mut before = Vec::from_iter(self.output.iter().cloned().map(Some));
         if input.change.adds() {
-            let at = self.rows.partition_point(|row| compare(&over.order, row, input.row).is_le());
-            self.rows.insert(at, input.row.into());
-            before.insert(at, None);
-        } else if let Some(at) = self.rows.iter().position(|row| **row == *input.row) {
-            self.rows.remove(at);
-            cx.replace(before.remove(at), None);
+            let index =
+                self.rows.partition_point(|row| compare(&over.order, row, input.row).is_le());
+            self.rows.insert(index, input.row.into());
+            before.insert(index, None);
+        } else if let Some(index) = self.rows.iter().position(|row| **row == *input.row) {
+            self.rows.remove(index);
+            cx.replace(before.remove(index), None);
         } else {
             cx.report(Rule::UnknownRetraction, 0);
         }

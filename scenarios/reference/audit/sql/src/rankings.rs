@@ -1,4 +1,16 @@
-//! Top-N over its [`stored`] rows, and the sort by event time.
+//! The specifications of top-N and of the sort by event time.
+//!
+//! A top-N keeps the rows of a key sorted by `ORDER BY`, and then by arrival. For each change:
+//!
+//! 1. The old row leaves: the one that is retracted, or that has the upsert key of the new row.
+//! 2. The new row, if any, takes its place in the order.
+//! 3. The rows after the first N are forgotten, unless they can move up again.
+//! 4. The expected output is the difference between the first N rows before and after. A window
+//!    top-N instead emits its first N rows once, when the window closes.
+//!
+//! [`Ranking::update`] has these steps, and [`expiry`] adds Flink's rules for a time to live. The
+//! other two modules only save time: [`shortcuts`] finds rows and skips steps that have no effect,
+//! and [`stored`] makes the copy for each checkpoint cheap.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -7,36 +19,39 @@ use std::sync::Arc;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
-use stormglass_api::value::{Value, fingerprint};
-use stormglass_audit::hard_inputs;
+use stormglass_api::value::Value;
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::rank::{RankStrategy, TopN};
 use stormglass_sql_operators::sort::EventTimeSort;
 
-use crate::changes::{Row, compare, concat, identity};
+use crate::changes::{Row, compare, concat};
 use crate::model::{Expectation, Incoming, Model};
 use crate::ties::Ties;
 
+mod expiry;
+mod shortcuts;
 mod stored;
 
+use shortcuts::identity_hash;
 use stored::{Edit, Ranked, StoredRows};
 
-/// The largest N for which reading all rows is cheaper than an index of their identities.
-const MAX_SCANNED: i64 = 32;
-
+/// The rows of one key of a top-N.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ranking {
     /// The first N rows, in order.
     first: Vec<Arc<Ranked>>,
+    /// The other rows, in order, and an index to find any row by its identity.
     stored: StoredRows,
+    /// The last arrival number, which breaks ties.
     arrivals: i64,
     /// With a time to live and retractions: the rows that Flink still has.
     ties: Ties,
-    /// With a time to live and no retractions: the deadline of each [`state_entry`].
+    /// With a time to live and no retractions: the deadline of each state entry.
     deadlines: BTreeMap<Row, i64>,
-    /// The deadline of the cache, before which no row of these expires.
+    /// The deadline of the operator's cache. None of those entries expires before it.
     cached_until: Option<i64>,
     /// Whether the one row of a top-1 has a deadline that can be later than that of its key.
     outlives_key: bool,
@@ -57,14 +72,14 @@ fn upsert_key(top: &TopN) -> Option<&[usize]> {
     }
 }
 
+/// Whether the operator stores the rows after the first N, because they can move up again.
 fn keeps_others(top: &TopN) -> bool {
     matches!(top.strategy, RankStrategy::Retract | RankStrategy::UpdateStoreAll(_))
 }
 
-/// Returns the upsert key of a ranking that has only a few first rows, and so needs no index.
-fn scanned_key(top: &TopN) -> Option<&[usize]> {
-    let RankStrategy::UpdateFast(key) = &top.strategy else { return None };
-    (top.to <= MAX_SCANNED && top.ttl.is_none()).then_some(&key[..])
+/// Whether the output depends on the place of a row among the first N.
+fn is_numbered(top: &TopN) -> bool {
+    top.needs_row_number || top.from > 1
 }
 
 fn row_number(top: &TopN, index: usize) -> Value {
@@ -81,92 +96,93 @@ fn offset(top: &TopN) -> usize {
     (top.from - 1).max(0) as usize
 }
 
-/// Returns the values that rows share if they expire together.
-fn state_entry(top: &TopN, row: &[Value]) -> Row {
-    let sorted = Vec::from_iter(top.order.iter().map(|by| by.column));
-    identity(row, Some(if top.to == 1 { &[] } else { upsert_key(top).unwrap_or(&sorted) }))
-}
-
-/// Returns a hash of the [`identity`] of a row.
-#[inline]
-fn identity_hash(top: &TopN, row: &[Value]) -> u64 {
-    let Some(key) = upsert_key(top) else { return fingerprint(row) };
-    key.iter().fold(0, |hash: u64, at| hash.rotate_left(21) ^ fingerprint(&row[*at..=*at]))
-}
-
 impl Ranking {
-    /// Returns the index of the first row with the [`scanned_key`] of `row`.
-    #[inline]
-    fn scan(&self, top: &TopN, key: &[usize], row: &[Value]) -> Option<usize> {
-        let identity = identity_hash(top, row);
-        self.first.iter().position(|first| {
-            first.identity == identity && key.iter().all(|at| first.row[*at] == row[*at])
-        })
+    /// Applies an insert, or the new version of an update.
+    fn on_addition(&mut self, top: &TopN, kind: RowKind, row: &[Value], cx: &mut Expectation<'_>) {
+        let is_insert = kind == RowKind::Insert;
+        if !self.admits(top, row, cx) {
+            if is_insert && self.best_copy(top, row).is_some() {
+                cx.report(Rule::KeyConflict, 0);
+            }
+            return;
+        }
+        // With an upsert key, the row replaces the stored one with that key.
+        let old = if upsert_key(top).is_some() { self.take_copy(top, row) } else { None };
+        if old.is_none() && top.ttl.is_none() && self.is_out_of_reach(top, row) {
+            return;
+        }
+        self.update(top, old.as_ref(), Some(row), cx);
+        if is_insert && old.is_some() {
+            cx.report(Rule::KeyConflict, 0);
+        }
     }
 
-    /// Applies an update that overtakes none of the first rows. If false, nothing has changed.
-    fn update_in_place(&mut self, top: &TopN, row: &[Value], cx: &mut Expectation<'_>) -> bool {
-        let Some(key) = scanned_key(top) else { return false };
-        let Some(index) = self.scan(top, key, row) else { return self.is_out_of_reach(top, row) };
-        let against = |other: &Arc<Ranked>| compare(&top.order, row, &other.row);
-        if self.first[..index].last().is_some_and(|better| against(better).is_le())
-            || against(&self.first[index]).is_ge()
-        {
-            return false;
+    /// Removes the best of the rows that equal `row`.
+    fn on_retraction(&mut self, top: &TopN, row: &[Value], cx: &mut Expectation<'_>) {
+        match self.take_copy(top, row) {
+            Some(old) => self.update(top, Some(&old), None, cx),
+            None => cx.report(Rule::UnknownRetraction, 0),
         }
-        let arrival = self.next_arrival(top);
-        let entry = Arc::make_mut(&mut self.first[index]);
-        if index >= offset(top) {
-            cx.replace(
-                Some(with_number(top, &entry.row, index)),
-                Some(with_number(top, row, index)),
-            );
-        }
-        entry.row.clone_from_slice(row);
-        entry.arrival = arrival;
-        true
     }
 
+    /// Replaces the row `old` by the row `new`, and expects the resulting changes of the first N.
+    /// Either row can be missing.
+    fn update(
+        &mut self,
+        top: &TopN,
+        old: Option<&Arc<Ranked>>,
+        new: Option<&[Value]>,
+        cx: &mut Expectation<'_>,
+    ) {
+        // At most one row enters the first N, and at most one leaves them.
+        let removed = old.and_then(|old| self.remove(old));
+        let new = new.map(|row| self.add(top, row, old));
+        let entered = self.promote(top);
+        // Whether the row that enters is the new version of the row that was removed.
+        let is_update = removed.is_some() && entered.as_ref().map(|row| &row.entry) == new.as_ref();
+        let left = removed.or_else(|| self.demote(top));
+        if !keeps_others(top) {
+            self.forget_others(top);
+        }
+        if top.window_end.is_some() {
+            // A window emits its rows when it closes.
+            return;
+        }
+        if is_numbered(top) {
+            self.expect_places(top, left, entered, is_update, cx);
+            return;
+        }
+        let row = |moved: Move| with_number(top, &moved.entry.row, moved.index);
+        if is_update {
+            cx.replace(left.map(row), entered.map(row));
+        } else {
+            cx.replace(left.map(row), None);
+            cx.replace(None, entered.map(row));
+        }
+    }
+
+    /// Returns the number that places a new row after its ties, or before them.
     fn next_arrival(&mut self, top: &TopN) -> i64 {
         self.arrivals += if top.newest_first { -1 } else { 1 };
         self.arrivals
     }
 
-    /// Returns the best row with the identity of `row`.
-    fn best_copy(&self, top: &TopN, row: &[Value]) -> Option<&Arc<Ranked>> {
-        if let Some(key) = scanned_key(top) {
-            return self.first.get(self.scan(top, key, row)?);
-        }
-        self.stored.best_copy(identity_hash(top, row), |copy| match upsert_key(top) {
-            Some(key) => key.iter().all(|at| copy[*at] == row[*at]),
-            None => copy == row,
-        })
-    }
-
-    /// Returns that row, and forgets its identity.
-    fn take_copy(&mut self, top: &TopN, row: &[Value]) -> Option<Arc<Ranked>> {
-        let best = self.best_copy(top, row)?.clone();
-        if scanned_key(top).is_none() {
-            self.stored.edit(Edit::RemoveCopy, &best);
-        }
-        Some(best)
-    }
-
-    /// Adds a row to the others. A new version with the old sort values keeps its place.
+    /// Adds a row to the others, the rows after the first N. A new version with the old sort values
+    /// keeps its place.
     fn add(&mut self, top: &TopN, row: &[Value], old: Option<&Arc<Ranked>>) -> Arc<Ranked> {
         let tied = old.filter(|old| compare(&top.order, &old.row, row).is_eq());
         let arrival = tied.map_or(self.next_arrival(top), |old| old.arrival);
+        // The rows share one copy of the sort order.
         let order =
             self.first.first().map_or_else(|| top.order[..].into(), |best| best.order.clone());
         let identity = identity_hash(top, row);
         let entry = Arc::new(Ranked { order, row: row.into(), arrival, identity });
-        if top.strategy != RankStrategy::AppendOnly && scanned_key(top).is_none() {
-            self.stored.edit(Edit::AddCopy, &entry);
-        }
+        self.add_copy(top, &entry);
         self.stored.edit(Edit::AddOther, &entry);
         entry
     }
 
+    /// Removes a row. Returns its place if it was one of the first N.
     fn remove(&mut self, entry: &Arc<Ranked>) -> Option<Move> {
         let Ok(index) = self.first.binary_search(entry) else {
             self.stored.edit(Edit::RemoveOther, entry);
@@ -198,53 +214,24 @@ impl Ranking {
         Some(Move { index: self.first.len() - 1, entry })
     }
 
-    /// Whether a new row would be forgotten at once.
-    fn is_out_of_reach(&self, top: &TopN, row: &[Value]) -> bool {
-        !keeps_others(top)
-            && self.first.len() as i64 == top.to
-            && self.first.last().is_some_and(|last| compare(&top.order, &last.row, row).is_lt())
-    }
-
-    /// Replaces the row `old` by the row `new`. Either can be missing.
-    fn update(
-        &mut self,
-        top: &TopN,
-        old: Option<&Arc<Ranked>>,
-        new: Option<&[Value]>,
-        cx: &mut Expectation<'_>,
-    ) {
-        let removed = old.and_then(|old| self.remove(old));
-        let new = new.map(|row| self.add(top, row, old));
-        let entered = self.promote(top);
-        let is_update = removed.is_some() && entered.as_ref().map(|row| &row.entry) == new.as_ref();
-        let left = removed.or_else(|| self.demote(top));
+    /// Forgets the rows after the first N, from the worst upwards.
+    fn forget_others(&mut self, top: &TopN) {
         // Flink keeps the tie after rank N if it numbers rows. That shows only after an expiry.
-        let has_spare = top.ttl.is_some() && top.to > 1 && (top.needs_row_number || top.from > 1);
-        while !keeps_others(top)
-            && let Some((best, worst)) =
-                self.stored.others().first().zip(self.stored.others().last())
-            && (!has_spare || compare(&top.order, &best.row, &worst.row).is_ne())
+        let keeps_best_tie = top.ttl.is_some() && top.to > 1 && is_numbered(top);
+        while let Some(best) = self.stored.others().first()
+            && let Some(worst) = self.stored.others().last()
         {
-            let other = worst.clone();
-            self.stored.edit(Edit::RemoveOther, &other);
-            self.take_copy(top, &other.row);
-        }
-        if top.window_end.is_some() {
-            return;
-        }
-        if top.needs_row_number || top.from > 1 {
-            return self.expect_places(top, left, entered, is_update, cx);
-        }
-        let row = |moved: Move| with_number(top, &moved.entry.row, moved.index);
-        if is_update {
-            cx.replace(left.map(row), entered.map(row));
-        } else {
-            cx.replace(left.map(row), None);
-            cx.replace(None, entered.map(row));
+            if keeps_best_tie && compare(&top.order, &best.row, &worst.row).is_eq() {
+                break;
+            }
+            let worst = worst.clone();
+            self.stored.edit(Edit::RemoveOther, &worst);
+            self.take_copy(top, &worst.row);
         }
     }
 
-    /// Expects a change of each place that has another row than before.
+    /// Expects a change for each rank whose row differs from before. `left` is the row that has
+    /// left the first N, and `entered` the one that has entered them.
     fn expect_places(
         &self,
         top: &TopN,
@@ -255,6 +242,7 @@ impl Ranking {
     ) {
         let moves = left.iter().chain(&entered);
         let Some(start) = moves.map(|moved| moved.index).min() else { return };
+        // Undo both moves to get the earlier rows from `start` on.
         let mut before = Vec::from_iter(&self.first[start..]);
         if let Some(entered) = &entered {
             before.remove(entered.index - start);
@@ -279,48 +267,6 @@ impl Ranking {
             cx.changes.insert(usize::from(entered.index >= offset(top)), old_version);
         }
     }
-
-    /// Forgets the expired rows. The others move up without a change.
-    fn expire(&mut self, top: &TopN, cx: &mut Expectation<'_>) {
-        self.deadlines.retain(|_, deadline| *deadline > cx.clock);
-        for entry in Vec::from_iter(self.first.iter().chain(self.stored.others()).cloned()) {
-            if !self.deadlines.contains_key(&state_entry(top, &entry.row)) {
-                self.remove(&entry);
-                self.take_copy(top, &entry.row);
-                cx.report(Rule::Expiry, 0);
-            }
-        }
-        while self.promote(top).is_some() {}
-    }
-
-    /// Applies the time to live of a top-N without retractions. Returns whether it takes the row.
-    fn admits(&mut self, top: &TopN, row: &[Value], cx: &mut Expectation<'_>) -> bool {
-        let Some(ttl) = top.ttl.filter(|_| !keeps_others(top)) else { return true };
-        let deadline = cx.deadline(ttl.after);
-        if top.to == 1 || self.cached_until.is_none_or(|until| until <= cx.clock) {
-            self.expire(top, cx);
-            self.cached_until = Some(deadline);
-        }
-        let worst = self.stored.others().last().or(self.first.get(top.to as usize - 1));
-        let order = worst.map_or(Ordering::Less, |worst| compare(&top.order, row, &worst.row));
-        let is_known = self.best_copy(top, row).is_some();
-        let own = state_entry(top, row);
-        if top.to == 1 {
-            self.outlives_key = true;
-            if order.is_lt() {
-                self.deadlines.insert(own, deadline.saturating_add_unsigned(ttl.after.0));
-            }
-            return order.is_lt() || order.is_eq() && is_known && *self.first[0].row != *row;
-        }
-        if order.is_ge() && !is_known {
-            return false;
-        }
-        self.deadlines.insert(own, deadline);
-        // The rest of the tie of a displaced row is written again.
-        let displaced = worst.filter(|_| !is_known && !top.needs_row_number && top.from <= 1);
-        self.deadlines.extend(displaced.map(|worst| (state_entry(top, &worst.row), deadline)));
-        true
-    }
 }
 
 impl Incoming<'_, Ranking> {
@@ -343,7 +289,7 @@ impl Incoming<'_, Ranking> {
 impl Model for Ranking {
     type Settings = TopN;
 
-    hard_inputs! {
+    edge_cases! {
         "top-N", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "delete" => new.kind == RowKind::Delete;
@@ -376,37 +322,15 @@ impl Model for Ranking {
             return Ok(());
         }
         self.stored.load();
-        let new = input.change.adds().then_some(input.row);
-        if new.is_some_and(|row| !self.admits(top, row, cx)) {
-            if input.change == RowKind::Insert && self.best_copy(top, input.row).is_some() {
-                cx.report(Rule::KeyConflict, 0);
-            }
+        if input.change.adds() {
+            self.on_addition(top, input.change, input.row, cx);
+        } else if top.strategy == RankStrategy::Retract {
+            self.on_retraction(top, input.row, cx);
+        } else {
+            // With an upsert key, the next version of the row replaces it.
             return Ok(());
         }
-        let old = match (&top.strategy, new) {
-            (RankStrategy::AppendOnly | RankStrategy::Retract, Some(_)) => None,
-            (RankStrategy::Retract, None) | (_, Some(_)) => self.take_copy(top, input.row),
-            // The next version of the row replaces it.
-            (_, None) => return Ok(()),
-        };
-        match (&old, new) {
-            (None, None) => cx.report(Rule::UnknownRetraction, 0),
-            (None, Some(row)) if top.ttl.is_none() && self.is_out_of_reach(top, row) => {}
-            _ => self.update(top, old.as_ref(), new, cx),
-        }
-        if old.is_some() && input.change == RowKind::Insert {
-            cx.report(Rule::KeyConflict, 0);
-        }
-        if let Some(ttl) = top.ttl.filter(|_| keeps_others(top))
-            && let Some(changes) = self.ties.apply(top, input, cx.deadline(ttl.after), cx)
-        {
-            cx.changes.clear();
-            for (kind, row, index) in changes {
-                if (top.from..=top.to).contains(&(index as i64 + 1)) {
-                    cx.emit(kind, with_number(top, &row, index));
-                }
-            }
-        }
+        self.expire_ties(top, input, cx);
         Ok(())
     }
 
@@ -436,6 +360,7 @@ impl Model for Ranking {
     }
 }
 
+/// The sort by event time. Rows wait for the watermark, and are late once their time is emitted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sort {
     waiting: BTreeMap<i64, Vec<Row>>,
@@ -451,7 +376,7 @@ impl Incoming<'_, Sort> {
 impl Model for Sort {
     type Settings = EventTimeSort;
 
-    hard_inputs! {
+    edge_cases! {
         "sort", new: Incoming<'_, Self>;
         "null value" => new.has_null_value();
         "time behind the watermark" => new.is_behind_watermark(new.time());

@@ -1,10 +1,14 @@
-//! Time to live and mini-batches, around the model of any operator.
+//! Wraps the model of any operator with time to live and mini-batches.
+//!
+//! A model is the plain reimplementation, for one key, with which the audit compares a running
+//! operator. This wrapper clears the model when the key expires, and buffers changes until their
+//! mini-batch ends.
 
 use std::collections::BTreeMap;
 
 use stormglass_api::component::Outcome;
-use stormglass_audit::hard_input::HardInput;
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_case::EdgeCase;
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::{Due, KeyStatus, Rule};
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::definition::OperatorDefinition;
@@ -25,7 +29,7 @@ pub(crate) struct RetainedKey<M: ?Sized = dyn AnyModel> {
 
 #[derive(Clone, Debug)]
 struct Batch {
-    /// Milliseconds of the clock.
+    /// Processing time in milliseconds.
     end: i64,
     changes: Vec<BatchedChange>,
 }
@@ -36,7 +40,7 @@ struct BatchedChange {
     change: Change,
 }
 
-/// A change before its mini-batch and the expiry of its key.
+/// An arriving change, with the state of its key before batching and expiry are applied.
 struct IncomingChange<'a> {
     operator: &'a OperatorDefinition,
     kept: &'a RetainedKey,
@@ -54,7 +58,7 @@ impl IncomingChange<'_> {
     }
 }
 
-hard_inputs! {
+edge_cases! {
     "retention", new: IncomingChange<'_>;
     "row within the time to live" => new.kept.deadline.is_some() && !new.has_expired();
     "row after the time to live" => new.has_expired() && new.input.change.adds();
@@ -65,8 +69,8 @@ hard_inputs! {
         && new.batched().iter().any(|old| *old.change.row == *new.input.row);
 }
 
-pub(crate) fn declared_hard_inputs() -> Vec<HardInput> {
-    HARD_INPUTS.to_vec()
+pub(crate) fn declared_edge_cases() -> Vec<EdgeCase> {
+    EDGE_CASES.to_vec()
 }
 
 impl<M: AnyModel> RetainedKey<M> {
@@ -96,7 +100,7 @@ impl RetainedKey {
         cx: &mut Expectation<'_>,
     ) -> Outcome {
         if let Some(probe) = cx.probe() {
-            note_hard_inputs(
+            note_edge_cases(
                 &IncomingChange { operator, kept: self, input, clock: cx.clock },
                 probe,
             );
@@ -111,6 +115,8 @@ impl RetainedKey {
         if batch.changes.len() as u64 >= size { self.on_time(operator, cx) } else { Ok(()) }
     }
 
+    /// Flushes the mini-batch or, for an operator without mini-batches, expires the key and fires
+    /// its timers.
     pub(crate) fn on_time(
         &mut self,
         operator: &OperatorDefinition,
@@ -158,6 +164,8 @@ impl RetainedKey {
             Renewal::EachRow => (!self.model.is_empty()).then_some(earliest),
             Renewal::Output if cx.changes.is_empty() => self.deadline,
             Renewal::Output => Some(earliest),
+            // Like Flink's cleanup timer: set to 1.5 times the time to live, and moved only if it
+            // would fire too early.
             Renewal::CleanupTimer if self.deadline >= Some(earliest) => self.deadline,
             Renewal::CleanupTimer => Some(earliest.saturating_add_unsigned(after.0 / 2)),
         };
@@ -179,16 +187,17 @@ impl RetainedKey {
 fn folded(batch: Vec<BatchedChange>, result: KeyResult) -> Vec<BatchedChange> {
     let KeyResult::Rows { folds } = result else { return batch };
     let mut by_row = [BTreeMap::<&Row, Vec<usize>>::new(), BTreeMap::new()];
-    for (at, BatchedChange { side, change }) in batch.iter().enumerate() {
-        let kept = by_row[*side].entry(&change.row).or_default();
+    for (index, BatchedChange { side, change }) in batch.iter().enumerate() {
+        let remaining = by_row[*side].entry(&change.row).or_default();
         let is_opposite = |last: &mut usize| batch[*last].change.kind.adds() != change.kind.adds();
-        if !folds[*side] || kept.pop_if(is_opposite).is_none() {
-            kept.push(at);
+        if !folds[*side] || remaining.pop_if(is_opposite).is_none() {
+            remaining.push(index);
         }
     }
-    let mut kept = Vec::from_iter(by_row.into_iter().flat_map(BTreeMap::into_values).flatten());
-    kept.sort_unstable();
-    kept.into_iter().map(|at| batch[at].clone()).collect()
+    let mut remaining =
+        Vec::from_iter(by_row.into_iter().flat_map(BTreeMap::into_values).flatten());
+    remaining.sort_unstable();
+    remaining.into_iter().map(|index| batch[index].clone()).collect()
 }
 
 /// Replaces the expected changes of a mini-batch by their net effect.
@@ -211,13 +220,13 @@ fn keep_net_effect(result: KeyResult, cx: &mut Expectation<'_>) {
 /// Leaves out the rows that are added and then retracted.
 fn without_transient_rows(changes: &[Change]) -> Vec<Change> {
     let mut by_row = BTreeMap::<&Row, Vec<usize>>::new();
-    for (at, change) in changes.iter().enumerate() {
-        let kept = by_row.entry(&change.row).or_default();
-        if change.kind.adds() || kept.pop_if(|last| changes[*last].kind.adds()).is_none() {
-            kept.push(at);
+    for (index, change) in changes.iter().enumerate() {
+        let remaining = by_row.entry(&change.row).or_default();
+        if change.kind.adds() || remaining.pop_if(|last| changes[*last].kind.adds()).is_none() {
+            remaining.push(index);
         }
     }
-    let mut kept = Vec::from_iter(by_row.into_values().flatten());
-    kept.sort_unstable();
-    kept.into_iter().map(|at| changes[at].clone()).collect()
+    let mut remaining = Vec::from_iter(by_row.into_values().flatten());
+    remaining.sort_unstable();
+    remaining.into_iter().map(|index| changes[index].clone()).collect()
 }

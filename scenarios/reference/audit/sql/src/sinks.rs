@@ -1,4 +1,8 @@
-//! The operators that choose one row for each key of a sink.
+//! The specifications of the operators that choose one row for each key of a sink.
+//!
+//! The audit compares each step of a running operator with a `Model`, a plain reimplementation that
+//! tracks one key and records the expected output in `cx`. In `edge_cases!`, `new` is the arriving
+//! change and `new.kept` the model before it.
 
 use std::collections::VecDeque;
 
@@ -6,7 +10,7 @@ use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::END;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::conflicts::FirstRowWins;
@@ -22,20 +26,20 @@ struct Candidates(VecDeque<Row>);
 impl Candidates {
     fn position(&self, row: &[Value], upsert_key: Option<&[usize]>) -> Option<usize> {
         self.0.iter().position(|live| match upsert_key {
-            Some(key) => key.iter().all(|at| live[*at] == row[*at]),
+            Some(key) => key.iter().all(|index| live[*index] == row[*index]),
             None => **live == *row,
         })
     }
 
     /// Adds a row, or replaces its earlier version.
     fn upsert(&mut self, change: Change, upsert_key: Option<&[usize]>, cx: &mut Expectation<'_>) {
-        let Some(at) = upsert_key.and_then(|key| self.position(&change.row, Some(key))) else {
+        let Some(index) = upsert_key.and_then(|key| self.position(&change.row, Some(key))) else {
             return self.0.push_back(change.row);
         };
         if change.kind == RowKind::Insert {
             cx.report(Rule::KeyConflict, 0);
         }
-        self.0[at] = change.row;
+        self.0[index] = change.row;
     }
 
     /// Removes a row, and returns its former position.
@@ -45,11 +49,11 @@ impl Candidates {
         upsert_key: Option<&[usize]>,
         cx: &mut Expectation<'_>,
     ) -> Option<usize> {
-        let at = self.position(row, upsert_key);
-        if at.and_then(|at| self.0.remove(at)).as_deref() != Some(row) {
+        let index = self.position(row, upsert_key);
+        if index.and_then(|index| self.0.remove(index)).as_deref() != Some(row) {
             cx.report(Rule::UnknownRetraction, 0);
         }
-        at
+        index
     }
 }
 
@@ -62,7 +66,7 @@ pub(crate) struct NewestWins {
 impl Model for NewestWins {
     type Settings = Upserts;
 
-    hard_inputs! {
+    edge_cases! {
         "upserts", new: Incoming<'_, Self>;
         "null value" => new.has_null_value();
         "delete" => new.kind == RowKind::Delete;
@@ -90,6 +94,7 @@ impl Model for NewestWins {
             cx.emit(input.change, input.row);
             return Ok(());
         }
+        // Only the retraction of the newest row changes the sink: it falls back to the row before.
         let was_newest = !upserts.materializes
             || self.live.retract(input.row, upsert_key, cx) == Some(self.live.0.len());
         let update_follows = upserts.drops_update_before && input.change == RowKind::UpdateBefore;
@@ -118,7 +123,7 @@ pub(crate) struct OldestWins {
 impl Model for OldestWins {
     type Settings = FirstRowWins;
 
-    hard_inputs! {
+    edge_cases! {
         "ON CONFLICT", new: Incoming<'_, Self>;
         "null value" => new.has_null_value();
         "delete" => new.kind == RowKind::Delete;

@@ -1,10 +1,14 @@
-//! The operators that keep no rows.
+//! The specifications of the operators that store no rows.
+//!
+//! The audit compares each step of a running operator with a `Model`, a plain reimplementation that
+//! tracks one key and records the expected output in `cx`. In `edge_cases!`, `new` is the arriving
+//! change and `new.kept` the model before it.
 
 use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_cases;
 use stormglass_sql_functions::datetime::MAX_TIME_MS;
 use stormglass_sql_functions::expression::Expression;
 use stormglass_sql_operators::bolt::{CurrentWatermark, InputChange, PassThrough};
@@ -22,7 +26,7 @@ pub(crate) struct Unchanged;
 impl Model for Unchanged {
     type Settings = PassThrough;
 
-    hard_inputs! {
+    edge_cases! {
         "stateless steps", new: Incoming<'_, Self>;
         "null value" => new.has_null_value();
         "retraction" => new.retracts();
@@ -43,13 +47,14 @@ impl Model for Unchanged {
     }
 }
 
+/// `CURRENT_WATERMARK`: writes the watermark into the last column.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WithWatermark;
 
 impl Model for WithWatermark {
     type Settings = CurrentWatermark;
 
-    hard_inputs! {
+    edge_cases! {
         "CURRENT_WATERMARK", new: Incoming<'_, Self>;
         "row before the first watermark" => new.watermark == BEGINNING;
     }
@@ -74,13 +79,15 @@ impl Model for WithWatermark {
     }
 }
 
+/// Converts between change kinds and codes in a column. With `read_from`, the code in that column
+/// gives the kind. Otherwise each change becomes an insert with its code appended.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Coded;
 
 impl Model for Coded {
     type Settings = ChangeCodes;
 
-    hard_inputs! {
+    edge_cases! {
         "codes of changes", new: Incoming<'_, Self>;
         "retraction" => new.retracts();
     }
@@ -120,7 +127,7 @@ impl Incoming<'_, Measures> {
 impl Model for Measures {
     type Settings = MatchMeasures;
 
-    hard_inputs! {
+    edge_cases! {
         "MEASURES", new: Incoming<'_, Self>;
         "variable without rows" => new.variables().iter().any(|rows| rows.items().is_empty());
         "variable with several rows" => new.variables().iter().any(|rows| rows.items().len() > 1);
@@ -156,6 +163,7 @@ impl Model for Measures {
     }
 }
 
+/// Evaluates one operand of a measure over the matched rows of its variable.
 fn select(selector: &MatchSelector, rows: &[&[Value]], time: &Value) -> Outcome<Value> {
     let eval = |expr: &Expression, row: Option<&&[Value]>| {
         row.map_or(Ok(Value::Null), |row| expr.eval(row))

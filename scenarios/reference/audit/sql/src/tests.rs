@@ -1,4 +1,4 @@
-//! The fast paths have the results of the general ones.
+//! Tests that the fast paths of the specifications agree with the general code.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use stormglass_api::operators::changes::RowKind;
 use stormglass_api::topology::stream::Fields;
 use stormglass_api::tuple::{MessageId, Tuple};
 use stormglass_api::value::Value;
-use stormglass_audit::hard_input::HardInputProbe;
+use stormglass_audit::edge_case::EdgeCaseProbe;
 use stormglass_audit::specification::{Cause, Step};
 use stormglass_sql_functions::aggregate::{Accumulators, Aggregate, AggregateCall};
 use stormglass_sql_functions::expression::Expression;
@@ -172,7 +172,7 @@ proptest! {
             id: MessageId::default(),
         };
         // With a probe, the change goes through the model.
-        let [fast, general] = [None, Some(&HardInputProbe::default())].map(|probe| {
+        let [fast, general] = [None, Some(&EdgeCaseProbe::default())].map(|probe| {
             let step = Step { cause: Cause::Tuple(&arrived), probe, ..step_with(&effects) };
             specification.check(&step, &mut Vec::new())
         });

@@ -1,4 +1,9 @@
-//! A top-N with retractions whose counts no longer agree with its rows, as after an expiry.
+//! Models a retracting top-N whose counts no longer agree with its rows, as happens after state
+//! expires.
+//!
+//! Flink keeps two states for such a top-N: a count for each sort value, and the list of rows with
+//! that value, here called a *tie*. The lists expire separately, and ranks are then computed from
+//! stale counts.
 
 use std::sync::Arc;
 
@@ -34,8 +39,9 @@ impl Ties {
         self.sorted.is_empty()
     }
 
-    fn read(&mut self, at: usize, cx: &mut Expectation<'_>) -> &mut Tie {
-        let tie = Arc::make_mut(&mut self.sorted[at]);
+    /// Returns the tie at an index, after dropping its rows if they have expired.
+    fn read(&mut self, index: usize, cx: &mut Expectation<'_>) -> &mut Tie {
+        let tie = Arc::make_mut(&mut self.sorted[index]);
         if tie.deadline <= cx.clock && !std::mem::take(&mut tie.rows).is_empty() {
             self.is_disturbed = true;
             cx.report(Rule::Expiry, 0);
@@ -43,8 +49,8 @@ impl Ties {
         tie
     }
 
-    /// Applies a change. Returns the changes of the result with their 0-based ranks, unless they
-    /// are those of any top-N.
+    /// Applies a change. Returns the changes of the result with their 0-based ranks, or `None` if
+    /// they are the same as without expiry.
     pub(crate) fn apply(
         &mut self,
         top: &TopN,
@@ -54,14 +60,15 @@ impl Ties {
     ) -> Option<Vec<(RowKind, Row, usize)>> {
         let (adds, row, limit) = (input.change.adds(), Row::from(input.row), top.to as usize);
         let is_numbered = top.needs_row_number || top.from > 1;
-        let found = self.sorted.binary_search_by(|tie| compare(&top.order, &tie.sample, &row));
-        let own = found.unwrap_or_else(|at| {
+        let search = self.sorted.binary_search_by(|tie| compare(&top.order, &tie.sample, &row));
+        let tie_index = search.unwrap_or_else(|at| {
             let tie = Tie { sample: row.clone(), count: 0, rows: Vec::new(), deadline };
             self.sorted.insert(at, Arc::new(tie));
             at
         });
-        let ahead: usize = self.sorted[..own].iter().map(|tie| tie.count).sum();
-        let tie = self.read(own, cx);
+        // Number of ranks that the better ties take.
+        let ahead: usize = self.sorted[..tie_index].iter().map(|tie| tie.count).sum();
+        let tie = self.read(tie_index, cx);
         tie.deadline = deadline;
         // The rank of the row, and the rows at the next ranks as far as they are known.
         let (mut index, mut behind) = (None, Vec::new());
@@ -70,6 +77,7 @@ impl Ties {
             tie.rows.push(row.clone());
             tie.count += 1;
         } else {
+            // A tie that is read and has no rows left loses its stale count.
             if tie.rows.is_empty() && ahead < limit + usize::from(is_numbered) {
                 tie.count = 0;
             }
@@ -82,7 +90,9 @@ impl Ties {
         }
         self.is_disturbed |= index.is_none();
         let index = index.unwrap_or(limit).min(limit);
-        for at in own + 1..self.sorted.len() {
+        // Collect the rows of the following ties, up to rank N. A tie that is only counted and not
+        // read contributes `None`s.
+        for at in tie_index + 1..self.sorted.len() {
             let (count, reached) = (self.sorted[at].count, index + behind.len());
             if reached >= limit {
                 break;
@@ -102,14 +112,16 @@ impl Ties {
             return None;
         }
         let mut changes = Vec::new();
+        // With row numbers, each later row moves by one rank. Without them, at most one row enters
+        // the first N and one leaves.
         if index < limit && is_numbered {
-            let with = Vec::from_iter([row].into_iter().chain(behind.into_iter().flatten()));
-            for (index, pair) in (index..).zip(with.windows(2)) {
+            let shifted = Vec::from_iter([row].into_iter().chain(behind.into_iter().flatten()));
+            for (index, pair) in (index..).zip(shifted.windows(2)) {
                 changes.push((UpdateBefore, pair[usize::from(adds)].clone(), index));
                 changes.push((UpdateAfter, pair[usize::from(!adds)].clone(), index));
             }
-            let last = with.len() - 1;
-            changes.push((if adds { Insert } else { Delete }, with[last].clone(), index + last));
+            let last = shifted.len() - 1;
+            changes.push((if adds { Insert } else { Delete }, shifted[last].clone(), index + last));
         } else if index < limit {
             let last = behind.into_iter().nth(limit - index - 1).flatten();
             let [left, entered] = if adds { [last, Some(row)] } else { [Some(row), last] };

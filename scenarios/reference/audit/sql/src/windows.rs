@@ -1,5 +1,12 @@
-//! Aggregates over fixed windows in event time. Other windows follow the [`clock`], or are
-//! [`sessions`]. Short [`hopping`] windows of counts and extremes need no rows.
+//! The specification of aggregates over fixed event-time windows.
+//!
+//! [`clock`] covers processing-time windows and [`sessions`] session windows. [`hopping`] is a
+//! cheaper model for counts, minimums and maximums over short hopping windows.
+//!
+//! The audit compares each step of a running operator with a `Model`, a plain reimplementation that
+//! tracks one key and records the expected output in `cx`. In `edge_cases!`, `new` is the arriving
+//! change and `new.kept` the model before it. A *slice* holds the rows that share their first
+//! window, and is identified by the end of that window.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,8 +15,8 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_input::{HardInput, HardInputProbe};
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_case::{EdgeCase, EdgeCaseProbe};
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::Due;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
@@ -52,7 +59,8 @@ fn window_start(aggregate: &SliceAggregate, end: i64) -> i64 {
     if is_cumulative { (end - 1 - offset).div_euclid(size) * size + offset } else { end - size }
 }
 
-/// Returns the end of the first open window of a slice. Reports the input if it has missed any.
+/// Returns the end of the first open window of a slice. Reports the input as late if an earlier
+/// window has closed.
 fn first_open_end(aggregate: &SliceAggregate, slice: i64, cx: &mut Expectation<'_>) -> Option<i64> {
     if !cx.report_if_late(closes(aggregate, slice), 0) {
         return Some(slice);
@@ -93,7 +101,7 @@ pub(crate) struct Tumbling {
 impl Model for Tumbling {
     type Settings = SliceAggregate;
 
-    hard_inputs! {
+    edge_cases! {
         "tumbling window", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();
@@ -146,7 +154,7 @@ trait Sliced: Model<Settings = SliceAggregate> {
     fn ends(&self) -> impl DoubleEndedIterator<Item = i64>;
 }
 
-hard_inputs! {
+edge_cases! {
     "overlapping windows", new: Incoming<'_, impl Sliced>;
     "null key" => new.has_null_key();
     "null value" => new.has_null_value();
@@ -184,10 +192,13 @@ struct Inputs {
 struct MovingWindow {
     end: i64,
     group: Group,
+    /// Numbers of changes that have entered and left `group` since it was built.
     entered: usize,
     left: usize,
 }
 
+/// Returns the calls for the moving window. Rows leave a hopping window, so it needs retractions
+/// even for an insert-only input.
 fn moving_calls(aggregate: &SliceAggregate) -> Calls<'_> {
     let calls = Calls::from(&aggregate.calls);
     Calls { retracts: calls.retracts || !aggregate.slicing.windows.is_cumulative, ..calls }
@@ -199,7 +210,8 @@ impl MovingWindow {
         self.entered += if sign > 0 { changes.len() } else { 0 };
         let (group, mut changes) = (&mut self.group, changes.iter());
         let Some(summary) = &inputs.summary else {
-            return changes.try_for_each(|it| group.add(calls, &it.row, sign * weight(it.kind)));
+            return changes
+                .try_for_each(|change| group.add(calls, &change.row, sign * weight(change.kind)));
         };
         group.add_summary(calls, summary, sign)?;
         changes.try_for_each(|change| group.add_uncovered(calls, &change.row, sign))
@@ -207,6 +219,8 @@ impl MovingWindow {
 }
 
 impl Overlapping {
+    /// Moves the window forward to `end`, or rebuilds it if it is already there or beyond. Returns
+    /// its aggregate.
     fn window_until(&mut self, calls: Calls<'_>, end: i64) -> Outcome<&Group> {
         self.window.take_if(|window| window.end >= end);
         let window =
@@ -218,12 +232,13 @@ impl Overlapping {
         Ok(&window.group)
     }
 
+    /// Drops the slices that end at or before `start`, and removes them from the moving window.
     fn forget_until(&mut self, calls: Calls<'_>, start: i64) -> Outcome {
         while let Some(first) = self.inputs.first_entry().filter(|first| *first.key() <= start) {
             let inputs = first.remove();
             let Some(window) = &mut self.window else { continue };
             window.left += inputs.changes.len();
-            // A new start keeps the rounding errors of old rows from adding up.
+            // Starting again keeps the rounding errors of old rows from accumulating.
             let is_worn = window.left > 0 && 2 * window.left >= window.entered;
             if is_worn || window.group.can_overflow(calls) {
                 self.window = None;
@@ -234,8 +249,8 @@ impl Overlapping {
         Ok(())
     }
 
-    /// Lets the inputs of an emitted cumulative window count as one. If a restart sets the
-    /// watermark back, an earlier window cannot have a part of them.
+    /// Merges the slices of an emitted cumulative window into one. If a restart then sets the
+    /// watermark back, an earlier window no longer sees any of them.
     fn merge_until(&mut self, end: i64) {
         if self.inputs.range(..=end).nth(1).is_none() {
             return;
@@ -258,10 +273,10 @@ impl Sliced for Overlapping {
 impl Model for Overlapping {
     type Settings = SliceAggregate;
 
-    const HARD_INPUTS: &[HardInput] = HARD_INPUTS;
+    const EDGE_CASES: &[EdgeCase] = EDGE_CASES;
 
-    fn note_hard_inputs(new: &Incoming<'_, Self>, probe: &HardInputProbe) {
-        note_hard_inputs(new, probe);
+    fn note_edge_cases(new: &Incoming<'_, Self>, probe: &EdgeCaseProbe) {
+        note_edge_cases(new, probe);
     }
 
     fn on_change(
@@ -274,12 +289,15 @@ impl Model for Overlapping {
         let Some(open) = first_open_end(aggregate, first, cx) else { return Ok(()) };
         self.next_end = Some(self.next_end.map_or(open, |next| next.min(open)));
         let (calls, moving) = (Calls::from(&aggregate.calls), moving_calls(aggregate));
+        // If the moving window already covers this slice, it must get the change too.
         let mut window = self.window.as_mut().filter(|window| first <= window.end);
         let inputs = Arc::make_mut(self.inputs.entry(first).or_default());
         inputs.live.track(calls, input, cx);
         if !calls.retracts && !aggregate.slicing.windows.is_cumulative {
             // The new summary replaces the old one.
-            window.iter_mut().try_for_each(|window| window.add(moving, inputs, &[], -1))?;
+            if let Some(window) = &mut window {
+                window.add(moving, inputs, &[], -1)?;
+            }
             inputs.summary.get_or_insert_default().add(calls, input.row)?;
         }
         let known = inputs.changes.len();

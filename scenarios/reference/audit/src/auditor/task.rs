@@ -1,4 +1,9 @@
-//! The audit of one task, from its start or restore to the next.
+//! Audits one task, from its start or restore until the next one.
+//!
+//! Each key in use has a *specification*, a model that checks the steps of that key, and is
+//! addressed by a `Slot`. A *round* is the timers that one advance of time fires. They are checked
+//! together, so that a missing one is noticed. A *version* is a copy of a specification that is
+//! saved with a snapshot, for a later restore.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -32,7 +37,7 @@ struct LiveKey {
     fired: Option<usize>,
 }
 
-/// A saving of the task's state, and the versions that it makes obsolete once it is final.
+/// One snapshot of the task's state, and the versions that it makes obsolete once it is final.
 #[derive(Clone, Debug)]
 struct Save {
     checkpoint: Option<CheckpointId>,
@@ -50,14 +55,14 @@ struct Round {
 impl Round {
     /// Adds a key unless it is there, and returns its effects so far.
     fn join(&mut self, slot: Slot, live: &mut LiveKey) -> &mut Effects {
-        let at = *live.fired.get_or_insert_with(|| {
+        let index = *live.fired.get_or_insert_with(|| {
             self.slots.push(slot);
             self.slots.len() - 1
         });
-        if at == self.effects.len() {
+        if index == self.effects.len() {
             self.effects.push(Effects::default());
         }
-        &mut self.effects[at]
+        &mut self.effects[index]
     }
 }
 
@@ -74,7 +79,7 @@ pub(super) struct TaskAudit {
     /// The first time of `due` in event time, which is read after each tuple.
     first_due_watermark: Option<i64>,
     round: Round,
-    /// The versions that the next saving replaces.
+    /// The versions that the next snapshot replaces.
     replaced: Vec<VersionId>,
     saves: VecDeque<Save>,
 }
@@ -97,7 +102,8 @@ impl TaskAudit {
         self.slots.find(fingerprint(key), |slot| self.keys[*slot].key.values() == key).copied()
     }
 
-    /// Makes the key of a call live.
+    /// Returns the slot of a call's key, adding the key if it is new, and records the operator's
+    /// state for it.
     #[inline(always)]
     pub(super) fn admit(
         &mut self,
@@ -164,7 +170,7 @@ impl TaskAudit {
         mut check: impl FnMut(&mut Self, Slot, &[Value], &Effects) -> Result<(), E>,
     ) -> Result<(), E> {
         let due = &self.due[usize::from(domain == TimeDomain::Processing)];
-        for (_, slot) in due.iter().take_while(|(at, _)| *at <= until) {
+        for (_, slot) in due.iter().take_while(|(time, _)| *time <= until) {
             self.round.join(*slot, &mut self.keys[*slot]);
         }
         if self.round.slots.is_empty() {
@@ -213,6 +219,8 @@ impl TaskAudit {
                 }
                 None => KeyStatus::EMPTY,
             };
+        // The operator leaks state if it stores more than the specification allows, or keeps state
+        // for a finished key without a timer to clear it.
         if max_state_items.is_some_and(|max| live.state.items > max)
             || is_empty && releases_state && live.state.has_state && !live.state.has_timers
         {
@@ -234,6 +242,8 @@ impl TaskAudit {
         Ok(())
     }
 
+    /// Saves a version for each key in a snapshot, and queues the versions that these replace. A
+    /// changelog transaction has no `checkpoint`.
     pub(super) fn on_saved(
         &mut self,
         checkpoint: Option<CheckpointId>,
@@ -260,8 +270,8 @@ impl TaskAudit {
 
     /// Forgets the versions that the task had replaced when it took part in a checkpoint.
     pub(super) fn forget_before(&mut self, oldest: CheckpointId, versions: &mut Versions) {
-        if let Some(at) = self.saves.iter().position(|save| save.checkpoint == Some(oldest)) {
-            self.forget_replaced(at + 1, versions);
+        if let Some(index) = self.saves.iter().position(|save| save.checkpoint == Some(oldest)) {
+            self.forget_replaced(index + 1, versions);
         }
     }
 
@@ -270,6 +280,7 @@ impl TaskAudit {
     }
 }
 
+/// Moves a key from its `old` due time to its `new` one.
 fn reschedule(
     index: &mut [BTreeSet<(i64, Slot)>; 2],
     slot: Slot,

@@ -1,8 +1,11 @@
-//! The specification of each key as it was whenever its task saved the state.
+//! Stores the specification of each key as it was at each snapshot of its task's state.
 //!
-//! A version is found by the fingerprint of the operator's state. So the audit follows any recovery
-//! mechanism, backend and rescaling without knowing them. Other checkers verify that the restored
-//! state is the right one.
+//! A version is found by the fingerprint of the operator's state, so the audit follows any recovery
+//! mechanism, state backend and rescaling without knowing about them. Other checkers verify that
+//! the restored state is the right one.
+//!
+//! A `Specification` is the audit's model of one key of an operator. When the operator's state is
+//! restored, the model must go back to the matching version.
 
 use std::sync::Arc;
 
@@ -24,7 +27,7 @@ impl StateId {
     }
 }
 
-/// One saving of a state. A key can save the same state again later.
+/// One snapshot of a key's state. A key can save the same state again later.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct VersionId {
     state: StateId,
@@ -48,10 +51,12 @@ pub(super) struct Versions {
 }
 
 impl Versions {
+    /// Stores a copy of the specification `key` for a state. It replaces an earlier version of that
+    /// state, and inherits its serial if that is pinned.
     pub(super) fn save(&mut self, state: StateId, key: &dyn Specification) -> VersionId {
         self.last_serial += 1;
-        let is_own = |version: &Version| version.state == state;
-        let entry = self.by_state.entry(state.hash(), is_own, |version| version.state.hash());
+        let has_state = |version: &Version| version.state == state;
+        let entry = self.by_state.entry(state.hash(), has_state, |version| version.state.hash());
         let serial = match &entry {
             Entry::Occupied(earlier) if earlier.get().serial <= self.last_pinned => {
                 earlier.get().serial
@@ -77,7 +82,7 @@ impl Versions {
         for &VersionId { state, serial } in versions {
             if serial > self.last_pinned
                 && let Ok(entry) =
-                    self.by_state.find_entry(state.hash(), |kept| kept.serial == serial)
+                    self.by_state.find_entry(state.hash(), |version| version.serial == serial)
             {
                 entry.remove();
             }

@@ -1,4 +1,5 @@
-//! The aggregates. They keep totals, because a result after each tuple must not take linear time.
+//! Reference implementations of the Rust API's aggregates. They keep running totals, so that a
+//! result after each tuple does not take linear time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,8 @@ pub struct Totals {
     sum: NumberSum,
     all: Vec<Value>,
     distinct: BTreeSet<Value>,
-    /// The accumulator of a user's aggregate. As in Flink, a null accumulator is none.
+    /// The accumulator of a user-defined aggregate. As in Flink, a null accumulator counts as
+    /// absent.
     accumulator: Option<Value>,
 }
 
@@ -45,7 +47,7 @@ impl Totals {
         self.all.extend(later.all);
         self.distinct.extend(later.distinct);
         match (&mut self.accumulator, later.accumulator) {
-            (Some(own), Some(later)) => aggregate.merge(own, &later),
+            (Some(accumulator), Some(later)) => aggregate.merge(accumulator, &later),
             (None, later) => self.accumulator = later,
             (Some(_), None) => {}
         }
@@ -121,6 +123,8 @@ impl NumberSum {
         } else if self.non_finite.is_infinite() {
             return self.non_finite;
         }
+        // Add all parts exactly in binary, and round once. A negative sum is rounded as its
+        // negation.
         let mut powers = self.powers.clone();
         *powers.entry(0).or_default() += self.integers;
         if let Some(bits) = set_bits(&powers) {

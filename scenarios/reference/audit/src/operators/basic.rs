@@ -1,4 +1,8 @@
-//! The bolts without timers, except joins.
+//! The specifications of the bolts without timers, except joins.
+//!
+//! The audit compares each step of a running bolt with its `BoltModel`, which keeps the `Inputs` of
+//! one key and records the expected tuples in `out`. In `edge_cases!`, `new` is the arriving tuple
+//! and `new.kept` the inputs before it.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +18,11 @@ use stormglass_api::value::Value;
 
 use super::aggregates::Totals;
 use super::model::{BoltModel, BuiltIn, ExpectedStep, Incoming, Row, field, fields, upserted};
-use crate::hard_inputs;
+use crate::edge_cases;
 use crate::specification::Rule;
 
 impl BuiltIn for Transform {
-    hard_inputs! {
+    edge_cases! {
         "API transform", new: Incoming<'_, Self>;
         "null value" => new.has_null_value();
     }
@@ -39,7 +43,7 @@ impl BoltModel for Transform {
 }
 
 impl BuiltIn for Deduplicate {
-    hard_inputs! {
+    edge_cases! {
         "API deduplication", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "duplicate" => new.kept.is_some();
@@ -49,6 +53,7 @@ impl BuiltIn for Deduplicate {
 }
 
 impl Incoming<'_, Deduplicate> {
+    /// Returns the nanoseconds until the key expires.
     fn time_left(&self) -> Option<i64> {
         let (seen_at, ttl) = self.kept.zip(self.bolt.seen.ttl)?;
         Some(seen_at.saturating_add_unsigned(ttl.after.as_nanos()).saturating_sub(self.step.clock))
@@ -77,7 +82,7 @@ impl BoltModel for Deduplicate {
 }
 
 impl BuiltIn for RunningAggregate {
-    hard_inputs! {
+    edge_cases! {
         "API running aggregate", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();
@@ -90,6 +95,7 @@ impl BoltModel for RunningAggregate {
     type Inputs = Totals;
 
     fn on_tuple(&self, totals: &mut Totals, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>) {
+        // With a request field, input 0 only accumulates, and other inputs request the result.
         match &self.request_field {
             None => {
                 totals.add(self.aggregate, field(tuple, &self.field));
@@ -109,7 +115,7 @@ impl BoltModel for RunningAggregate {
 }
 
 impl BuiltIn for Enrich {
-    hard_inputs! {
+    edge_cases! {
         "API enrichment", new: Incoming<'_, Self>;
         "null key" => field(new.tuple, &new.bolt.key) == Value::Null;
         "key without a row" => new.tuple.input == 0 && !new.has_row();
@@ -143,7 +149,7 @@ impl BoltModel for Enrich {
 }
 
 impl BuiltIn for ToRetract {
-    hard_inputs! {
+    edge_cases! {
         "API conversion to retractions", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "duplicate" => *new.kept == Some(fields(new.tuple, &new.bolt.fields));
@@ -177,7 +183,7 @@ fn adds(tuple: &Tuple<'_>) -> bool {
 }
 
 impl BuiltIn for ToUpsert {
-    hard_inputs! {
+    edge_cases! {
         "API conversion to upserts", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "second row of a key" => adds(new.tuple) && !new.kept.is_empty();
@@ -221,7 +227,7 @@ impl Default for AppliedEvents {
 }
 
 impl BuiltIn for EventSourced {
-    hard_inputs! {
+    edge_cases! {
         "API event sourcing", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "command after several events" => new.kept.count > 1;

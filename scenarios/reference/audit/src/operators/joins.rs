@@ -1,4 +1,8 @@
-//! The joins, in nested loops over the tuples of a key.
+//! The specifications of the Rust API's joins, as nested loops over the tuples of a key.
+//!
+//! The audit compares each step of a running bolt with its `BoltModel`, which keeps the `Inputs` of
+//! one key and records the expected tuples in `out`. In `edge_cases!`, `new` is the arriving tuple
+//! and `new.kept` the inputs before it.
 
 use stormglass_api::operators::join::{
     IntervalJoin, Join, JoinKind, TableJoin, VersionJoin, WindowJoin,
@@ -13,7 +17,7 @@ use super::model::{
     BoltModel, BuiltIn, ExpectedStep, Incoming, Row, fields, integer, list, packed, upserted,
 };
 use super::windows::{Firing, OpenWindow, Windows};
-use crate::hard_inputs;
+use crate::edge_cases;
 use crate::specification::Rule;
 
 const LEFT: usize = 0;
@@ -60,6 +64,7 @@ impl<'a> Pair<'a> {
         })
     }
 
+    /// Whether this kind of join emits the pair, in which either side may be missing.
     fn is_result(self, join: &Join) -> bool {
         match join.kind {
             JoinKind::Inner => self.left.is_some() && self.right.is_some(),
@@ -88,7 +93,7 @@ fn emit_late(join: &Join, tuple: &SideTuple, out: &mut ExpectedStep<'_>) {
 }
 
 impl BuiltIn for WindowJoin {
-    hard_inputs! {
+    edge_cases! {
         "API window join", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();
@@ -135,6 +140,8 @@ impl BoltModel for WindowJoin {
     }
 }
 
+/// Expects the output of a window that fires: both sides as lists for a co-group, otherwise all
+/// pairs.
 fn join_window(bolt: &WindowJoin, firing: &Firing, out: &mut ExpectedStep<'_>) {
     let [left, right] = [LEFT, RIGHT].map(|side| {
         let tuples = firing.result.items().iter();
@@ -147,6 +154,7 @@ fn join_window(bolt: &WindowJoin, firing: &Firing, out: &mut ExpectedStep<'_>) {
         let groups = [left, right].map(|tuples| list(tuples.into_iter().map(packed)));
         return out.emit_keyed(DEFAULT_STREAM, times.into_iter().chain(groups));
     }
+    // An empty side counts as one missing tuple, so that an outer join pads it.
     for left in (0..left.len().max(1)).map(|index| left.get(index).copied()) {
         for right in (0..right.len().max(1)).map(|index| right.get(index).copied()) {
             Pair { left, right }.emit_if_result(&bolt.join, &times, out);
@@ -162,7 +170,7 @@ pub struct IntervalTuple {
 }
 
 impl BuiltIn for IntervalJoin {
-    hard_inputs! {
+    edge_cases! {
         "API interval join", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();
@@ -180,7 +188,7 @@ impl Incoming<'_, IntervalJoin> {
         time_of(&self.bolt.join, self.tuple)
     }
 
-    /// Whether the tuple is a right one, and this much later than a kept left one.
+    /// Whether the tuple is on the right side, and is `distance` later than a stored left tuple.
     fn meets_at(&self, distance: i64) -> bool {
         let time = self.time().saturating_sub(distance);
         self.tuple.input == RIGHT
@@ -232,7 +240,7 @@ impl BoltModel for IntervalJoin {
 }
 
 impl BuiltIn for TableJoin {
-    hard_inputs! {
+    edge_cases! {
         "API table join", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "left tuple without a partner" => new.tuple.input == LEFT && new.kept[RIGHT].is_none();
@@ -278,12 +286,13 @@ impl BoltModel for TableJoin {
 pub struct VersionedInputs {
     /// The tuples of both sides that the watermark has not reached, by time.
     waiting: Vec<SideTuple>,
-    /// The versions that it has reached. Only a watermark that was set back leaves several.
+    /// The versions that the watermark has reached. Only a watermark that was set back leaves
+    /// several.
     versions: Vec<SideTuple>,
 }
 
 impl BuiltIn for VersionJoin {
-    hard_inputs! {
+    edge_cases! {
         "API temporal join", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "time behind the watermark" => new.time() < new.step.watermark;
@@ -332,6 +341,7 @@ impl BoltModel for VersionJoin {
             tuples.sort();
             let time = tuples[0].time;
             versions.extend(tuples.iter().filter(|tuple| tuple.side == RIGHT).cloned());
+            // Only the latest version up to this time stays, unless it is a delete.
             let latest = versions.extract_if(.., |version| version.time <= time).max();
             let valid = latest.filter(|version| upserted(version.fields.clone()).is_some());
             for left in tuples.iter().filter(|tuple| tuple.side == LEFT) {

@@ -1,4 +1,9 @@
-//! Specifications that compute the tuples of each step, and their comparison with the real ones.
+//! The interface of a bolt model, which computes the expected tuples of each step, and the
+//! comparison with the emitted tuples.
+//!
+//! A model is a plain reimplementation of a bolt for one key. A *step* is what the bolt does for
+//! that key on one tuple, watermark or timer. `ModeledKey` turns a model into the `Specification`
+//! that the auditor calls.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -9,20 +14,21 @@ use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_api::tuple::Tuple;
 use stormglass_api::value::Value;
 
-use crate::hard_input::{HardInput, HardInputProbe};
+use crate::edge_case::{EdgeCase, EdgeCaseProbe};
 use crate::specification::{
     AppliedRule, Cause, Due, KeyStatus, Mismatch, Rule, Specification, Step,
 };
 
 pub(super) type Row = Vec<Value>;
 
-/// The meaning of a bolt, for one key.
+/// The specified behaviour of a bolt, for one key.
 pub trait BoltModel: Clone + Debug + Send + Sync + 'static {
     /// The inputs that can still matter. A key with the default value is forgotten.
     type Inputs: Clone + Debug + Default + PartialEq + Send + Sync;
     /// A stream whose tuples have no defined order within a step.
     const UNORDERED_STREAM: Option<&str> = None;
-    /// See [`KeyStatus::releases_state`]. State that timers clear is `memory-released` anyway.
+    /// See [`KeyStatus::releases_state`]. State that timers clear is already covered by the
+    /// invariant `memory-released`.
     const RELEASES_STATE: bool = false;
 
     fn on_tuple(&self, inputs: &mut Self::Inputs, tuple: &Tuple<'_>, out: &mut ExpectedStep<'_>);
@@ -41,10 +47,10 @@ pub trait BoltModel: Clone + Debug + Send + Sync + 'static {
     }
 }
 
-/// A bolt of the API. [`hard_inputs!`](crate::hard_inputs) defines both items.
+/// A bolt of the API. [`edge_cases!`](crate::edge_cases) defines both items.
 pub(super) trait BuiltIn: BoltModel {
-    const HARD_INPUTS: &[HardInput];
-    fn note_hard_inputs(new: &Incoming<'_, Self>, probe: &HardInputProbe);
+    const EDGE_CASES: &[EdgeCase];
+    fn note_edge_cases(new: &Incoming<'_, Self>, probe: &EdgeCaseProbe);
 }
 
 /// A tuple that arrives at a bolt, and the earlier inputs of its key.
@@ -97,6 +103,7 @@ impl ExpectedStep<'_> {
         self.late.push(kind);
     }
 
+    /// Records that a rule, such as the dropping of a late tuple, has applied to the input `side`.
     pub fn apply(&mut self, rule: Rule, side: usize) {
         self.rules.push(AppliedRule { rule, side: side as u8 });
     }
@@ -130,27 +137,27 @@ fn normalized(mut tuples: Vec<(&str, &[Value])>, unordered_stream: Option<&str>)
 /// Returns the specification of a key without inputs.
 pub fn specify<M: BoltModel>(model: M) -> Box<dyn Specification> {
     let inputs = M::Inputs::default();
-    Box::new(ModeledKey::<M> { model: Arc::new(model), inputs, note_hard_inputs: |_, _| () })
+    Box::new(ModeledKey::<M> { model: Arc::new(model), inputs, note_edge_cases: |_, _| () })
 }
 
 pub(super) fn specify_built_in<M: BuiltIn>(definition: &dyn Any) -> Option<Box<dyn Specification>> {
     let model = Arc::new(definition.downcast_ref::<M>()?.clone());
     let inputs = M::Inputs::default();
-    Some(Box::new(ModeledKey::<M> { model, inputs, note_hard_inputs: M::note_hard_inputs }))
+    Some(Box::new(ModeledKey::<M> { model, inputs, note_edge_cases: M::note_edge_cases }))
 }
 
 #[derive(Clone, Debug)]
 struct ModeledKey<M: BoltModel> {
     model: Arc<M>,
     inputs: M::Inputs,
-    note_hard_inputs: fn(&Incoming<'_, M>, &HardInputProbe),
+    note_edge_cases: fn(&Incoming<'_, M>, &EdgeCaseProbe),
 }
 
 impl<M: BoltModel> Specification for ModeledKey<M> {
     fn check(&mut self, step: &Step<'_>, rules: &mut Vec<AppliedRule>) -> Result<(), Mismatch> {
         if let (Some(probe), Cause::Tuple(tuple)) = (step.probe, step.cause) {
             let new = Incoming::<M> { bolt: &self.model, kept: &self.inputs, tuple, step: *step };
-            (self.note_hard_inputs)(&new, probe);
+            (self.note_edge_cases)(&new, probe);
         }
         let ModeledKey { model, inputs, .. } = self;
         let out = &mut ExpectedStep { step: *step, tuples: Vec::new(), late: Vec::new(), rules };
@@ -208,7 +215,8 @@ pub(super) fn packed(row: &[Value]) -> Value {
     }
 }
 
-/// Returns the row that a table has after an upsert of these fields.
+/// Returns the row that a table has after an upsert of these fields, or `None` if they are all
+/// null, which deletes it.
 pub(super) fn upserted(row: Row) -> Option<Row> {
     (row.is_empty() || row.iter().any(|value| *value != Value::Null)).then_some(row)
 }

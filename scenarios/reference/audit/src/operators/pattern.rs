@@ -1,7 +1,8 @@
-//! Patterns: the order of events, time limits and skip strategies.
+//! The specification of pattern matching (CEP): event order, time limits and skip strategies.
 //!
-//! Matches that begin with the same event have no defined order, although the first of them can
-//! make a skip strategy drop the others. So each order that explains the output is followed.
+//! Matches that begin with the same event have no defined order, yet the first of them can make a
+//! skip strategy drop the others. The specification therefore tracks every order that explains the
+//! output so far. Each such *alternative* is a `Progress`.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use stormglass_api::value::Value;
 
 use self::stages::{Event, Offer, PartialMatch, Taken};
 use super::model::{BoltModel, BuiltIn, ExpectedStep, Incoming, Row, field, integer, list, packed};
-use crate::hard_inputs;
+use crate::edge_cases;
 use crate::specification::{Rule, Step};
 
 mod stages;
@@ -35,10 +36,11 @@ struct WaitingEvent {
     row: Row,
 }
 
+/// The state of matching under one possible order of the matches so far.
 #[derive(Clone, PartialEq, Debug, Default)]
 struct Progress {
     event_count: u64,
-    /// By their first event.
+    /// The partial matches, ordered by their first event.
     partial: Vec<PartialMatch>,
     /// The matches that wait for an earlier partial match, which could drop them.
     complete: Vec<CompleteMatch>,
@@ -56,10 +58,10 @@ struct CompleteMatch {
 }
 
 impl CompleteMatch {
-    fn new(pattern: &CompiledPattern, found: &PartialMatch) -> Self {
+    fn new(pattern: &CompiledPattern, matched: &PartialMatch) -> Self {
         let number = |taken: &Taken| taken.event.number;
         let name = |taken: &Taken| &pattern.stages[taken.stage].name;
-        let mut events = found.taken.iter();
+        let mut events = matched.taken.iter();
         let skips_to = match &pattern.skip {
             Skip::None => None,
             Skip::ToNext => events.next().map(|first| number(first) + 1),
@@ -68,8 +70,8 @@ impl CompleteMatch {
             Skip::ToLast(stage) => events.filter(|taken| name(taken) == stage).map(number).max(),
         };
         CompleteMatch {
-            first_event: first_event(found).number,
-            stages: stage_lists(pattern, found),
+            first_event: first_event(matched).number,
+            stages: stage_lists(pattern, matched),
             skips_to,
         }
     }
@@ -80,14 +82,14 @@ fn first_event(partial: &PartialMatch) -> &Event {
 }
 
 /// Returns the list of events of each stage that takes events.
-fn stage_lists(pattern: &CompiledPattern, found: &PartialMatch) -> Row {
+fn stage_lists(pattern: &CompiledPattern, matched: &PartialMatch) -> Row {
     let positive = (0..pattern.stages.len()).filter(|stage| {
         !matches!(
             pattern.stages[*stage].contiguity,
             Contiguity::NotNext | Contiguity::NotFollowedBy
         )
     });
-    positive.map(|stage| list(found.rows(stage).into_iter().map(packed))).collect()
+    positive.map(|stage| list(matched.rows(stage).into_iter().map(packed))).collect()
 }
 
 fn time_limit(pattern: &CompiledPattern) -> Option<i64> {
@@ -131,8 +133,9 @@ impl Progress {
         });
     }
 
-    /// Returns the indexes of the different matches that can be emitted next, and look like
-    /// `actual`. If none looks like it, returns another one that can. `complete` must be sorted.
+    /// Returns the indexes of the matches that can be emitted next and equal `actual`, the row that
+    /// the bolt emitted, one for each distinct skip. If none equals it, returns the first match,
+    /// which then shows as a mismatch. `complete` must be sorted.
     fn choices(&self, skip: &Skip, actual: Option<&[Value]>) -> Vec<usize> {
         let Some(earliest) = self.complete.first().map(|found| found.first_event) else {
             return Vec::new();
@@ -150,6 +153,7 @@ impl Progress {
         if alike.is_empty() { vec![0] } else { alike }
     }
 
+    /// Emits the complete match at `index`, and drops the matches that its skip strategy excludes.
     fn with_emitted(mut self, index: usize, now: i64) -> Progress {
         let CompleteMatch { stages, skips_to, .. } = self.complete.remove(index);
         self.emitted.push([vec![now.into()], stages].concat());
@@ -180,6 +184,8 @@ impl Search<'_> {
         self.emit_complete(now);
     }
 
+    /// Emits all matches that are ready. An alternative forks where several matches could come
+    /// next, and those that contradict the real output are dropped.
     fn emit_complete(&mut self, now: i64) {
         let mut unfinished = std::mem::take(&mut self.alternatives);
         unfinished.iter_mut().for_each(|progress| progress.complete.sort());
@@ -237,7 +243,7 @@ fn actual_rows<'a>(step: &Step<'a>, stream: &str) -> Vec<&'a [Value]> {
 }
 
 impl BuiltIn for PatternBolt {
-    hard_inputs! {
+    edge_cases! {
         "API pattern", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();
@@ -321,13 +327,18 @@ impl BoltModel for PatternBolt {
         self.domain
     }
 
-    /// Only the conditions can change.
+    /// An upgrade keeps the partial matches only if nothing but the conditions has changed.
     fn continues(&self, old: &Self) -> bool {
-        let (is, was) = (&self.plan, &old.plan);
+        let (new_plan, old_plan) = (&self.plan, &old.plan);
         (self.domain, &self.keys, &self.time) == (old.domain, &old.keys, &old.time)
-            && (&is.skip, &is.fields, is.sorted) == (&was.skip, &was.fields, was.sorted)
-            && is.stages.len() == was.stages.len()
-            && is.stages.iter().zip(&was.stages).all(|(is, was)| has_same_shape(is, was))
+            && (&new_plan.skip, &new_plan.fields, new_plan.sorted)
+                == (&old_plan.skip, &old_plan.fields, old_plan.sorted)
+            && new_plan.stages.len() == old_plan.stages.len()
+            && new_plan
+                .stages
+                .iter()
+                .zip(&old_plan.stages)
+                .all(|(new_plan, old_plan)| has_same_shape(new_plan, old_plan))
     }
 }
 

@@ -169,7 +169,7 @@ impl Trial {
         };
         let Some((mut task, inputs)) = start(2).or_else(|| start(1)) else { return 0 };
         let auditor = SharedAuditor::attach_bolt(&mut task, super::specification);
-        auditor.get().count_hard_inputs();
+        auditor.get().count_edge_cases();
         self.feed(&mut task, inputs);
         if let Some(violation) = auditor.get().violation() {
             panic!("seed {}: {violation}\n{bolt:?}", self.seed);
@@ -282,11 +282,11 @@ fn a_row_of_a_table_with_only_a_key_is_no_deletion() {
 
 const EXTRA: ValueState = ValueState::new(1, "extra");
 
-/// A bolt with the right output, which makes a mistake after each tuple.
+/// A bolt with the right output, which misbehaves after each tuple.
 #[derive(Clone, Debug)]
 struct Flawed {
     bolt: ToRetract,
-    mistake: fn(&mut dyn BoltContext),
+    bug: fn(&mut dyn BoltContext),
 }
 
 impl Bolt for Flawed {
@@ -299,13 +299,13 @@ impl Bolt for Flawed {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         self.bolt.execute(tuple, cx)?;
-        (self.mistake)(cx);
+        (self.bug)(cx);
         Ok(())
     }
 }
 
-fn audit_insert_and_delete(mistake: fn(&mut dyn BoltContext)) -> Option<Mismatch> {
-    let bolt = Flawed { bolt: ToRetract::new(KEY, &["number"]), mistake };
+fn audit_insert_and_delete(bug: fn(&mut dyn BoltContext)) -> Option<Mismatch> {
+    let bolt = Flawed { bolt: ToRetract::new(KEY, &["number"]), bug };
     let mut task = BoltHarness::new(bolt, &["key", "number"], KEY);
     let auditor = SharedAuditor::attach_bolt(&mut task, super::specification);
     for number in [Value::Int(1), Value::Null] {
@@ -315,7 +315,7 @@ fn audit_insert_and_delete(mistake: fn(&mut dyn BoltContext)) -> Option<Mismatch
 }
 
 #[test]
-fn mistakes_beside_the_output_are_found() {
+fn bugs_beside_the_output_are_found() {
     assert_eq!(audit_insert_and_delete(|_| ()), None);
     let leak = audit_insert_and_delete(|cx| cx.put(EXTRA, Value::Int(1)));
     assert_eq!(leak, Some(Mismatch::LeftoverState));

@@ -1,4 +1,9 @@
-//! Windows: their assigners, triggers, evictors and lateness. Times wrap around, as in Java.
+//! The specification of the Rust API's windows: assigners, triggers, evictors and allowed lateness.
+//! Time arithmetic wraps around, as in Java.
+//!
+//! The audit compares each step of a running bolt with its `BoltModel`, which keeps the `Inputs` of
+//! one key and records the expected tuples in `out`. In `edge_cases!`, `new` is the arriving tuple
+//! and `new.kept` the inputs before it.
 
 use stormglass_api::operators::window::{
     Assigner, Evictor, LATE, SessionGap, Window, WindowBolt, WindowOperator, WindowTrigger,
@@ -11,7 +16,7 @@ use stormglass_api::value::Value;
 
 use super::aggregates::Totals;
 use super::model::{BoltModel, BuiltIn, ExpectedStep, Incoming, field, integer};
-use crate::hard_inputs;
+use crate::edge_cases;
 use crate::specification::Rule;
 
 /// The times `start..end`.
@@ -107,17 +112,17 @@ impl<'a> Windows<'a> {
             TimeDomain::Event => (integer(tuple, time_field), out.step.watermark),
             TimeDomain::Processing => (out.clock_millis(), out.clock_millis() - 1),
         };
-        let lasting = |start: i64, size| Bounds { start, end: start.wrapping_add(size) };
+        let window_at = |start: i64, size| Bounds { start, end: start.wrapping_add(size) };
         let windows = match &self.window.assigner {
             Assigner::Global => vec![Bounds { start: BEGINNING, end: END }],
-            Assigner::Session(SessionGap::Fixed(gap)) => vec![lasting(time, gap.as_millis())],
+            Assigner::Session(SessionGap::Fixed(gap)) => vec![window_at(time, gap.as_millis())],
             Assigner::Session(SessionGap::Field(name, unit)) => {
-                vec![lasting(time, integer(tuple, name).saturating_mul(unit.as_millis()))]
+                vec![window_at(time, integer(tuple, name).saturating_mul(unit.as_millis()))]
             }
             &Assigner::Sliding { size, slide, offset } => {
                 let ages =
                     (time.wrapping_sub(offset).rem_euclid(slide)..size).step_by(slide as usize);
-                ages.map(|age| lasting(time.wrapping_sub(age), size)).collect()
+                ages.map(|age| window_at(time.wrapping_sub(age), size)).collect()
             }
         };
         Arrival { time, passed, windows }
@@ -159,13 +164,14 @@ impl<'a> Windows<'a> {
         insertion
     }
 
-    /// Makes one session of those that `new` touches. Returns the bounds that cover all.
+    /// Merges the open sessions that touch `new` into one. Returns the bounds that cover them and
+    /// `new`.
     fn unite(&self, open: &mut Vec<OpenWindow>, new: Bounds, passed: i64) -> Bounds {
         let touches = |old: Bounds| old.start <= new.end && new.start <= old.end;
         let touched = open.iter().map(|window| window.bounds).filter(|old| touches(*old));
-        let bounds = touched.fold(new, |all, old| Bounds {
-            start: all.start.min(old.start),
-            end: all.end.max(old.end),
+        let bounds = touched.fold(new, |hull, old| Bounds {
+            start: hull.start.min(old.start),
+            end: hull.end.max(old.end),
         });
         if open.iter().any(|window| window.bounds == bounds) {
             return bounds;
@@ -185,7 +191,7 @@ impl<'a> Windows<'a> {
         bounds
     }
 
-    /// Returns whether the window fires.
+    /// Applies the trigger to a new tuple, and returns whether the window fires.
     fn trigger_by_tuple(&self, window: &mut OpenWindow, arrival: &Arrival) -> bool {
         let last = window.bounds.last();
         match self.window.trigger {
@@ -207,8 +213,8 @@ impl<'a> Windows<'a> {
         }
     }
 
-    /// Returns whether the window fires. Timers belong to the key, so a window that has ended fires
-    /// again if another one becomes due at exactly its end.
+    /// Applies the trigger at a timer, and returns whether the window fires. Timers belong to the
+    /// key, so a window that has ended fires again if another one becomes due at exactly its end.
     fn trigger_by_time(&self, window: &mut OpenWindow, time: i64) -> bool {
         let last = window.bounds.last();
         window.awaits_end &= time != last;
@@ -245,10 +251,12 @@ impl<'a> Windows<'a> {
         Some(Firing { bounds: window.bounds, result })
     }
 
+    /// Returns the time from which a window accepts no more tuples, or `None` if it never closes.
     fn closes_at(&self, bounds: Bounds) -> Option<i64> {
         (bounds.end != END).then(|| bounds.last().saturating_add(self.window.lateness))
     }
 
+    /// Returns the time at which a window's state is removed.
     fn forgotten_at(&self, bounds: Bounds) -> Option<i64> {
         match self.window.assigner {
             Assigner::Session(_) => self.closes_at(bounds),
@@ -265,6 +273,7 @@ impl<'a> Windows<'a> {
         times.min()
     }
 
+    /// Fires and removes windows, in the order of time, up to `now`.
     pub(super) fn advance(&self, open: &mut Vec<OpenWindow>, now: i64) -> Vec<Firing> {
         let mut firings = Vec::new();
         while let Some(time) = self.due(open).filter(|time| *time <= now) {
@@ -279,6 +288,7 @@ impl<'a> Windows<'a> {
     }
 }
 
+/// Returns the elements that the evictor keeps.
 fn survivors(evictor: Evictor, elements: &[Element]) -> Vec<Element> {
     let newest = elements.iter().map(|element| element.time).max().unwrap_or(0);
     let kept = elements.iter().enumerate().filter(|(index, element)| match evictor {
@@ -295,7 +305,7 @@ fn emit(firings: Vec<Firing>, out: &mut ExpectedStep<'_>) {
 }
 
 impl BuiltIn for WindowBolt {
-    hard_inputs! {
+    edge_cases! {
         "API window", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "null value" => new.has_null_value();

@@ -1,4 +1,8 @@
-//! `TO_CHANGELOG` and `FROM_CHANGELOG`.
+//! Evaluates `TO_CHANGELOG` and `FROM_CHANGELOG`.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values. Lines have a
+//! known order of arrival only within one *lane*, such as a Kafka partition.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +34,7 @@ fn code_of(call: &ChangelogCall, kind: RowKind) -> Option<Value> {
 /// Returns the input of the call at a location.
 fn planned_input<'a>(query: &'a Relation, location: &TextRange) -> Option<&'a Relation> {
     match &query.operator {
-        Operator::Changelog(_, own) if own == location => query.inputs.first(),
+        Operator::Changelog(_, call_location) if call_location == location => query.inputs.first(),
         _ => query.inputs.iter().find_map(|input| planned_input(input, location)),
     }
 }
@@ -65,11 +69,14 @@ impl Context<'_> {
         }
         if self.moment == Moment::AnyTime {
             let origin = OpenCause::ArrivalOrder.at(location);
-            grid.lines = grid.lines.into_iter().map(|line| line.doubted(&origin)).collect();
+            grid.lines =
+                grid.lines.into_iter().map(|line| line.with_uncertainty(&origin)).collect();
         }
         Ok(grid)
     }
 
+    /// `TO_CHANGELOG`: turns each change into a row with its code. The changes are exact for an
+    /// insert-only input or a table with a known history, and are bounded otherwise.
     fn list_changes(
         &self,
         grid: &mut Grid,
@@ -101,8 +108,9 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Covers the changes of a query in any order of arrival. They add each of its `last` rows, and
-    /// all others have the values of intermediate results.
+    /// Returns lines that cover the changes of a query in any order of arrival: one change that
+    /// adds each of its final (`last`) rows, and optional changes with the values of any
+    /// intermediate result.
     fn bound_changes(
         &self,
         last: &[Line],
@@ -120,12 +128,14 @@ impl Context<'_> {
             );
         };
         let origin = OpenCause::ArrivalOrder.at(location);
+        // Prepends the code of one of `kinds`. A kind without a code is not emitted, so the line is
+        // optional if some kind lacks one, and absent if all do.
         let coded = |mut line: Line, kinds: &[RowKind]| {
             let codes = Vec::from_iter(kinds.iter().filter_map(|kind| code_of(call, *kind)));
             let is_shown = codes.first().map(|_| codes.len() == kinds.len())?;
             line.cells.insert(0, Cell::one_of(codes, &origin));
             line.arrival = None;
-            Some(if is_shown { line } else { line.doubted(&origin) })
+            Some(if is_shown { line } else { line.with_uncertainty(&origin) })
         };
         let added = |line: &Line| coded(line.clone(), &[RowKind::Insert, RowKind::UpdateAfter]);
         let mut lines = Vec::from_iter(last.iter().filter_map(added));
@@ -133,7 +143,7 @@ impl Context<'_> {
         if !earlier.is_empty()
             && let Some(any) = coded(Line::merged(&earlier, &origin), RowKind::ALL)
         {
-            lines.extend(vec![any.doubted(&origin); count as usize]);
+            lines.extend(vec![any.with_uncertainty(&origin); count as usize]);
         }
         Ok(lines)
     }
@@ -144,9 +154,9 @@ impl Context<'_> {
         let inputs = inputs.collect::<Option<Vec<u64>>>()?;
         let read: u64 = inputs.iter().sum();
         let count = match &relation.operator {
-            Operator::Table(at) => {
-                let adds_old_rows = self.insert?.settings.normalizes(&self.database.tables[*at]);
-                self.database.inputs.change_count(*at) as u64 * if adds_old_rows { 2 } else { 1 }
+            Operator::Table(table) => {
+                let adds_old_rows = self.insert?.settings.normalizes(&self.database.tables[*table]);
+                self.database.inputs.change_count(*table) as u64 * if adds_old_rows { 2 } else { 1 }
             }
             Operator::Values(rows) => rows.len() as u64,
             Operator::Step(Step::Windows(_, windows)) => {
@@ -171,6 +181,8 @@ impl Context<'_> {
         (count <= MAX_CHANGES).then_some(count)
     }
 
+    /// `FROM_CHANGELOG`: applies rows as changes, and leaves those that are not retracted. Gives up
+    /// unless each retraction certainly matches an earlier row.
     fn apply_changes(
         &self,
         grid: &mut Grid,
@@ -178,8 +190,8 @@ impl Context<'_> {
         location: &TextRange,
     ) -> Evaluated<()> {
         let undetermined = || {
-            let message = "a retraction in FROM_CHANGELOG need not follow an equal row";
-            unsupported(location, message, "give it all values and the partition of its row")
+            let message = "a retraction in FROM_CHANGELOG may not match an earlier row";
+            unsupported(location, message, "give it the same values and partition as its row")
         };
         let op = position(grid, &call.op);
         grid.scope.0.remove(op);
@@ -188,7 +200,8 @@ impl Context<'_> {
         let mut live = BTreeMap::<Vec<Cell>, Vec<Line>>::new();
         for mut line in std::mem::take(&mut grid.lines) {
             let Cell::Exact(code) = line.cells.remove(op) else { return undetermined() };
-            let has_code = |own: &Vec<String>| own.iter().any(|own| code.as_str() == Some(own));
+            let has_code =
+                |codes: &Vec<String>| codes.iter().any(|codes| code.as_str() == Some(codes));
             let kind = call.codes.iter().position(has_code).map(|at| RowKind::ALL[at]);
             let copies = live.entry(line.cells_at(&compared)).or_default();
             match kind {
@@ -200,7 +213,11 @@ impl Context<'_> {
                     return Err(ComponentError(format!("FROM_CHANGELOG has no code {code}")).into());
                 }
                 Some(_) => match copies.pop_if(|row| row.is_certain() && is_in_order(row, &line)) {
-                    Some(row) => grid.lines.extend((self.moment == Moment::AnyTime).then_some(row)),
+                    Some(row) => {
+                        if self.moment == Moment::AnyTime {
+                            grid.lines.push(row);
+                        }
+                    }
                     None => return undetermined(),
                 },
             }

@@ -1,4 +1,9 @@
-//! The surroundings in which a part of a query is evaluated.
+//! The context in which the reference evaluator evaluates a part of a query: inputs, common table
+//! expressions, and the point in time.
+//!
+//! The evaluator computes *lines*: expected rows that may be optional, and whose cells may allow
+//! several values. `Moment` selects whether it computes the final result or covers the intermediate
+//! ones.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -13,15 +18,15 @@ use stormglass_sql_plan::query::resolve::resolve_scalar;
 use stormglass_sql_syntax::{Ident, Query, TextRange, error_at};
 
 use super::formula::Formula;
+use crate::batch_result::{ClockRange, NoBatchResult, QueryLosses};
 use crate::cell::{Cell, OpenCause};
 use crate::line::Line;
-use crate::meaning::{ClockRange, NoMeaning, QueryLosses};
 use crate::table_input::{TableInput, TableRecords};
 
 /// Maximum number of lines that a join or a window function may return.
 const MAX_LINES: usize = 2_000_000;
 
-pub(super) type Evaluated<T> = Result<T, NoMeaning>;
+pub(super) type Evaluated<T> = Result<T, NoBatchResult>;
 
 pub(super) fn unsupported<T>(location: &TextRange, message: &str, help: &str) -> Evaluated<T> {
     Err(error_at(location, message, help).into())
@@ -40,6 +45,7 @@ pub(super) fn can_wait(due: Option<i64>, watermark: Option<i64>) -> bool {
     watermark.is_some_and(|reached| due.is_none_or(|due| due > reached))
 }
 
+/// What all parts of one evaluation share: the tables, their input, and facts about the run.
 pub(super) struct Database<'a> {
     pub(super) tables: &'a [Table],
     pub(super) inputs: Inputs<'a>,
@@ -95,7 +101,7 @@ impl<'a> Database<'a> {
     }
 }
 
-/// The rows of the tables that an evaluation reads.
+/// Which rows of the tables an evaluation reads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Moment {
     /// The rows after the last change.
@@ -148,11 +154,11 @@ impl<'a> Context<'a> {
         if self.moment == Moment::End { Rc::clone(&self.database.losses) } else { Rc::default() }
     }
 
-    /// Returns a row that the query states. It reaches the job as a record, which can be missing.
+    /// Returns a literal row of the query. It reaches the job as a record, so it can be missing.
     pub(super) fn literal_line(&self, cells: Vec<Cell>) -> Line {
         let insert = self.insert.filter(|_| self.database.lacks_literals);
-        let doubt = insert.map(|insert| OpenCause::InputGap.at(&insert.location));
-        Line { doubt, ..Line::new(cells) }
+        let uncertainty = insert.map(|insert| OpenCause::InputGap.at(&insert.location));
+        Line { uncertainty, ..Line::new(cells) }
     }
 
     pub(super) fn is_static(&self) -> bool {
@@ -169,24 +175,29 @@ impl<'a> Context<'a> {
             return Formula::new(expression, location, None);
         }
         let mut expression = resolve_scalar(expression, self.zone);
-        self.type_stand_ins(&mut expression);
+        self.type_stubs(&mut expression);
         Formula::new(&expression, location, self.database.clock)
     }
 
-    pub(super) fn formulas(&self, all: &[Expression], location: &TextRange) -> Vec<Formula> {
-        all.iter().map(|expression| self.formula(expression, location)).collect()
+    pub(super) fn formulas(
+        &self,
+        expressions: &[Expression],
+        location: &TextRange,
+    ) -> Vec<Formula> {
+        expressions.iter().map(|expression| self.formula(expression, location)).collect()
     }
 
-    /// Gives a type to each call of a function without code whose consumer is in another clause.
-    fn type_stand_ins(&self, expression: &mut Expression) {
+    /// Gives a type to each untyped call of a stub (a user-defined function without code). The
+    /// planner has inferred these types from uses in other clauses.
+    fn type_stubs(&self, expression: &mut Expression) {
         let Node::Call(operation, args) = &mut expression.node else { return };
-        args.iter_mut().for_each(|arg| self.type_stand_ins(arg));
+        args.iter_mut().for_each(|arg| self.type_stubs(arg));
         let is_typed = |ty: &SqlType| *ty != SqlType::Null;
         let ty = match operation {
             _ if is_typed(&expression.ty) => return,
-            Operation::StandIn(call) => {
+            Operation::Stub(call) => {
                 let name = Ident::new(&call.name, &call.location);
-                let known = self.insert.iter().flat_map(|insert| &insert.stand_in_types);
+                let known = self.insert.iter().flat_map(|insert| &insert.stub_types);
                 known.filter(|(other, _)| *other == name).map(|(_, ty)| *ty).find(is_typed)
             }
             _ => args.iter().map(|arg| arg.ty).rfind(is_typed),

@@ -1,4 +1,8 @@
-//! Aggregate functions by their definitions, over lines that can be open.
+//! Evaluates aggregate functions from their definitions, over rows that may be optional and cells
+//! that may allow several values (*open* cells).
+//!
+//! Part of the reference evaluator. An `Aggregator` describes one call, and a `Fold` accumulates
+//! rows (*lines*) for it. The result is a cell that covers every choice of rows and values.
 
 use std::cell::RefCell;
 use std::cmp::Ordering;
@@ -17,9 +21,9 @@ use stormglass_sql_syntax::TextRange;
 use super::context::Context;
 use super::formula::{Formula, all_hold};
 use super::sums::{ExactSum, FloatSum, Rounding, Spread, average};
+use crate::batch_result::QueryLosses;
 use crate::cell::{Cell, NULL, OpenCause, Origin, Possible};
 use crate::line::{Line, Truth};
-use crate::meaning::QueryLosses;
 
 /// A call of an aggregate function.
 #[derive(Clone)]
@@ -86,7 +90,7 @@ impl Aggregator {
         }
     }
 
-    /// Returns the type in which numbers are added.
+    /// Records the headroom of an integer sum in `losses`, and whether it wraps around.
     fn count_sum(&self, sum: i128) {
         let maximum: i128 = match self.sum_type() {
             SqlType::TinyInt => i8::MAX.into(),
@@ -104,6 +108,7 @@ impl Aggregator {
         }
     }
 
+    /// Returns the type in which numbers are added.
     fn sum_type(&self) -> SqlType {
         match self.argument.ty() {
             ty if self.call.function == Aggregate::Sum => ty,
@@ -132,7 +137,8 @@ impl Aggregator {
     }
 
     /// Returns `COUNT`, `MIN` or `MAX` of a column or a constant without a [`Fold`], if all lines
-    /// in `range` exist and leave no choice. Those of the `last` range need no second visit.
+    /// in `range` are certain and their values exact. The result is updated from `last`, the
+    /// previous range, so that a sliding window does not visit all its lines again.
     pub(super) fn of_exact(
         &self,
         lines: &[Line],
@@ -147,20 +153,20 @@ impl Aggregator {
             _ => return None,
         };
         let (column, literal) = (self.argument.as_column(), self.argument.as_literal());
-        let value_at = |at: usize| {
-            let value = column.map_or(literal, |column| lines[at].cells[column].exact());
-            value.filter(|_| lines[at].is_certain())
+        let value_at = |index: usize| {
+            let value = column.map_or(literal, |column| lines[index].cells[column].exact());
+            value.filter(|_| lines[index].is_certain())
         };
         if !last.can_slide_to(&range) {
             *last = Visited { range: range.start..range.start, ..Visited::default() };
         }
         let Visited { mut count, mut best, .. } = *last;
-        for at in last.range.start..range.start {
-            count -= i64::from(!matches!(value_at(at)?, Value::Null));
+        for index in last.range.start..range.start {
+            count -= i64::from(!matches!(value_at(index)?, Value::Null));
         }
         let mut extreme = best.and_then(value_at);
-        for at in last.range.end..range.end {
-            let value = value_at(at)?;
+        for index in last.range.end..range.end {
+            let value = value_at(index)?;
             if matches!(value, Value::Null) {
                 continue;
             }
@@ -170,7 +176,7 @@ impl Aggregator {
                 // The two zeros are a tie.
                 Ordering::Equal if extreme != Some(value) => return None,
                 order if order == better.reverse() => {}
-                _ => (extreme, best) = (Some(value), Some(at)),
+                _ => (extreme, best) = (Some(value), Some(index)),
             }
         }
         *last = Visited { range, count, best };
@@ -226,7 +232,8 @@ fn has_weight(pair: &Cell) -> Truth {
 }
 
 impl Fold<'_> {
-    /// Adds a line. Ranks never fall, and lines of the same rank can be in any order.
+    /// Adds a line. `exists` says whether it belongs to the group. `rank` is its position in the
+    /// order, which never decreases; lines of the same rank can be in any order.
     pub(super) fn add(&mut self, line: &Line, exists: Truth, rank: usize) {
         let Aggregator { call, argument, filter, .. } = self.aggregator;
         let (mut value, mut counts) = (argument.eval(&line.cells), all_hold(filter, &line.cells));
@@ -249,7 +256,7 @@ impl Fold<'_> {
         let state = &mut self.state;
         state.least += i64::from(exists == Truth::Yes);
         state.most += 1;
-        state.origin = state.origin.take().max(exists.doubt().max(value.origin()).cloned());
+        state.origin = state.origin.take().max(exists.uncertainty().max(value.origin()).cloned());
         self.add_value(value, &exists, rank);
     }
 
@@ -258,7 +265,7 @@ impl Fold<'_> {
         self.state.has_value |= !self.state.has_gaps && self.state.most > 0;
     }
 
-    /// Returns whether a value exists and differs from the others.
+    /// For `DISTINCT`: returns whether a value exists and differs from the earlier ones.
     fn as_new_value(&mut self, value: &Cell, exists: Truth) -> Truth {
         let mut value = match value {
             Cell::Exact(value) => value.clone(),
@@ -311,7 +318,8 @@ impl Fold<'_> {
         if call.function == Aggregate::Minimum { order.is_gt() } else { order.is_lt() }
     }
 
-    /// Returns the bounds of a cell, first the one that `MIN` or `MAX` likes least.
+    /// Returns the bounds of a cell, beginning with the one that is furthest from winning `MIN` or
+    /// `MAX`.
     fn worst_and_best<'c>(&self, cell: &'c Cell) -> Option<[&'c Value; 2]> {
         let [low, high] = cell.exact().map(|value| [value; 2]).or_else(|| cell.bounds())?;
         Some(if self.aggregator.call.function == Aggregate::Minimum {
@@ -321,12 +329,14 @@ impl Fold<'_> {
         })
     }
 
+    /// Keeps the values that can still be the result of `MIN` or `MAX`.
     fn add_extreme(&mut self, value: Cell, exists: &Truth) {
         let mut items = std::mem::take(&mut self.state.items);
         let can_win = |fold: &Self, cell: &Cell| {
             fold.worst_and_best(cell).is_none_or(|[_, best]| !fold.is_beaten(best))
         };
-        if let Some([worst, _]) = self.worst_and_best(&value).filter(|_| *exists == Truth::Yes)
+        if let Some([worst, _]) = self.worst_and_best(&value)
+            && *exists == Truth::Yes
             && !self.is_beaten(worst)
             && self.state.reached.as_ref() != Some(worst)
         {
@@ -386,7 +396,9 @@ impl Fold<'_> {
     fn average(&self, counts: [i64; 2]) -> Cell {
         let (sum, aggregator) = (self.sum(), self.aggregator);
         let divide = |sum, count| average(sum, count, aggregator.sum_type(), aggregator.call.ty);
-        if let Some(sum) = sum.exact().filter(|_| counts[0] == counts[1]) {
+        if let Some(sum) = sum.exact()
+            && counts[0] == counts[1]
+        {
             return Cell::Exact(divide(sum, counts[0]));
         }
         let Some(sums) = sum.bounds() else { return Cell::any(self.origin()) };
@@ -395,6 +407,7 @@ impl Fold<'_> {
         Cell::between(corners[0].clone(), corners[3].clone(), self.origin())
     }
 
+    /// Replaces the values that cannot win `MIN` or `MAX` by the one that is certainly reached.
     fn without_beaten(&self, cell: Cell) -> Cell {
         let Some(reached) = &self.state.reached else { return cell };
         let limited =
@@ -445,6 +458,7 @@ impl Fold<'_> {
             }
             _ => cast::list(values.cloned()),
         };
+        // Different values of the same rank can be listed in any order.
         let mut pairs = items.iter().zip(items.iter().skip(1));
         match pairs.any(|((a, a_rank), (b, b_rank))| a_rank == b_rank && a != b) {
             true => Cell::open(Possible::Permutation(listed), self.origin()),

@@ -1,4 +1,7 @@
-//! Scalar expressions over cells that can be open.
+//! Evaluates scalar expressions over cells that may allow several values (*open* cells).
+//!
+//! Part of the reference evaluator. A formula evaluates exact cells directly, tries every
+//! combination of values if there are few, and otherwise computes with bounds (see `ranges`).
 
 use std::cell::RefCell;
 
@@ -10,10 +13,11 @@ use stormglass_sql_functions::types::SqlType;
 use stormglass_sql_syntax::TextRange;
 
 use super::ranges::WideCall;
+use crate::batch_result::ClockRange;
 use crate::cell::{Cell, NULL, OpenCause, Origin, Possible, combinations};
 use crate::line::Truth;
-use crate::meaning::ClockRange;
 
+/// A bound expression, prepared for evaluation over cells.
 #[derive(Clone, Debug)]
 pub(super) struct Formula {
     /// Refers to columns by their position in `columns`.
@@ -98,8 +102,8 @@ impl Formula {
             .map_or_else(|error| Cell::failed(error, &self.location), Cell::Exact)
     }
 
-    /// Evaluates an expression for each row that the cells can be, if these are few. A row for
-    /// which it fails cannot be that of a job that finishes.
+    /// Evaluates an expression for each combination of the cells' values, if there are few.
+    /// Combinations on which it fails are left out: a job that finishes cannot have seen them.
     fn try_choices(&self, expression: &Expression, cells: &[Cell]) -> Option<Cell> {
         let rows = combinations(cells)?;
         let Some(origin) = cells.iter().filter_map(Cell::origin).max() else {
@@ -157,14 +161,15 @@ impl Formula {
     }
 }
 
-/// Returns the result of the first case whose condition is true.
+/// Returns the result of the first case whose condition is true, united with the results of the
+/// earlier cases that may be true.
 fn first_case(cases: impl Iterator<Item = (Truth, Cell)>, otherwise: &Cell) -> Cell {
-    let (mut results, mut doubt) = (Vec::new(), None::<Origin>);
-    let all = cases.chain([(Truth::Yes, otherwise.clone())]);
-    for (condition, result) in all.filter(|(condition, _)| *condition != Truth::No) {
+    let (mut results, mut uncertainty) = (Vec::new(), None::<Origin>);
+    let branches = cases.chain([(Truth::Yes, otherwise.clone())]);
+    for (condition, result) in branches.filter(|(condition, _)| *condition != Truth::No) {
         results.push(result);
         let Truth::Maybe(origin) = condition else { break };
-        doubt = doubt.max(Some(origin));
+        uncertainty = uncertainty.max(Some(origin));
     }
-    doubt.map_or_else(|| results[0].clone(), |origin| Cell::union(&results, &origin))
+    uncertainty.map_or_else(|| results[0].clone(), |origin| Cell::union(&results, &origin))
 }

@@ -1,4 +1,9 @@
-//! The results of one call with `OVER` in one partition.
+//! Evaluates one `OVER` call in one partition, allowing for tied and optional rows.
+//!
+//! Part of the reference evaluator. A `Line` is an expected row that is either *certain* or
+//! optional, and whose cells are *open* if they allow several values. A `Block` is a run of sorted
+//! lines whose order among themselves is unknown. They are *peers* if their sort keys are certainly
+//! equal.
 
 use std::ops::Range;
 
@@ -79,6 +84,8 @@ impl<'a> Frames<'a> {
         self.sorted.certain_before[range.end] - self.sorted.certain_before[range.start]
     }
 
+    /// Returns the range of `RANK` or `DENSE_RANK` for each line. The lower bound counts only
+    /// certain lines.
     fn ranks(&self) -> Vec<Cell> {
         let is_dense = self.aggregator.call.function == Aggregate::DenseRank;
         let (mut results, mut least, mut most) = (Vec::new(), 1, 0);
@@ -95,22 +102,27 @@ impl<'a> Frames<'a> {
         results
     }
 
-    /// Returns the `earlier` blocks with a line that can be at most `rows` before one of `own`.
-    fn within_rows<'b>(&self, earlier: &'b [Block], own: &Block, rows: usize) -> &'b [Block] {
-        &earlier[earlier
-            .partition_point(|block| self.certain_in(block.range.end..own.range.start) >= rows)..]
+    /// Returns the `earlier` blocks with a line that can be at most `rows` before a line of
+    /// `current`.
+    fn within_rows<'b>(&self, earlier: &'b [Block], current: &Block, rows: usize) -> &'b [Block] {
+        &earlier[earlier.partition_point(|block| {
+            self.certain_in(block.range.end..current.range.start) >= rows
+        })..]
     }
 
-    fn lags(&self, earlier: &[Block], own: &Block, offset: usize) -> Vec<Cell> {
-        let near = self.within_rows(earlier, own, offset).iter().chain([own]);
-        let far_enough = near.filter(|block| own.range.end - block.range.start > offset);
+    /// Returns the result of `LAG` for each line of `current`: any line that can be `offset` rows
+    /// before it, or the default.
+    fn lags(&self, earlier: &[Block], current: &Block, offset: usize) -> Vec<Cell> {
+        let near = self.within_rows(earlier, current, offset).iter().chain([current]);
+        let far_enough = near.filter(|block| current.range.end - block.range.start > offset);
         let lines = far_enough.flat_map(|block| &self.sorted.lines[block.range.clone()]);
         let mut values = Vec::from_iter(lines.map(|line| self.argument(line)));
-        if self.certain_in(0..own.range.start) < offset {
-            values
-                .extend(self.sorted.lines[own.range.clone()].iter().map(|line| self.default(line)));
+        if self.certain_in(0..current.range.start) < offset {
+            values.extend(
+                self.sorted.lines[current.range.clone()].iter().map(|line| self.default(line)),
+            );
         }
-        vec![Cell::union(&values, &self.sorted.origin); own.range.len()]
+        vec![Cell::union(&values, &self.sorted.origin); current.range.len()]
     }
 
     fn maybe(&self) -> Truth {
@@ -126,12 +138,14 @@ impl<'a> Frames<'a> {
         }
     }
 
+    /// Returns the aggregate over the frame of each line. An unbounded frame keeps one fold across
+    /// all blocks, and a bounded one starts a new fold for each.
     fn aggregates(&self, blocks: &[Block]) -> Vec<Cell> {
         let lines = &self.sorted.lines;
         let times =
             lines.iter().map(|line| line.cells[self.time].as_int()).collect::<Option<Vec<_>>>();
         let (mut results, mut fold) = (Vec::new(), self.aggregator.start());
-        for (at, own) in blocks.iter().enumerate() {
+        for (index, current) in blocks.iter().enumerate() {
             // Whether the block is in the frames of the next one, if `fold` is not started again.
             let mut stays = Truth::Yes;
             match (self.extent, &times) {
@@ -139,61 +153,64 @@ impl<'a> Frames<'a> {
                 (Extent::Range(Some(_)), None) => stays = self.maybe(),
                 (Extent::Range(Some(length)), Some(times)) => {
                     let is_old = |block: &Block| {
-                        (times[own.range.start] - times[block.range.start]).abs() > length
+                        (times[current.range.start] - times[block.range.start]).abs() > length
                     };
                     fold = self.aggregator.start();
-                    for block in &blocks[blocks[..at].partition_point(is_old)..at] {
+                    for block in &blocks[blocks[..index].partition_point(is_old)..index] {
                         self.add(&mut fold, block, &Truth::Yes);
                     }
                 }
                 (Extent::Rows(Some(rows)), _) => {
-                    fold = self.preceding_rows(&blocks[..at], own, rows)
+                    fold = self.preceding_rows(&blocks[..index], current, rows)
                 }
             }
-            let is_whole =
-                own.range.len() == 1 || own.are_peers && matches!(self.extent, Extent::Range(_));
+            // If all lines of the block are certain and have the same frame, one result serves them
+            // all.
+            let is_whole = current.range.len() == 1
+                || current.are_peers && matches!(self.extent, Extent::Range(_));
             let is_shared = is_whole
                 && stays == Truth::Yes
-                && self.certain_in(own.range.clone()) == own.range.len();
+                && self.certain_in(current.range.clone()) == current.range.len();
             if !is_shared {
-                results.extend(self.of_each_line(&fold, own));
+                results.extend(self.of_each_line(&fold, current));
             }
-            self.add(&mut fold, own, &stays);
+            self.add(&mut fold, current, &stays);
             if is_shared {
-                results.resize(own.range.end, fold.result());
+                results.resize(current.range.end, fold.result());
             }
         }
         results
     }
 
-    fn preceding_rows(&self, earlier: &[Block], own: &Block, rows: usize) -> Fold<'a> {
+    /// Returns a fold over the earlier lines that can be in a `ROWS` frame of `current`.
+    fn preceding_rows(&self, earlier: &[Block], current: &Block, rows: usize) -> Fold<'a> {
         let mut fold = self.aggregator.start();
-        for block in self.within_rows(earlier, own, rows) {
-            let is_inside = own.range.end - 1 - block.range.start <= rows;
+        for block in self.within_rows(earlier, current, rows) {
+            let is_inside = current.range.end - 1 - block.range.start <= rows;
             self.add(&mut fold, block, &if is_inside { Truth::Yes } else { self.maybe() });
         }
         fold
     }
 
     /// Returns the results of a block whose lines can have different frames.
-    fn of_each_line(&self, before: &Fold<'_>, own: &Block) -> Vec<Cell> {
-        let has_peers = own.are_peers && matches!(self.extent, Extent::Range(_));
+    fn of_each_line(&self, before: &Fold<'_>, block: &Block) -> Vec<Cell> {
+        let has_peers = block.are_peers && matches!(self.extent, Extent::Range(_));
         let is_inside = if has_peers { Truth::Yes } else { self.maybe() };
         let result = |current: Option<usize>| {
             let mut fold = before.clone();
-            for at in own.range.clone() {
-                let line = &self.sorted.lines[at];
-                let exists = if Some(at) == current {
+            for index in block.range.clone() {
+                let line = &self.sorted.lines[index];
+                let exists = if Some(index) == current {
                     Truth::Yes
                 } else {
                     line.exists().and(is_inside.clone())
                 };
-                fold.add(line, exists, own.range.start);
+                fold.add(line, exists, block.range.start);
             }
             fold.result()
         };
-        match own.range.len() {
-            ..=MAX_CHOICES => own.range.clone().map(Some).map(result).collect(),
+        match block.range.len() {
+            ..=MAX_CHOICES => block.range.clone().map(Some).map(result).collect(),
             count => vec![result(None); count],
         }
     }

@@ -1,4 +1,7 @@
-//! `FROM`: tables, views, and the kinds of joins.
+//! Evaluates `FROM`: tables, views, and each kind of join.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values.
 
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::types::SqlType;
@@ -19,16 +22,19 @@ use crate::line::{Lane, Line};
 
 /// Applies the aliases of an item of `FROM`.
 pub(super) fn aliased(grid: Grid, source: &TableRef) -> Grid {
-    let own = if let TableRefKind::Table(name, _) = &source.kind { Some(name) } else { None };
-    grid.renamed(source.alias.as_ref().or(own), &source.columns)
+    let table_name =
+        if let TableRefKind::Table(name, _) = &source.kind { Some(name) } else { None };
+    grid.renamed(source.alias.as_ref().or(table_name), &source.columns)
 }
 
 impl Context<'_> {
+    /// Joins the items of `FROM` from left to right, starting from one empty row.
     pub(super) fn joined_sources(&self, select: &Select) -> Evaluated<Grid> {
         let filter = select.filter.as_ref().map(conjuncts).unwrap_or_default();
         let mut grid = Grid { lines: vec![self.literal_line(Vec::new())], ..Grid::default() };
         for (at, clause) in select.from.iter().enumerate() {
-            // A row that is removed early must not make a join pad another.
+            // `WHERE` is applied during the join only if no outer join would then pad a row that
+            // has lost its partner.
             let is_inner =
                 !clause.keeps_left && !select.from[at..].iter().any(|later| later.keeps_right);
             let early = if is_inner { &filter[..] } else { &[] };
@@ -68,11 +74,14 @@ impl Context<'_> {
         Ok(aliased(grid, source))
     }
 
+    /// Resolves a name to a common table expression, a view or a table, and evaluates it.
     fn named(&self, name: &Ident) -> Evaluated<Grid> {
         let position = name.location.start;
         let view_path = &[self.view_path, &[position]].concat();
         let common = self.with.iter().rposition(|(other, ..)| other.name == name.name);
-        if let Some(at) = common.filter(|_| !self.written.qualified.contains(&position)) {
+        if let Some(at) = common
+            && !self.written.qualified.contains(&position)
+        {
             let (_, columns, query) = self.with[at];
             return Ok(Context { with: &self.with[..at], view_path, ..*self }
                 .query(query)?
@@ -112,7 +121,7 @@ impl Context<'_> {
             Some(index) => Ok(index),
             None => unsupported(
                 &name.location,
-                &format!("`{}` is no table", name.name),
+                &format!("`{}` is not a table", name.name),
                 "name the table itself",
             ),
         }
@@ -131,6 +140,8 @@ impl Context<'_> {
         }
     }
 
+    /// Evaluates `FOR SYSTEM_TIME AS OF`: a temporal join for an event time, and otherwise a
+    /// look-up join.
     fn join_as_of(
         &self,
         mut left: Grid,
@@ -158,6 +169,8 @@ impl Context<'_> {
         Join::new(*self, clause, left, &versions)?.with_versions(versions.lines, time)
     }
 
+    /// Evaluates a look-up join. If a schedule orders all changes, each left line joins the rows
+    /// that are valid at its step. Otherwise it can find any version.
     fn look_up(
         &self,
         mut left: Grid,

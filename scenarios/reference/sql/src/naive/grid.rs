@@ -1,4 +1,8 @@
-//! A grid is an intermediate result: lines with named columns.
+//! A *grid* is an intermediate result of the reference evaluator: named columns and expected rows
+//! (*lines*).
+//!
+//! A line has a cell per column. A cell can allow several values, and a line can be optional, where
+//! the query does not determine the result.
 
 use stormglass_sql_functions::column::Column;
 use stormglass_sql_functions::types::SqlType;
@@ -13,7 +17,7 @@ use crate::line::{Line, Truth};
 pub(super) struct Grid {
     pub(super) scope: Scope,
     pub(super) lines: Vec<Line>,
-    /// Whether the stream of this result can have had other rows, which it has retracted.
+    /// Whether the streaming form of this result may have emitted other rows and retracted them.
     pub(super) has_updates: bool,
 }
 
@@ -30,16 +34,16 @@ impl Grid {
         self.scope.0.iter().map(|(_, column)| column)
     }
 
-    pub(super) fn column(&self, at: usize) -> &Column {
-        let (_, column) = &self.scope.0[at];
+    pub(super) fn column(&self, index: usize) -> &Column {
+        let (_, column) = &self.scope.0[index];
         column
     }
 
     /// Names the table and its leading columns.
     pub(super) fn renamed(mut self, table: Option<&Ident>, names: &[Ident]) -> Grid {
-        for (at, (qualifier, column)) in self.scope.0.iter_mut().enumerate() {
+        for (index, (qualifier, column)) in self.scope.0.iter_mut().enumerate() {
             *qualifier = table.map(|table| table.name.clone());
-            if let Some(name) = names.get(at) {
+            if let Some(name) = names.get(index) {
                 column.name.clone_from(&name.name);
             }
         }
@@ -77,21 +81,22 @@ impl Grid {
     }
 
     pub(super) fn filter(&mut self, conditions: &[Formula]) {
-        let kept = |line: Line| {
+        let apply_conditions = |line: Line| {
             let truth = all_hold(conditions, &line.cells);
             line.provided(truth)
         };
-        self.lines = std::mem::take(&mut self.lines).into_iter().filter_map(kept).collect();
+        self.lines =
+            std::mem::take(&mut self.lines).into_iter().filter_map(apply_conditions).collect();
     }
 
     /// Removes the lines whose event time an outer join has padded. No watermark releases them.
     pub(super) fn remove_timeless(&mut self, time: usize) {
-        let kept = |mut line: Line| {
+        let require_time = |mut line: Line| {
             let has_time = Truth::is_not_null(&line.cells[time]);
             line.cells[time] = line.cells[time].without_null();
             line.provided(has_time)
         };
-        self.lines = std::mem::take(&mut self.lines).into_iter().filter_map(kept).collect();
+        self.lines = std::mem::take(&mut self.lines).into_iter().filter_map(require_time).collect();
     }
 
     pub(super) fn project(&mut self, formulas: &[Formula], scope: Scope) {

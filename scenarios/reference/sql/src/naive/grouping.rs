@@ -1,4 +1,9 @@
-//! `GROUP BY`, with grouping sets and group windows.
+//! Evaluates `GROUP BY`, with grouping sets and group windows.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values. Fixed windows
+//! can be *pending*: lines are then not copied into each window, and a window is aggregated as a
+//! range of lines sorted by time.
 
 use std::cell::OnceCell;
 use std::ops::Range;
@@ -22,7 +27,7 @@ use crate::line::{Line, Truth};
 
 const GROUP_WINDOWS: [&str; 3] = ["TUMBLE", "HOP", "SESSION"];
 
-/// The result of aggregates without keys over no rows. A stream has none.
+/// What a global aggregate returns for an empty input. In streaming mode it returns no row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum EmptyInput {
     NoRow,
@@ -191,7 +196,8 @@ fn bind_keys(select: &Select, input: &mut Grouped<'_>) -> Evaluated<Vec<Vec<usiz
     })
 }
 
-/// Binds a call of a function without code over columns that are not grouped.
+/// Binds a call of a user-defined function without code if it reads columns that are not grouped,
+/// which shows that it is an aggregate.
 fn user_aggregate(expr: &Expr, input: &Grouped<'_>) -> Option<Expression> {
     let ExprKind::UserCall(.., None) = expr.kind else { return None };
     input.names.bind(expr, &input.scope).ok().filter(|call| call.over_keys(&input.keys).is_none())
@@ -213,7 +219,8 @@ impl Grouping<'_> {
                 let column = Expression::column(groups.declare(call.ty), call.ty);
                 let mut aggregator = self.context.aggregator(call, &expr.location);
                 if self.aggregators.iter().any(|earlier| earlier.call == aggregator.call) {
-                    // A sum that is written twice wraps once.
+                    // A sum that the query repeats is counted only once among the sums that wrap
+                    // around.
                     aggregator.losses = Default::default();
                 }
                 self.aggregators.push(aggregator);
@@ -221,14 +228,14 @@ impl Grouping<'_> {
             };
             if let Some(call) = as_call(expr) {
                 results.push((expr, add(input.names.bind_aggregate(call, &input.scope)?)));
-            } else if let Some(Expression { node: Node::Call(stand_in, args), ty }) =
+            } else if let Some(Expression { node: Node::Call(stub, args), ty }) =
                 user_aggregate(expr, input)
             {
-                // The stand-in of an aggregate takes the number of values of each argument.
+                // The stub of an aggregate takes the number of values of each argument.
                 let count = |arg| add(AggregateCall::new(Aggregate::Count, arg, SqlType::BigInt));
                 results.push((
                     expr,
-                    Expression::call(stand_in, args.into_iter().map(count).collect(), ty),
+                    Expression::call(stub, args.into_iter().map(count).collect(), ty),
                 ));
             }
         }
@@ -270,7 +277,8 @@ impl Grouping<'_> {
         }
     }
 
-    /// Whether each group lies in one window, and nothing but its keys reads that window.
+    /// Whether pending windows can be aggregated without copying lines: each group lies in one
+    /// window, and nothing but its keys reads that window.
     fn can_skip_copies(&self, rows: &Windowed, keys: &[Expression], sets: &[Vec<usize>]) -> bool {
         let Some(windows) = &rows.pending else { return true };
         let is_window = |at: usize| windows.columns.contains(&at);
@@ -283,14 +291,18 @@ impl Grouping<'_> {
             && rows.grid.lines.iter().all(|line| windows.local_time(line).is_some())
     }
 
+    /// Returns the groups of one grouping set. `windows` are the pending windows, if any.
     fn of_set(&self, set: &[usize], lines: Vec<Line>, windows: Option<&FixedWindows>) -> Vec<Line> {
+        // The keys that come from the lines. `in_window` fills in those of the window later.
         let mut filled = set.to_vec();
-        filled.retain(|at| windows.is_none_or(|it| !it.columns.contains(&self.key_columns[*at])));
+        filled.retain(|at| {
+            windows.is_none_or(|windows| !windows.columns.contains(&self.key_columns[*at]))
+        });
         let key = Vec::from_iter(filled.iter().map(|at| self.key_columns[*at]));
         let mut visited = vec![Visited::default(); self.aggregators.len()];
         if set.is_empty() && self.empty_input == EmptyInput::OneRow {
-            let (all, part) = (0..lines.len(), Part { lines, mixed: None });
-            let results = self.aggregate(&part, all, &mut visited, EmptyInput::OneRow);
+            let (whole_range, part) = (0..lines.len(), Part { lines, mixed: None });
+            let results = self.aggregate(&part, whole_range, &mut visited, EmptyInput::OneRow);
             return vec![self.group_line(set, &filled, Line::default(), &results)];
         }
         let mut groups = Vec::new();
@@ -307,6 +319,7 @@ impl Grouping<'_> {
                 groups.extend(of_range(0..part.lines.len()));
                 continue;
             };
+            // Consecutive windows with the same lines share one result.
             for same_lines in ranges.chunk_by(|(_, a), (_, b)| a == b) {
                 let (_, range) = &same_lines[0];
                 self.aggregators.iter().for_each(|call| call.copies.set(same_lines.len() as u64));
@@ -332,10 +345,11 @@ impl Grouping<'_> {
         for key in set.iter().filter(|key| windows.columns.contains(&self.key_columns[**key])) {
             group.cells[*key] = cells[self.key_columns[*key] - windows.columns.start].clone();
         }
-        windows.doubt_if_open(group, cells)
+        windows.uncertain_if_open(group, cells)
     }
 
-    /// `visited` has an entry for each aggregator, and belongs to the part.
+    /// Returns the result of each aggregator over a range of the lines of `part`. `visited` holds
+    /// the previous range of each aggregator in this part.
     fn aggregate(
         &self,
         part: &Part,
@@ -359,7 +373,7 @@ impl Grouping<'_> {
                 let is_implied = lines.len() == 1 && empty_input == EmptyInput::NoRow;
                 fold.add(
                     line,
-                    Truth::unless(mixed.max(line.doubt.as_ref()).filter(|_| !is_implied)),
+                    Truth::unless(mixed.max(line.uncertainty.as_ref()).filter(|_| !is_implied)),
                     0,
                 );
             }
@@ -371,7 +385,8 @@ impl Grouping<'_> {
         self.aggregators.iter().zip(visited).map(result).collect()
     }
 
-    /// `key` has the cells of the keys in `filled`, a part of `set`. The other keys are null.
+    /// Builds the line of a group: keys, results and `GROUPING` masks. `key` has the cells of the
+    /// keys in `filled`, a part of `set`. The other keys are null.
     fn group_line(&self, set: &[usize], filled: &[usize], key: Line, results: &[Cell]) -> Line {
         let mut cells = Vec::with_capacity(self.key_columns.len() + results.len());
         cells.resize(self.key_columns.len(), NULL);

@@ -1,6 +1,10 @@
-//! Finds the right lines that match a left line, without trying all pairs.
+//! An index that finds the right rows of a join that match a left row, without trying all pairs.
 //!
-//! Equalities and comparisons of times only narrow the search. All conditions decide.
+//! Equalities and time comparisons only narrow the search. The full condition decides each match.
+//!
+//! Part of the reference evaluator. A `Line` is an expected row that is either *certain* or
+//! optional, and whose cells are *open* if they allow several values. Right lines are put into a
+//! bucket for each key that they can have, and sorted by time within it.
 
 use std::collections::BTreeMap;
 
@@ -55,6 +59,8 @@ struct SideComparison {
     results: [bool; 3],
 }
 
+/// Recognizes a comparison of a left with a right operand. The first `width` columns are the left
+/// ones.
 fn side_comparison(condition: &Expression, width: usize) -> Option<SideComparison> {
     let Node::Call(operation, args) = &condition.node else { return None };
     if let (Operation::Not, Node::Call(Operation::IsDistinct, both)) =
@@ -64,19 +70,19 @@ fn side_comparison(condition: &Expression, width: usize) -> Option<SideCompariso
     }
     let Operation::Compare(mut results) = *operation else { return None };
     let (mut left, mut right) = (&args[0], &args[1]);
-    if left.reads_column(&|at| at >= width) {
+    if left.reads_column(&|column| column >= width) {
         (left, right) = (right, left);
         results.reverse();
     }
-    if left.reads_column(&|at| at >= width)
-        || right.reads_column(&|at| at < width)
+    if left.reads_column(&|column| column >= width)
+        || right.reads_column(&|column| column < width)
         || left.ty.is_nested()
     {
         return None;
     }
     Some(SideComparison {
         left: left.clone(),
-        right: right.remap_columns(&|at| at - width),
+        right: right.remap_columns(&|column| column - width),
         results,
     })
 }
@@ -87,7 +93,8 @@ fn time_bounds(cell: &Cell) -> [i64; 2] {
 }
 
 impl Context<'_> {
-    /// In the conditions, the right columns follow `width` left ones.
+    /// Builds the index over `right`. In the conditions, the right columns follow `width` left
+    /// ones.
     pub(super) fn join_index<'l>(
         &self,
         right: &'l [Line],
@@ -102,6 +109,7 @@ impl Context<'_> {
             let left = self.formula(&comparison.left, location);
             let value = self.formula(&comparison.right, location);
             let [if_less, _, if_greater] = comparison.results;
+            // An equality becomes part of the key, and an inequality of times becomes a limit.
             if !if_less && !if_greater {
                 left_key.push(left);
                 right_key.push(value);
@@ -125,23 +133,24 @@ impl Context<'_> {
 
 impl JoinIndex<'_> {
     fn fill(&mut self, key: &[Formula]) {
-        for (at, line) in self.right.iter().enumerate() {
+        for (index, line) in self.right.iter().enumerate() {
             match combinations(&eval_all(key, &line.cells)) {
                 Some(keys) => keys
                     .into_iter()
-                    .for_each(|key| self.buckets.entry(key).or_default().lines.push(at)),
-                None => self.unkeyed.push(at),
+                    .for_each(|key| self.buckets.entry(key).or_default().lines.push(index)),
+                None => self.unkeyed.push(index),
             }
         }
         let Some(first) = self.limits.first() else { return };
         for Bucket { lines, limits } in self.buckets.values_mut() {
-            lines.sort_by_key(|at| first.times[*at]);
+            lines.sort_by_key(|index| first.times[*index]);
             let is_sorted =
-                |limit: &usize| lines.is_sorted_by_key(|at| self.limits[*limit].times[*at]);
+                |limit: &usize| lines.is_sorted_by_key(|index| self.limits[*limit].times[*index]);
             limits.extend((0..self.limits.len()).filter(is_sorted));
         }
     }
 
+    /// Narrows a bucket by binary search to the lines whose times can match the left row.
     fn within_limits<'b>(&self, bucket: &'b Bucket, left: &[Cell]) -> &'b [usize] {
         bucket.limits.iter().map(|at| &self.limits[*at]).fold(&bucket.lines, |lines, limit| {
             let [low, high] = time_bounds(&limit.left.eval(left));
@@ -176,7 +185,7 @@ impl JoinIndex<'_> {
         self.candidates(left).into_iter().filter_map(partner).collect()
     }
 
-    /// Returns the lines of partners, as far as they match.
+    /// Returns the lines of partners. A line is optional if it is not certain to match.
     pub(super) fn lines(&self, partners: Vec<Partner>) -> Vec<Line> {
         let line = |Partner { at, matches }| self.right[at].clone().provided(matches);
         partners.into_iter().filter_map(line).collect()

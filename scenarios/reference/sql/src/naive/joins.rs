@@ -1,4 +1,8 @@
-//! Joins. An interval join and a window join are ordinary ones.
+//! Evaluates joins. Interval joins and window joins are evaluated as ordinary joins.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values. A *partner* is a
+//! matching line of the other side.
 
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::{AT_LEAST, EQUAL, Expression, Operation};
@@ -29,6 +33,8 @@ pub(super) struct Join<'a> {
     emits_padded: Truth,
 }
 
+/// Returns the columns of `USING`. An empty list, as in a natural join, means all names that both
+/// sides have.
 fn using_columns(
     clause: &JoinClause,
     left: &Scope,
@@ -105,9 +111,12 @@ impl<'a> Join<'a> {
             self.emit(&line, index.lines(partners))?;
         }
         let padding = Line::new(self.padding[..width].to_vec());
-        for (line, is_matched) in right.iter().zip(matched).filter(|_| self.clause.keeps_right) {
-            let is_alone = line.exists().and(is_matched.negated()).and(self.emits_padded.clone());
-            self.result.lines.extend(padding.extended(&line.cells).provided(is_alone));
+        if self.clause.keeps_right {
+            for (line, is_matched) in right.iter().zip(matched) {
+                let is_alone =
+                    line.exists().and(is_matched.negated()).and(self.emits_padded.clone());
+                self.result.lines.extend(padding.extended(&line.cells).provided(is_alone));
+            }
         }
         Ok(self.finish())
     }
@@ -124,6 +133,7 @@ impl<'a> Join<'a> {
             Expression::predicate(operation, both.into())
         };
         let less = Operation::Compare([true, false, false]);
+        // The validity is now in two extra columns: require `start <= time < end`.
         self.conditions.splice(..0, [compare(AT_LEAST, width), compare(less, width + 1)]);
         let location = &self.clause.source.location;
         let index = self.context.join_index(&right, &self.conditions, left_width, location);
@@ -135,7 +145,7 @@ impl<'a> Join<'a> {
             if let Truth::Maybe(origin) = Line::any_exists(&valid)
                 && !is_lookup
             {
-                valid = vec![Line::merged(&valid, &origin).doubted(&origin)];
+                valid = vec![Line::merged(&valid, &origin).with_uncertainty(&origin)];
             }
             self.emit(&line, valid)?;
         }
@@ -158,6 +168,8 @@ impl<'a> Join<'a> {
         Ok(self.finish())
     }
 
+    /// Adds a left line joined with each partner. An outer join also adds the padded line if there
+    /// may be no partner.
     fn emit(&mut self, line: &Line, mut partners: Vec<Line>) -> Evaluated<()> {
         let padding = || Line::new(self.padding[self.left.width()..].to_vec());
         match Line::any_exists(&partners) {
@@ -165,7 +177,7 @@ impl<'a> Join<'a> {
                 if self.clause.keeps_left
                     && let Truth::Maybe(origin) = &self.emits_padded =>
             {
-                partners.push(padding().doubted(origin))
+                partners.push(padding().with_uncertainty(origin))
             }
             Truth::No if self.clause.keeps_left => partners.push(padding()),
             // One row is certain: the first partner that exists, or the padding.

@@ -1,7 +1,12 @@
 //! Finds the matches of a pattern in one partition, for each order of tied rows.
 //!
-//! Two rules are Flink's and not the standard's: a greedy variable never gives a row back, and a
-//! match waits until no attempt that began earlier can complete.
+//! Two rules follow Flink rather than the SQL standard: a greedy variable never gives a row back,
+//! and a match waits until no attempt that began earlier can complete.
+//!
+//! Part of the reference evaluator. The input is sorted *lines* (rows that may be optional), in
+//! *blocks* whose internal order is unknown. The matcher follows one `State` for each order and
+//! each choice of optional lines. A match is *certain* if every state has it, and *possible* if
+//! some state does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -111,6 +116,8 @@ fn is_greedy(variable: &Variable) -> bool {
     !variable.reluctant && variable.max != Some(1) && variable.max != Some(variable.min)
 }
 
+/// Adds a state after dropping the lines that no attempt needs. If an equal state exists, only the
+/// matches that both have are kept.
 fn add_state(states: &mut States, mut state: State, matches: BTreeSet<Match>) {
     let needed = oldest(&state.partial).max(oldest(&state.complete)).unwrap_or(0);
     state.read.drain(..state.read.len() - needed);
@@ -130,6 +137,8 @@ impl Matcher<'_> {
             states = next;
             self.settle(&mut states);
         }
+        // At the end of the input, partial attempts time out, which releases the matches that wait
+        // for them.
         if self.within.is_some() {
             for (state, matches) in std::mem::take(&mut states) {
                 if self.may_never_expire(&state) {
@@ -151,13 +160,15 @@ impl Matcher<'_> {
         })
     }
 
-    /// Makes the matches certain that all states have.
+    /// Moves the matches that all states have to the certain ones.
     fn settle(&mut self, states: &mut States) {
         let common = states.values().cloned().reduce(|a, b| &a & &b).unwrap_or_default();
         states.values_mut().for_each(|matches| *matches = &*matches - &common);
         self.found.certain.extend(common);
     }
 
+    /// Reads the lines of a block in every order, and each optional one both as present and as
+    /// absent.
     fn read_block(&mut self, before: States, unread: Vec<usize>) -> Option<States> {
         let mut states = States::new();
         for (mut state, matches) in before {
@@ -205,7 +216,7 @@ impl Matcher<'_> {
                     lines: state.lines_of(&longer),
                     counts: &longer.counts,
                 });
-                truth.doubt().is_none().then_some(truth == Truth::Yes)
+                truth.uncertainty().is_none().then_some(truth == Truth::Yes)
             };
             let mut partial = Vec::new();
             for variable in self.takers(&before, &fits)? {
@@ -231,7 +242,9 @@ impl Matcher<'_> {
             let count = positions(&attempt.counts, variable).len();
             let has_room = Some(count) != quantifier.max;
             let fits = (has_room || is_greedy(quantifier)) && fits(variable)?;
-            takers.extend((fits && has_room).then_some(variable));
+            if fits && has_room {
+                takers.push(variable);
+            }
             if count < quantifier.min || fits && is_greedy(quantifier) {
                 break;
             }
@@ -264,9 +277,10 @@ impl Matcher<'_> {
                 add_state(states, state, matches);
                 continue;
             };
-            for at in (0..state.complete.len()).filter(|at| state.complete[*at].age == age) {
+            for index in (0..state.complete.len()).filter(|index| state.complete[*index].age == age)
+            {
                 let (mut state, mut matches) = (state.clone(), matches.clone());
-                let attempt = state.complete.remove(at);
+                let attempt = state.complete.remove(index);
                 let max_age = age - self.skipped(&attempt.counts);
                 state.partial.retain(|other| other.age <= max_age);
                 state.complete.retain(|other| other.age <= max_age);

@@ -1,4 +1,8 @@
-//! Binds expressions whose aggregates, `OVER` calls and subqueries are columns already.
+//! Binds expressions whose aggregates, `OVER` calls and subqueries have already been computed as
+//! columns.
+//!
+//! Part of the reference evaluator. It evaluates such parts first, appends their values as columns,
+//! and records them in `Names`. Binding then replaces each part by its column.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
@@ -56,10 +60,11 @@ pub(super) fn bind_aggregate(call: &FunctionCall, binder: &Binder<'_>) -> SqlRes
 /// Returns the value of a constant number, or of an interval in milliseconds.
 pub(super) fn constant(expr: &Expr) -> SqlResult<i64> {
     let number = Scope::default().binder().bind_expr(expr)?.as_literal().and_then(Value::as_int);
-    number.ok_or_else(|| error_at(&expr.location, "this is no constant", "write a literal"))
+    number.ok_or_else(|| error_at(&expr.location, "this is not a constant", "write a literal"))
 }
 
-/// The parser gives one location to all expressions into which it expands a call.
+/// Whether two nodes are the same part of the script. The location alone is not enough, because the
+/// parser gives one location to all expressions into which it expands a call.
 fn is_same(a: &Expr, b: &Expr) -> bool {
     a.location == b.location
         && std::mem::discriminant(&a.kind) == std::mem::discriminant(&b.kind)
@@ -96,11 +101,11 @@ pub(super) fn outputs<'q>(select: &'q Select, order: &'q [SortKey]) -> Vec<&'q E
 
 /// Returns the outermost parts of expressions that are wanted, outside of subqueries.
 pub(super) fn parts<'q>(exprs: &[&'q Expr], is_wanted: &dyn Fn(&Expr) -> bool) -> Vec<&'q Expr> {
-    let (mut pending, mut found) = (exprs.to_vec(), Vec::new());
+    let (mut pending, mut wanted) = (exprs.to_vec(), Vec::new());
     while let Some(expr) = pending.pop() {
-        if is_wanted(expr) { found.push(expr) } else { pending.extend(operands(expr)) }
+        if is_wanted(expr) { wanted.push(expr) } else { pending.extend(operands(expr)) }
     }
-    found
+    wanted
 }
 
 fn window_keys(over: &Over) -> impl Iterator<Item = &Expr> {
@@ -117,8 +122,8 @@ fn operands(expr: &Expr) -> Vec<&Expr> {
         And(both) | Or(both) | Compare(_, both) | Arithmetic(_, both) | IsDistinct(both) => {
             both.iter().collect()
         }
-        Like(all) | Similar(all) | UserCall(_, all, _) => all.iter().collect(),
-        Between(all) => all.iter().collect(),
+        Like(operands) | Similar(operands) | UserCall(_, operands, _) => operands.iter().collect(),
+        Between(operands) => operands.iter().collect(),
         In(operand, list) => list.iter().chain([&**operand]).collect(),
         Case { operand, when, otherwise } => {
             let cases = when.iter().flat_map(|(condition, result)| [condition, result]);

@@ -1,4 +1,8 @@
-//! Sorts lines as far as their order is determined.
+//! Sorts expected rows (*lines*) as far as the query determines their order. Tied rows form blocks.
+//!
+//! Part of the reference evaluator. A line is *certain* or optional, and a cell is *open* if it
+//! allows several values, so a sort key can be a range. The order of arrival is known only within a
+//! *lane*, such as a Kafka partition.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -82,16 +86,20 @@ impl SortColumn {
         };
         let mut sorted = Vec::from_iter(spans.iter().zip(lines.iter_mut().map(std::mem::take)));
         sorted.sort_by(|([a, _], _), ([b, _], _)| self.compare(a, b));
+        // Lines whose key ranges overlap share a block. `reach` is the furthest end of a range in
+        // the current block.
         let (mut blocks, mut reach) = (Vec::<Block>::new(), &Value::Null);
-        for (at, ([first, last], line)) in sorted.into_iter().enumerate() {
-            lines[at] = line;
+        for (index, ([first, last], line)) in sorted.into_iter().enumerate() {
+            lines[index] = line;
             let are_peers = first == last && !self.is_arrival;
-            if let Some(block) = blocks.last_mut().filter(|_| self.compare(first, reach).is_le()) {
+            if let Some(block) = blocks.last_mut()
+                && self.compare(first, reach).is_le()
+            {
                 block.range.end += 1;
                 block.are_peers &= are_peers;
                 reach = std::cmp::max_by(reach, last, |a, b| self.compare(a, b));
             } else {
-                blocks.push(Block { range: at..at + 1, are_peers });
+                blocks.push(Block { range: index..index + 1, are_peers });
                 reach = last;
             }
         }
@@ -109,10 +117,15 @@ pub(super) struct SortedLines {
     first_key: Option<SortColumn>,
 }
 
+/// Sorts a block by the first key, and each resulting block of peers by the later keys. Appends the
+/// final blocks.
 fn sort(lines: &mut [Line], block: Block, keys: &[SortColumn], blocks: &mut Vec<Block>) {
     let can_split = block.are_peers && block.range.len() > 1;
     let Some((key, later_keys)) = keys.split_first().filter(|_| can_split) else {
-        return blocks.extend((!block.range.is_empty()).then_some(block));
+        if !block.range.is_empty() {
+            blocks.push(block);
+        }
+        return;
     };
     let offset = block.range.start;
     for Block { range, are_peers } in key.split(&mut lines[block.range]) {
@@ -123,8 +136,8 @@ fn sort(lines: &mut [Line], block: Block, keys: &[SortColumn], blocks: &mut Vec<
 
 impl SortedLines {
     pub(super) fn new(mut lines: Vec<Line>, keys: &[SortColumn], location: &TextRange) -> Self {
-        let (all, mut blocks) = (Block { range: 0..lines.len(), are_peers: true }, Vec::new());
-        sort(&mut lines, all, keys, &mut blocks);
+        let (whole, mut blocks) = (Block { range: 0..lines.len(), are_peers: true }, Vec::new());
+        sort(&mut lines, whole, keys, &mut blocks);
         let mut certain_before = vec![0];
         for (at, line) in lines.iter().enumerate() {
             certain_before.push(certain_before[at] + usize::from(line.is_certain()));
@@ -133,7 +146,8 @@ impl SortedLines {
             OpenCause::ProcessingTime.at(location)
         } else {
             let columns = Vec::from_iter(keys.iter().map(|key| key.column));
-            let open = lines.iter().map(|line| line.origin_at(&columns).max(line.doubt.as_ref()));
+            let open =
+                lines.iter().map(|line| line.origin_at(&columns).max(line.uncertainty.as_ref()));
             // An earlier tie stays the origin: this order may have none of its own.
             let earlier = open.flatten().max().filter(|origin| origin.cause >= OpenCause::Tie);
             earlier.cloned().unwrap_or_else(|| OpenCause::Tie.at(location))
@@ -164,15 +178,16 @@ impl SortedLines {
                 *first = place(arrival.number).min(*first);
             }
         }
-        let all = arrivals.iter().zip(&self.lines);
-        let leading = all.filter(|(arrival, _)| place(arrival.number) <= firsts[&arrival.lane]);
+        let pairs = arrivals.iter().zip(&self.lines);
+        let leading = pairs.filter(|(arrival, _)| place(arrival.number) <= firsts[&arrival.lane]);
         Some(leading.map(|(_, line)| line).collect())
     }
 }
 
 impl Context<'_> {
-    /// Returns one line for each of the first `count` positions, which can be each of the lines
-    /// that compete for it. So a tie changes neither the number of rows nor the cells they share.
+    /// Returns one line for each of the first `count` positions, merged from all lines that can be
+    /// at that position. A tie thus leaves the number of rows exact, and also the cells in which
+    /// the tied rows agree.
     pub(super) fn positions(&self, mut sorted: SortedLines, count: usize) -> Vec<Line> {
         let (total, origin) = (sorted.lines.len(), &sorted.origin);
         let certain = sorted.certain_before[total];
@@ -197,7 +212,7 @@ impl Context<'_> {
                     shared.entry([start, end]).or_insert_with(merge).clone()
                 }
             };
-            lines.push(if position < certain { line } else { line.doubted(origin) });
+            lines.push(if position < certain { line } else { line.with_uncertainty(origin) });
         }
         lines
     }

@@ -1,4 +1,8 @@
-//! Calls with `OVER`. A top-N and a deduplication are filters on `ROW_NUMBER`.
+//! Evaluates `OVER` calls. Top-N and deduplication are evaluated as filters on `ROW_NUMBER`.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values. A partition is
+//! `mixed` if open keys leave it unknown whether its lines belong together.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::column::Role;
@@ -28,6 +32,7 @@ fn definitions<'q>(over: &'q Over, named: &'q [(Ident, Over)]) -> Vec<&'q Over> 
     [vec![over], definitions(base, &named[..at])].concat()
 }
 
+/// Returns how far the frame reaches back. The default is an unbounded range.
 fn extent(definitions: &[&Over]) -> Evaluated<Extent> {
     let Some((by_rows, start)) = definitions.iter().find_map(|over| over.frame.as_ref()) else {
         return Ok(Extent::Range(None));
@@ -77,7 +82,7 @@ impl Context<'_> {
             let column = grid.declare(SqlType::BigInt);
             names.computed.extend(numbers.iter().map(|expr| (*expr, column)));
         }
-        // Behind another sort key, processing times can count as equal.
+        // After another sort key, processing times can count as equal.
         if grid.has_updates || !window.order[0].is_arrival {
             grid.forget_arrivals();
         }
@@ -122,6 +127,7 @@ impl Context<'_> {
         Ok(window)
     }
 
+    /// Appends the result of each aggregator to each line of a partition.
     fn add_results(
         &self,
         sorted: &mut SortedLines,
@@ -168,7 +174,8 @@ fn are_emitted(SortedLines { lines, blocks, .. }: &SortedLines) -> Vec<bool> {
     emitted
 }
 
-/// Returns the version of a key from each of its times to the next, with the row number 1.
+/// Turns a deduplication, sorted newest first, into versions for a temporal join. Each is valid
+/// from its time to the next, and has the row number 1.
 fn versions(
     sorted: &SortedLines,
     mixed: Option<&Origin>,
@@ -179,15 +186,18 @@ fn versions(
     let times = sorted.lines.iter().map(|line| line.cells[time].as_int());
     let Some(times) = times.collect::<Option<Vec<_>>>().filter(|_| mixed.is_none()) else {
         return vec![
-            numbered(&Line::merged(&sorted.lines, origin)).doubted(origin).valid(i64::MIN..FOREVER),
+            numbered(&Line::merged(&sorted.lines, origin))
+                .with_uncertainty(origin)
+                .valid(i64::MIN..FOREVER),
         ];
     };
     let (mut versions, mut older) = (Vec::new(), None::<Line>);
     for (Block { range, .. }, is_emitted) in sorted.blocks.iter().zip(are_emitted(sorted)).rev() {
+        // If the deduplication may ignore this block, the older version can stay valid instead.
         let stale = older.take().filter(|_| !is_emitted);
         let mut line = Line::merged(sorted.lines[range.clone()].iter().chain(&stale), origin);
         if !is_emitted && !stale.is_some_and(|stale| stale.is_certain()) {
-            line = line.doubted(origin);
+            line = line.with_uncertainty(origin);
         }
         let until = times[..range.start].last().copied().unwrap_or(FOREVER);
         versions.push(numbered(&line).valid(times[range.start]..until));

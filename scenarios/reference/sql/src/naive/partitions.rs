@@ -1,4 +1,4 @@
-//! Groups lines by keys that can be open.
+//! Groups expected rows (*lines*) by keys whose cells may allow several values (*open* cells).
 
 use hashbrown::HashTable;
 use stormglass_sql_functions::types::SqlType;
@@ -16,6 +16,8 @@ pub(super) struct Part {
 
 /// Returns the parts. Those with exact keys are in the order of their keys.
 pub(super) fn partition(lines: Vec<Line>, key: &[usize]) -> impl Iterator<Item = Part> + use<> {
+    // Group by the columns that are exact in all lines, then separate ranges that do not overlap,
+    // and finally enumerate the keys that remain open.
     let (exact, open): (Vec<usize>, Vec<usize>) =
         key.iter().partition(|at| lines.iter().all(|line| line.cells[**at].exact().is_some()));
     by_equal_cells(lines, &exact).flat_map(move |lines| {
@@ -27,7 +29,8 @@ pub(super) fn partition(lines: Vec<Line>, key: &[usize]) -> impl Iterator<Item =
     })
 }
 
-/// Returns one group after the other, so that the lines are not held in two lists at once.
+/// Groups lines whose cells in `columns` are equal. Returns one group after the other, so that the
+/// lines are not held in two lists at once.
 pub(super) fn by_equal_cells(
     mut lines: Vec<Line>,
     columns: &[usize],
@@ -78,9 +81,11 @@ fn by_choices(lines: Vec<Line>, key: &[usize]) -> Vec<Part> {
             return vec![Part { mixed: line.origin_at(key).cloned(), lines }];
         };
         for values in choices {
-            let doubt = line.origin_at(key).max(line.doubt.as_ref()).cloned();
-            let mut member = Line { doubt, ..line.clone() };
-            key.iter().zip(values).for_each(|(at, value)| member.cells[*at] = Cell::Exact(value));
+            let uncertainty = line.origin_at(key).max(line.uncertainty.as_ref()).cloned();
+            let mut member = Line { uncertainty, ..line.clone() };
+            key.iter()
+                .zip(values)
+                .for_each(|(column, value)| member.cells[*column] = Cell::Exact(value));
             members.push(member);
         }
     }
@@ -100,7 +105,7 @@ pub(super) fn distinct_keys(lines: &[Line], mixed: Option<&Origin>, key: &[usize
     let certain = open.iter().position(Line::is_certain).filter(|_| !has_certain);
     for (at, line) in open.iter().enumerate() {
         let line = Line::new(line.cells_at(key));
-        keys.push(if Some(at) == certain { line } else { line.doubted(origin) });
+        keys.push(if Some(at) == certain { line } else { line.with_uncertainty(origin) });
     }
     keys
 }

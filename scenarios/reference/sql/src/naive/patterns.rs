@@ -1,4 +1,9 @@
-//! `MATCH_RECOGNIZE`: its definitions and measures.
+//! Evaluates `MATCH_RECOGNIZE`: its `DEFINE` conditions and its measures.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values. A partition is
+//! `mixed` if open keys leave it unknown whether its lines belong together. `matcher` finds the
+//! matches.
 
 use std::cell::RefCell;
 
@@ -19,7 +24,8 @@ use super::partitions::{Part, partition};
 use crate::cell::{Cell, NULL, OpenCause, Origin};
 use crate::line::{Line, Truth};
 
-/// A value of the rows of one variable, or of all rows of a match.
+/// An operand such as `LAST(A.v)` or `SUM(v)`, which reads the rows of one variable, or all rows of
+/// a match.
 struct Navigation {
     variable: Option<usize>,
     kind: NavigationKind,
@@ -49,13 +55,13 @@ impl MatchFormula {
     fn eval(&self, rows: MatchedRows<'_>, lines: &[Line], time: &Cell) -> Cell {
         let navigate = |Navigation { variable, kind }: &Navigation| {
             let rows = variable.map_or(rows.lines, |variable| rows.of_variable(variable));
-            let at = |row: Option<&usize>, value: &Formula| {
+            let value_at = |row: Option<&usize>, value: &Formula| {
                 row.map_or(NULL, |row| value.eval(&lines[*row].cells))
             };
             match kind {
-                NavigationKind::First { value, skipped } => at(rows.get(*skipped), value),
+                NavigationKind::First { value, skipped } => value_at(rows.get(*skipped), value),
                 NavigationKind::Last { value, skipped } => {
-                    at(rows.iter().nth_back(*skipped), value)
+                    value_at(rows.iter().nth_back(*skipped), value)
                 }
                 NavigationKind::Aggregate(aggregator) => {
                     aggregator.of_sequence(rows.iter().map(|row| &lines[*row]))
@@ -108,8 +114,10 @@ impl PatternBinder<'_> {
         })
     }
 
-    /// Returns `None` for an expression that is bound by its parts.
+    /// Binds an expression that is a navigation. Returns `None` for any other, whose operands are
+    /// then tried.
     fn navigation(&self, expr: &Expr) -> SqlResult<Option<Navigation>> {
+        // Binding `A.v` records the variable `A`, and yields the plain column `v`.
         let variable = std::cell::Cell::new(None);
         let hook = |part: &Expr| {
             let ExprKind::Name(path) = &part.kind else { return None };
@@ -204,6 +212,8 @@ impl Context<'_> {
 }
 
 impl Pattern<'_> {
+    /// Returns the output of one partition: a line for each possible match, and optional lines with
+    /// any measures for the rows that the matcher could not decide.
     fn lines(&self, Part { lines, mixed }: Part) -> Evaluated<Vec<Line>> {
         let location = &self.clause.order[0].expr.location;
         let sorted = SortedLines::new(lines, &[self.order], location);
@@ -226,14 +236,21 @@ impl Pattern<'_> {
             let last = self.time_of(rows, lines).latest_time();
             let timeout = last.zip(self.within).map(|(last, within)| last + within + 1);
             let still_waits = found.has_waited && can_wait(timeout, self.watermark);
-            if certain.contains(found) && !still_waits { line } else { line.doubted(origin) }
+            if certain.contains(found) && !still_waits {
+                line
+            } else {
+                line.with_uncertainty(origin)
+            }
         };
         let mut result = Vec::from_iter(possible.iter().map(of_match));
         if undecided > 0 {
             let count = self.max_matches(undecided);
             check_size(count, location)?;
             let measures = self.measures.iter().map(|measure| measure.of_any_match(lines, origin));
-            result.extend(vec![key.extended(&Vec::from_iter(measures)).doubted(origin); count]);
+            result.extend(vec![
+                key.extended(&Vec::from_iter(measures)).with_uncertainty(origin);
+                count
+            ]);
         }
         Ok(result)
     }
@@ -255,7 +272,8 @@ impl Pattern<'_> {
             .run()
     }
 
-    /// A row begins at most one match, unless a match can skip to its own first row.
+    /// Returns an upper bound of the matches among `rows` rows. A row begins at most one match,
+    /// unless a match can skip to its own first row.
     fn max_matches(&self, rows: usize) -> usize {
         let MatchRecognize { skip, pattern, .. } = self.clause;
         let (SkipTo::First(to) | SkipTo::Last(to)) = skip else { return rows };

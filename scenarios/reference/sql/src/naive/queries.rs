@@ -1,4 +1,8 @@
-//! The clauses of a query in their logical order.
+//! Evaluates the clauses of a query in their logical order.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values. `Moment` selects
+//! the final result, all intermediate results, or the versions for a temporal join.
 
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
@@ -26,6 +30,8 @@ struct Selected {
     location: TextRange,
 }
 
+/// Expands `*` or `table.*`. Unnamed internal columns are left out, and `*` has a column of `USING`
+/// only once.
 fn wildcard(table: Option<&Ident>, grid: &Grid, location: &TextRange) -> Vec<Selected> {
     let is_meant = |at: &usize| {
         let (qualifier, Column { name, .. }) = &grid.scope.0[*at];
@@ -51,8 +57,9 @@ fn select_list(select: &Select, grid: &Grid, names: &Names<'_>) -> Evaluated<Vec
                 selected.extend(wildcard(table.as_ref(), grid, location))
             }
             SelectItem::Expr(expr, alias) => {
-                let own = if let ExprKind::Name(path) = &expr.kind { path.last() } else { None };
-                let name = alias.as_ref().or(own).map(|name| name.name.clone());
+                let column_name =
+                    if let ExprKind::Name(path) = &expr.kind { path.last() } else { None };
+                let name = alias.as_ref().or(column_name).map(|name| name.name.clone());
                 let name = name.unwrap_or_else(|| format!("EXPR${}", selected.len()));
                 selected.push(Selected::new(
                     name,
@@ -85,7 +92,8 @@ fn by_alias(expr: &Expr, selected: &[Selected]) -> Option<Expression> {
     selected.iter().find(|item| item.column.name == name.name).map(|item| item.value.clone())
 }
 
-/// A number is a position, and a selected column hides one of the input.
+/// Binds a key of `ORDER BY`. A number is a position, and a selected column hides an input column
+/// of the same name.
 fn sort_value(
     key: &SortKey,
     selected: &[Selected],
@@ -129,7 +137,8 @@ impl Context<'_> {
             let mut grid = Context { moment: Moment::AnyTime, ..*self }.select(select, query)?;
             let origin = OpenCause::ArrivalOrder.at(&select.location);
             let lines = grid.lines.into_iter();
-            grid.lines = lines.map(|line| line.doubted(&origin).valid(i64::MIN..FOREVER)).collect();
+            grid.lines =
+                lines.map(|line| line.with_uncertainty(&origin).valid(i64::MIN..FOREVER)).collect();
             return Ok(grid);
         }
         let rows_at = |moment| {
@@ -229,6 +238,7 @@ impl Context<'_> {
                 insert.relation.any(&|part| matches!(part.operator, Operator::Sort(_)))
             })
         {
+            // A sort by event time skips the rows that have none.
             grid.remove_timeless(width);
         }
         if query.limit.is_some() || !query.order.is_empty() {

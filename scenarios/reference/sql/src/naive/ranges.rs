@@ -1,4 +1,4 @@
-//! Operations on cells that have too many values to try each.
+//! Evaluates operations on cells that allow too many values to try each one, by using their bounds.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::cast;
@@ -7,7 +7,7 @@ use stormglass_sql_functions::types::{Arithmetic, SqlType};
 
 use crate::cell::{Cell, NULL, Origin, Possible, combinations};
 
-/// Functions that never fall when their first argument rises.
+/// Functions that are non-decreasing in their first argument.
 const RISING: [&str; 6] = ["ROUND", "TRUNCATE", "FLOOR", "CEIL", "CEILING", "SQRT"];
 /// Functions for which the order within their first argument does not count.
 const ORDER_FREE: [&str; 7] = [
@@ -31,6 +31,8 @@ const NOT_GROWING: [&str; 8] = [
     "MAP_VALUES",
 ];
 
+/// A call of which some operand allows too many values to enumerate (is *wide*). Its result is a
+/// cell that covers every possible value.
 pub(super) struct WideCall<'a> {
     /// The operation over a row of its operands.
     pub(super) call: &'a Expression,
@@ -71,11 +73,12 @@ impl WideCall<'_> {
     fn is_strict(&self) -> bool {
         match self.operation {
             Operation::Function(function) => function.is_strict(),
-            other => !matches!(other, Operation::And | Operation::Or | Operation::StandIn(_)),
+            other => !matches!(other, Operation::And | Operation::Or | Operation::Stub(_)),
         }
     }
 
-    /// `results` are those for less, equal and greater.
+    /// Returns the outcomes of a comparison that the bounds allow. `results` are those for less,
+    /// equal and greater.
     fn compare(&self, results: [bool; 3]) -> Cell {
         let index = |a, b| (cast::compare(a, b, self.args[0].ty) as i8 + 1) as usize;
         let possible = match self.operands[0].bounds().zip(self.operands[1].bounds()) {
@@ -92,6 +95,8 @@ impl WideCall<'_> {
             && self.operands[1..].iter().all(|cell| cell.exact().is_some())
     }
 
+    /// Evaluates a call on a value whose elements are in unknown order, if that order cannot
+    /// matter.
     fn of_permutation(&self) -> Option<Cell> {
         let Possible::Permutation(example) = self.operands[0].possible()? else { return None };
         let result =
@@ -151,6 +156,8 @@ impl WideCall<'_> {
         }
     }
 
+    /// Whether an integer result may wrap around for these operands, which would break
+    /// monotonicity.
     fn can_wrap(&self, corner: &[Value]) -> bool {
         let size = |(value, arg): (&Value, &Expression)| cast::to_float(value, arg.ty).abs();
         let sizes = corner.iter().zip(self.args).map(size);

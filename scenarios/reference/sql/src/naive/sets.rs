@@ -1,4 +1,8 @@
-//! `VALUES`, `DISTINCT`, `UNION`, `INTERSECT` and `EXCEPT`.
+//! Evaluates `VALUES`, `DISTINCT`, `UNION`, `INTERSECT` and `EXCEPT`.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values. A partition is
+//! `mixed` if open keys leave it unknown whether its lines belong together.
 
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::Expression;
@@ -25,29 +29,32 @@ fn common_type(a: SqlType, b: SqlType) -> SqlType {
 /// Evaluates `INTERSECT ALL` or `EXCEPT ALL`.
 fn compare_sides(operator: SetOperator, mut left: Grid, mut right: Grid) -> Grid {
     let (width, left_mark) = (left.width(), Cell::Exact(true.into()));
+    // Mark each line with its side, and group the lines of both sides together.
     left.append(SqlType::Boolean, |_| left_mark.clone());
     right.append(SqlType::Boolean, |_| Cell::Exact(false.into()));
     right.lines.append(&mut left.lines);
     for Part { lines, mixed } in partition(right.lines, &Vec::from_iter(0..width)) {
-        let doubt = lines.iter().filter_map(|line| line.doubt.clone()).max();
-        let (own, others): (Vec<_>, Vec<_>) =
+        let uncertainty = lines.iter().filter_map(|line| line.uncertainty.clone()).max();
+        let (lefts, rights): (Vec<_>, Vec<_>) =
             lines.into_iter().partition(|line| line.cells[width] == left_mark);
         if let Some(origin) = mixed {
-            left.lines.extend(own.into_iter().map(|line| line.doubted(&origin)));
+            left.lines.extend(lefts.into_iter().map(|line| line.with_uncertainty(&origin)));
             continue;
         }
         let certain = |lines: &[Line]| lines.iter().filter(|line| line.is_certain()).count();
+        // The result has `least` certain copies of this row, and optional ones up to `most`.
         let (least, most) = match operator {
             SetOperator::Intersect => {
-                (certain(&own).min(certain(&others)), own.len().min(others.len()))
+                (certain(&lefts).min(certain(&rights)), lefts.len().min(rights.len()))
             }
             _ => (
-                certain(&own).saturating_sub(others.len()),
-                own.len().saturating_sub(certain(&others)),
+                certain(&lefts).saturating_sub(rights.len()),
+                lefts.len().saturating_sub(certain(&rights)),
             ),
         };
-        let copy = |(at, line)| Line { doubt: doubt.clone().filter(|_| at >= least), ..line };
-        left.lines.extend((0..most).zip(own).map(copy));
+        let copy =
+            |(at, line)| Line { uncertainty: uncertainty.clone().filter(|_| at >= least), ..line };
+        left.lines.extend((0..most).zip(lefts).map(copy));
     }
     left.truncate(width);
     Grid { has_updates: true, ..left }

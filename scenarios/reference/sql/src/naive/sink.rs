@@ -1,4 +1,9 @@
-//! Fits the rows of a query to the columns and constraints of its target.
+//! Converts the result of a query to the columns of its target table, and applies that table's
+//! constraints.
+//!
+//! Part of the reference evaluator. A `Line` is an expected row that is either *certain* or
+//! optional, and whose cells are *open* if they allow several values. The order of arrival is known
+//! only within a *lane*, such as a Kafka partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +24,7 @@ fn explicit_cast(value: Expression, to: SqlType) -> Expression {
     Expression::call(Operation::Cast { is_try: false }, vec![value.typed_if_null(to)], to)
 }
 
+/// Casts a value to the type of a column, unless it already fits.
 pub(super) fn assigned(value: Expression, to: SqlType) -> Expression {
     match (value.ty, to) {
         (SqlType::Char(length) | SqlType::Varchar(length), SqlType::Varchar(limit))
@@ -109,6 +115,8 @@ pub(super) fn not_replaced(mut earlier: Vec<Line>, last: &[Line], key: &[usize])
 
 /// Removes the lines that certainly lose their key to an earlier or a later one.
 pub(super) fn remove_losers(lines: &mut Vec<Line>, key: &[usize], action: OnConflict) {
+    // Lines compete only within one key and lane. The latest wins for `DEDUPLICATE`, and otherwise
+    // the earliest.
     let contest = |line: &Line| {
         let arrival = line.arrival.filter(|_| line.origin_at(key).is_none())?;
         Some((line.cells_at(key), arrival.lane))
@@ -129,8 +137,8 @@ pub(super) fn remove_losers(lines: &mut Vec<Line>, key: &[usize], action: OnConf
 }
 
 /// Refuses a call of a function without code that has another type in each use of its view.
-fn check_stand_in_types(insert: &Insert) -> Evaluated<()> {
-    let typed = || insert.stand_in_types.iter().filter(|(_, ty)| *ty != SqlType::Null);
+fn check_stub_types(insert: &Insert) -> Evaluated<()> {
+    let typed = || insert.stub_types.iter().filter(|(_, ty)| *ty != SqlType::Null);
     for (call, ty) in typed() {
         if let Some((_, other)) = typed().find(|(same, other)| same == call && other != ty) {
             let message = format!("one call of `{}` is used as {ty} and as {other}", call.name);
@@ -141,8 +149,9 @@ fn check_stand_in_types(insert: &Insert) -> Evaluated<()> {
 }
 
 impl Context<'_> {
+    /// Evaluates an insert, and returns the lines that reach its target.
     pub(super) fn written_lines(&self, insert: &Insert) -> Evaluated<Vec<Line>> {
-        check_stand_in_types(insert)?;
+        check_stub_types(insert)?;
         let mut grid = self.query(&insert.written.query.query)?;
         let Some(table) = insert.target.map(|at| &self.database.tables[at]) else {
             return Ok(grid.lines);

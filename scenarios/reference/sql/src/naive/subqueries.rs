@@ -1,4 +1,8 @@
-//! `WHERE`, and subqueries. A correlated query is evaluated for each row of the query around it.
+//! Evaluates `WHERE` and subqueries. A correlated subquery is evaluated for each row of the outer
+//! query.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values.
 
 use std::collections::BTreeMap;
 
@@ -37,10 +41,14 @@ pub(super) struct Answers {
 fn truth_cell(is_true: &Truth, is_null: &Truth) -> Cell {
     let mut values = Vec::from_iter((*is_true != Truth::No).then_some(true.into()));
     if *is_true != Truth::Yes {
-        values.extend((*is_null != Truth::No).then_some(NULL.example()));
-        values.extend((*is_null != Truth::Yes).then_some(false.into()));
+        if *is_null != Truth::No {
+            values.push(NULL.example());
+        }
+        if *is_null != Truth::Yes {
+            values.push(false.into());
+        }
     }
-    match is_true.doubt().max(is_null.doubt()) {
+    match is_true.uncertainty().max(is_null.uncertainty()) {
         Some(origin) => Cell::one_of(values, origin),
         None => Cell::Exact(values.remove(0)),
     }
@@ -75,6 +83,8 @@ fn is_subquery(expr: &Expr) -> bool {
 }
 
 impl Context<'_> {
+    /// Evaluates `FROM` and `WHERE`. Lines are not copied into their windows until a condition
+    /// reads the window.
     pub(super) fn filtered(&self, select: &Select, outer: Option<&Scope>) -> Evaluated<Filtered> {
         let conditions = select.filter.as_ref().map(conjuncts).unwrap_or_default();
         let mut rows = match &select.from[..] {
@@ -147,10 +157,12 @@ impl Context<'_> {
         let operand = self.formula(&operand.cast(ty), &query.location);
         let equal =
             [Expression::predicate(EQUAL, vec![Expression::column(0, ty), selected.cast(ty)])];
-        let one =
+        let merge_equal =
             |equal: Vec<Line>| Line::new(equal[0].cells.clone()).provided(Line::any_exists(&equal));
-        let distinct = |lines| Vec::from_iter(by_equal_cells(lines, &[0]).filter_map(one));
+        let distinct = |lines| Vec::from_iter(by_equal_cells(lines, &[0]).filter_map(merge_equal));
         let results = Vec::from_iter(results.into_iter().map(distinct));
+        // One membership test for each result. A value that is not found gives null if the result
+        // has a null, or if the value is null and the result is not empty.
         let tests = Vec::from_iter(results.iter().map(|lines| {
             let index = self.join_index(lines, &equal, 1, &query.location);
             let is_null =
@@ -167,7 +179,7 @@ impl Context<'_> {
             .lines
             .iter()
             .zip(by_line)
-            .map(|(line, at)| tests[at](operand.eval(&line.cells)))
+            .map(|(line, result_index)| tests[result_index](operand.eval(&line.cells)))
             .collect())
     }
 
@@ -175,7 +187,8 @@ impl Context<'_> {
         self.correlated(query, outer, EmptyInput::NoRow)
     }
 
-    /// `empty_input` applies if the query does depend on the outer one.
+    /// Evaluates a subquery once for each distinct combination of the outer values that it reads.
+    /// `empty_input` applies only if it reads any.
     fn correlated(
         &self,
         query: &Query,
@@ -196,17 +209,17 @@ impl Context<'_> {
             Vec::from_iter(correlations.iter().map(|condition| over_both(condition, width)));
         let index = self.join_index(&inner.lines, &conditions, width, &query.location);
         let read = index.conditions.iter().flat_map(|condition| condition.columns.clone());
-        let read = Vec::from_iter(read.filter(|at| *at < width));
+        let read = Vec::from_iter(read.filter(|result_index| *result_index < width));
         let block = SelectBlock { empty_input, ..block };
         let result = |lines| context.finish_select(&block, inner.with_lines(lines).into());
         let header = result(Vec::new())?.with_lines(Vec::new());
         let (mut results, mut by_line, mut known) = (Vec::new(), Vec::new(), BTreeMap::new());
         for line in &outer.lines {
-            let at = *known.entry(line.cells_at(&read)).or_insert(results.len());
-            if at == results.len() {
+            let result_index = *known.entry(line.cells_at(&read)).or_insert(results.len());
+            if result_index == results.len() {
                 results.push(result(index.lines(index.partners(&line.cells)))?.lines);
             }
-            by_line.push(at);
+            by_line.push(result_index);
         }
         Ok(Answers { header, results, by_line })
     }

@@ -3,6 +3,9 @@
 //! Each addition of floating-point numbers is off by at most half an epsilon of its result. So `n`
 //! additions in any order differ from ours by less than `n * epsilon * sum(|x|)` (Higham, Accuracy
 //! and Stability of Numerical Algorithms, section 4.2).
+//!
+//! Part of the reference evaluator. A term can be optional, and its cell *open* (a set or range of
+//! values), so each result is a range.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::types::SqlType;
@@ -15,14 +18,14 @@ use crate::line::Truth;
 /// Multiples of this power of two add up without rounding, as long as their sum is small.
 const GRAIN: f64 = 1.0 / 256.0;
 
-/// The numbers that pass through an accumulator, as far as they decide its rounding.
+/// A summary of the numbers that pass through an accumulator, enough to bound its rounding error.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Traffic {
     pub(super) operations: f64,
     /// Sum of the absolute values.
     magnitude: f64,
     largest: f64,
-    /// Whether a number can be no multiple of [`GRAIN`].
+    /// Whether a number may not be a multiple of [`GRAIN`].
     has_fractions: bool,
 }
 
@@ -48,6 +51,7 @@ impl Traffic {
             SqlType::Float => (f32::EPSILON.into(), f32::MAX.into()),
             _ => (f64::EPSILON, f64::MAX),
         };
+        // The order cannot matter for two terms, or for small multiples of `GRAIN`.
         if self.operations <= 2.0 || !self.has_fractions && self.magnitude * epsilon < GRAIN {
             0.0
         } else if self.magnitude < largest / 2.0 {
@@ -92,7 +96,8 @@ impl ExactSum {
         self.magnitude = self.magnitude.saturating_add(low.unsigned_abs().max(high.unsigned_abs()));
     }
 
-    /// Returns a sum of integers before it wraps, if it is certain.
+    /// Returns the exact sum of integers, without wrapping around, if it has only one possible
+    /// value.
     pub(super) fn unwrapped(&self, ty: SqlType) -> Option<i128> {
         let is_exact = ty.is_integer() && self.low == self.high && self.magnitude < u128::MAX;
         is_exact.then_some(self.low)
@@ -168,6 +173,8 @@ impl FloatSum {
         Cell::between(cast::from_float(low - error, ty), cast::from_float(high + error, ty), origin)
     }
 
+    /// Returns the range of a variance or standard deviation. With open or optional terms, only the
+    /// largest term bounds it.
     pub(super) fn variance(&self, spread: &Spread, rounding: Rounding, origin: &Origin) -> Cell {
         let Spread { is_root, divisor, ty } = *spread;
         let Traffic { operations, magnitude, largest, .. } = self.traffic(rounding);
@@ -181,7 +188,7 @@ impl FloatSum {
             false if self.squared_distances == 0.0 && !retracts => [0.0; 2],
             // A method that divides integers rounds the squares up.
             false if ty.is_integer() => {
-                [squares - error, (squares + error).ceil()].map(|it| it / divisor)
+                [squares - error, (squares + error).ceil()].map(|bound| bound / divisor)
             }
             false => [(squares - error) / divisor, (squares + error) / divisor],
         };

@@ -1,4 +1,10 @@
-//! The rows of a table, from its changes.
+//! Computes the rows of a source table from its changes: the final rows, all versions, or the rows
+//! that look-ups see.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values. Changes have a
+//! known order only within one *lane*, such as a Kafka partition. A change is in a *gap* if it may
+//! not have reached the sink, because it waits for the watermark or a queue has removed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +29,8 @@ pub(super) const FOREVER: i64 = i64::MAX;
 /// Number of inserts that are decoded before they become lines.
 const CHUNK: usize = 256;
 
-/// Its methods refer to changes by their index.
+/// Reads the changes of one table. Its methods refer to a change by its index in `changes`, usually
+/// named `at`.
 pub(super) struct TableReader<'a> {
     context: Context<'a>,
     table: &'a Table,
@@ -66,7 +73,8 @@ impl Overrides {
 }
 
 impl<'a> TableReader<'a> {
-    /// Reads a table. Inserts do not depend on each other, and need not be kept as changes, too.
+    /// Reads a table. An insert-only table is converted in chunks while it is decoded, so that its
+    /// rows are not held both as changes and as lines.
     pub(super) fn scan(
         context: Context<'a>,
         index: usize,
@@ -146,9 +154,9 @@ impl<'a> TableReader<'a> {
             self.context.insert.is_some_and(|insert| insert.settings.normalizes(self.table));
         self.grid(match self.context.moment {
             // A retraction can have other values than its row.
-            Moment::AnyTime if self.shows_retractions => {
-                (0..self.changes.len()).map(|at| self.line(at).doubted(&self.race())).collect()
-            }
+            Moment::AnyTime if self.shows_retractions => (0..self.changes.len())
+                .map(|at| self.line(at).with_uncertainty(&self.race()))
+                .collect(),
             Moment::AnyTime => self.optional_lines(&self.race()),
             Moment::Versions => {
                 self.by_key().iter().flat_map(|changes| self.versions(changes)).collect()
@@ -166,7 +174,7 @@ impl<'a> TableReader<'a> {
         })
     }
 
-    /// Returns the changes that a scan emits, unless they depend on chance.
+    /// Returns the changes that a scan emits, unless they are non-deterministic.
     pub(super) fn history(&self) -> Option<Vec<(RowKind, Line)>> {
         let settings = &self.context.insert?.settings;
         if !settings.normalizes(self.table) {
@@ -211,6 +219,7 @@ impl<'a> TableReader<'a> {
         Grid { scope: Scope::new(&self.table.columns, None), lines, has_updates }
     }
 
+    /// Returns the reason for a value that depends on the order in which lanes are read.
     fn race(&self) -> Origin {
         OpenCause::ArrivalOrder.at(self.location)
     }
@@ -235,7 +244,9 @@ impl<'a> TableReader<'a> {
         // A plan can drop the first half of an update.
         let is_update = self.changes[retraction].kind == RowKind::UpdateBefore;
         let last = (retraction + usize::from(is_update)).min(self.changes.len() - 1);
-        (retraction..=last).any(|at| self.is_in_gap(at)).then(|| self.line(at).doubted(&self.gap()))
+        (retraction..=last)
+            .any(|at| self.is_in_gap(at))
+            .then(|| self.line(at).with_uncertainty(&self.gap()))
     }
 
     fn arrival(&self, at: usize) -> Arrival {
@@ -256,8 +267,8 @@ impl<'a> TableReader<'a> {
     fn without_cells(&self, at: usize) -> Line {
         // The mechanisms of a scenario need not keep the order of a partition.
         let keeps_order = self.table.description.connector != TableConnector::Scenario;
-        let doubt = self.is_in_gap(at).then(|| self.gap());
-        Line { arrival: keeps_order.then(|| self.arrival(at)), doubt, ..Line::default() }
+        let uncertainty = self.is_in_gap(at).then(|| self.gap());
+        Line { arrival: keeps_order.then(|| self.arrival(at)), uncertainty, ..Line::default() }
     }
 
     /// Whether two rows are equal in the columns that the job reads.
@@ -275,9 +286,10 @@ impl<'a> TableReader<'a> {
     }
 
     fn optional_lines(&self, origin: &Origin) -> Vec<Line> {
-        self.added().map(|at| self.line(at).doubted(origin)).collect()
+        self.added().map(|at| self.line(at).with_uncertainty(origin)).collect()
     }
 
+    /// Groups the changes by their values in `columns`.
     fn by_columns(&self, columns: &[usize]) -> Vec<Vec<usize>> {
         let mut groups = BTreeMap::<Vec<&Value>, Vec<usize>>::new();
         for (at, change) in self.changes.iter().enumerate() {
@@ -293,19 +305,20 @@ impl<'a> TableReader<'a> {
         self.by_columns(&self.table.key)
     }
 
-    /// Returns the row that one of the changes of a key leaves.
+    /// Returns the row of a key if any of these changes can be the last. It is optional if one is a
+    /// retraction.
     fn one_of(&self, changes: &[usize], origin: &Origin) -> Option<Line> {
         let mut lines =
             Vec::from_iter(changes.iter().filter(|at| self.adds(**at)).map(|at| self.line(*at)));
         let can_be_deleted = lines.len() < changes.len();
         let line = if lines.len() > 1 { Line::merged(&lines, origin) } else { lines.pop()? };
-        Some(if can_be_deleted { line.doubted(origin) } else { line })
+        Some(if can_be_deleted { line.with_uncertainty(origin) } else { line })
     }
 
     /// Returns the row after the changes of a key. The last change of any partition can win.
     fn newest(&self, changes: &[usize]) -> Option<Line> {
         if changes.iter().any(|at| self.is_in_gap(*at)) {
-            return Some(self.one_of(changes, &self.gap())?.doubted(&self.gap()));
+            return Some(self.one_of(changes, &self.gap())?.with_uncertainty(&self.gap()));
         }
         let last = BTreeMap::from_iter(changes.iter().map(|at| (self.arrival(*at).lane, *at)));
         let mut line = self.one_of(&Vec::from_iter(last.into_values()), &self.race())?;
@@ -340,7 +353,8 @@ impl<'a> TableReader<'a> {
         ends
     }
 
-    /// Ends a row by each retraction among the changes. Returns the retractions that find none.
+    /// Pairs each retraction among `changes` with a row, and records it in `ends`. Returns the
+    /// retractions that find no row.
     fn pair_up(&self, changes: &[usize], ends: &mut [Option<usize>]) -> Vec<usize> {
         let (mut live, mut unmatched) = (Vec::<usize>::new(), Vec::<usize>::new());
         for &at in changes {
@@ -382,17 +396,19 @@ impl<'a> TableReader<'a> {
             let since = &self.line(timed).cells[time];
             let gap = self.uncertain.contains(at).then(|| self.gap());
             let gap = gap.or_else(|| can_race.then(|| self.race()));
+            // Without a known time or order, any version can be valid at any time.
             if let Some(origin) = since.origin().or(gap.as_ref()) {
                 let line = self.one_of(changes, origin);
                 return Vec::from_iter(
-                    line.map(|line| line.doubted(origin).valid(i64::MIN..FOREVER)),
+                    line.map(|line| line.with_uncertainty(origin).valid(i64::MIN..FOREVER)),
                 );
             }
             by_time.entry(since.as_int().unwrap_or(FOREVER)).or_default().push(*at);
         }
         let ends = by_time.keys().skip(1).chain([&FOREVER]);
-        let all = by_time.iter().zip(ends);
-        all.filter_map(|((from, changes), until)| Some(self.newest(changes)?.valid(*from..*until)))
+        let intervals = by_time.iter().zip(ends);
+        intervals
+            .filter_map(|((from, changes), until)| Some(self.newest(changes)?.valid(*from..*until)))
             .collect()
     }
 
@@ -406,7 +422,7 @@ impl<'a> TableReader<'a> {
                 && changes.iter().all(|at| self.arrival(*at).lane == self.arrival(changes[0]).lane);
             changes.retain(|at| self.changes[*at].kind != RowKind::UpdateBefore);
             let line = self.one_of(&changes, origin)?;
-            Some(if is_initial { line } else { line.doubted(origin) })
+            Some(if is_initial { line } else { line.with_uncertainty(origin) })
         };
         self.grid(match self.table.key.is_empty() {
             _ if is_static => self.added().map(|at| self.line(at)).collect(),

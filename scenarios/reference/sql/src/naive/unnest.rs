@@ -1,4 +1,7 @@
-//! `UNNEST`, and table functions.
+//! Evaluates `UNNEST` and table functions.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values.
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::value::Value;
@@ -50,29 +53,33 @@ fn elements(collection: &Cell, ty: SqlType, width: usize) -> Option<Vec<Line>> {
         Possible::Permutation(value) => vec![exact_elements(value, ty)],
         Possible::Collection(length) => {
             let element = Line::new(vec![Cell::any(&open.origin); width]);
-            return Some(vec![element.doubted(&open.origin); *length]);
+            return Some(vec![element.with_uncertainty(&open.origin); *length]);
         }
         _ => return None,
     };
-    lists.extend(open.is_nullable.then(Vec::new));
+    if open.is_nullable {
+        lists.push(Vec::new());
+    }
     Some(Line::of_any_list(&lists, &open.origin))
 }
 
+/// Returns the arguments if the expression is a call of `function`.
 fn arguments<'e>(expression: &'e Expression, function: &str) -> Option<&'e [Expression]> {
     let Node::Call(Operation::Function(called), args) = &expression.node else { return None };
     (called.name() == function).then_some(args)
 }
 
-/// Returns the columns of each element of a collection whose elements are written out.
+/// Returns the expressions of each element if the script lists them, as in `ARRAY[a, b]`.
+/// Evaluating them one by one keeps the number of rows exact even if their values are open.
 fn written_elements(collection: &Expression, names: &[Ident]) -> Option<Vec<Vec<Expression>>> {
-    if let (Node::Call(Operation::StandIn(call), args), SqlType::Null) =
+    if let (Node::Call(Operation::Stub(call), args), SqlType::Null) =
         (&collection.node, collection.ty)
     {
-        // The stand-in of a table function has one row.
+        // The stub of a table function has one row.
         let column = |name: &Ident| {
             let call =
                 UserCall { name: format!("{}.{}", call.name, name.name), ..(**call).clone() };
-            Expression::call(Operation::StandIn(Box::new(call)), args.clone(), SqlType::Null)
+            Expression::call(Operation::Stub(Box::new(call)), args.clone(), SqlType::Null)
         };
         return Some(vec![names.iter().map(column).collect()]);
     }
@@ -91,6 +98,7 @@ fn written_elements(collection: &Expression, names: &[Ident]) -> Option<Vec<Vec<
     arguments(collection, "ARRAY")?.iter().map(columns).collect()
 }
 
+/// Appends the position of each element, which can be any if their order is unknown.
 fn add_ordinality(lines: &mut [Line], collection: &Cell) {
     let is_shuffled = matches!(collection.possible(), Some(Possible::Permutation(_)));
     let count = lines.len() as i64;
@@ -111,7 +119,9 @@ impl Context<'_> {
         let bound = left.scope.binder().bind_expr(collection)?;
         let mut columns = element_columns(bound.ty, source);
         let width = columns.len();
-        columns.extend(has_ordinality.then(|| Column::new("ORDINALITY", SqlType::Int)));
+        if *has_ordinality {
+            columns.push(Column::new("ORDINALITY", SqlType::Int));
+        }
         let header = aliased(Grid { scope: Scope::new(&columns, None), ..Grid::default() }, source);
         let written = written_elements(&bound, &source.columns);
         let written =

@@ -1,4 +1,8 @@
-//! `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`.
+//! Evaluates the window functions `TUMBLE`, `HOP`, `CUMULATE` and `SESSION`.
+//!
+//! Part of the reference evaluator. A `Grid` is a table of `Line`s: expected rows that are either
+//! *certain* or optional, and whose cells are *open* if they allow several values. A line of a
+//! window that the watermark may not have closed is optional.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -43,9 +47,9 @@ struct Closing {
 }
 
 impl Closing {
-    fn doubt_if_open(&self, line: Line, end: &Cell) -> Line {
+    fn uncertain_if_open(&self, line: Line, end: &Cell) -> Line {
         let due = end.latest_time().map(|end| window_deadline(end, self.zone));
-        if can_wait(due, self.watermark) { line.doubted(&self.origin) } else { line }
+        if can_wait(due, self.watermark) { line.with_uncertainty(&self.origin) } else { line }
     }
 }
 
@@ -103,16 +107,17 @@ impl FixedWindows {
         [start, end, last].map(|time| Cell::Exact(time.into()))
     }
 
-    pub(super) fn doubt_if_open(&self, line: Line, [_, end, _]: &[Cell; 3]) -> Line {
-        self.closing.doubt_if_open(line, end)
+    pub(super) fn uncertain_if_open(&self, line: Line, [_, end, _]: &[Cell; 3]) -> Line {
+        self.closing.uncertain_if_open(line, end)
     }
 
+    /// Returns a copy of a line for each of its windows, with the columns of that window.
     fn copies(&self, line: &Line) -> Vec<Line> {
         let copy = |window: [Cell; 3]| {
             let mut copy = line.clone();
             copy.cells.resize(line.cells.len().max(self.columns.end), NULL);
             copy.cells[self.columns.clone()].clone_from_slice(&window);
-            self.doubt_if_open(copy, &window)
+            self.uncertain_if_open(copy, &window)
         };
         let at_time = |time: &Value| {
             let windows = self.to_local(time).into_iter().flat_map(|time| self.around(time));
@@ -123,9 +128,9 @@ impl FixedWindows {
         match time.choices() {
             Some(times) => Line::of_any_list(&Vec::from_iter(times.iter().map(at_time)), origin),
             None => {
-                // A window by the clock need not have ended when the job does.
+                // A processing-time window may not have closed when the job ends.
                 let count = (self.size as usize).div_ceil(self.step as usize);
-                vec![copy(any_window(origin)).doubted(origin); count]
+                vec![copy(any_window(origin)).with_uncertainty(origin); count]
             }
         }
     }
@@ -157,6 +162,7 @@ impl FixedWindows {
     }
 }
 
+/// Returns the start, end and time of an unknown window.
 fn any_window(origin: &Origin) -> [Cell; 3] {
     let bound = Cell::open(Possible::Any, origin);
     [bound.clone(), bound, Cell::any(origin)]
@@ -249,7 +255,9 @@ impl Context<'_> {
         gap: i64,
         again: Reevaluate<'_>,
     ) -> Evaluated<Grid> {
-        // As in Flink, a session keeps its bounds when a row is retracted.
+        // As in Flink, a session keeps its bounds when a row is retracted. So all rows that ever
+        // existed help to form the sessions, and a temporary column marks the final ones, which are
+        // kept.
         let (mut numbers, count) = (0.., grid.lines.len());
         if grid.has_updates && self.moment != Moment::AnyTime {
             grid.lines.extend(again(&Context { moment: Moment::AnyTime, ..*self })?.lines);
@@ -284,11 +292,12 @@ struct Sessions {
 }
 
 impl Sessions {
+    /// Appends the start, end and time of its session to each line of a partition.
     fn assign(&self, Part { lines, mixed }: Part) -> Vec<Line> {
         if let Some(origin) = lines.iter().filter_map(|line| line.cells[self.time].origin()).max() {
             return lines
                 .iter()
-                .map(|line| line.extended(&any_window(origin)).doubted(origin))
+                .map(|line| line.extended(&any_window(origin)).with_uncertainty(origin))
                 .collect();
         }
         let time = |line: &Line| line.cells[self.time].as_int().unwrap_or_default();
@@ -305,14 +314,15 @@ impl Sessions {
         let window = |line: &Line| columns.each_ref().map(|edges| edges[&time(line)].clone());
         let in_session = |line: &Line| {
             let window = window(line);
-            self.closing.doubt_if_open(line.extended(&window), &window[1])
+            self.closing.uncertain_if_open(line.extended(&window), &window[1])
         };
         lines.iter().map(in_session).collect()
     }
 
-    /// Walks through times, each with whether a row certainly has it. Returns for each the `bound`
-    /// of the time at which the walk has entered its session. Rows that are exactly one gap apart
-    /// share a session only if it is still open when the second arrives.
+    /// Finds one edge of the session of each time: the start if `times` ascend, and the end if they
+    /// descend. Each time comes with whether a row certainly has it, and `bound` converts the
+    /// outermost time of a session to the edge. Rows that are exactly one gap apart share a session
+    /// only if it is still open when the second arrives.
     fn edges<'t>(
         &self,
         times: impl Iterator<Item = (&'t i64, &'t bool)>,
@@ -321,11 +331,11 @@ impl Sessions {
         let (mut edges, mut edge) = (BTreeMap::new(), NULL);
         let (mut previous, mut previous_certain) = (None::<i64>, None::<i64>);
         for (&time, &is_certain) in times {
-            let own = Cell::Exact(Value::Int(bound(time)));
+            let new_edge = Cell::Exact(Value::Int(bound(time)));
             if previous.is_none_or(|other| (time - other).abs() > self.gap) {
-                edge = own;
+                edge = new_edge;
             } else if previous_certain.is_none_or(|other| (time - other).abs() >= self.gap) {
-                edge = Cell::union([&edge, &own], &self.origin);
+                edge = Cell::union([&edge, &new_edge], &self.origin);
             }
             edges.insert(time, edge.clone());
             previous = Some(time);

@@ -1,8 +1,14 @@
-//! Compares the table of a sink with the meaning of its query, and finds the cause of each
-//! differing row by turning the engine's rules off.
+//! Compares the table of a sink with the batch result of its query, and finds the cause of each
+//! differing row by turning off the engine's rules, such as late-row dropping and state expiry.
 //!
-//! The time to live is off in a second run of the same seed. All rules are off in the control run.
-//! A row belongs to the rule without which it is right, if that rule can change it.
+//! A second run of the same seed has no time to live. The control run has all rules off. A
+//! differing row is attributed to a rule if it is correct without that rule, and the rule can
+//! affect it.
+//!
+//! The differing rows are held in an `Attribution`, from which each `take_*` function removes those
+//! that one cause explains. What remains is a defect. A value is *unstable* if it differs between
+//! runs, like a random number, and a key is *broken* if a source's change events violate its
+//! primary key.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +33,7 @@ use super::on_flink::HostedJob;
 use super::reach::PatternIndex;
 use super::source_keys::BrokenKeys;
 use super::{JobOracle, SinkOracle, control_run};
-use crate::meaning::{ClockRange, Meaning, OpenCause, RowCounts};
+use crate::batch_result::{BatchResult, ClockRange, OpenCause, RowCounts};
 use crate::naive::SinkQuery;
 use crate::schedule::{BoltRule, ScheduleResult};
 use crate::table_input::ReadOrder;
@@ -48,7 +54,7 @@ pub enum Processing {
 #[derive(Debug)]
 pub struct SinkRun {
     pub table: FinalTable,
-    /// The rules that have acted upstream.
+    /// The rules that applied upstream of the sink.
     pub rules: Vec<BoltRule>,
     /// Whether `rules` are those of all keys.
     pub is_fully_audited: bool,
@@ -70,12 +76,13 @@ pub struct PlanCheck {
 }
 
 impl PlanCheck {
-    pub fn holds(&self) -> bool {
+    pub fn has_passed(&self) -> bool {
         self.wrong_step.is_none() && !self.deviations.iter().any(Deviation::is_unexplained)
     }
 }
 
-/// The comparisons of a job's sinks over one input. Errors are the reasons to abstain.
+/// Compares a job's sinks with their batch results over one input. An error is the reason why the
+/// check is inconclusive.
 #[derive(Debug)]
 pub struct InputComparison<'a> {
     oracle: &'a JobOracle,
@@ -100,8 +107,8 @@ impl<'a> InputComparison<'a> {
         InputComparison { oracle, topology, input, order, broken_keys, control: OnceCell::new() }
     }
 
-    /// Returns the comparison over about `records` first records. Tables that the job has loaded
-    /// for look-ups stay whole.
+    /// Returns the comparison over a prefix of each partition, about `records` records in total.
+    /// Tables that the job has loaded for look-ups stay whole.
     #[must_use]
     pub fn prefix(&self, records: usize) -> Self {
         let (mut input, tables) = (self.input.clone(), &self.oracle.job.tables);
@@ -119,17 +126,17 @@ impl<'a> InputComparison<'a> {
         self.input.iter().map(|partition| partition.log.len()).sum()
     }
 
-    pub fn meaning(&self, sink: &SinkOracle) -> Result<Meaning, String> {
+    pub fn batch_result(&self, sink: &SinkOracle) -> Result<BatchResult, String> {
         self.evaluate(&sink.query)
     }
 
-    fn evaluate(&self, query: &SinkQuery) -> Result<Meaning, String> {
-        let mut meaning =
-            query.meaning_of_run(&self.input, self.order).map_err(|why| why.to_string())?;
+    fn evaluate(&self, query: &SinkQuery) -> Result<BatchResult, String> {
+        let mut batch_result =
+            query.batch_result_of_run(&self.input, self.order).map_err(|why| why.to_string())?;
         if self.oracle.hosted.is_some() {
-            meaning.sort_maps();
+            batch_result.sort_maps();
         }
-        Ok(meaning)
+        Ok(batch_result)
     }
 
     pub fn hosted(&self) -> Option<HostedJob<'_>> {
@@ -142,9 +149,9 @@ impl<'a> InputComparison<'a> {
     pub fn wrong_by_late_rows(
         &self,
         sink: &SinkOracle,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
     ) -> Result<Option<Deviation>, String> {
-        let open = meaning.openings().iter().map(|part| part.column).collect::<Option<_>>();
+        let open = batch_result.openings().iter().map(|part| part.column).collect::<Option<_>>();
         let (Some(open), Some(hosted)) = (open, self.hosted()) else { return Ok(None) };
         let both = hosted.run_both(false)?;
         let [flink, own] = both.map(|result| result.table(&sink.plan.name, sink.upsert_key()));
@@ -155,15 +162,15 @@ impl<'a> InputComparison<'a> {
         ))
     }
 
-    /// Returns the meaning for a run whose clocks have stayed in a range, if the clock leaves a
-    /// part of `meaning` open. The control run has another clock.
-    pub fn meaning_at(
+    /// Returns the batch result for a run whose clocks have stayed in a range, if the clock leaves
+    /// a part of `batch_result` open. The control run has another clock.
+    pub fn batch_result_at(
         &self,
         sink: &SinkOracle,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         clock: ClockRange,
-    ) -> Option<Meaning> {
-        let mut causes = meaning.openings().into_iter().map(|part| part.cause);
+    ) -> Option<BatchResult> {
+        let mut causes = batch_result.openings().into_iter().map(|part| part.cause);
         causes.find(|cause| matches!(cause, OpenCause::Clock | OpenCause::ProcessingTime))?;
         self.evaluate(&sink.query.with_clock(clock)).ok()
     }
@@ -179,36 +186,39 @@ impl<'a> InputComparison<'a> {
                 .relation
                 .scanned_tables()
                 .iter()
-                .any(|at| self.broken_keys[*at].kind.is_some())
+                .any(|table| self.broken_keys[*table].kind.is_some())
     }
 
-    /// Returns the rows in which a run differs from the meaning, by their causes.
+    /// Returns the rows in which a run differs from the batch result, by their causes.
     ///
     /// The two functions are called only if rows differ. They return the deviations of the same
     /// seed without expiry, if it can be run, and those of the control run.
     pub fn deviations(
         &self,
         sink: &SinkOracle,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         run: &SinkRun,
         without_expiry: impl FnOnce() -> Option<Vec<Deviation>>,
         control: impl FnOnce() -> Vec<Deviation>,
     ) -> Vec<Deviation> {
-        let mut rows = Attribution::new(sink, meaning, &run.table);
+        let mut rows = Attribution::new(sink, batch_result, &run.table);
         if rows.is_done() {
             return Vec::new();
         }
         let expiry = expiry_hazard(sink, &run.rules);
         let in_control = control();
-        let lasting = expiry.as_ref().and_then(|_| without_expiry());
-        // Expiry can change the wrong rows of a defect, and must not take them then.
-        if lasting.iter().flatten().any(Deviation::is_unexplained) {
+        let without_ttl = expiry.as_ref().and_then(|_| without_expiry());
+        // Expiry can change rows that a defect has already made wrong, and must not be blamed for
+        // them.
+        if without_ttl.iter().flatten().any(Deviation::is_unexplained) {
             return rows.finish();
         }
-        if lasting.is_none() {
-            self.take_by_processing(&mut rows, sink, meaning, run);
+        if without_ttl.is_none() {
+            self.take_by_processing(&mut rows, sink, batch_result, run);
         }
-        let persistent = lasting.unwrap_or(in_control);
+        // Rows that differ in the same way without expiry, or in the control run, keep the cause
+        // found there.
+        let persistent = without_ttl.unwrap_or(in_control);
         persistent.iter().for_each(|other| rows.take_alike(&other.cause, &other.rows));
         match expiry {
             Some(cause) => rows.take_rest(&cause),
@@ -217,7 +227,7 @@ impl<'a> InputComparison<'a> {
         rows.finish()
     }
 
-    /// Returns the rows that expiry has changed within the open cells of the meaning.
+    /// Returns the rows that expiry has changed within the open cells of the batch result.
     /// `without_expiry` returns the table of the same seed without a time to live.
     pub fn expiry_in_open_cells<'t>(
         &self,
@@ -235,18 +245,18 @@ impl<'a> InputComparison<'a> {
     pub fn disturbed_rows(
         &self,
         sink: &SinkOracle,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         undisturbed: &RecordsBySpout,
         mut rows: RowCounts,
     ) -> RowCounts {
         let patterns = self.disturbances(sink).of_records_except(undisturbed);
-        let reach = PatternIndex::new(&patterns, &identifying_columns(sink, meaning));
+        let reach = PatternIndex::new(&patterns, &identifying_columns(sink, batch_result));
         rows.retain(|row, _| reach.covers(row));
         rows
     }
 
-    /// Whether each attempt decides anew on each single row of an upsert sink. Rows of several
-    /// attempts can then form a right table, and the meaning tells whether they do.
+    /// Whether each attempt independently decides each row of an upsert sink. Rows from several
+    /// attempts can then form a correct table, which the batch result verifies.
     pub fn can_mix_attempts(&self, sink: &SinkOracle) -> bool {
         sink.upsert_key().is_some()
             && !sink.plan.has_updates
@@ -258,12 +268,12 @@ impl<'a> InputComparison<'a> {
         Disturbances { oracle: self.oracle, input: &self.input, query: &sink.plan.relation }
     }
 
-    /// Takes the rows whose cause shows in the table itself.
+    /// Attributes the rows whose cause is visible in the table itself.
     fn take_by_processing(
         &self,
         rows: &mut Attribution<'_>,
         sink: &SinkOracle,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         run: &SinkRun,
     ) {
         let inexact = &DeviationCause::InexactProcessing;
@@ -274,7 +284,7 @@ impl<'a> InputComparison<'a> {
                 self.take_missed_retractions(rows, sink, &run.rules);
             }
             Processing::RepeatsRows => {
-                let foreign = foreign_rows(meaning, &run.table.rows);
+                let foreign = foreign_rows(batch_result, &run.table.rows);
                 rows.take_share_within(inexact, reach, |row, copies| {
                     if foreign.contains_key(row) { 0 } else { copies.max(0) }
                 });
@@ -286,6 +296,8 @@ impl<'a> InputComparison<'a> {
         }
     }
 
+    /// Attributes the rows that remain because a nondeterministic value made a retraction differ
+    /// from its row.
     fn take_missed_retractions(
         &self,
         rows: &mut Attribution<'_>,
@@ -303,7 +315,7 @@ impl<'a> InputComparison<'a> {
         }
     }
 
-    /// Takes the rows that are wrong in a run, and right in the control run.
+    /// Attributes the rows that are wrong in the run but correct in the control run.
     fn take_outside_control(&self, rows: &mut Attribution<'_>, sink: &SinkOracle, run: &SinkRun) {
         let reach = self.disturbances(sink);
         if run.processing == Processing::Inexact {
@@ -368,19 +380,23 @@ impl<'a> InputComparison<'a> {
         }
     }
 
-    /// Compares the control run with the meaning.
-    pub fn check_plan(&self, sink: &SinkOracle, meaning: &Meaning) -> Result<PlanCheck, String> {
+    /// Compares the control run with the batch result.
+    pub fn check_plan(
+        &self,
+        sink: &SinkOracle,
+        batch_result: &BatchResult,
+    ) -> Result<PlanCheck, String> {
         // The control run reads all records, and ends.
         if !sink.query.gaps.is_empty() {
             let whole = self.oracle.sink(&sink.plan.name).expect("the job has this sink");
-            return self.check_plan(whole, &self.meaning(whole)?);
+            return self.check_plan(whole, &self.batch_result(whole)?);
         }
         let result = self.control.get_or_init(|| self.run_control()).as_ref()?;
         let table = control_table(sink, result);
         let upstream = upstream_names(self.topology, &sink.plan.name);
         let mut rules = result.rules.clone();
         rules.retain(|rule| upstream.contains(rule.bolt.as_str()));
-        let mut rows = Attribution::new(sink, meaning, &table);
+        let mut rows = Attribution::new(sink, batch_result, &table);
         take_disorder(&mut rows, sink);
         // Timers of processing time fire at another time than the rows were read.
         let has_timers = |name: &&str| {
@@ -400,8 +416,9 @@ impl<'a> InputComparison<'a> {
         }
         let is_broken = |table: usize| self.broken_keys[table].kind.is_some();
         if !rows.is_done() && self.raw_tables(sink).into_iter().any(is_broken) {
+            // Broken keys explain the rest only if the plan is correct on the input without them.
             let sound = self.without_broken_keys();
-            let check = sound.check_plan(sink, &sound.meaning(sink)?)?;
+            let check = sound.check_plan(sink, &sound.batch_result(sink)?)?;
             if check.deviations.iter().any(Deviation::is_unexplained) {
                 return Ok(check);
             }
@@ -434,7 +451,7 @@ impl<'a> InputComparison<'a> {
         tables.filter(|at| !self.is_normalized(sink, *at)).collect()
     }
 
-    /// Only the tables of Flink have hazards.
+    /// Only tables with a Flink connector have hazards.
     fn cause_in_table(&self, kind: HazardKind, sink: &SinkOracle, table: usize) -> DeviationCause {
         let table = &self.oracle.job.tables[table].description;
         match table.connector {
@@ -451,27 +468,29 @@ impl<'a> InputComparison<'a> {
         InputComparison::new(self.oracle, self.topology, input, self.order)
     }
 
-    /// Whether [`Self::replaced_rows`] can find any for an exact meaning.
+    /// Whether [`Self::replaced_rows`] can find any for an exact batch result.
     pub fn can_replace_rows(&self, sink: &SinkOracle) -> bool {
         sink.hazard(HazardKind::SinkKey).is_some()
             || self.broken_keys.iter().any(|keys| keys.kind.is_some() || keys.spans_shards)
     }
 
     /// Returns the rows that a key of the sink or of a source has replaced, although they should
-    /// exist beside the others, and those that a dropped update has left. The meaning allows both.
+    /// exist beside the others, and those that a dropped update has left. The batch result allows
+    /// both.
     pub fn replaced_rows(
         &self,
         sink: &SinkOracle,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         found: &RowCounts,
     ) -> Vec<Deviation> {
         let in_sink = planned(sink, HazardKind::SinkKey)
-            .and_then(|cause| Deviation::new(sink, cause, meaning.displaced_rows(found)));
-        let stale = Deviation::new(sink, DeviationCause::DroppedUpdates, meaning.stale_rows(found));
+            .and_then(|cause| Deviation::new(sink, cause, batch_result.displaced_rows(found)));
+        let stale =
+            Deviation::new(sink, DeviationCause::DroppedUpdates, batch_result.stale_rows(found));
         in_sink
             .into_iter()
             .chain(stale)
-            .chain(self.by_normalization(sink, meaning, found))
+            .chain(self.by_normalization(sink, batch_result, found))
             .collect()
     }
 
@@ -480,7 +499,7 @@ impl<'a> InputComparison<'a> {
     fn by_normalization(
         &self,
         sink: &SinkOracle,
-        meaning: &Meaning,
+        batch_result: &BatchResult,
         found: &RowCounts,
     ) -> Option<Deviation> {
         let hazard_of = |at: usize| {
@@ -501,7 +520,7 @@ impl<'a> InputComparison<'a> {
         let mut query = SinkQuery::new(&build_job("", &job).ok()?, &sink.plan);
         query.gaps.clone_from(&sink.query.gaps);
         let intended = self.evaluate(&query).ok()?;
-        let rows = subtract(&count_rows(meaning.rows()), &count_rows(intended.rows()));
+        let rows = subtract(&count_rows(batch_result.rows()), &count_rows(intended.rows()));
         let deviation = Deviation::new(sink, self.cause_in_table(kind, sink, table), rows);
         deviation.filter(|_| !intended.difference(found).is_empty())
     }
@@ -511,18 +530,19 @@ impl<'a> InputComparison<'a> {
 /// the hazard `recovery`: exactly-once state would leave them too.
 pub fn split_off_orphans(
     sink: &SinkOracle,
-    meaning: &Meaning,
+    batch_result: &BatchResult,
     found: &RowCounts,
     deviation: Deviation,
 ) -> Vec<Deviation> {
-    let is_unstable = |key: &[usize]| unstable_columns(meaning).iter().any(|at| key.contains(at));
+    let is_unstable =
+        |key: &[usize]| unstable_columns(batch_result).iter().any(|at| key.contains(at));
     let applies = deviation.cause == DeviationCause::InexactProcessing
         && sink.hazard(HazardKind::NonDeterministic).is_none()
         && sink.upsert_key().is_some_and(is_unstable);
     let Some(hazard) = planned(sink, HazardKind::Recovery).filter(|_| applies) else {
         return vec![deviation];
     };
-    let foreign = foreign_rows(meaning, found);
+    let foreign = foreign_rows(batch_result, found);
     let mut excess = deviation.rows.values().sum::<i64>().max(0);
     let mut orphans = deviation.rows.clone();
     orphans.retain(|row, copies| {
@@ -544,6 +564,7 @@ fn stable_difference(
     }))
 }
 
+/// Whether an operator is a filter with a nondeterministic condition.
 fn filters_by_chance(part: &Relation) -> bool {
     let Operator::Step(Step::Filter(condition)) = &part.operator else { return false };
     !condition.is_deterministic()
@@ -553,6 +574,7 @@ fn has_acted(rules: &[BoltRule], rule: Rule) -> bool {
     rules.iter().any(|acted| acted.applied.rule == rule)
 }
 
+/// Returns a hazard as a cause, if the plan of the sink has it.
 fn planned(sink: &SinkOracle, kind: HazardKind) -> Option<DeviationCause> {
     sink.hazard(kind).cloned().map(DeviationCause::Hazard)
 }
@@ -570,11 +592,12 @@ fn expiry_hazard(sink: &SinkOracle, rules: &[BoltRule]) -> Option<DeviationCause
     hazard.cloned().map(DeviationCause::Hazard)
 }
 
-/// Returns the rows that are no copy of a row of the meaning. Copies can differ in open cells.
-fn foreign_rows(meaning: &Meaning, found: &RowCounts) -> RowCounts {
+/// Returns the rows that are no copy of a row of the batch result. Copies can differ in open cells.
+fn foreign_rows(batch_result: &BatchResult, found: &RowCounts) -> RowCounts {
+    // Each expected row matches only one row per pass, so repeat until no further row matches.
     let mut rest = RowCounts::from_iter(found.keys().map(|row| (row.clone(), 1)));
     loop {
-        let mut surplus = meaning.difference(&rest);
+        let mut surplus = batch_result.difference(&rest);
         surplus.retain(|_, copies| *copies > 0);
         if surplus.len() == rest.len() {
             return surplus;
@@ -583,12 +606,15 @@ fn foreign_rows(meaning: &Meaning, found: &RowCounts) -> RowCounts {
     }
 }
 
+/// If the plan can reorder changes, attributes the rows whose key a retraction has deleted.
 fn take_disorder(rows: &mut Attribution<'_>, sink: &SinkOracle) {
     if let Some(cause) = planned(sink, HazardKind::Disorder) {
         rows.take_deleted_keys(&cause);
     }
 }
 
+/// Replays a sink's changes in the control run, noting deleted keys and retractions that precede
+/// their row.
 fn control_table(sink: &SinkOracle, result: &ScheduleResult) -> FinalTable {
     let name = &sink.plan.name;
     let outputs = result.changes.iter().filter_map(|step| step.get(name)).flatten();

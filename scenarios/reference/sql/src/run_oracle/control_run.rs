@@ -1,5 +1,6 @@
-//! Runs a plan with the engine's rules off: one task per operator, no failure, a clock that stands
-//! still, and watermarks behind all records that are still to come.
+//! The *control run* runs a plan under ideal conditions, so that its result must equal the batch
+//! result: one task per operator, no failures, a stopped clock, and watermarks that make no record
+//! late.
 
 use stormglass_api::component::ComponentError;
 use stormglass_api::time::END;
@@ -21,6 +22,8 @@ pub(super) const TIMER_HORIZON: i64 = 366 * 86_400_000;
 /// Maximum number of times that a watermark advances.
 pub(super) const MAX_STEPS: usize = 200;
 
+/// Feeds the input in batches, each after the highest safe watermark. Then ends all tables, and
+/// advances the clock to fire the remaining timers.
 pub(super) fn run(
     job: &Job,
     topology: &Topology,
@@ -31,7 +34,7 @@ pub(super) fn run(
     let timed = (0..job.tables.len()).filter(|at| keeps_rows_punctual(job, *at));
     let timed = timed.map(|at| &job.tables[at]);
     let watermarks = Vec::from_iter(timed.map(|table| (table, safe_watermarks(table, &batches))));
-    let still = InputStep { clock: CLOCK, holds_watermarks: true, ..InputStep::default() };
+    let base_step = InputStep { clock: CLOCK, holds_watermarks: true, ..InputStep::default() };
     let (mut driver, mut changes) = (ScheduleDriver::new(job, topology), Vec::new());
     for (index, batch) in batches.iter().enumerate() {
         for (table, times) in &watermarks {
@@ -39,15 +42,16 @@ pub(super) fn run(
                 driver.harness.watermark(&table.name, time)?;
             }
         }
-        changes.push(driver.step(&InputStep { records: batch.to_vec(), ..still.clone() })?);
+        changes.push(driver.step(&InputStep { records: batch.to_vec(), ..base_step.clone() })?);
     }
     let ended = job.tables.iter().map(|table| table.name.clone()).collect();
-    changes.push(driver.step(&InputStep { ended, ..still.clone() })?);
-    changes.push(driver.step(&InputStep { clock: CLOCK + TIMER_HORIZON, ..still })?);
+    changes.push(driver.step(&InputStep { ended, ..base_step.clone() })?);
+    changes.push(driver.step(&InputStep { clock: CLOCK + TIMER_HORIZON, ..base_step })?);
     Ok(ScheduleResult { changes, violation: driver.violation(), rules: driver.rules() })
 }
 
-/// The records of tables that are only looked up come first.
+/// Returns all records in order of arrival, except that those of tables that are only looked up
+/// come first.
 pub(super) fn in_order_of_arrival(job: &Job, input: &[ReadPartition<'_>]) -> Vec<StepRecord> {
     let (mut looked_up, mut streamed) = (Vec::new(), Vec::new());
     for partition in input {
@@ -63,8 +67,8 @@ pub(super) fn in_order_of_arrival(job: &Job, input: &[ReadPartition<'_>]) -> Vec
     looked_up.into_iter().chain(streamed).collect()
 }
 
-/// Whether punctual records of a table cause no late rows. Retractions and matches have earlier
-/// times than the records that cause them, so their watermarks wait for the end.
+/// Whether on-time records of a table cause no late rows. Retractions and matches have earlier
+/// times than the records that cause them, so their watermarks are held until the end.
 fn keeps_rows_punctual(job: &Job, table: usize) -> bool {
     let emits_old_times = |insert: &Insert, part: &Relation| match part.operator {
         Operator::Table(at) => job.tables[at].mode != ChangelogMode::Insert,
@@ -86,8 +90,8 @@ fn safe_watermarks(table: &Table, batches: &[&[StepRecord]]) -> Vec<Option<i64>>
     let Some((column, _)) = stable else { return watermarks };
     let mut earliest = END;
     for (watermark, batch) in watermarks.iter_mut().zip(batches).rev() {
-        let own = batch.iter().filter(|step| step.table == table.name);
-        let rows = own.flat_map(|step| decode(table, &step.record, step.position));
+        let table_records = batch.iter().filter(|step| step.table == table.name);
+        let rows = table_records.flat_map(|step| decode(table, &step.record, step.position));
         earliest = rows.filter_map(|(_, row)| row[column].as_int()).fold(earliest, i64::min);
         *watermark = (earliest < END).then(|| earliest.saturating_sub(1));
     }

@@ -1,4 +1,8 @@
-//! Divides the rows in which a sink differs from the meaning of its query among their causes.
+//! Attributes each row in which a sink differs from the batch result of its query to a cause.
+//!
+//! The batch result is the query's result over the whole input. Its cells are *open* where the
+//! query allows several values. A cause's *reach* is the rows that it can affect, given as
+//! patterns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +11,7 @@ use stormglass_flink_rules::{HazardKind, PlanHazard};
 
 use super::SinkOracle;
 use super::reach::{PatternIndex, RowPattern};
-use crate::meaning::{Meaning, OpenCause, Row, RowCounts};
+use crate::batch_result::{BatchResult, OpenCause, Row, RowCounts};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DeviationCause {
@@ -52,7 +56,7 @@ impl DeviationCause {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Deviation {
     pub cause: DeviationCause,
-    /// Surplus copies count above 0, and missing ones below.
+    /// Surplus copies are positive, and missing ones negative.
     pub rows: RowCounts,
     /// Number of rows. One with a wrong value is both missing and surplus, and counts once.
     pub count: u64,
@@ -91,25 +95,25 @@ pub struct FinalTable {
     pub early_retractions: RowCounts,
 }
 
-/// Returns the columns in which a differing row equals the disturbed one: those of the sink's key,
-/// if it has one, that are never open.
-pub(super) fn identifying_columns(sink: &SinkOracle, meaning: &Meaning) -> Vec<usize> {
-    let (openings, all) = (meaning.openings(), || (0..sink.plan.relation.width()).collect());
+/// Returns the columns by which a differing row is matched with a cause's reach: those of the
+/// sink's key, or all without a key, except columns that are open in any row.
+pub(super) fn identifying_columns(sink: &SinkOracle, batch_result: &BatchResult) -> Vec<usize> {
+    let (openings, all) = (batch_result.openings(), || (0..sink.plan.relation.width()).collect());
     let mut columns = sink.plan.upsert_key.clone().unwrap_or_else(all);
     columns.retain(|at| openings.iter().all(|part| part.column != Some(*at)));
     columns
 }
 
 /// Returns the columns that have other values in each run.
-pub(super) fn unstable_columns(meaning: &Meaning) -> BTreeSet<usize> {
+pub(super) fn unstable_columns(batch_result: &BatchResult) -> BTreeSet<usize> {
     use OpenCause::{ChangingLookup, Clock, ProcessingTime, Random, Watermark};
-    let unstable = meaning.openings().into_iter().filter(|part| {
+    let unstable = batch_result.openings().into_iter().filter(|part| {
         matches!(part.cause, Clock | Random | ProcessingTime | Watermark | ChangingLookup)
     });
     unstable.filter_map(|part| part.column).collect()
 }
 
-/// The differing rows of a table, of which each cause takes its own.
+/// The differing rows of a table. Each cause in turn *takes* (removes) the rows that it explains.
 pub(super) struct Attribution<'a> {
     sink: &'a SinkOracle,
     table: &'a FinalTable,
@@ -120,10 +124,14 @@ pub(super) struct Attribution<'a> {
 }
 
 impl<'a> Attribution<'a> {
-    pub(super) fn new(sink: &'a SinkOracle, meaning: &Meaning, table: &'a FinalTable) -> Self {
-        let identifying = identifying_columns(sink, meaning);
-        let unstable = unstable_columns(meaning);
-        let remaining = meaning.difference(&table.rows);
+    pub(super) fn new(
+        sink: &'a SinkOracle,
+        batch_result: &BatchResult,
+        table: &'a FinalTable,
+    ) -> Self {
+        let identifying = identifying_columns(sink, batch_result);
+        let unstable = unstable_columns(batch_result);
+        let remaining = batch_result.difference(&table.rows);
         Attribution { sink, table, unstable, identifying, remaining, taken: Vec::new() }
     }
 
@@ -172,7 +180,8 @@ impl<'a> Attribution<'a> {
         }
     }
 
-    /// Takes the rows that differ as `rows` do, which can come from another run.
+    /// Takes the rows that equal one of `rows` in sign and in the stable columns. `rows` can come
+    /// from another run.
     pub(super) fn take_alike(&mut self, cause: &DeviationCause, rows: &RowCounts) {
         let unstable = self.unstable.clone();
         let likeness = |row: &Row, copies: i64| (stable_part(row, &unstable), copies.signum());
@@ -202,8 +211,9 @@ impl<'a> Attribution<'a> {
             RowCounts::from_iter(retractions.map(|(row, copies)| (row.clone(), -copies)));
         missed.extend(self.table.early_retractions.clone());
         let balance: i64 = self.remaining.values().sum();
-        self.take(cause, |row, copies| missed.get(row).map_or(0, |own| copies.clamp(-own, 0)));
+        self.take(cause, |row, copies| missed.get(row).map_or(0, |count| copies.clamp(-count, 0)));
         self.take_alike(cause, &missed);
+        // Each retraction that is still unpaired explains one arbitrary surplus row.
         let mut unpaired = (self.remaining.values().sum::<i64>() - balance).max(0);
         self.take(cause, |_, copies| withdraw(&mut unpaired, copies.max(0)));
     }

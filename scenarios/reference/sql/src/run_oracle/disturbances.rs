@@ -1,4 +1,9 @@
-//! The rows of a sink that each cause can change, from the rows on which it acts.
+//! Computes the rows of a sink that each cause of a deviation can affect, starting from the rows on
+//! which the cause acts directly (the *disturbed* rows).
+//!
+//! A deviation is a row in which a sink differs from the batch result. Results are `RowPattern`s,
+//! which `reach` propagates through the plan. A value is *unstable* if a retraction can compute it
+//! differently from its row, like a random number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +23,7 @@ use stormglass_sql_plan::relation::{Operator, Relation};
 use super::JobOracle;
 use super::reach::{RowPattern, exact, outputs_of_bolt, reach};
 use super::source_keys::{decode, key_of, records};
-use crate::meaning::Row;
+use crate::batch_result::Row;
 use crate::table_input::InputGaps;
 
 /// All inputs of a bolt that were behind its watermark.
@@ -66,10 +71,11 @@ impl<'a> Disturbances<'a> {
     /// of their keys.
     pub(super) fn of_records_except(self, undisturbed: &RecordsBySpout) -> Vec<RowPattern> {
         reach(self.query, &|part| match &part.operator {
-            Operator::Table(at) => {
-                let own = undisturbed.get(&self.oracle.job.tables[*at].name);
-                let keys = self.keys_at(*at, &|root| own.is_none_or(|own| !own.contains(&root)));
-                self.table_rows(*at, &|key| keys.contains(key))
+            Operator::Table(table) => {
+                let exempt = undisturbed.get(&self.oracle.job.tables[*table].name);
+                let keys = self
+                    .keys_at(*table, &|root| exempt.is_none_or(|exempt| !exempt.contains(&root)));
+                self.table_rows(*table, &|key| keys.contains(key))
             }
             Operator::Values(rows) => rows.iter().map(|row| exact(row)).collect(),
             _ => Vec::new(),
@@ -100,25 +106,27 @@ impl<'a> Disturbances<'a> {
         self.of_keys(table, &updated)
     }
 
-    /// Returns the rows that the keys can change of which a changelog lacks events.
+    /// Returns the rows that can be affected by keys whose changelog lacks events.
     pub(super) fn of_removed_changes(self, table: usize, gaps: &InputGaps) -> Vec<RowPattern> {
         let declared = &self.oracle.job.tables[table];
         if declared.mode == ChangelogMode::Insert {
             return Vec::new();
         }
-        let keys = self.keys_at(table, &|at| gaps.removal(&declared.name, at).is_some());
+        let keys =
+            self.keys_at(table, &|position| gaps.removal(&declared.name, position).is_some());
         self.of_keys(table, &keys)
     }
 
     /// Returns the keys of a table that the records at some positions change.
     fn keys_at(self, table: usize, has_position: &dyn Fn(Root) -> bool) -> BTreeSet<Row> {
         let declared = &self.oracle.job.tables[table];
-        let own = self.input.iter().filter(|partition| partition.spout == declared.name);
-        let chosen = own.flat_map(records).filter(|(_, at)| has_position(*at));
-        let changes = chosen.flat_map(|(record, at)| decode(declared, &record, at));
+        let partitions = self.input.iter().filter(|partition| partition.spout == declared.name);
+        let chosen = partitions.flat_map(records).filter(|(_, position)| has_position(*position));
+        let changes = chosen.flat_map(|(record, position)| decode(declared, &record, position));
         changes.map(|(_, row)| key_of(declared, &row)).collect()
     }
 
+    /// Returns the operator that a bolt implements, if it is part of this query.
     fn operator_of(self, bolt: &str) -> Option<&'a Relation> {
         let planned = self.oracle.stateful_bolts.iter().find(|other| other.name == bolt)?;
         planned.relation.as_ref().filter(|operator| self.query.any(&|part| part == *operator))
@@ -174,6 +182,7 @@ impl<'a> Disturbances<'a> {
         })
     }
 
+    /// Returns how a retraction that differs from its row would show in the output of `part`.
     pub(super) fn retraction_trace(self, part: &Relation) -> RetractionTrace {
         use RetractionTrace::{InOutput, Lost, Reported};
         let inputs = part.inputs.iter().map(|input| self.retraction_trace(input));
@@ -201,6 +210,7 @@ impl<'a> Disturbances<'a> {
         varies(self.query) && !self.query.any(&combines_unstable_rows)
     }
 
+    /// Returns the rows of the query that can ever be retracted.
     fn retractable_rows(self) -> Vec<RowPattern> {
         reach(self.query, &|query| match query.operator {
             Operator::Table(at) => Disturbances { query, ..self }.of_updates(at),
@@ -237,10 +247,15 @@ impl<'a> Disturbances<'a> {
 
     fn changes(self, table: usize) -> Vec<(RowKind, Row)> {
         let table = &self.oracle.job.tables[table];
-        let own = self.input.iter().filter(|partition| partition.spout == table.name);
-        own.flat_map(records).flat_map(|(record, at)| decode(table, &record, at)).collect()
+        let partitions = self.input.iter().filter(|partition| partition.spout == table.name);
+        partitions
+            .flat_map(records)
+            .flat_map(|(record, position)| decode(table, &record, position))
+            .collect()
     }
 
+    /// Returns the rows of a table whose key satisfies `has_key`, with their unstable columns
+    /// unknown.
     fn table_rows(self, table: usize, has_key: &dyn Fn(&Row) -> bool) -> Vec<RowPattern> {
         let declared = &self.oracle.job.tables[table];
         let unstable = unstable_columns(declared);
@@ -254,6 +269,7 @@ impl<'a> Disturbances<'a> {
     }
 }
 
+/// Whether an operator emits exactly one change for each input, without filtering or combining.
 fn passes_each_change(part: &Relation) -> bool {
     match &part.operator {
         Operator::Step(Step::Enforce(constraints)) => !constraints.drops_nulls,

@@ -1,8 +1,9 @@
-//! The causes of differing rows in a job on Flink, whose operators report neither late rows nor
-//! expiry.
+//! Finds the causes of differing rows when a job runs on Flink, whose operators report neither late
+//! rows nor state expiry.
 //!
-//! Our own operators show which rules can have acted. Flink then runs without these rules, so that
-//! they cover no defect.
+//! A *rule* is a behaviour, such as dropping late rows, that makes the output differ from the batch
+//! result. Stormglass's own operators (`own`) show which rules may have applied. Flink is then run
+//! without those rules, so that they cannot hide a defect.
 
 use std::collections::BTreeMap;
 use stormglass_api::component::Outcome;
@@ -23,7 +24,7 @@ use super::control_run::{CLOCK, MAX_STEPS, TIMER_HORIZON, in_order_of_arrival};
 use super::disturbances::{LateInputs, WaitingKeys};
 use super::source_keys::decode;
 use super::{HostedPlan, JobOracle, SinkOracle};
-use crate::meaning::sorted_maps;
+use crate::batch_result::sorted_maps;
 use crate::schedule::{
     BoltRule, InputStep, Schedule, ScheduleDriver, ScheduleResult, StepEnd, StepRecord,
 };
@@ -79,7 +80,8 @@ impl HostedJob<'_> {
         InputStep { clock, ended, holds_watermarks: true, ..InputStep::default() }
     }
 
-    /// Runs Flink and our operators by one schedule, without faults and with a clock that stands.
+    /// Runs Flink and Stormglass's operators on the same schedule, without faults and with a
+    /// stopped clock.
     pub(super) fn run_both(self, holds_watermarks: bool) -> Result<[ScheduleResult; 2], String> {
         let (job, records) = (&self.oracle.job, self.records());
         let batches = records.chunks(records.len().div_ceil(MAX_STEPS).max(1));
@@ -111,7 +113,7 @@ impl HostedJob<'_> {
     /// If our operators fail on the input.
     pub fn possible_rules(self, sink: &SinkOracle, elapsed: Span) -> Outcome<PossibleRules> {
         let upstream = upstream_names(&self.plan.own, &sink.plan.name);
-        let at = |bolt: &str, rule, side| BoltRule {
+        let rule_at = |bolt: &str, rule, side| BoltRule {
             bolt: bolt.into(),
             applied: AppliedRule { rule, side },
         };
@@ -121,7 +123,11 @@ impl HostedJob<'_> {
             // A failover can make state older than it gets otherwise.
             let states = sink.hazards.iter().filter_map(|hazard| hazard.state.as_ref());
             rules.extend(states.filter(|state| state.ttl <= elapsed).map(|state| {
-                at(&state.bolt, Rule::Expiry, u8::from(state.content == StateContent::JoinSide(1)))
+                rule_at(
+                    &state.bolt,
+                    Rule::Expiry,
+                    u8::from(state.content == StateContent::JoinSide(1)),
+                )
             }));
         }
         let late_inputs = self.late_inputs(sink, elapsed)?.map(|mut late| {
@@ -129,7 +135,7 @@ impl HostedJob<'_> {
             Vec::from_iter(late.into_iter().map(|(bolt, inputs)| LateInputs { bolt, inputs }))
         });
         if late_inputs.as_ref().is_none_or(|late| !late.is_empty()) {
-            rules.push(at(&sink.plan.name, Rule::LateRow, 0));
+            rules.push(rule_at(&sink.plan.name, Rule::LateRow, 0));
         }
         let mut last_timers = Vec::new();
         if self.waits_for_clock(sink)? {
@@ -164,8 +170,9 @@ impl HostedJob<'_> {
         Ok(driver.rules())
     }
 
-    /// Returns by bolt the inputs that are late in any run. The watermark of a task is at most that
-    /// of each partition, unless one is idle.
+    /// Returns by bolt the inputs that can be late in some run, or `None` if any can. The watermark
+    /// of a task is at most that of each partition, unless one is idle, so the worst case for a
+    /// partition is to be read last.
     fn late_inputs(
         self,
         sink: &SinkOracle,
@@ -173,14 +180,16 @@ impl HostedJob<'_> {
     ) -> Outcome<Option<BTreeMap<String, Vec<LateInput>>>> {
         let job = &self.oracle.job;
         let mut timed = Vec::new();
-        for at in sink.plan.relation.scanned_tables() {
-            let table = &job.tables[at];
-            let Some((time, _)) = table.watermark.filter(|_| job.is_streamed(at)) else { continue };
+        for index in sink.plan.relation.scanned_tables() {
+            let table = &job.tables[index];
+            let Some((time, _)) = table.watermark.filter(|_| job.is_streamed(index)) else {
+                continue;
+            };
             if unstable_columns(table).contains(&time) {
                 return Ok(None);
             }
-            let own = self.input.iter().filter(|partition| partition.spout == table.name);
-            timed.extend(own.map(|partition| (table, partition)));
+            let partitions = self.input.iter().filter(|partition| partition.spout == table.name);
+            timed.extend(partitions.map(|partition| (table, partition)));
         }
         let mut timeouts = timed.iter().filter_map(|(table, _)| table.idle_timeout);
         if timed.len() > 1 && timeouts.any(|timeout| timeout <= elapsed) {

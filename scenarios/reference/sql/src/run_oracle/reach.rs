@@ -1,7 +1,8 @@
-//! Follows disturbed rows through a plan, to the rows of the sink that they can change.
+//! Follows disturbed rows, such as late ones, through a plan to the rows of the sink that they can
+//! change.
 //!
-//! A row changes only its own group, partition and join partners. A value that is not known stands
-//! for any, so the result can have too many rows, but never too few.
+//! A row changes only its own group, partition and join partners. An unknown value matches any
+//! value, so the result can include too many rows, but never too few.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,9 +18,9 @@ use stormglass_sql_plan::relation::slicing::find_slicing;
 use stormglass_sql_plan::relation::upsert_keys::projection;
 use stormglass_sql_plan::relation::{Operator, Relation, as_equi_join};
 
-use crate::meaning::Row;
+use crate::batch_result::Row;
 
-/// The rows that have the known values.
+/// Matches the rows that have the known values; `None` matches any value.
 pub(super) type RowPattern = Vec<Option<Value>>;
 
 pub(super) fn exact(row: &[Value]) -> RowPattern {
@@ -76,6 +77,8 @@ fn fitted(mut row: RowPattern, relation: &Relation) -> RowPattern {
     row
 }
 
+/// Evaluates an expression over a pattern. Returns `None` if it reads an unknown value, is
+/// nondeterministic, or fails.
 fn known_value(expression: &Expression, row: &RowPattern) -> Option<Value> {
     if let Some(at) = expression.as_column() {
         return row[at].clone();
@@ -92,7 +95,7 @@ fn outputs(relation: &Relation, side: usize, row: RowPattern) -> Vec<RowPattern>
     if let Some(values) = projection(relation) {
         return vec![values.iter().map(|value| known_value(value, &row)).collect()];
     }
-    let values_at = |columns: &[usize]| columns.iter().map(|at| row[*at].clone()).collect();
+    let values_at = |columns: &[usize]| columns.iter().map(|column| row[*column].clone()).collect();
     match &relation.operator {
         Operator::Step(step) => Vec::from_iter(after_step(step, row)),
         Operator::Group { keys, .. } => vec![values_at(keys)],
@@ -100,12 +103,13 @@ fn outputs(relation: &Relation, side: usize, row: RowPattern) -> Vec<RowPattern>
         Operator::Over { partition, .. }
         | Operator::Rank { partition, .. }
         | Operator::Sessions { partition, .. } => {
-            let in_partition = |at: usize| row[at].clone().filter(|_| partition.contains(&at));
+            let in_partition =
+                |column: usize| row[column].clone().filter(|_| partition.contains(&column));
             vec![(0..row.len()).map(in_partition).collect()]
         }
         // A version decides which other version of its key is joined.
         Operator::Join { on, as_of: Some(as_of), .. } if side == 1 => {
-            let keys = Vec::from_iter(as_of.keys.iter().map(|at| on[*at].clone()));
+            let keys = Vec::from_iter(as_of.keys.iter().map(|column| on[*column].clone()));
             vec![partners(relation, &keys, side, &row)]
         }
         Operator::LookupJoin { on, .. } if side == 1 => vec![partners(relation, on, side, &row)],
@@ -122,10 +126,12 @@ fn outputs(relation: &Relation, side: usize, row: RowPattern) -> Vec<RowPattern>
     }
 }
 
+/// Returns the pattern after a stateless step, or `None` if a filter certainly drops it.
 fn after_step(step: &Step, mut row: RowPattern) -> Option<RowPattern> {
     match step {
         Step::Filter(condition) => {
-            let can_pass = known_value(condition, &row).is_none_or(|it| it == Value::Bool(true));
+            let can_pass =
+                known_value(condition, &row).is_none_or(|value| value == Value::Bool(true));
             return can_pass.then_some(row);
         }
         Step::Enforce(constraints) if constraints.lengths != LengthEnforcer::Ignore => {
@@ -134,7 +140,9 @@ fn after_step(step: &Step, mut row: RowPattern) -> Option<RowPattern> {
         }
         Step::Format(columns, _) => {
             for (value, (_, ty)) in row.iter_mut().zip(columns) {
-                value.iter_mut().for_each(|value| format_value(value, *ty));
+                if let Some(value) = value {
+                    format_value(value, *ty);
+                }
             }
         }
         _ => {}
@@ -154,12 +162,17 @@ fn partners(join: &Relation, on: &[Expression], side: usize, row: &RowPattern) -
     partners
 }
 
+/// Returns the joined pattern, and the padded ones that an outer join can emit or retract.
 fn joined(kind: JoinType, side: usize, row: &RowPattern, partners: &RowPattern) -> Vec<RowPattern> {
     let [left, right] = if side == 0 { [row, partners] } else { [partners, row] };
     let padding = |side: &RowPattern| vec![Some(Value::Null); side.len()];
     let mut rows = vec![[left.clone(), right.clone()].concat()];
-    rows.extend(kind.keeps_left().then(|| [left.clone(), padding(right)].concat()));
-    rows.extend(kind.keeps_right().then(|| [padding(left), right.clone()].concat()));
+    if kind.keeps_left() {
+        rows.push([left.clone(), padding(right)].concat());
+    }
+    if kind.keeps_right() {
+        rows.push([padding(left), right.clone()].concat());
+    }
     rows
 }
 

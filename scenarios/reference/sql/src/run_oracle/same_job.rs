@@ -1,4 +1,4 @@
-//! Decides whether two scripts differ only in their text.
+//! Decides whether two scripts describe the same job, and differ only in how they are written.
 
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::TableDescription;

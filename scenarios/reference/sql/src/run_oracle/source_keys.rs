@@ -1,4 +1,4 @@
-//! Finds the change events that break the primary key of their table, on which Flink's plans rely.
+//! Finds change events that violate the primary key of their table, on which Flink's plans rely.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector};
 use stormglass_sql_functions::environment::FixedEnvironment;
 
-use crate::meaning::Row;
+use crate::batch_result::Row;
 use crate::table_input::physical_columns;
 
 /// The keys of a table whose events do not describe one row.
@@ -46,6 +46,8 @@ impl BrokenKeys {
                 broken.kind.get_or_insert(HazardKind::KeyChange);
                 broken.keys.extend([key_of(table, old), key_of(table, new)]);
             }
+            // `shards` holds the live keys. Adding a live key, or retracting an absent one, is a
+            // duplicate event.
             for (kind, row) in changes {
                 let (key, shard) = (key_of(table, &row), shard_of(table, &row));
                 let live = match kind.adds() {
@@ -94,6 +96,7 @@ impl BrokenKeys {
         }
     }
 
+    /// Removes from the input all records that change a broken key.
     pub(super) fn remove_from(&self, table: &Table, input: &mut [ReadPartition<'_>]) {
         let is_sound = |(record, position): &(Record, Root)| {
             let changes = decode(table, record, *position);
@@ -121,6 +124,7 @@ fn stored_values(table: &Table, row: &Row) -> Row {
     physical_columns(table).into_iter().map(|at| row[at].clone()).collect()
 }
 
+/// Returns the primary key of a row, or all its physical columns if the table has none.
 pub(super) fn key_of(table: &Table, row: &Row) -> Row {
     if table.key.is_empty() {
         return stored_values(table, row);

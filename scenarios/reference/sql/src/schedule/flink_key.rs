@@ -1,4 +1,4 @@
-//! The key of an operator as Flink hashes it.
+//! Computes the key group of an operator's key, as `KeyGroupRangeAssignment` of Flink 2.3 does.
 
 use stormglass_api::grouping::java::murmur_hash;
 use stormglass_api::topology::{Component, Grouping};
@@ -21,7 +21,8 @@ pub(super) fn key_fields(bolt: &Component) -> Option<Vec<(usize, SqlType)>> {
     Some((0..fields.len()).filter_map(|at| Some((at, *types.get(column(at)?)?))).collect())
 }
 
-/// Returns the key group of a key. Its times are taken for window bounds, which Flink's keys lack.
+/// Returns the key group of a key. Times in the key are assumed to be window bounds, which Flink's
+/// keys do not contain.
 pub(super) fn key_group(key: &[Value], fields: &[(usize, SqlType)]) -> i32 {
     let hashed = Vec::from_iter(fields.iter().copied().filter(|(_, ty)| !ty.is_timestamp()));
     murmur_hash(row_hash(key, &hashed) as i32) % KEY_GROUPS

@@ -20,6 +20,7 @@ pub(super) struct MapBundle {
 }
 
 impl MapBundle {
+    /// Returns the bundle of a component, or `None` if it does not buffer its rows in such a map.
     pub(super) fn of(component: &Component) -> Option<MapBundle> {
         let BoltDefinition { operator, .. } =
             component.definition()?.downcast_ref::<BoltDefinition>()?;
@@ -31,17 +32,20 @@ impl MapBundle {
 }
 
 impl BundlePolicy for MapBundle {
-    /// The second phase counts the keys of each bundle of the first. Flink can also flush it in the
-    /// middle of such a bundle.
+    /// Whether the bundle must be flushed. `keys` has the key of each buffered row.
+    ///
+    /// In a two-phase aggregation, the second phase receives one row per distinct key of each
+    /// bundle of the first. Flink can also flush the second phase in the middle of such a bundle.
     fn is_full(&self, keys: &[Vec<Value>]) -> bool {
         let distinct = |local: &[Vec<Value>]| {
-            (0..local.len()).filter(|at| !local[..*at].contains(&local[*at])).count()
+            (0..local.len()).filter(|index| !local[..*index].contains(&local[*index])).count()
         };
         keys.len().is_multiple_of(self.size)
             && (!self.is_two_phase
                 || keys.chunks(self.size).map(distinct).sum::<usize>() >= self.size)
     }
 
+    /// Returns the key's bucket in Java's `HashMap`, which determines the order of a flush.
     fn rank(&self, key: &[Value], keys: usize) -> usize {
         bucket(row_hash(key, &self.fields), keys)
     }

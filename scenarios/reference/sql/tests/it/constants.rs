@@ -1,4 +1,5 @@
-//! The planner computes a relation of literal rows as the naive evaluation does, also in its order.
+//! Tests that the planner computes relations of literal rows like the reference evaluator,
+//! including their order.
 
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_reference_sql::select;

@@ -1,10 +1,10 @@
-//! A rule that has acted excuses no row that a wrong plan has made.
+//! Tests that late rows and hazards are not blamed for rows that an incorrect plan produces.
 
 use stormglass_api::component::Record;
 use stormglass_api::topology::{ReadPartition, Topology};
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_reference_sql::meaning::RowCounts;
+use stormglass_reference_sql::batch_result::RowCounts;
 use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_reference_sql::run_oracle::comparison::{InputComparison, Processing, SinkRun};
 use stormglass_reference_sql::run_oracle::deviations::{DeviationCause, FinalTable};
@@ -44,9 +44,9 @@ fn the_control_run_tells_a_wrong_plan_from_late_rows() {
         processing: Processing::ExactlyOnce,
     };
     let sink = &oracle.sinks[0];
-    let meaning = comparison.meaning(sink).unwrap();
-    let control = || comparison.check_plan(sink, &meaning).unwrap().deviations;
-    let deviations = comparison.deviations(sink, &meaning, &run, || None, control);
+    let batch_result = comparison.batch_result(sink).unwrap();
+    let control = || comparison.check_plan(sink, &batch_result).unwrap().deviations;
+    let deviations = comparison.deviations(sink, &batch_result, &run, || None, control);
     assert_eq!(
         Vec::from_iter(deviations.into_iter().map(|deviation| (deviation.cause, deviation.rows))),
         [(DeviationCause::LateRows, copies(2, -1)), (DeviationCause::Unexplained, copies(1, -1))]
@@ -77,7 +77,7 @@ fn no_planned_hazard_takes_the_rows_of_a_wrong_plan() {
         let input = vec![ReadPartition::only("t", records)];
         let comparison = InputComparison::new(oracle, &planned, input, ReadOrder::ByPartition);
         let sink = &oracle.sinks[0];
-        let check = comparison.check_plan(sink, &comparison.meaning(sink).unwrap()).unwrap();
+        let check = comparison.check_plan(sink, &comparison.batch_result(sink).unwrap()).unwrap();
         let defect = check.deviations.last().expect(columns);
         assert_eq!((&defect.cause, defect.count), (&DeviationCause::Unexplained, 1), "{columns}");
     }
@@ -95,8 +95,8 @@ fn a_wrongly_pruned_column_is_a_defect_of_the_plan() {
         let input = vec![ReadPartition::only("t", records)];
         let comparison = InputComparison::new(oracle, &topology, input, ReadOrder::ByPartition);
         let sink = &oracle.sinks[0];
-        let check = comparison.check_plan(sink, &comparison.meaning(sink).unwrap()).unwrap();
-        assert!(!check.holds(), "{query}");
+        let check = comparison.check_plan(sink, &comparison.batch_result(sink).unwrap()).unwrap();
+        assert!(!check.has_passed(), "{query}");
     }
 }
 
@@ -112,12 +112,12 @@ fn assert_plan_is_exact(format: &str, statements: &str, records: &[&str]) {
     let input = vec![ReadPartition::only("t", records)];
     let comparison = InputComparison::new(oracle, &topology, input, ReadOrder::ByPartition);
     let sink = &oracle.sinks[0];
-    let check = comparison.check_plan(sink, &comparison.meaning(sink).unwrap()).unwrap();
-    assert!(check.holds() && check.deviations.is_empty(), "{statements}: {check:?}");
+    let check = comparison.check_plan(sink, &comparison.batch_result(sink).unwrap()).unwrap();
+    assert!(check.has_passed() && check.deviations.is_empty(), "{statements}: {check:?}");
 }
 
 #[test]
-fn plan_and_meaning_agree_on_padded_event_times() {
+fn plan_and_batch_result_agree_on_padded_event_times() {
     let views = "CREATE VIEW j AS SELECT a.k, b.ts FROM t a LEFT JOIN t b
           ON a.k = b.k AND b.ts BETWEEN a.ts + INTERVAL '1' SECOND AND a.ts + INTERVAL '5' SECOND;
         CREATE VIEW ranked AS SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts) r FROM j;

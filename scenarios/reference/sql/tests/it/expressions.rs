@@ -1,4 +1,4 @@
-//! Expressions have the values that Flink gives them, see `expressions.txt`.
+//! Tests that expressions have the values recorded from Flink; see `expressions.txt`.
 
 use stormglass_reference_sql::{StaticTable, select};
 use stormglass_sql_functions::FLINK_EXPRESSIONS;

@@ -1,4 +1,5 @@
-//! Operators agree with their references on inputs that are long enough to split their pages.
+//! Tests that operators agree with their references on inputs that are long enough to split their
+//! state into several pages.
 
 use stormglass_api::component::Record;
 use stormglass_api::operators::changes::RowKind;
@@ -45,8 +46,9 @@ fn check(query: &str, is_late: bool) {
     if !is_late {
         let (oracle, input) =
             (JobOracle::of(&topology).unwrap(), [ReadPartition::only("t", records)]);
-        let meaning = oracle.sinks[0].query.meaning_of_run(&input, ReadOrder::ByPartition).unwrap();
-        assert_eq!(meaning.difference(&published), [].into(), "{query}");
+        let batch_result =
+            oracle.sinks[0].query.batch_result_of_run(&input, ReadOrder::ByPartition).unwrap();
+        assert_eq!(batch_result.difference(&published), [].into(), "{query}");
     }
 }
 

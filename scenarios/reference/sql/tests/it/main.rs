@@ -1,10 +1,10 @@
 //! Tests that compare plans and operators with the references.
 
+mod batch_results;
 mod constants;
 mod control_runs;
 mod expressions;
 mod long_inputs;
-mod meanings;
 mod plans;
 mod reach;
 mod slices;

@@ -1,4 +1,4 @@
-//! Physical plans: the rows that upsert sinks end with.
+//! Tests that the physical plans for upsert sinks end with the batch result.
 
 use std::collections::BTreeMap;
 
@@ -152,7 +152,7 @@ const QUERIES: [&str; 14] = [
     "SELECT id, r, v FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY v) r FROM a) WHERE r <= 2",
 ];
 
-/// Checks that a keyed sink ends with the meaning of its query.
+/// Checks that a keyed sink ends with the batch result of its query.
 fn check_sink(script: &Script, seed: u64) -> Result<(), String> {
     let topology = script.plan("job").map(with_reference).unwrap().build().unwrap();
     let (mut harness, records) = (TopologyHarness::new(&topology), changes(seed));
@@ -174,7 +174,8 @@ fn check_sink(script: &Script, seed: u64) -> Result<(), String> {
     harness.flush().unwrap();
     let rows = visible_table(&harness.take_published(), Some(&[0]));
     let query = &JobOracle::of(&topology).unwrap().sinks[0].query;
-    let wrong = query.meaning_of_run(&input, ReadOrder::ByPartition).unwrap().difference(&rows);
+    let wrong =
+        query.batch_result_of_run(&input, ReadOrder::ByPartition).unwrap().difference(&rows);
     if wrong.is_empty() { Ok(()) } else { Err(format!("{rows:?} differs by {wrong:?}")) }
 }
 

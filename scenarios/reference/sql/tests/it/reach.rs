@@ -1,4 +1,4 @@
-//! A cause takes only the rows that it can change.
+//! Tests that a cause is blamed only for the rows that it can affect.
 
 use stormglass_api::component::Record;
 use stormglass_api::ids::{Partition, Root};
@@ -7,7 +7,7 @@ use stormglass_api::value::Value;
 use stormglass_audit::auditor::LateInput;
 use stormglass_audit::specification::{AppliedRule, Rule};
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_reference_sql::meaning::{ClockRange, RowCounts};
+use stormglass_reference_sql::batch_result::{ClockRange, RowCounts};
 use stormglass_reference_sql::naive::SinkQuery;
 use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_reference_sql::run_oracle::comparison::{InputComparison, Processing, SinkRun};
@@ -52,8 +52,8 @@ fn causes(planned: PlannedJob, records: &[&str], run: &SinkRun) -> Vec<String> {
     let comparison =
         InputComparison::new(oracle, &topology, input(records), ReadOrder::ByPartition);
     let (sink, mut causes) = (&oracle.sinks[0], Vec::new());
-    let meaning = comparison.meaning(sink).unwrap();
-    for found in comparison.deviations(sink, &meaning, run, || None, Vec::new) {
+    let batch_result = comparison.batch_result(sink).unwrap();
+    for found in comparison.deviations(sink, &batch_result, run, || None, Vec::new) {
         causes.extend(found.rows.keys().map(|row| format!("{} {}", found.cause.name(), row[0])));
     }
     causes
@@ -130,8 +130,9 @@ fn a_removed_record_disturbs_only_its_group() {
     let comparison =
         InputComparison::new(oracle, &topology, input(&["1", "2"]), ReadOrder::ByPartition);
     let (sink, row) = (&oracle.sinks[0], |key| (vec![Value::Int(key), Value::Int(7)], 1));
-    let (meaning, stale) = (comparison.meaning(sink).unwrap(), RowCounts::from([row(1), row(2)]));
-    let found = comparison.disturbed_rows(sink, &meaning, &second_record(), stale);
+    let (batch_result, stale) =
+        (comparison.batch_result(sink).unwrap(), RowCounts::from([row(1), row(2)]));
+    let found = comparison.disturbed_rows(sink, &batch_result, &second_record(), stale);
     assert_eq!(found, RowCounts::from([row(1)]));
 }
 
@@ -151,7 +152,7 @@ fn the_clock_of_the_run_decides_the_date() {
     let planned = script("k INT", "csv", "SELECT CAST(CURRENT_DATE AS STRING) FROM t");
     let clock = ClockRange { first: 0, last: 9_000 };
     let query = SinkQuery::new(&planned, &planned.sinks[0]).with_clock(clock);
-    let meaning = query.meaning_of_run(&input(&["1"]), ReadOrder::ByPartition).unwrap();
-    assert!(meaning.is_exact());
-    assert_eq!(meaning.rows(), [[Value::from("1970-01-01")]]);
+    let batch_result = query.batch_result_of_run(&input(&["1"]), ReadOrder::ByPartition).unwrap();
+    assert!(batch_result.is_exact());
+    assert_eq!(batch_result.rows(), [[Value::from("1970-01-01")]]);
 }

@@ -1,4 +1,5 @@
-//! Sliced windows give the rows of the general path, and the audit accepts both.
+//! Tests that sliced windows give the same rows as the general path, and that the audit accepts
+//! both.
 
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;

@@ -1,4 +1,5 @@
-//! A call whose value differs in Flink raises a warning, and a harmless value raises none.
+//! Tests that a call whose value differs in Flink raises a warning, and that a harmless value does
+//! not.
 
 use stormglass_api::component::Record;
 use stormglass_api::ids::Root;

@@ -1,4 +1,8 @@
-//! Histories that are excerpts of the samples: rows that share keys, or are close in time.
+//! Builds histories from excerpts of the user's samples: rows that share keys or are close in time.
+//!
+//! A *sample* is a set of real records of a table. A *slot* is a column or a field extracted from
+//! one, and a *class* is a set of slots that must have matching values, such as the two sides of a
+//! join condition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +16,8 @@ use crate::values::ValueSource;
 
 /// Maximum distance of a neighbour, in events.
 const REACH: u64 = 3;
-/// The class of the ids of the first table. Those of the others count down, far from any slot.
+/// The pseudo-class under which the row ids of table 0 are indexed. Table `n` uses `ID_CLASS - n`,
+/// which cannot collide with the class of a slot.
 const ID_CLASS: usize = usize::MAX;
 
 /// Pairs of a table and the indices of its events.
@@ -27,13 +32,17 @@ pub(super) struct SampleIndex {
     by_key: BTreeMap<(usize, Value), EventsByTable>,
 }
 
+/// Draws an index below `count` that is at most `REACH` away from `at`.
 fn near(dice: &mut Dice, at: usize, count: usize) -> usize {
     (at + dice.below(2 * REACH + 1) as usize).saturating_sub(REACH as usize).min(count - 1)
 }
 
 impl<'a> HistorySource<'a> {
+    /// Sets the user's facts and samples, and indexes the sampled events by their keys.
     pub fn set_data(&mut self, data: &'a UserData) {
         self.data = data;
+        // Tables without event time count from the start of the run. Shift them to the earliest
+        // origin, preferring that of a table with event time.
         let is_timed = |at: usize| self.job.tables[at].description.watermark.is_some();
         let origins =
             self.tables().filter_map(|at| Some((!is_timed(at), data.sample(at)?.origin?)));
@@ -85,6 +94,8 @@ impl<'a> HistorySource<'a> {
         })
     }
 
+    /// Returns the class and value of each key under which an event is indexed: its key columns,
+    /// and in a changelog its row id.
     fn keys(&self, event: &TableEvent) -> Vec<(usize, Value)> {
         let keys = self.key_columns(event.table).map(|(at, class)| (class, event.row[at].clone()));
         let id = event.id.first().filter(|_| self.job.tables[event.table].encodes_changes());
@@ -95,6 +106,8 @@ impl<'a> HistorySource<'a> {
     fn related(&self, dice: &mut Dice, count: usize) -> BTreeSet<usize> {
         let SampleIndex { events, by_key } = &self.sample;
         let mut chosen = vec![dice.below(events.len() as u64) as usize];
+        // Grow the set from one random event. Each step adds a neighbour in time of a chosen event,
+        // or an event that shares a key with it.
         while chosen.len() < count {
             let from = *dice.pick(&chosen);
             let keys = self.keys(&events[from]);
@@ -103,17 +116,19 @@ impl<'a> HistorySource<'a> {
                 continue;
             }
             let key = dice.pick(&keys);
-            let (_, alike) = dice.pick(&by_key[key]);
-            let close = near(dice, alike.partition_point(|at| *at < from), alike.len());
-            chosen.push(if dice.below(4) == 0 { *dice.pick(alike) } else { alike[close] });
+            let (_, same_key) = dice.pick(&by_key[key]);
+            let close = near(dice, same_key.partition_point(|at| *at < from), same_key.len());
+            chosen.push(if dice.below(4) == 0 { *dice.pick(same_key) } else { same_key[close] });
         }
         // Each other table gives its last earlier row, so that joins of many tables have results.
         let mut joined = vec![*dice.pick(&chosen)];
         let mut next = 0;
         while let Some(&from) = joined.get(next) {
-            for (table, alike) in self.keys(&events[from]).iter().flat_map(|key| &by_key[key]) {
+            for (table, same_key) in self.keys(&events[from]).iter().flat_map(|key| &by_key[key]) {
                 if joined.iter().all(|at| events[*at].table != *table) {
-                    joined.push(alike[alike.partition_point(|at| *at < from).saturating_sub(1)]);
+                    joined.push(
+                        same_key[same_key.partition_point(|at| *at < from).saturating_sub(1)],
+                    );
                 }
             }
             next += 1;

@@ -1,4 +1,8 @@
-//! Changes a generated history as little as the facts demand.
+//! Adjusts a generated history as little as possible, so that the facts stated by the user hold.
+//!
+//! A *history* is a list of changes to the tables of a job. A *fact* is a statement such as
+//! `orders: never deleted`. An *identifier* is a set of columns which, according to a fact,
+//! determines the whole row.
 
 use stormglass_api::value::Value;
 
@@ -26,7 +30,7 @@ impl HistorySource<'_> {
         let mut events: Vec<TableEvent> = Vec::new();
         for mut event in history {
             event.deletes &= !self.data.is_never_deleted(event.table);
-            let Some((at, columns)) = self.conflict(&events, &event) else {
+            let Some((original_index, columns)) = self.conflict(&events, &event) else {
                 events.push(event);
                 continue;
             };
@@ -36,11 +40,12 @@ impl HistorySource<'_> {
                 events.push(other);
                 continue;
             }
-            let (table, original) = (&self.job.tables[event.table], events[at].clone());
+            // Otherwise turn the event into a duplicate of the row that it conflicts with.
+            let (table, original) = (&self.job.tables[event.table], events[original_index].clone());
             let id = if table.key.is_empty() { event.id.clone() } else { original.id.clone() };
             let is_late = |(_, delay): (usize, i64)| event.time - delay >= original.time;
             if avoids_late_rows && table.watermark.is_some_and(is_late) {
-                events.insert(at + 1, TableEvent { id, ..original });
+                events.insert(original_index + 1, TableEvent { id, ..original });
             } else {
                 for column in physical_columns(table) {
                     event.row[column] = original.row[column].clone();
@@ -51,7 +56,8 @@ impl HistorySource<'_> {
         events
     }
 
-    /// Returns the index of another row with the identifier of `event`, and its columns.
+    /// Finds an earlier row that has an identifier of `event` but differs in another column.
+    /// Returns its index and the identifier's columns.
     fn conflict(&self, earlier: &[TableEvent], event: &TableEvent) -> Option<(usize, &[usize])> {
         self.data.facts(event.table).identifiers.iter().find_map(|(columns, _)| {
             let physical = physical_columns(&self.job.tables[event.table]);
@@ -66,6 +72,8 @@ impl HistorySource<'_> {
         })
     }
 
+    /// Returns `event` with a new value in one of the identifier's `columns`, so that it conflicts
+    /// with no earlier row. Returns `None` if no attempt succeeds.
     fn with_new_identifier(
         &self,
         values: &mut ValueSource<'_>,

@@ -1,4 +1,4 @@
-//! Statements of the user that hold for all records of a table.
+//! Facts that the user states about all records of a table, such as `orders: never deleted`.
 
 use stormglass_api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
@@ -11,6 +11,7 @@ use stormglass_sql_plan::job::Job;
 const FORMS: &str = "write `TABLE: never deleted`, `TABLE: equal COLUMN, .. are equal rows` or \
                      `TABLE: at most 20s late`";
 
+/// A parsed fact, with its original text and the name of its table.
 #[derive(Clone, Debug)]
 pub struct StatedFact {
     text: String,
@@ -39,7 +40,7 @@ impl StatedFact {
     /// # Errors
     /// If the text has none of the three forms.
     pub fn parse(text: &str) -> Result<StatedFact, SettingsError> {
-        let unknown = || error(format!("`{text}` is no fact"), FORMS);
+        let unknown = || error(format!("`{text}` is not a valid fact"), FORMS);
         let (table, rule) = text.split_once(':').ok_or_else(unknown)?;
         let rule = match &Vec::from_iter(rule.split_whitespace())[..] {
             ["never", "deleted"] => FactRule::NeverDeleted,
@@ -81,7 +82,7 @@ pub(crate) struct TableFacts {
     pub(crate) never_deleted: Option<String>,
     /// Sets of columns that determine a row.
     pub(crate) identifiers: Vec<(Vec<usize>, String)>,
-    /// The least bound, in milliseconds.
+    /// The smallest stated bound on lateness, in milliseconds.
     pub(crate) lateness: Option<(i64, String)>,
 }
 
@@ -89,6 +90,8 @@ impl TableFacts {
     pub(super) const NONE: &'static TableFacts =
         &TableFacts { never_deleted: None, identifiers: Vec::new(), lateness: None };
 
+    /// Adds a fact about `table`. Fails if the table lacks a column or the event time that the fact
+    /// needs.
     pub(super) fn add(&mut self, fact: &StatedFact, table: &Table) -> Result<(), SettingsError> {
         let text = fact.text.clone();
         match &fact.rule {

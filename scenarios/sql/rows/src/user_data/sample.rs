@@ -1,4 +1,8 @@
 //! Reads the records of a sample as changes of rows, and compares them with the facts.
+//!
+//! A *sample* is a set of real records of a table, and a *fact* is a statement by the user, such as
+//! `orders: never deleted`. The hazard search builds its inputs from the changes. A record that
+//! contradicts a fact, or that such an input cannot represent, is reported as a *flaw*.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -14,7 +18,7 @@ use stormglass_sql_functions::environment::FixedEnvironment;
 
 use super::fact::{TableFacts, physical_columns, pick};
 
-/// Maximum clock of a case, so that it fits into nanoseconds.
+/// The latest supported time in milliseconds. It still fits the simulation's nanosecond clock.
 const LATEST: i64 = 200 * 365 * DAY;
 
 /// A record that contradicts a fact, or an assumption of the search.
@@ -82,6 +86,7 @@ struct SampleReader<'a> {
     updated: Option<Vec<Value>>,
     /// The first row, by the index of a fact and the values of its columns.
     identified: BTreeMap<(usize, Vec<Value>), (Vec<Value>, Root)>,
+    /// Per partition: the highest event time so far, and the position of its record.
     highest: BTreeMap<Partition, (i64, Root)>,
 }
 
@@ -91,9 +96,12 @@ impl TableSample {
         facts: &TableFacts,
         records: &[(Root, Record)],
     ) -> TableSample {
+        // Decode all stored columns and the event time, not only those that the job reads.
         let mut unpruned = table.clone();
         let mut used = Vec::from_iter(table.computed.iter().map(Option::is_none));
-        table.description.watermark.inspect(|(time, _)| used[*time] = true);
+        if let Some((time, _)) = table.description.watermark {
+            used[time] = true;
+        }
         unpruned.set_used_columns(used);
         let (sample, last, live, updated, identified, highest) = Default::default();
         let physical = physical_columns(table);
@@ -126,6 +134,8 @@ impl TableSample {
 }
 
 impl SampleReader<'_> {
+    /// Records a flaw. Keeps the first of each kind, except that a later, larger lateness replaces
+    /// an earlier one.
     fn note(&mut self, kind: FlawKind, position: Root, earlier: Root, fact: Option<&String>) {
         let flaw = SampleFlaw { kind, position, earlier, fact: fact.cloned() };
         let class = |flaw: &SampleFlaw| (discriminant(&flaw.kind), flaw.fact.is_some());
@@ -136,8 +146,11 @@ impl SampleReader<'_> {
         }
     }
 
+    /// Checks one decoded row and appends it to the sample's changes.
     fn add(&mut self, mut kind: RowKind, mut row: Vec<Value>, position: Root, record: &Record) {
         let (table, facts) = (self.table, self.facts);
+        // If a column encodes the kind of change, take the kind from it. Reset the column to the
+        // code for inserts, so that an old row equals the row that it retracts.
         if let Some((at, codes)) = &table.change_codes
             && let Some((coded, _)) = codes.iter().find(|(_, code)| *code == row[*at])
             && let Some((_, insert)) = codes.iter().find(|(kind, _)| *kind == RowKind::Insert)
@@ -174,7 +187,8 @@ impl SampleReader<'_> {
         self.sample.changes.push(SampledChange { id, row, deletes, time, is_first, position });
     }
 
-    /// Notes the faults of a change event, which a history made of its rows does not have.
+    /// Reports a change event that changes its key, or whose old row differs from the last version
+    /// of that row. A history built from the sample would not reproduce these.
     fn check_change(&mut self, kind: RowKind, id: &[Value], row: &[Value], position: Root) {
         if kind.adds() {
             if self.updated.take().is_some_and(|old| kind == RowKind::UpdateAfter && old != id) {
@@ -195,6 +209,7 @@ impl SampleReader<'_> {
         }
     }
 
+    /// Reports a row that shares a stated identifier with an earlier row but differs from it.
     fn check_identifiers(&mut self, row: &[Value], position: Root) {
         let facts = self.facts;
         for (number, (columns, fact)) in facts.identifiers.iter().enumerate() {
@@ -207,20 +222,22 @@ impl SampleReader<'_> {
         }
     }
 
+    /// Returns the identity of the row that a change refers to: its primary key and shard. Without
+    /// a key, a retraction gets the id of an equal live row, and an update keeps that id.
     fn id(&mut self, kind: RowKind, row: &[Value]) -> Vec<Value> {
-        let (table, new) = (self.table, vec![Value::Int(self.sample.changes.len() as i64)]);
+        let (table, new_id) = (self.table, vec![Value::Int(self.sample.changes.len() as i64)]);
         if !table.key.is_empty() {
             let shard = (0..row.len()).filter(|at| table.is_shard_column(*at));
             return table.key.iter().copied().chain(shard).map(|at| row[at].clone()).collect();
         } else if !table.encodes_changes() {
-            return new;
+            return new_id;
         }
-        let alike = self.live.entry(pick(row, &self.physical)).or_default();
+        let equal_rows = self.live.entry(pick(row, &self.physical)).or_default();
         if !kind.adds() {
-            return alike.pop().unwrap_or(new);
+            return equal_rows.pop().unwrap_or(new_id);
         }
-        let id = self.updated.take().filter(|_| kind == RowKind::UpdateAfter).unwrap_or(new);
-        alike.push(id.clone());
+        let id = self.updated.take().filter(|_| kind == RowKind::UpdateAfter).unwrap_or(new_id);
+        equal_rows.push(id.clone());
         id
     }
 

@@ -1,4 +1,8 @@
-//! Defects of aggregates.
+//! Known Flink defects in aggregations.
+//!
+//! Each entry's `is_at` tests whether the defect can occur at a *site*, which is one operator of a
+//! query (`site.part`). If the job's input is known, many tests also check that its rows trigger
+//! the defect.
 
 use std::collections::BTreeMap;
 
@@ -24,8 +28,8 @@ const NO_SPLIT: &str = "turn 'table.optimizer.distinct-agg.split.enabled' off";
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "min-max-without-retraction",
-        message: "MIN and MAX keep the values of retracted rows after an outer join of tables \
-                  that only get inserts, and in 2.3 after a top-1 or an OVER by values",
+        message: "MIN and MAX keep the values of retracted rows after an outer join of \
+                  append-only tables, and in 2.3 after a top-1 or an OVER not ordered by time",
         remedy: "find the value with ROW_NUMBER",
         is_at: keeps_retracted_extreme,
         ..WRONG_ROWS
@@ -54,7 +58,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
     DefectKind {
         name: "sum-after-overflow",
-        message: "a SUM of decimals is null at an overflow, and then starts again",
+        message: "a SUM of decimals becomes null on overflow, and then starts again",
         remedy: "cast the values to a DECIMAL with a smaller scale",
         is_at: overflows,
         ..WRONG_ROWS
@@ -62,7 +66,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "over-by-value-copies",
         release: FlinkVersion::V2_3,
-        message: "an OVER by values leaves out all copies of a row if one of them is retracted",
+        message: "an OVER not ordered by time drops all copies of a row if one is retracted",
         remedy: "select a unique key of the rows, too",
         is_at: retracts_one_copy,
         ..WRONG_ROWS
@@ -71,7 +75,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         name: "over-by-value-distinct",
         effect: DefectEffect::Failure,
         release: FlinkVersion::V2_3,
-        message: "DISTINCT in an OVER by values fails the job at the first row out of order",
+        message: "DISTINCT in an OVER not ordered by time fails the job at the first out-of-order \
+                  row",
         remedy: "sort by event time",
         is_at: |site| {
             matches!(site.part.operator, Operator::Over { .. })
@@ -83,7 +88,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "split-last-value",
         message: "if an aggregate with DISTINCT is split, LAST_VALUE ignores a value that it has \
-                  seen before; with a time to live, FIRST_VALUE gives up one that comes again",
+                  seen before; with a time to live, FIRST_VALUE drops a value that repeats",
         remedy: NO_SPLIT,
         is_at: |site| {
             let repeats = site.insert.settings.state_ttl.is_some();
@@ -106,14 +111,15 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
     DefectKind {
         name: "set-operation-columns",
-        message: "EXCEPT ALL and INTERSECT ALL compare only what the query around selects of them",
+        message: "EXCEPT ALL and INTERSECT ALL compare only the columns that the outer query \
+                  selects",
         remedy: "keep all their columns up to the sink, or remove ALL",
         is_at: projects_before_comparing,
         ..WRONG_ROWS
     },
 ];
 
-/// The changes of a column that Flink takes to be constant.
+/// How a column changes although Flink assumes that it is constant.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Drift {
     Constant,
@@ -122,6 +128,7 @@ enum Drift {
     Any,
 }
 
+/// Returns the drift of an expression, given the drifts of its input columns.
 fn drift_of(expr: &Expression, columns: &[Drift]) -> Drift {
     let Node::Call(operation, args) = &expr.node else {
         return expr.as_column().map_or(Drift::Constant, |at| columns[at]);
@@ -134,11 +141,12 @@ fn drift_of(expr: &Expression, columns: &[Drift]) -> Drift {
     }
 }
 
-/// Returns the real changes of each column, if `FlinkRelMdModifiedMonotonicity` finds none.
+/// Returns how each column really changes, if Flink's `FlinkRelMdModifiedMonotonicity` considers
+/// all of them constant. Returns `None` otherwise.
 fn unnoticed_drifts(site: &Site<'_>) -> Option<Vec<Drift>> {
-    let all = |drift| Some(vec![drift; site.part.width()]);
+    let for_all_columns = |drift| Some(vec![drift; site.part.width()]);
     if let Some(table) = site.table() {
-        return all(Drift::Constant).filter(|_| table.mode == ChangelogMode::Insert);
+        return for_all_columns(Drift::Constant).filter(|_| table.mode == ChangelogMode::Insert);
     }
     if let Operator::Over { partition, .. } = &site.part.operator {
         let stable = if site.input(0).updates() { 0 } else { site.part.inputs[0].width() };
@@ -156,8 +164,10 @@ fn unnoticed_drifts(site: &Site<'_>) -> Option<Vec<Drift>> {
     }
     let columns = 0..site.part.width();
     match &site.part.operator {
-        Operator::Step(Step::Filter(test)) if drift_of(test, &inputs[0]) == Drift::Any => {
-            all(Drift::Any)
+        Operator::Step(Step::Filter(condition))
+            if drift_of(condition, &inputs[0]) == Drift::Any =>
+        {
+            for_all_columns(Drift::Any)
         }
         Operator::Step(Step::Windows(..)) | Operator::Join { join_type: JoinType::Anti, .. } => {
             None
@@ -185,11 +195,13 @@ fn unnoticed_drifts(site: &Site<'_>) -> Option<Vec<Drift>> {
     }
 }
 
-/// Whether Flink takes all columns to be constant, although some are not.
+/// Whether Flink assumes that all columns are constant, although some are not.
 pub(super) fn has_unnoticed_changes(site: &Site<'_>) -> bool {
     unnoticed_drifts(site).is_some_and(|drifts| drifts.contains(&Drift::Any))
 }
 
+/// Whether `MIN` or `MAX` reads a column that Flink wrongly considers constant, and its result can
+/// have to fall back to a less extreme value.
 fn keeps_retracted_extreme(site: &Site<'_>) -> bool {
     let Operator::Group { keys, .. } = &site.part.operator else { return false };
     let mut calls = site.calls();
@@ -207,7 +219,8 @@ fn keeps_retracted_extreme(site: &Site<'_>) -> bool {
     })
 }
 
-/// Whether a step can leave a group with a row that `order` puts behind an earlier row of it.
+/// Whether, after some input step, the latest result of a group sorts behind an earlier result of
+/// that group in `order`. True if the rows are unknown.
 fn can_fall_back(site: &Site<'_>, key_width: usize, order: &[Order]) -> bool {
     let Some(changes) = site.changes() else { return true };
     // The best and the latest row of each group.
@@ -225,6 +238,8 @@ fn can_fall_back(site: &Site<'_>, key_width: usize, order: &[Order]) -> bool {
     })
 }
 
+/// Whether a two-phase mini-batch aggregate computes `COLLECT` over input with retractions.
+///
 /// `CollectAggFunction.merge` adds the counts of the local phase, and removes no entry.
 fn merges_retractions(site: &Site<'_>) -> bool {
     let (settings, calls) = (&site.insert.settings, site.calls());
@@ -236,7 +251,8 @@ fn merges_retractions(site: &Site<'_>) -> bool {
         && site.input(0).can_retract()
 }
 
-/// Hardly any sum overflows, so only known rows raise the warning.
+/// Whether a `SUM` of wide decimals turns null in the known rows. Hardly any sum overflows, so
+/// unknown rows raise no warning.
 fn overflows(site: &Site<'_>) -> bool {
     site.calls().into_iter().any(|(at, call)| {
         call.function == Aggregate::Sum
@@ -259,6 +275,8 @@ fn is_split(site: &Site<'_>) -> bool {
         && site.updates()
 }
 
+/// Whether a split aggregate without mini-batch writes a timestamp, computed from a `NOT NULL`
+/// argument, to the sink.
 fn writes_partial_result(site: &Site<'_>) -> bool {
     let query = &site.insert.relation;
     let is_written = |column| {
@@ -285,6 +303,9 @@ fn composed(part: &Relation) -> Vec<Expression> {
     }
 }
 
+/// Whether a projection above `EXCEPT ALL` or `INTERSECT ALL` drops a column that tells two rows
+/// apart.
+///
 /// Flink moves a projection below each set operation with `ALL`, which is right only for a union.
 fn projects_before_comparing(site: &Site<'_>) -> bool {
     let Some(counts) = site.multiset_counts() else { return false };
@@ -300,7 +321,8 @@ fn projects_before_comparing(site: &Site<'_>) -> bool {
         })
 }
 
-/// With `GROUP BY`, the result has the nullability of the argument.
+/// Whether a sample variance should be null although its type is `NOT NULL`. With `GROUP BY`, Flink
+/// gives the result the nullability of the argument.
 fn hides_null_variance(site: &Site<'_>) -> bool {
     let Operator::Group { keys, .. } = &site.part.operator else { return false };
     site.calls().into_iter().any(|(at, call)| {
@@ -312,6 +334,8 @@ fn hides_null_variance(site: &Site<'_>) -> bool {
     })
 }
 
+/// Replays Welford's algorithm on the input to find a negative sum of squares.
+///
 /// `WelfordM2AggFunction` returns null if a retraction rounds its sum of squares below 0.
 fn rounds_below_zero(site: &Site<'_>) -> bool {
     let Operator::Group { keys, .. } = &site.part.operator else { return false };
@@ -335,6 +359,8 @@ fn rounds_below_zero(site: &Site<'_>) -> bool {
     })
 }
 
+/// Whether the input of a `RANGE` frame can retract one of several equal rows.
+///
 /// `NonTimeRangeUnboundedPrecedingFunction` skips each row that equals the retracted one.
 fn retracts_one_copy(site: &Site<'_>) -> bool {
     let Operator::Over { frame, .. } = &site.part.operator else { return false };

@@ -1,5 +1,9 @@
-//! Defects of the connectors and backends for which a run has stand-ins. They were seen on a mini
-//! cluster of Flink 2.3.0, with PostgreSQL 18 behind JDBC. Iceberg ran through DataStream.
+//! Known defects of the connectors and state backends that Stormglass replaces by stubs. They were
+//! observed on a Flink 2.3.0 mini cluster, with PostgreSQL 18 for JDBC, and the DataStream API for
+//! Iceberg.
+//!
+//! Each entry's `is_at` tests whether the defect can occur at a *site*, which is one operator of a
+//! query (`site.part`).
 
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
 use stormglass_sql_operators::stateless::Step;
@@ -13,6 +17,7 @@ pub(super) const JDBC: &str = "the JDBC connector 4.1.0";
 pub(super) const ICEBERG: &str = "Iceberg 1.12.0";
 const KEEP_FILTERS: &str = "set 'filter.handling.policy' = 'never'";
 
+/// Returns the defaults for a defect of `part`, the real connector or backend that a stub replaces.
 const fn of_replaced(part: &'static str) -> DefectKind {
     DefectKind { effect: DefectEffect::OfReplaced(part), release: FlinkVersion::V2_3, ..WRONG_ROWS }
 }
@@ -36,10 +41,11 @@ pub(super) const JDBC_DEFECTS: &[DefectKind] = &[
         message: "a comparison with a TIME literal finds no row, in scans and in look-ups",
         remedy: KEEP_FILTERS,
         is_at: |site| {
-            let is_time =
-                |it: &Expression| it.as_literal().is_some() && matches!(it.ty, SqlType::Time(_));
+            let is_time = |part: &Expression| {
+                part.as_literal().is_some() && matches!(part.ty, SqlType::Time(_))
+            };
             pushed_filters(site, site.part)
-                .is_some_and(|(_, filters)| filters.iter().any(|it| it.any_part(&is_time)))
+                .is_some_and(|(_, filters)| filters.iter().any(|filter| filter.any_part(&is_time)))
         },
         ..of_replaced(JDBC)
     },
@@ -60,7 +66,10 @@ pub(super) const JDBC_DEFECTS: &[DefectKind] = &[
             let table = &site.script.job.tables[at].description;
             let name = table.option("scan.partition.column");
             table.connector == TableConnector::Jdbc
-                && table.columns.iter().any(|it| Some(&*it.name) == name && !it.is_not_null)
+                && table
+                    .columns
+                    .iter()
+                    .any(|column| Some(&*column.name) == name && !column.is_not_null)
                 && is_streamed(&site.insert.relation, at)
         },
         ..of_replaced(JDBC)
@@ -71,7 +80,8 @@ pub(super) const JDBC_DEFECTS: &[DefectKind] = &[
         remedy: "declare a PRIMARY KEY, or flush at most 100 rows",
         is_at: |site| {
             let Some(table) = stream_target(site, "jdbc:") else { return false };
-            let rows = table.option("sink.buffer-flush.max-rows").and_then(|it| it.parse().ok());
+            let rows =
+                table.option("sink.buffer-flush.max-rows").and_then(|rows| rows.parse().ok());
             table.key.is_empty()
                 && rows > Some(100_u64)
                 && table.option("sink.max-retries") != Some("0")
@@ -122,15 +132,16 @@ pub(super) const BACKEND_DEFECTS: &[DefectKind] = &[DefectKind {
     ..of_replaced("ForSt in Flink 2.3.0")
 }];
 
-/// Returns the table to which `site` streams its rows, if its place has this scheme.
+/// Returns the sink table if `site` is the last operator of a streaming insert, and the table's
+/// address starts with `scheme`.
 fn stream_target<'a>(site: &Site<'a>, scheme: &str) -> Option<&'a TableDescription> {
     let table = &*site.script.job.tables[site.insert.target?].description;
     let is_last = std::ptr::eq(site.part, &site.insert.relation);
     (is_last && !site.insert.settings.is_batch && table.place.starts_with(scheme)).then_some(table)
 }
 
-/// Returns the scan or the look-up of JDBC that `part` is or filters, and the conditions that go to
-/// its database: those that compare only its own columns.
+/// If `part` is a JDBC scan or look-up, or a filter directly above one, returns that reader and the
+/// conditions that are pushed to the database: those that compare only the table's own columns.
 fn pushed_filters<'a>(
     site: &Site<'_>,
     part: &'a Relation,
@@ -148,23 +159,30 @@ fn pushed_filters<'a>(
     };
     let Operator::Table(at) = scan.operator else { return None };
     let table = &site.script.job.tables[at].description;
-    let compares = |it: &Expression| match &it.node {
-        Node::Call(Operation::Compare(_), sides) => sides.iter().any(|it| it.as_column().is_some()),
+    let compares = |part: &Expression| match &part.node {
+        Node::Call(Operation::Compare(_), sides) => {
+            sides.iter().any(|side| side.as_column().is_some())
+        }
         _ => false,
     };
-    filters.retain(|it| it.any_part(&compares) && !it.reads_column(&|at| at < first_column));
+    filters.retain(|filter| {
+        filter.any_part(&compares) && !filter.reads_column(&|at| at < first_column)
+    });
     let policy = table.option("filter.handling.policy");
     let pushes = policy.is_none_or(|policy| !policy.eq_ignore_ascii_case("never"));
     (table.connector == TableConnector::Jdbc && pushes && !filters.is_empty())
         .then_some((reader, filters))
 }
 
+/// Whether the query has another JDBC look-up with the same inputs but different pushed filters.
 fn shares_look_up(site: &Site<'_>) -> bool {
     let Some((reader, filters)) = pushed_filters(site, site.part) else { return false };
     !reader.inputs.is_empty()
         && site.insert.relation.any(&|part| {
-            pushed_filters(site, part).is_some_and(|(other, own)| {
-                !std::ptr::eq(other, reader) && other.inputs == reader.inputs && own != filters
+            pushed_filters(site, part).is_some_and(|(other, other_filters)| {
+                !std::ptr::eq(other, reader)
+                    && other.inputs == reader.inputs
+                    && other_filters != filters
             })
         })
 }

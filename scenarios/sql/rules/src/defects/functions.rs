@@ -1,4 +1,8 @@
-//! Defects of functions.
+//! Known Flink defects in built-in functions.
+//!
+//! Each entry's `is_at` tests whether the defect can occur at a *site*, which is one operator of a
+//! query (`site.part`). If the job's input is known, many tests also check that its rows trigger
+//! the defect.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::aggregate::{Aggregate, AggregateCall};
@@ -47,7 +51,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "parsed-offset",
         release: FlinkVersion::V2_3,
-        message: "TO_TIMESTAMP_LTZ ignores the offset in a text",
+        message: "TO_TIMESTAMP_LTZ ignores the UTC offset in a string",
         remedy: "write TO_TIMESTAMP_LTZ(UNIX_TIMESTAMP(text, pattern), 0)",
         is_at: |site| {
             has_part(site, &|part| later_texts(part, "TO_TIMESTAMP_LTZ").take(1).any(has_offset))
@@ -56,7 +60,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
     DefectKind {
         name: "convert-tz-offset",
-        message: "CONVERT_TZ takes a zone such as '+02:00', and an unknown one, for UTC; here too",
+        message: "CONVERT_TZ treats a zone such as '+02:00', or an unknown one, as UTC; so does \
+                  Stormglass",
         remedy: "write 'GMT+02:00', or a name such as 'Europe/Berlin'",
         is_at: |site| {
             let is_misread = |name: &str| {
@@ -85,7 +90,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
     DefectKind {
         name: "unparsed-date",
-        message: "TO_DATE of a text that does not fit its pattern is 5471-09-27, not NULL",
+        message: "TO_DATE of a string that does not match its pattern is 5471-09-27, not NULL",
         remedy: "write CAST(TO_TIMESTAMP(text, pattern) AS DATE)",
         is_at: |site| has_part(site, &|part| misses_date(site, part)),
         ..WRONG_ROWS
@@ -125,8 +130,9 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
 ];
 
-pub(super) fn has_part(site: &Site<'_>, test: &dyn Fn(&Expression) -> bool) -> bool {
-    site.expressions().iter().any(|expr| expr.any_part(test))
+/// Whether `predicate` holds for any subexpression that the operator evaluates.
+pub(super) fn has_part(site: &Site<'_>, predicate: &dyn Fn(&Expression) -> bool) -> bool {
+    site.expressions().iter().any(|expr| expr.any_part(predicate))
 }
 
 /// Whether `test` can hold for a row over which the operator evaluates its expressions.
@@ -139,8 +145,8 @@ pub(super) fn reads(site: &Site<'_>, test: &dyn Fn(&[Value]) -> bool) -> bool {
     any_row(site, test).unwrap_or(false)
 }
 
-/// Returns `None` if the rows are unknown. A table computes columns from its own rows, and a join
-/// can test any pair.
+/// Whether `test` holds for a row that the operator evaluates; `None` if the rows are unknown. A
+/// table computes columns from its own rows, and a join can evaluate any pair of input rows.
 fn any_row(site: &Site<'_>, test: &dyn Fn(&[Value]) -> bool) -> Option<bool> {
     let left = if site.table().is_some() { site.changes()? } else { site.input(0).changes()? };
     if site.part.inputs.len() < 2 {
@@ -163,6 +169,7 @@ fn later_texts<'a>(expr: &'a Expression, name: &str) -> impl Iterator<Item = &'a
     arguments(expr, name).iter().skip(1).filter_map(|arg| arg.as_literal()?.as_str())
 }
 
+/// Whether an expression parses text or divides by a column, outside of a `CASE`.
 fn can_fail(expr: &Expression) -> bool {
     let Node::Call(operation, args) = &expr.node else { return false };
     let fails = match operation {
@@ -176,13 +183,16 @@ fn can_fail(expr: &Expression) -> bool {
     fails || args.iter().any(can_fail)
 }
 
+/// Whether `expr` is a `COALESCE` with a later argument that can fail on a row for which it is not
+/// needed.
 fn fails_needlessly(site: &Site<'_>, expr: &Expression) -> bool {
     let Node::Call(Operation::Coalesce, args) = &expr.node else { return false };
     let mut risky = args.iter().skip(1).filter(|arg| can_fail(arg));
     risky.any(|arg| can_read(site, &|row| arg.eval(row).is_err() && expr.eval(row).is_ok()))
 }
 
-/// The binder also writes `UNIX_TIMESTAMP` as an epoch, of the clock or of a parsed text.
+/// Whether `expr` is `EXTRACT(EPOCH ..)` of a `TIMESTAMP_LTZ`. Excludes `UNIX_TIMESTAMP`, which the
+/// binder rewrites to the same call, on the clock or on a parsed text.
 fn extracts_epoch_of_instant(expr: &Expression) -> bool {
     let [time] = arguments(expr, "EPOCH") else { return false };
     matches!(time.ty, SqlType::TimestampLtz(_))
@@ -190,6 +200,8 @@ fn extracts_epoch_of_instant(expr: &Expression) -> bool {
         && !time.any_part(&|part| !arguments(part, "UNIX_TIMESTAMP").is_empty())
 }
 
+/// Whether `expr` rounds an instant across a change of daylight saving time.
+///
 /// Flink converts the rounded local time back with the offset of the original instant.
 fn rounds_across_change(site: &Site<'_>, expr: &Expression) -> bool {
     let Node::Call(Operation::Shift { zone, to_local: false }, args) = &expr.node else {
@@ -205,6 +217,7 @@ fn rounds_across_change(site: &Site<'_>, expr: &Expression) -> bool {
         && can_read(site, &|row| offset(&args[0], row) != offset(&local[0], row))
 }
 
+/// Whether `expr` truncates a known timestamp before 1970, or extracts a field from it.
 fn splits_early_time(site: &Site<'_>, expr: &Expression) -> bool {
     let Node::Call(operation, args) = &expr.node else { return false };
     let Some(SqlType::Timestamp(given)) = args.first().map(|arg| arg.ty) else { return false };
@@ -220,6 +233,8 @@ fn splits_early_time(site: &Site<'_>, expr: &Expression) -> bool {
     reads(site, &|row| matches!(args[0].eval(row), Ok(Value::Int(time)) if time % step < 0))
 }
 
+/// Whether `expr` is a `CEIL` of a time on the first day of its unit, for which Flink's result is
+/// wrong.
 fn rounds_first_day_up(site: &Site<'_>, expr: &Expression) -> bool {
     let Node::Call(Operation::RoundTime { unit, up: true }, args) = &expr.node else {
         return false;
@@ -241,11 +256,13 @@ fn rounds_first_day_up(site: &Site<'_>, expr: &Expression) -> bool {
         )
 }
 
+/// Whether `expr` is a `TO_DATE` whose pattern does not match a known, non-null text.
 fn misses_date(site: &Site<'_>, expr: &Expression) -> bool {
     let [text, _] = arguments(expr, "TO_DATE") else { return false };
     reads(site, &|row| expr.eval(row) == Ok(Value::Null) && text.eval(row) != Ok(Value::Null))
 }
 
+/// Whether `JSON_VALUE .. RETURNING` can find an integer for `DOUBLE`, or a fraction for `INTEGER`.
 fn returns_other_number(site: &Site<'_>, expr: &Expression) -> bool {
     let Node::Call(Operation::Cast { .. }, args) = &expr.node else { return false };
     let [value] = arguments(&args[0], RETURNED.name) else { return false };
@@ -256,6 +273,8 @@ fn returns_other_number(site: &Site<'_>, expr: &Expression) -> bool {
     }
 }
 
+/// Whether `call` is a `LAG` with a constant, non-null default over a value that can be null.
+///
 /// Flink gives the result the type of the default, which can be `NOT NULL`.
 fn lags_null(site: &Site<'_>, call: &AggregateCall) -> bool {
     let (Aggregate::Lag(_), [value, default]) = (call.function, &call.args[..]) else {

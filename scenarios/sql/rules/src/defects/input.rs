@@ -1,4 +1,4 @@
-//! The input that can set a defect off.
+//! The interface through which a defect's test inspects the input of a job.
 
 use stormglass_api::component::Record;
 use stormglass_api::operators::changes::RowKind;
@@ -8,7 +8,7 @@ use stormglass_sql_plan::relation::Relation;
 
 /// The known input of a job.
 pub trait DefectInput {
-    /// Returns the right changes of a part of a query; `None` if they fail or are too many.
+    /// Returns the correct changes of a part of a query; `None` if it fails or has too many.
     fn changes(&self, insert: &Insert, part: &Relation) -> Option<Vec<TimedChange>>;
     fn records(&self, table: &str) -> Vec<&Record>;
 }

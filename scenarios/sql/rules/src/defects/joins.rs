@@ -1,4 +1,9 @@
-//! Defects of joins.
+//! Known Flink defects in joins.
+//!
+//! Each entry's `is_at` tests whether the defect can occur at a *site*, which is one operator of a
+//! query (`site.part`). If the job's input is known, many tests also check that its rows trigger
+//! the defect. `site.omits_before` means that Flink drops the `-U` rows there, because the sink
+//! takes upserts.
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
@@ -90,8 +95,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "multi-join-of-windows",
         release: FlinkVersion::V2_3,
-        message: "a multi-join makes a window join a regular one, which takes late rows, emits at \
-                  once and keeps all rows",
+        message: "a multi-join turns a window join into a regular one, which accepts late rows, \
+                  emits at once and keeps all rows",
         remedy: "turn 'table.optimizer.multi-join.enabled' off",
         is_at: |site| is_multi_join(site) && is_window_join(site),
         ..WRONG_ROWS
@@ -99,10 +104,10 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "multi-join-mix-up",
         release: FlinkVersion::V2_3,
-        message: "the planner takes two multi-joins whose columns have the same types for one, and \
-                  uses its rows for both",
+        message: "the planner confuses two multi-joins whose columns have the same types, and \
+                  uses the rows of one for both",
         remedy: "turn 'table.optimizer.multi-join.enabled' off",
-        is_at: has_twin,
+        is_at: has_join_of_same_type,
         ..WRONG_ROWS
     },
     DefectKind {
@@ -123,6 +128,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
 ];
 
+/// Whether an outer row with a null can match a correlated subquery.
+///
 /// With `OR`, Flink computes a subquery for the distinct outer values, and joins these back by `=`.
 fn misses_match_of_null(site: &Site<'_>) -> bool {
     let Operator::Join {
@@ -155,7 +162,7 @@ fn misses_match_of_null(site: &Site<'_>) -> bool {
     })
 }
 
-/// Returns the sides of a join for which nulls can stand.
+/// Returns the sides of a join that can be padded with nulls.
 fn padded_sides(site: &Site<'_>) -> impl Iterator<Item = usize> {
     (0..2).filter(|side| match site.part.operator {
         Operator::Join { join_type, as_of: None, .. } => join_type.keeps(1 - side),
@@ -168,7 +175,7 @@ fn can_delete(site: &Site<'_>) -> bool {
         && site.can_emit(|change| change.kind == RowKind::Delete)
 }
 
-/// Whether a join has a condition on a side that is no key, and cannot be moved below the join.
+/// Whether a join has a non-equi condition that reads `side` and cannot be pushed below the join.
 fn has_condition(site: &Site<'_>, side: usize) -> bool {
     let Operator::Join { join_type, on, .. } = &site.part.operator else { return false };
     let width = site.part.inputs[0].width();
@@ -182,16 +189,16 @@ fn has_condition(site: &Site<'_>, side: usize) -> bool {
 
 /// Whether two versions of a row of one side can differ in the rows that they match.
 fn can_change_match(site: &Site<'_>, side: usize) -> bool {
-    let (own, on) = (site.input(side), site.expressions());
-    let key = site.flink_keys().of(own.part).into_iter().next();
-    let Some(key) = key.filter(|_| own.updates()) else { return false };
-    let Some(others) = site.input(1 - side).changes() else { return true };
+    let (input, on) = (site.input(side), site.expressions());
+    let key = site.flink_keys().of(input.part).into_iter().next();
+    let Some(key) = key.filter(|_| input.updates()) else { return false };
+    let Some(other_side) = site.input(1 - side).changes() else { return true };
     let matches = |row: &[Value], other: &TimedChange| {
         let joined = if side == 0 { [row, &other.row[..]] } else { [&other.row[..], row] }.concat();
         on.iter().all(|condition| condition.holds(&joined).unwrap_or(false))
     };
-    can_replace(&own, &|row| pick(row, &key), &|old, new| {
-        others.iter().any(|other| matches(old, other) != matches(new, other))
+    can_replace(&input, &|row| pick(row, &key), &|old, new| {
+        other_side.iter().any(|other| matches(old, other) != matches(new, other))
     })
 }
 
@@ -207,6 +214,8 @@ fn can_replace(
     })
 }
 
+/// Whether Flink drops `-U` rows at a look-up join, or at a filter above one, although the result
+/// depends on them.
 fn lookup_needs_old_rows(site: &Site<'_>) -> bool {
     let lookup = match site.part.operator {
         Operator::Step(Step::Filter(_)) => &site.input(0),
@@ -219,6 +228,8 @@ fn lookup_needs_old_rows(site: &Site<'_>) -> bool {
         && lookup.input(0).can_retract()
 }
 
+/// Whether both sides of a temporal join can have a null in the same join key.
+///
 /// `TemporalRowTimeJoinOperator` lacks the filter for null keys that the other joins have.
 fn matches_null_keys(site: &Site<'_>) -> bool {
     let Operator::Join { on, as_of: Some(_), .. } = &site.part.operator else { return false };
@@ -244,10 +255,12 @@ fn rejects_null(site: &Site<'_>, column: usize) -> bool {
     }
 }
 
+/// Whether two versions of a key can differ in another equality of a temporal join.
+///
 /// Flink stores versions by all equalities, so a new version does not replace one that differs.
 fn splits_versions(site: &Site<'_>) -> bool {
     let Operator::Join { on, as_of: Some(as_of), .. } = &site.part.operator else { return false };
-    let [keys, others] = [true, false].map(|is_key| {
+    let [keys, other_equalities] = [true, false].map(|is_key| {
         let chosen = (0..on.len()).filter(|at| as_of.keys.contains(at) == is_key);
         let sides = chosen.filter_map(|at| as_equi_join(&on[at], site.part.inputs[0].width()));
         Vec::from_iter(sides.map(|(_, right, _)| right))
@@ -255,14 +268,17 @@ fn splits_versions(site: &Site<'_>) -> bool {
     let values = |exprs: &[Expression], row: &[Value]| {
         Vec::from_iter(exprs.iter().flat_map(|expr| expr.eval(row)))
     };
-    let differs = |old: &[Value], new: &[Value]| values(&others, old) != values(&others, new);
-    !others.is_empty() && can_replace(&site.input(1), &|row| values(&keys, row), &differs)
+    let differs = |old: &[Value], new: &[Value]| {
+        values(&other_equalities, old) != values(&other_equalities, new)
+    };
+    !other_equalities.is_empty() && can_replace(&site.input(1), &|row| values(&keys, row), &differs)
 }
 
 fn is_window_join(site: &Site<'_>) -> bool {
     site.part.windowing(&site.script.job.tables).is_some() && site.only_inserts()
 }
 
+/// Whether Flink plans this join as part of a multi-join.
 fn is_multi_join(site: &Site<'_>) -> bool {
     use JoinType::{Inner, Left, Right};
     matches!(site.part.operator, Operator::Join { join_type: Inner | Left | Right, .. })
@@ -271,8 +287,10 @@ fn is_multi_join(site: &Site<'_>) -> bool {
         && site.traits().is_some_and(|traits| !traits.follows_watermark || is_window_join(site))
 }
 
+/// Whether another multi-join of the query has the same column types.
+///
 /// `FlinkLogicalMultiJoin` has neither inputs nor conditions in its digest, only its row type.
-fn has_twin(site: &Site<'_>) -> bool {
+fn has_join_of_same_type(site: &Site<'_>) -> bool {
     let types = |join: &Site<'_>| {
         let of_side =
             |side: Site<'_>| Vec::from_iter(side.needed.iter().map(|at| side.part.columns[*at].ty));
@@ -281,7 +299,8 @@ fn has_twin(site: &Site<'_>) -> bool {
     if !is_multi_join(site) {
         return false;
     }
-    // At that time, only the projection directly above a join may have removed columns.
+    // When Flink compares the digests, it may have pruned only the columns that the projection
+    // directly above a join drops. Try that row type too.
     let mut joins = Site::all(site.script, site.insert, site.needs_input);
     for mut parent in Site::all(site.script, site.insert, site.needs_input) {
         if matches!(parent.part.operator, Operator::Step(Step::Project(_))) {
@@ -290,10 +309,13 @@ fn has_twin(site: &Site<'_>) -> bool {
         }
     }
     joins.retain(is_multi_join);
-    let (own, others): (Vec<_>, Vec<_>) = joins.iter().partition(|join| join.part == site.part);
-    own.iter().any(|join| others.iter().any(|other| types(other) == types(join)))
+    let (this_join, others): (Vec<_>, Vec<_>) =
+        joins.iter().partition(|join| join.part == site.part);
+    this_join.iter().any(|join| others.iter().any(|other| types(other) == types(join)))
 }
 
+/// Whether a regular join reads a window top-N in which two rows can share Flink's unique key.
+///
 /// Flink's unique key of a window top-N lacks the window, and a join stores its rows by that key.
 fn stores_by_key_without_window(site: &Site<'_>) -> bool {
     let Operator::Join { as_of: None, .. } = site.part.operator else { return false };

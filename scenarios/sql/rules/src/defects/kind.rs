@@ -1,4 +1,4 @@
-//! The description of a defect.
+//! Describes a kind of defect: its effect, message, remedy, and the test that detects it.
 
 use stormglass_sql_plan::FlinkVersion;
 
@@ -12,12 +12,14 @@ pub enum DefectEffect {
     Failure,
     /// Rows are wrong, which can also fail the job.
     Rows,
-    /// A race between tasks makes rows late, also in our engine. This excuses no difference.
+    /// A race between tasks makes rows late, in Stormglass's engine too. This never explains a
+    /// difference from Flink's result.
     LateRows,
-    /// Rows are wrong with this release of a connector or a backend, which no run uses. This
-    /// excuses no difference.
+    /// Rows are wrong with this release of a connector or state backend, which runs replace by a
+    /// stub. This never explains a difference from Flink's result.
     OfReplaced(&'static str),
-    /// Flink is right, and Stormglass can give another value. This excuses no difference.
+    /// Flink is correct, and Stormglass can compute a different value. This never explains a
+    /// difference from Flink's result.
     OwnLimit,
 }
 
@@ -25,7 +27,7 @@ pub enum DefectEffect {
 pub struct DefectKind {
     pub name: &'static str,
     pub effect: DefectEffect,
-    /// The release that has the defect, of 1.20 and 2.3; `Any` for both.
+    /// The affected release, 1.20 or 2.3; `Any` for both.
     pub release: FlinkVersion,
     /// The report in Flink's issue tracker, if one is known.
     pub issue: Option<&'static str>,
@@ -33,10 +35,11 @@ pub struct DefectKind {
     pub error: &'static str,
     pub message: &'static str,
     pub remedy: &'static str,
+    /// The test: whether the defect can occur at an operator of a query.
     pub(super) is_at: fn(&Site<'_>) -> bool,
 }
 
-/// The defaults of a kind.
+/// Default field values, which the definitions of kinds fill in with `..WRONG_ROWS`.
 pub(super) const WRONG_ROWS: DefectKind = DefectKind {
     name: "",
     effect: DefectEffect::Rows,

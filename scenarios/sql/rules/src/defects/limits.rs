@@ -1,4 +1,8 @@
-//! Values that Flink computes rightly, and Stormglass in another way. They are found like defects.
+//! Known limitations of Stormglass: values that Flink computes correctly and Stormglass
+//! differently. They are detected in the same way as defects.
+//!
+//! Each entry's `is_at` tests whether the defect can occur at a *site*, which is one operator of a
+//! query (`site.part`). A *fine* time is one with digits beyond milliseconds.
 
 use stormglass_api::component::Record;
 use stormglass_api::value::Value;
@@ -20,7 +24,7 @@ const LIMIT: DefectKind = DefectKind { effect: DefectEffect::OwnLimit, ..WRONG_R
 pub(super) const LIMITS: &[DefectKind] = &[
     DefectKind {
         name: "microseconds",
-        message: "times are cut off after the milliseconds, where Flink keeps further digits",
+        message: "times are truncated to milliseconds, where Flink keeps more digits",
         remedy: "test with whole milliseconds",
         is_at: |site| {
             decodes_fine_time(site) || has_part(site, &|part| makes_fine_time(site, part))
@@ -74,6 +78,8 @@ fn has_timestamp(value: &Value, ty: SqlType, test: &dyn Fn(i64) -> bool) -> bool
     }
 }
 
+/// Whether a table reads a timestamp with sub-millisecond digits from a known record.
+///
 /// Flink's formats keep all digits, whatever the precision of the column.
 fn decodes_fine_time(site: &Site<'_>) -> bool {
     let Some((table, records)) = site.table().zip(site.records()) else { return false };
@@ -86,12 +92,15 @@ fn decodes_fine_time(site: &Site<'_>) -> bool {
         })
 }
 
+/// Whether `expr` computes a time whose sub-millisecond digits Stormglass drops. Unknown rows count
+/// only if its type has such digits.
 fn makes_fine_time(site: &Site<'_>, expr: &Expression) -> bool {
     let is_cut = |row: &[Value]| cuts_time(expr, row);
     fine_time_arguments(expr).is_some()
         && if has_fine_type(expr) { can_read(site, &is_cut) } else { reads(site, &is_cut) }
 }
 
+/// Whether Stormglass builds this map with its entries in the same order as Flink.
 fn has_flink_order(map: &Expression) -> bool {
     match arguments(map, "MAP_UNION") {
         [] => {
@@ -102,6 +111,8 @@ fn has_flink_order(map: &Expression) -> bool {
     }
 }
 
+/// Whether the result of `expr` reveals the order of a map's entries, and that order can differ
+/// from Flink's.
 fn shows_map_order(site: &Site<'_>, expr: &Expression) -> bool {
     let args = match &expr.node {
         Node::Call(Operation::Cast { .. }, args) if expr.ty.is_text() => &args[..],
@@ -111,6 +122,8 @@ fn shows_map_order(site: &Site<'_>, expr: &Expression) -> bool {
     !has_flink_order(map) && has_value(site, map, |map| map.items().len() > 1)
 }
 
+/// Whether `expr` is an equality or inequality, other than a join key, that compares two NaNs in a
+/// known row.
 fn compares_nans(site: &Site<'_>, expr: &Expression) -> bool {
     let Node::Call(Operation::Compare([less, equal, greater]), args) = &expr.node else {
         return false;

@@ -1,4 +1,7 @@
 //! Valid queries on which Flink's planner fails.
+//!
+//! Each entry's `is_at` tests whether the defect can occur at a *site*, which is one operator of a
+//! query (`site.part`). `error` is a part of Flink's error message.
 
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::expression::{Expression, Node, Operation};
@@ -56,7 +59,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
         name: "row-number-condition",
         error: "can only be ordered",
         message: "the planner does not recognize a top-N if a later condition on its row number \
-                  is no bound",
+                  is not a bound",
         remedy: "compare the row number only with constants, by <, <=, =, >= or >",
         is_at: filters_row_number,
         ..REFUSAL
@@ -78,6 +81,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
 ];
 
+/// Whether a correlated subquery meets a temporal join, a look-up join or `UNNEST`.
+///
 /// Flink rewrites `IN` and `EXISTS` without `OR` one by one, and other subqueries for the whole
 /// query at once. Both give up at a correlation that has to stay.
 fn cannot_decorrelate(site: &Site<'_>) -> bool {
@@ -98,7 +103,9 @@ fn cannot_decorrelate(site: &Site<'_>) -> bool {
     scope.any(&stays_correlated)
 }
 
-/// `AggregateUtil` takes the row count that `HOP` needs for a sign of retractions.
+/// Whether an append-only `HOP` aggregate has a `SUM` or `LISTAGG` with `DISTINCT`.
+///
+/// `AggregateUtil` mistakes the row count that `HOP` needs for a sign of retractions.
 fn retracts_distinct_values(site: &Site<'_>) -> bool {
     let cannot_retract = |function| matches!(function, Aggregate::Sum | Aggregate::ListAgg);
     site.sliced_windows().is_some_and(|hop| !hop.is_cumulative && hop.step != hop.size)
@@ -107,6 +114,9 @@ fn retracts_distinct_values(site: &Site<'_>) -> bool {
         && site.input(0).only_inserts()
 }
 
+/// Whether a window aggregate reads the rows of another window function without using both of its
+/// bounds.
+///
 /// `PullUpWindowTableFunctionIntoWindowAggregateRule` matches a second time, and then expects the
 /// bounds of the inner windows.
 fn aggregates_windowed_rows(site: &Site<'_>) -> bool {
@@ -117,12 +127,16 @@ fn aggregates_windowed_rows(site: &Site<'_>) -> bool {
     if !matches!(site.part.operator, Operator::Group { .. }) || !is_function(&site.below()) {
         return false;
     }
+    // A window function appends `window_start`, `window_end` and `window_time`, so the bounds are
+    // the third and second columns from the end.
     let inner = site.below().below();
     is_function(&inner)
         && ![3, 2].iter().all(|back| inner.needed.contains(&(inner.part.width() - back)))
         && site.only_inserts()
 }
 
+/// Whether a filter above a top-N has a condition on the row number that is not a simple bound.
+///
 /// Flink merges the filters first. It then plans an `OVER`, which takes one ascending sort key.
 fn filters_row_number(site: &Site<'_>) -> bool {
     let Operator::Step(Step::Filter(condition)) = &site.part.operator else { return false };
@@ -132,7 +146,8 @@ fn filters_row_number(site: &Site<'_>) -> bool {
         let mut copies = site.part.lineage(at);
         copies.any(|(part, at)| std::ptr::eq(part, ranking) && at + 1 == part.width())
     };
-    let is_harmless = |test: &Expression| match &test.node {
+    // `holds` gives the result for less, equal and greater, so the excluded comparison is `<>`.
+    let is_harmless = |conjunct: &Expression| match &conjunct.node {
         Node::Call(Operation::Compare(holds), args) if *holds != [true, false, true] => {
             args.iter().any(|arg| arg.as_literal().is_some())
                 && args.iter().any(|arg| arg.as_column().is_some())
@@ -142,13 +157,14 @@ fn filters_row_number(site: &Site<'_>) -> bool {
         }
         _ => false,
     };
-    let mut tests = condition.clone().conjuncts().into_iter();
+    let mut conjuncts = condition.clone().conjuncts().into_iter();
     from < to
-        && !matches!(order[..], [by] if !by.descending)
-        && tests.any(|test| test.reads_column(&is_number) && !is_harmless(&test))
+        && !matches!(order[..], [sort_key] if !sort_key.descending)
+        && conjuncts.any(|conjunct| conjunct.reads_column(&is_number) && !is_harmless(&conjunct))
         && !site.insert.settings.is_batch
 }
 
+/// Whether two needed columns are copies of the same `SESSION` partition key.
 /// `FlinkRelMdWindowProperties` asserts that a projection has each such key once.
 fn repeats_session_key(site: &Site<'_>) -> bool {
     let mut keys = ColumnSet::new();

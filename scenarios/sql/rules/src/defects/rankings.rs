@@ -1,4 +1,8 @@
-//! Defects of top-N.
+//! Known Flink defects in top-N queries.
+//!
+//! Each entry's `is_at` tests whether the defect can occur at a *site*, which is one operator of a
+//! query (`site.part`). If the job's input is known, many tests also check that its rows trigger
+//! the defect.
 
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
@@ -79,8 +83,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "top-n-without-retraction",
         release: FlinkVersion::V2_3,
-        message: "a top-N of rows with a key keeps those that an OVER by values or a top-1 \
-                  retracts",
+        message: "a top-N of rows with a key keeps those that a top-1 or an OVER not ordered by \
+                  time retracts",
         remedy: "write the rows to a table first, and rank them from there",
         is_at: |site| {
             let Operator::Rank { partition, .. } = &site.part.operator else { return false };
@@ -115,12 +119,13 @@ fn is_normalized_key(site: &Site<'_>, column: usize) -> bool {
     source.is_some_and(|at| is_normalized_key(&site.input(0), at))
 }
 
-/// Flink takes such a key for constant, and chooses `UpdateFastStrategy`, which knows no deletes.
+/// Whether a top-N sorts only by the key of a `ChangelogNormalize`. Flink assumes that such a key
+/// is constant, and chooses `UpdateFastStrategy`, which does not handle deletes.
 fn sorts_by_key_of_upserts(site: &Site<'_>) -> bool {
     let Operator::Rank { partition, order, to, .. } = &site.part.operator else { return false };
     let input = site.input(0);
     !order.is_empty()
-        && order.iter().all(|by| is_normalized_key(&input, by.column))
+        && order.iter().all(|sort_key| is_normalized_key(&input, sort_key.column))
         && has_key_with(&input, partition)
         && site.can_retract()
         && input
@@ -135,15 +140,17 @@ fn has_key_with(site: &Site<'_>, partition: &[usize]) -> bool {
     site.flink_keys().of(site.part).iter().any(has_partition)
 }
 
-/// Whether `RankUtil.isDeduplication` takes a top-1 by values for one that keeps the first row.
+/// Whether `RankUtil.isDeduplication` mistakes a top-1 over ordinary columns for a first-row
+/// deduplication.
 pub(super) fn is_taken_for_first_row(site: &Site<'_>) -> bool {
     let Operator::Rank { to: 1, is_limit: false, order, .. } = &site.part.operator else {
         return false;
     };
-    let is_time =
-        |by: &Order| matches!(site.part.columns[by.column].role, Role::Rowtime | Role::Proctime);
+    let is_time = |sort_key: &Order| {
+        matches!(site.part.columns[sort_key.column].role, Role::Rowtime | Role::Proctime)
+    };
     site.script.job.version != FlinkVersion::V1_20
-        && !matches!(&order[..], [by] if by.descending || is_time(by))
+        && !matches!(&order[..], [sort_key] if sort_key.descending || is_time(sort_key))
 }
 
 /// Returns the trends of the input's columns, if Flink chooses `UpdateFastStrategy`.
@@ -154,16 +161,19 @@ fn trends_if_rows_only_rise(site: &Site<'_>) -> Option<Vec<Monotonicity>> {
     (strategy != RankStrategy::Retract).then_some(input.monotonicity)
 }
 
+/// Whether the first row of a top-1 can change in a needed column while its sort key stays the
+/// same.
+///
 /// `FastTop1Function` takes a row only if its sort key is better than the leader's.
 fn ignores_update_of_leader(site: &Site<'_>) -> bool {
     let Operator::Rank { to: 1, order, .. } = &site.part.operator else { return false };
     let Some(trends) = trends_if_rows_only_rise(site) else { return false };
     let can_change_alone = |at: &usize| {
         trends.get(*at).is_some_and(|trend| *trend != Monotonicity::Constant)
-            && order.iter().all(|by| by.column != *at)
+            && order.iter().all(|sort_key| sort_key.column != *at)
     };
     // Most counts rise with each update, so only known rows raise a warning for them.
-    let is_by_count = order.iter().any(|by| trends[by.column] == Monotonicity::Count);
+    let is_by_count = order.iter().any(|sort_key| trends[sort_key.column] == Monotonicity::Count);
     site.needed.iter().any(can_change_alone)
         && site.changes().map_or(!is_by_count, |changes| {
             changes.iter().zip(changes.iter().skip(1)).any(|(old, new)| {
@@ -174,6 +184,8 @@ fn ignores_update_of_leader(site: &Site<'_>) -> bool {
         })
 }
 
+/// Whether a top-N that starts after rank 1 can receive the retraction of a row that it has moved.
+///
 /// Without a row number, `RetractableTopNFunction` sets the kind of a stored row to emit it. The
 /// row's retraction then no longer equals it. Other backends than the heap hand out copies.
 fn misses_retraction(site: &Site<'_>) -> bool {
@@ -203,7 +215,8 @@ fn misses_retraction(site: &Site<'_>) -> bool {
                 }
                 (at, *to as usize)
             };
-            // A row that rises out of the range is emitted, too.
+            // Mark the rows that this change shifts within the emitted range. A row that rises out
+            // of the range is emitted, too.
             let first = at.max(*from as usize - 1 - usize::from(!change.kind.adds()));
             let moved = rows.iter_mut().take(end).skip(first);
             moved.for_each(|(_, is_changed)| *is_changed |= at < *to as usize);
@@ -217,6 +230,9 @@ fn is_numbered(site: &Site<'_>) -> bool {
         && site.needed.contains(&(site.part.width() - 1))
 }
 
+/// Whether the sink's key contains an upsert key that Flink derives for this top-N, but no valid
+/// one.
+///
 /// Flink keeps the upsert keys of the input, although the updates of this top-N are by rank.
 fn relies_on_key_of_input(site: &Site<'_>) -> bool {
     let Operator::Rank { from, .. } = site.part.operator else { return false };

@@ -1,4 +1,8 @@
-//! Defects in reading records. Most need an unusual record, so only known ones raise a warning.
+//! Known Flink defects in reading records. Most need an unusual record, so they raise a warning
+//! only if the input is known to contain one.
+//!
+//! Each entry's `is_at` tests whether the defect can occur at a *site*, which is one operator of a
+//! query (`site.part`).
 
 use serde_json::Value as Json;
 use stormglass_api::component::Record;
@@ -76,8 +80,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
     DefectKind {
         name: "json-wrong-nesting",
-        message: "a JSON object or array in place of another type spoils the fields after it, or \
-                  drops the row",
+        message: "a JSON object or array in place of another type corrupts the fields after it, \
+                  or drops the row",
         remedy: "set 'json.decode.json-parser.enabled' = 'false'",
         is_at: |site| has_json(site, "json", misleads_parser),
         ..WRONG_ROWS
@@ -103,6 +107,8 @@ fn has_record(site: &Site<'_>, test: &dyn Fn(&Table, &Record) -> bool) -> bool {
     records.iter().any(|record| test(table, record))
 }
 
+/// Whether the site is a table in this `format`, and `test` holds for the JSON object of one of its
+/// known records.
 fn has_json(site: &Site<'_>, format: &str, test: fn(&Table, &Json) -> bool) -> bool {
     has_record(site, &|table, record| {
         let value = || serde_json::from_slice(record.value()?).ok().filter(Json::is_object);
@@ -112,6 +118,8 @@ fn has_json(site: &Site<'_>, format: &str, test: fn(&Table, &Json) -> bool) -> b
     })
 }
 
+/// Whether a tombstone of an upsert source can reach the constraint checks of the sink.
+///
 /// Flink leaves out `ChangelogNormalize` if only projections lie between two upsert tables.
 fn checks_tombstone(site: &Site<'_>) -> bool {
     let (insert, tables) = (site.insert, &site.script.job.tables);
@@ -120,9 +128,13 @@ fn checks_tombstone(site: &Site<'_>) -> bool {
         && site.table().is_some_and(|table| table.mode == ChangelogMode::Upsert)
         && !insert.relation.any(&|part| !part.inputs.is_empty() && projection(part).is_none())
         && constraints().is_some_and(|constraints| constraints.needs_whole_rows)
-        && site.records().is_none_or(|all| all.iter().any(|record| record.value().is_none()))
+        && site
+            .records()
+            .is_none_or(|records| records.iter().any(|record| record.value().is_none()))
 }
 
+/// Whether a JSON row has an object or array where a column expects another type.
+///
 /// Flink's streaming decoder does not skip the contents of a value that it cannot convert.
 fn misleads_parser(table: &Table, row: &Json) -> bool {
     let is_off = table.description.options.iter().any(|option| {
@@ -133,9 +145,11 @@ fn misleads_parser(table: &Table, row: &Json) -> bool {
 
 fn is_misplaced(value: &Json, ty: SqlType) -> bool {
     match (ty, value) {
-        (SqlType::Array(ty), Json::Array(all)) => all.iter().any(|item| is_misplaced(item, *ty)),
-        (SqlType::Map((_, ty)), Json::Object(all)) => {
-            all.values().any(|item| is_misplaced(item, *ty))
+        (SqlType::Array(ty), Json::Array(items)) => {
+            items.iter().any(|item| is_misplaced(item, *ty))
+        }
+        (SqlType::Map((_, ty)), Json::Object(items)) => {
+            items.values().any(|item| is_misplaced(item, *ty))
         }
         (SqlType::Row(row), Json::Object(_)) => {
             row.fields.iter().any(|(name, ty)| is_misplaced(&value[name], *ty))

@@ -1,4 +1,8 @@
-//! An operator of a query, with the facts that the shapes of defects need.
+//! A *site* is one operator of a query, with the properties that the tests for defects inspect.
+//!
+//! Plans are trees with the sink at the top, so *below* means towards the sources. The job's input
+//! may be *known*, in which case a test can inspect the rows of each operator. Otherwise the `can_`
+//! methods assume that any row is possible.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -23,11 +27,13 @@ use crate::options::table::STATE_BACKEND;
 pub(super) struct Site<'a> {
     pub(super) script: &'a Script,
     pub(super) insert: &'a Insert,
+    /// The operator, with the subtree of the plan that feeds it.
     pub(super) part: &'a Relation,
     /// The columns that are read later. Flink does not compute the others.
     pub(super) needed: ColumnSet,
     /// Whether Flink asks the operator for no `-U`, because the sink takes upserts by its key.
     pub(super) omits_before: bool,
+    /// The job's input, if it is known.
     pub(super) known: Option<&'a dyn DefectInput>,
     /// Set when a test asks for the input.
     pub(super) needs_input: &'a Cell<bool>,
@@ -50,14 +56,16 @@ impl<'a> Site<'a> {
         let keys = site.flink_keys();
         site.omits_before = site.sink_key().is_some_and(|key| keys.of(part).contains(&key))
             && keys.can_omit_update_before(part);
-        let (mut unvisited, mut all) = (vec![site], Vec::new());
+        let (mut unvisited, mut sites) = (vec![site], Vec::new());
         while let Some(site) = unvisited.pop() {
             unvisited.extend((0..site.part.inputs.len()).map(|side| site.input(side)));
-            all.push(site);
+            sites.push(site);
         }
-        all
+        sites
     }
 
+    /// Returns the site of the input with index `side`, with the columns that this operator needs
+    /// from it.
     pub(super) fn input(&self, side: usize) -> Site<'a> {
         let part = &self.part.inputs[side];
         let is_join =
@@ -123,7 +131,8 @@ impl<'a> Site<'a> {
         Some(read)
     }
 
-    /// Returns those of `items`, which compute the last columns, that are needed, by column.
+    /// Returns the `items` whose columns are needed, each with its column index. The items compute
+    /// the operator's last columns.
     fn needed_of<T>(&self, items: &'a [T]) -> Vec<(usize, &'a T)> {
         let all = (self.part.width() - items.len()..).zip(items);
         all.filter(|(at, _)| self.needed.contains(at)).collect()
@@ -170,15 +179,18 @@ impl<'a> Site<'a> {
         upsert_columns(&self.script.job.tables[target].description).map(ColumnSet::from_iter)
     }
 
+    /// Returns the upsert keys as Flink derives them, including some that are not really unique.
     pub(super) fn flink_keys(&self) -> UpsertKeys<'a> {
         UpsertKeys { tables: &self.script.job.tables, is_lenient: true }
     }
 
+    /// Returns the upsert keys that are really unique.
     pub(super) fn sound_keys(&self) -> UpsertKeys<'a> {
         UpsertKeys { is_lenient: false, ..self.flink_keys() }
     }
 
-    /// Returns `None` in batch mode, for which Flink has other operators.
+    /// Returns the changelog properties of the output; `None` in batch mode, for which Flink has
+    /// other operators.
     pub(super) fn traits(&self) -> Option<ChangelogTraits> {
         let traits = traits_of(&self.script.job, self.insert, self.part);
         traits.filter(|_| !self.insert.settings.is_batch)
@@ -264,7 +276,8 @@ impl<'a> Site<'a> {
         self.known?.changes(self.insert, self.part)
     }
 
-    /// Whether `test` holds for one of the changes, which it gets in order, or they are unknown.
+    /// Whether `test` holds for one of the operator's changes, which it receives in order. True if
+    /// the changes are unknown.
     pub(super) fn can_emit(&self, test: impl FnMut(&TimedChange) -> bool) -> bool {
         self.changes().is_none_or(|changes| changes.iter().any(test))
     }

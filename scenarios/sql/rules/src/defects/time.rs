@@ -1,4 +1,8 @@
-//! Defects of the operators that work in event time.
+//! Known Flink defects in event-time operators.
+//!
+//! Each entry's `is_at` tests whether the defect can occur at a *site*, which is one operator of a
+//! query (`site.part`). If the job's input is known, many tests also check that its rows trigger
+//! the defect.
 
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sql_formats::table::Table;
@@ -21,7 +25,7 @@ use crate::hazards::is_bounded;
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "range-over-late-row",
-        message: "OVER with a bounded RANGE takes a late row after it has cleared the key's \
+        message: "OVER with a bounded RANGE accepts a late row after it has cleared the key's \
                   state, and computes it without its frame, or drops it because of an old timer",
         remedy: "remove late rows first, with CURRENT_WATERMARK",
         is_at: |site| takes_late_row(site) || drops_late_row(site),
@@ -29,8 +33,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
     DefectKind {
         name: "over-equal-times",
-        message: "for rows of one time, RANK and DENSE_RANK count them all, and LAG can return a \
-                  row's own value",
+        message: "for rows with equal times, RANK and DENSE_RANK count them all, and LAG can \
+                  return a row's own value",
         remedy: "make the times of a partition unique, or use ROW_NUMBER or MATCH_RECOGNIZE",
         is_at: ranks_ties,
         ..WRONG_ROWS
@@ -56,8 +60,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     // are then flushed after it has fired.
     DefectKind {
         name: "window-zone",
-        message: "in a zone without summer time whose offset is no multiple of a window's step, \
-                  the window loses the rows since the last checkpoint",
+        message: "in a zone without daylight saving time whose offset is not a multiple of a \
+                  window's step, the window loses the rows since the last checkpoint",
         remedy: "use a TIMESTAMP in local time as the event time",
         is_at: |site| {
             site.sliced_windows().is_some_and(|windows| {
@@ -90,8 +94,8 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "idle-race",
         effect: DefectEffect::LateRows,
-        message: "when idle sources resume, the first task of the previous operator to wake moves \
-                  the watermark alone, and punctual rows of its other tasks are lost as late",
+        message: "when idle sources resume, the first upstream task to become active advances the \
+                  watermark alone, and on-time rows from the other tasks are dropped as late",
         remedy: "remove the idle timeout of the busiest table, raise it above that table's \
                  longest pause, or use a parallelism of 1",
         is_at: |site| {
@@ -143,11 +147,15 @@ fn range_over<'a>(site: &Site<'a>) -> Option<(&'a [usize], usize, Frame)> {
         .then_some((partition, time, *frame))
 }
 
+/// Whether a bounded `RANGE` frame can receive a late row after the state of its key has been
+/// cleared.
+///
 /// `RowTimeRangeBoundedPrecedingFunction` finds late rows by a state that its timer clears.
 fn takes_late_row(site: &Site<'_>) -> bool {
     let Some((partition, time, Frame { preceding: Some(range), .. })) = range_over(site) else {
         return false;
     };
+    // Per key: the highest time so far, and the time up to which its frames have been cleared.
     let mut latest = SortedMap::new();
     !site.part.any(&|part| part.operator == Operator::CurrentWatermark)
         && site.input(0).can_emit(|change| {
@@ -166,11 +174,14 @@ fn takes_late_row(site: &Site<'_>) -> bool {
         })
 }
 
+/// Whether a bounded `RANGE` frame can drop a late row only because of a cleanup timer.
+///
 /// A cleanup timer that a later one has replaced still fires, and counts as an emitted row.
 fn drops_late_row(site: &Site<'_>) -> bool {
     let Some((partition, time, Frame { preceding: Some(range), .. })) = range_over(site) else {
         return false;
     };
+    // Per key: the times of its rows and of its cleanup timers, which lie 1.5 ranges after a row.
     let mut keys = std::collections::BTreeMap::<_, (Vec<i64>, Vec<i64>)>::new();
     !site.part.any(&|part| part.operator == Operator::CurrentWatermark)
         && site.input(0).can_emit(|change| {
@@ -189,6 +200,8 @@ fn drops_late_row(site: &Site<'_>) -> bool {
         })
 }
 
+/// Whether `RANK`, `DENSE_RANK` or `LAG` can see two rows of a partition with the same time.
+///
 /// Flink adds all rows of one time before it emits the first.
 fn ranks_ties(site: &Site<'_>) -> bool {
     use Aggregate::{DenseRank, Lag, Rank};
@@ -198,6 +211,9 @@ fn ranks_ties(site: &Site<'_>) -> bool {
         && site.can_emit(|change| seen.insert(pick(&change.row, &columns), ()).is_some())
 }
 
+/// Whether, under `ON CONFLICT DO NOTHING`, the written row of a key can be retracted while several
+/// new rows of that key arrive.
+///
 /// At a conflict, `WatermarkCompactingSinkMaterializer` assumes that the written row is still live.
 fn keeps_retracted_row(site: &Site<'_>) -> bool {
     let is_at_sink = site.insert.on_conflict == Some(OnConflict::Nothing)
@@ -212,6 +228,7 @@ fn keeps_retracted_row(site: &Site<'_>) -> bool {
     let is_same_round = |a: &TimedChange, b: &TimedChange| {
         a.watermark == b.watermark && (!is_batched || a.step == b.step)
     };
+    // Replay each key in rounds. A round is the changes between two watermarks.
     changes.sort_by_cached_key(|change| pick(&change.row, &key));
     changes.chunk_by(|a, b| pick(&a.row, &key) == pick(&b.row, &key)).any(|of_key| {
         let mut live = Vec::<&TimedChange>::new();
@@ -235,17 +252,19 @@ fn keeps_retracted_row(site: &Site<'_>) -> bool {
     })
 }
 
+/// Whether `FIRST` or `LAST` of a `NOT NULL` value can find no row in `MATCH_RECOGNIZE`.
+///
 /// Calcite gives a navigation the type of its column, and the planner removes tests for null.
 fn navigates_to_no_row(site: &Site<'_>) -> bool {
     let Operator::Match(pattern, _) = &site.part.operator else { return false };
     let input = site.input(0);
     let reads_no_row = |expr: &MatchExpr, part: &Expression| {
         part.reads_column(&|at| {
-            let found = at.checked_sub(input.part.width()).and_then(|at| expr.refs.get(at));
-            found.is_some_and(|found| match &found.selector {
+            let reference = at.checked_sub(input.part.width()).and_then(|at| expr.refs.get(at));
+            reference.is_some_and(|reference| match &reference.selector {
                 MatchSelector::First(offset, value) | MatchSelector::Last(offset, value) => {
-                    let least = found.variable.map_or(1, |at| pattern.stages[at].times.0);
-                    (*offset > 0 || least == 0) && input.is_not_null(value)
+                    let min_matches = reference.variable.map_or(1, |at| pattern.stages[at].times.0);
+                    (*offset > 0 || min_matches == 0) && input.is_not_null(value)
                 }
                 _ => false,
             })
@@ -264,6 +283,8 @@ fn navigates_to_no_row(site: &Site<'_>) -> bool {
             && site.can_emit(|_| true)
 }
 
+/// Whether a union or join has a bounded input, and all its other inputs can become idle.
+///
 /// An input that has ended counts as active, with the highest watermark.
 fn ends_event_time(site: &Site<'_>) -> bool {
     let all_tables = |side: usize, test: fn(&Table) -> bool| {
@@ -272,7 +293,7 @@ fn ends_event_time(site: &Site<'_>) -> bool {
         !scanned.is_empty() && tables.all(|table| table.watermark.is_some() && test(table))
     };
     let (ended, others): (Vec<_>, Vec<_>) = (0..site.part.inputs.len())
-        .partition(|side| all_tables(*side, |it| is_bounded(&it.description)));
+        .partition(|side| all_tables(*side, |table| is_bounded(&table.description)));
     matches!(site.part.operator, Operator::Union | Operator::Join { .. })
         && !ended.is_empty()
         && !others.is_empty()
@@ -305,6 +326,7 @@ fn reads_waking_tasks(site: &Site<'_>) -> bool {
     })
 }
 
+/// Whether a window reads an event time that an outer join below can set to null.
 fn reads_padded_time(site: &Site<'_>) -> bool {
     let (Operator::Step(Step::Windows(time, _)) | Operator::Sessions { time, .. }) =
         site.part.operator

@@ -1,4 +1,9 @@
-//! Defects of functions with unusual arguments. Most raise a warning only for known rows.
+//! Known Flink defects in functions with unusual arguments. Most raise a warning only if the input
+//! is known to contain such a value.
+//!
+//! Each entry's `is_at` tests whether the defect can occur at a *site*, which is one operator of a
+//! query (`site.part`). Each function below tests one subexpression for the defect whose entry
+//! calls it.
 
 use stormglass_api::value::Value;
 use stormglass_sql_functions::datetime::DAY;
@@ -12,16 +17,16 @@ use super::site::Site;
 pub(super) const DEFECTS: &[DefectKind] = &[
     DefectKind {
         name: "split-surrogates",
-        message: "JSON_QUOTE, and SPLIT or REPLACE with an empty text to search for, break \
-                  characters beyond U+FFFF, such as emojis",
-        remedy: "use JSON_STRING, or a text that is not empty",
+        message: "JSON_QUOTE, and SPLIT or REPLACE with an empty search string, break characters \
+                  beyond U+FFFF, such as emojis",
+        remedy: "use JSON_STRING, or a non-empty search string",
         is_at: |site| has_part(site, &|part| splits_surrogates(site, part)),
         ..WRONG_ROWS
     },
     DefectKind {
         name: "null-as-number",
-        message: "IS_DIGIT and IS_DECIMAL of a null number are true, and BITMAP_BUILD takes a \
-                  null TINYINT or SMALLINT for 0",
+        message: "IS_DIGIT and IS_DECIMAL of a null number are true, and BITMAP_BUILD treats a \
+                  null TINYINT or SMALLINT as 0",
         remedy: "test for NULL first",
         is_at: |site| has_part(site, &|part| takes_null_for_number(site, part)),
         ..WRONG_ROWS
@@ -75,7 +80,7 @@ pub(super) const DEFECTS: &[DefectKind] = &[
     },
     DefectKind {
         name: "ceil-to-midnight",
-        message: "CEIL of a TIME can be 24:00:00, which is no valid time",
+        message: "CEIL of a TIME can be 24:00:00, which is not a valid time",
         remedy: "round a TIMESTAMP, and cast the result",
         is_at: |site| has_part(site, &|part| rounds_to_midnight(site, part)),
         ..WRONG_ROWS
@@ -132,6 +137,8 @@ fn widens_null(site: &Site<'_>, expr: &Expression) -> bool {
     })
 }
 
+/// Whether `TRUNCATE` gets a known float of 1e20 or more.
+///
 /// Flink converts the number to `DECIMAL(38, 18)`.
 fn truncates_large_float(site: &Site<'_>, expr: &Expression) -> bool {
     let [arg, ..] = arguments(expr, "TRUNCATE") else { return false };
@@ -155,6 +162,8 @@ fn repeats_key(site: &Site<'_>, expr: &Expression) -> bool {
         })
 }
 
+/// Whether `expr` reads a key from the result of `MAP_UNION` or `MAP_FROM_ARRAYS`.
+///
 /// The binder writes `MAP[..]`, which works, as `MAP_FROM_ARRAYS` of two listed arrays.
 fn reads_built_map(expr: &Expression) -> bool {
     let [map, _] = arguments(expr, "[]") else { return false };

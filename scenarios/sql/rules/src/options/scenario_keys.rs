@@ -1,4 +1,4 @@
-//! The keys of a scenario that options stand for.
+//! Translates Flink options to the equivalent scenario keys.
 
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeNode};
 use stormglass_sim::time::Span;
@@ -23,7 +23,8 @@ impl FlinkOptions {
         for option in table::OPTIONS {
             let (Effect::Scenario(key) | Effect::Barriers(key)) = option.effect else { continue };
             let value = match option.key {
-                // Failed heartbeats matter only to a restart strategy, so they bring the default.
+                // The threshold for failed heartbeats needs a restart strategy, so setting it also
+                // sets the default strategy.
                 table::RESTART_STRATEGY => [table::RESTART_STRATEGY, table::HEARTBEAT_FAILURES]
                     .iter()
                     .any(|key| self.get(key).is_some())
@@ -56,23 +57,26 @@ impl FlinkOptions {
     /// else one that does not fit the key's default.
     pub fn source_of(&self, key: &str) -> Option<&GivenOption> {
         let sets_key = |option: &FlinkOption| match option.effect {
-            Effect::Scenario(own) | Effect::Barriers(own) => own == key,
+            Effect::Scenario(candidate) | Effect::Barriers(candidate) => candidate == key,
             _ => option.key == key,
         };
-        let own = self.effective().filter(|given| sets_key(given.option)).last();
-        own.or_else(|| match table::OPTIONS.iter().find(|option| sets_key(option))?.key {
+        let candidate = self.effective().filter(|given| sets_key(given.option)).last();
+        candidate.or_else(|| match table::OPTIONS.iter().find(|option| sets_key(option))?.key {
             table::HEARTBEAT_TIMEOUT => self.get(table::HEARTBEAT_INTERVAL),
             table::MAX_BACKOFF => self.get(table::INITIAL_BACKOFF),
             _ => None,
         })
     }
 
+    /// Returns the value for an option's scenario key, adjusted for the other options. `Unset`
+    /// leaves the key alone.
     fn scenario_value(&self, option: &'static FlinkOption) -> OptionValue {
         let has_heartbeats = [table::HEARTBEAT_INTERVAL, table::HEARTBEAT_TIMEOUT]
             .iter()
             .any(|key| self.get(key).is_some());
         match (option.key, option.values.cut(self.value(option.key))) {
-            // Each must fit the other, which a scenario's default need not do.
+            // If only one of the two is set, use Flink's default for the other, because the
+            // scenario's default might not fit it.
             (table::HEARTBEAT_INTERVAL | table::HEARTBEAT_TIMEOUT, Unset) if has_heartbeats => {
                 GivenOption::default_of(option).map_or(Unset, |default| default.value)
             }
@@ -101,7 +105,8 @@ impl FlinkOptions {
         }
     }
 
-    /// Returns the time between checkpoints, if they are on. Flink 2 raises it to the pause.
+    /// Returns the time between checkpoints, if they are on. Flink 2 raises it to at least the
+    /// minimum pause.
     pub fn checkpoint_interval(&self) -> Option<Span> {
         let pause = self.min_pause().filter(|_| self.version != FlinkVersion::V1_20);
         Some(self.value(table::CHECKPOINT_INTERVAL).positive_span()?.max(pause.unwrap_or_default()))

@@ -1,4 +1,4 @@
-//! `SET` in a script, on top of the options of its cluster.
+//! Applies a script's `SET` statements on top of the options of its cluster.
 
 use std::ops::Range;
 
@@ -12,13 +12,14 @@ use super::values::OptionValue;
 use super::{FlinkOptions, GivenOption};
 
 impl FlinkOptions {
-    /// Returns the means to parse a script that starts with these options.
+    /// Returns the options for parsing a script that starts with these Flink options.
     pub fn for_script(&self) -> ScriptOptions {
         let reader = Some(std::sync::Arc::new(self.clone()) as _);
         ScriptOptions { flink_version: self.version, reader, ..ScriptOptions::default() }
     }
 
-    /// Returns the options after statements `SET` that have been checked.
+    /// Returns the options with these `SET` statements applied. `check_set` must have accepted
+    /// them.
     #[must_use]
     pub fn after(&self, sets: &[TableOption]) -> FlinkOptions {
         let mut options = self.clone();
@@ -42,6 +43,7 @@ impl OptionReader for FlinkOptions {
         let Some(GivenOption { option, value, .. }) = given else {
             return Ok(SetEffect::PassedOver { meant: table::meant_key(key) });
         };
+        // `cut` caps a number at the limit of the simulation.
         Ok(match option.values.cut(&value) {
             _ if !option.acts_on_script() => SetEffect::PassedOver { meant: None },
             cut @ OptionValue::Whole(limit) if cut != value => SetEffect::Cut(limit),
@@ -56,6 +58,8 @@ impl OptionReader for FlinkOptions {
                 apply(&mut settings, &option.values.cut(value));
             }
         }
+        // List the options that take effect on the script, except those that only restate their
+        // default without a `SET`. A void option is one that other options leave without effect.
         for GivenOption { option, key, text, .. } in &options.given {
             let is_default =
                 option.default == Some(text.as_str()) && sets.iter().all(|set| set.key != *key);

@@ -1,7 +1,7 @@
-//! The table of the options that have an effect here.
+//! The table of the Flink options that are simulated.
 //!
-//! `names.txt` has the deprecated keys of each option. It also lists Flink's other options, which
-//! are passed over because they are not simulated.
+//! `names.txt` lists the deprecated keys of each option. It also lists Flink's other options, which
+//! are ignored.
 
 use stormglass_sim::settings::nearest;
 use stormglass_sql_plan::{FlinkVersion, LengthEnforcer, ScriptSettings, UpsertMaterialize};
@@ -22,6 +22,7 @@ pub struct FlinkOption {
     pub effect: Effect,
 }
 
+/// What an option changes in a simulation.
 #[derive(Debug)]
 pub enum Effect {
     /// Sets this key of a scenario.
@@ -34,7 +35,7 @@ pub enum Effect {
     Insert(fn(&mut ScriptSettings, &OptionValue)),
     /// Changes the plan of the job. The value at its last insert counts.
     Job(fn(&mut ScriptSettings, &OptionValue)),
-    /// Decides whether a savepoint restores. A run passes it over.
+    /// Decides whether a savepoint can be restored. A run ignores it.
     Upgrade,
 }
 
@@ -80,7 +81,7 @@ const OPEN_PREFIXES: &str = "\
     presto. python. s3. s3a. security. sql-client. sql-gateway. state.backend.forst.metrics. \
     state.backend.rocksdb.metrics. table.catalog-store. table.exec.emit. traces. yarn.";
 
-/// A run cuts a parallelism to Flink's default number of key groups.
+/// A run caps the parallelism at Flink's default number of key groups.
 const TASKS: ValueType = Whole { min: -1, cut_to: 128 };
 const COUNT: ValueType = Whole { min: 0, cut_to: u32::MAX };
 const TIME: ValueType = Duration { min_millis: 0 };
@@ -145,7 +146,7 @@ pub static OPTIONS: &[FlinkOption] = &[
         Scenario("cluster.failover"),
     ),
     row(BUFFER_TIMEOUT, TIME, Scenario("flow.flush")).or("100 ms"),
-    // Network buffers. Each of them makes bytes the limit of channels, so none has a default.
+    // Network buffers. Setting any of these limits channels by bytes, so none has a default.
     row(SEGMENT_SIZE, Size, Scenario("flow.buffers.size")),
     row(
         "taskmanager.network.memory.buffer-debloat.enabled",
@@ -262,6 +263,7 @@ fn set_parallelism(plan: &mut ScriptSettings, value: &OptionValue) {
 }
 
 impl FlinkOption {
+    /// Sets Flink's default value.
     const fn or(self, default: &'static str) -> FlinkOption {
         FlinkOption { default: Some(default), ..self }
     }
@@ -285,9 +287,10 @@ pub fn keys_in(version: FlinkVersion) -> impl Iterator<Item = std::str::Split<'s
 /// A line starts with the major release that has the option, or with `*` for both.
 const NAMES: &str = include_str!("names.txt");
 
+/// Returns the keys on a line of `names.txt`, or `None` if the line is for another release.
 fn keys_of_line(line: &str, version: FlinkVersion) -> Option<std::str::Split<'_, char>> {
-    let own = if version == FlinkVersion::V1_20 { "1 " } else { "2 " };
-    Some(line.strip_prefix("* ").or(line.strip_prefix(own))?.split(' '))
+    let release_prefix = if version == FlinkVersion::V1_20 { "1 " } else { "2 " };
+    Some(line.strip_prefix("* ").or(line.strip_prefix(release_prefix))?.split(' '))
 }
 
 /// Returns the current key of each option of a release that has this key.

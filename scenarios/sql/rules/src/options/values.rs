@@ -1,4 +1,4 @@
-//! The values of options, read as Flink reads them.
+//! Parses option values as Flink does.
 
 use stormglass_sim::time::Span;
 use stormglass_sql_functions::datetime::zone::Zone;
@@ -7,7 +7,7 @@ use stormglass_sql_plan::{FlinkVersion, flink_duration, flink_size, parse_durati
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueType {
     Flag,
-    /// Flink refuses a number below `min`. A run cuts one above `cut_to`.
+    /// Flink rejects a number below `min`. A run caps a number at `cut_to`.
     Whole {
         min: i32,
         cut_to: u32,
@@ -105,11 +105,11 @@ impl ValueType {
                 restart_strategy(&lower).map(|name| OptionValue::Name(name.into()))
             }
             ValueType::StateBackend => {
-                let own: &[_] = match version {
+                let backends: &[_] = match version {
                     FlinkVersion::V1_20 => &["hashmap", "rocksdb", "filesystem", "jobmanager"],
                     _ => &["hashmap", "rocksdb", "forst"],
                 };
-                let is_known = own.contains(&lower.as_str()) || lower.ends_with("factory");
+                let is_known = backends.contains(&lower.as_str()) || lower.ends_with("factory");
                 OptionValue::backend_in(text).filter(|_| is_known)
             }
         };
@@ -140,7 +140,7 @@ impl ValueType {
         })
     }
 
-    /// Returns the value that a run uses, cut to the limit of the simulation.
+    /// Returns the value that a run uses, capped at the limit of the simulation.
     pub(super) fn cut(self, value: &OptionValue) -> OptionValue {
         match (self, value) {
             (ValueType::Whole { cut_to, .. }, OptionValue::Whole(number)) => {

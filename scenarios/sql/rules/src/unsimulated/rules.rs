@@ -17,6 +17,8 @@ use self::TableUsage::{LookedUp, ReadFromGivenRows, Updated, Watermarked, Writte
 use super::RowOrigin;
 use crate::options::table::SAVEPOINT_PATH;
 
+/// A rule: if one of `keys` has one of `values` and the condition `needs` is met, Flink behaves
+/// differently from Stormglass, as `difference` describes.
 pub struct OptionRule<Condition> {
     /// Separated by spaces.
     pub keys: &'static str,
@@ -25,7 +27,7 @@ pub struct OptionRule<Condition> {
     pub difference: &'static str,
 }
 
-/// Lists are separated by spaces, and compared without case.
+/// The values to which a rule applies. Lists are separated by spaces, and compared without case.
 pub enum OptionValues {
     All,
     Only(&'static str),
@@ -33,6 +35,7 @@ pub enum OptionValues {
     Durations(fn(Span) -> bool),
 }
 
+/// What a job must have for a Flink option to matter.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum JobFeature {
     Any,
@@ -46,6 +49,7 @@ pub enum JobFeature {
     ExpiringState,
 }
 
+/// How a job must use a table for one of the table's options to matter.
 #[derive(Clone, Copy)]
 pub enum TableUsage {
     /// For an option that selects rows. Generated rows stand for the selected ones.
@@ -58,8 +62,9 @@ pub enum TableUsage {
 }
 
 pub(super) const UNORDERED_LOOKUPS: &str = "Flink lets look-ups overtake each other";
-pub(super) const OTHER_STATE: &str = "Flink keeps other state, so other rows expire";
+pub(super) const OTHER_STATE: &str = "Flink stores different state, so different rows expire";
 
+/// The rules for Flink's configuration options.
 pub static SETTINGS: &[OptionRule<JobFeature>] = &[
     rule(SAVEPOINT_PATH, All, Any, "Flink starts from this savepoint"),
     rule(
@@ -72,7 +77,7 @@ pub static SETTINGS: &[OptionRule<JobFeature>] = &[
         "execution.state-recovery.without-channel-state.checkpoint-id",
         AllBut("-1"),
         Any,
-        "Flink drops the records in flight of this checkpoint",
+        "Flink drops the in-flight records of this checkpoint",
     ),
     rule(
         "execution.checkpointing.checkpoints-after-tasks-finish",
@@ -100,9 +105,9 @@ pub static SETTINGS: &[OptionRule<JobFeature>] = &[
     ),
     rule("table.sql-dialect", AllBut("default"), Sql, "Flink reads the query in this dialect"),
     rule("table.exec.legacy-cast-behaviour", Only("enabled"), Sql, "Flink casts by older rules"),
-    rule("table.legacy-nested-row-nullability", Only("true"), Sql, "Flink derives other types"),
+    rule("table.legacy-nested-row-nullability", Only("true"), Sql, "Flink derives different types"),
     rule("table.column-expansion-strategy", All, Sql, "Flink leaves columns out of `*`"),
-    rule("table.dynamic-table-options.enabled", Only("false"), Sql, "Flink refuses hints OPTIONS"),
+    rule("table.dynamic-table-options.enabled", Only("false"), Sql, "Flink rejects OPTIONS hints"),
     rule(
         "table.exec.sink.nested-constraint-enforcer",
         AllBut("ignore"),
@@ -144,6 +149,7 @@ pub static SETTINGS: &[OptionRule<JobFeature>] = &[
     ),
 ];
 
+/// The rules for the connector options of tables.
 pub static TABLE_OPTIONS: &[OptionRule<TableUsage>] = &[
     // Sources.
     rule("scan.watermark.alignment.max-drift", All, Watermarked, "Flink pauses a fast partition"),
@@ -222,13 +228,14 @@ const fn rule<Condition>(
 
 impl<Condition> OptionRule<Condition> {
     pub(super) fn covers(&self, key: &str) -> bool {
-        self.keys.split(' ').any(|own| own == key)
+        self.keys.split(' ').any(|listed| listed == key)
     }
 }
 
 impl OptionValues {
     pub(super) fn contains(&self, value: &str) -> bool {
-        let is_in = |list: &str| list.split(' ').any(|own| own.eq_ignore_ascii_case(value.trim()));
+        let is_in =
+            |list: &str| list.split(' ').any(|listed| listed.eq_ignore_ascii_case(value.trim()));
         match self {
             All => !value.is_empty(),
             Only(list) => is_in(list),
@@ -259,14 +266,16 @@ impl JobFeature {
 }
 
 impl TableUsage {
-    pub(super) fn applies_to(self, at: usize, job: &Job, rows: RowOrigin) -> bool {
-        let table = &job.tables[at];
+    pub(super) fn applies_to(self, table_index: usize, job: &Job, rows: RowOrigin) -> bool {
+        let table = &job.tables[table_index];
         match self {
-            ReadFromGivenRows => rows == RowOrigin::Given && job.is_streamed(at),
+            ReadFromGivenRows => rows == RowOrigin::Given && job.is_streamed(table_index),
             Watermarked => table.watermark.is_some(),
-            LookedUp => job.looks_up(at),
-            Written => job.is_written(at),
-            Updated => job.is_written(at) && table.description.accepts != ChangelogMode::Insert,
+            LookedUp => job.looks_up(table_index),
+            Written => job.is_written(table_index),
+            Updated => {
+                job.is_written(table_index) && table.description.accepts != ChangelogMode::Insert
+            }
         }
     }
 }

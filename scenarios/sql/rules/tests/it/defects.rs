@@ -1,4 +1,5 @@
-//! Each shape of a defect raises its warning, and the nearest harmless shape raises none.
+//! Tests that each defect's query pattern raises its warning, and that the closest harmless query
+//! does not.
 
 use stormglass_flink_rules::flink_defects;
 use stormglass_flink_rules::options::FlinkOptions;

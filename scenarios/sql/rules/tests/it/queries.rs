@@ -1,4 +1,4 @@
-//! Shapes of queries, each with its input and the changes that it publishes: see `queries.txt`.
+//! Tests queries against the input and the expected changes listed in `queries.txt`.
 
 use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::value::Value;

@@ -1,7 +1,7 @@
-//! Statements of scripts: their outcomes are in `scripts.txt`.
+//! Tests script statements against the expected outcomes in `scripts.txt`.
 
 use stormglass_flink_rules::options::FlinkOptions;
-use stormglass_flink_rules::stand_ins::ignored_recovery_options;
+use stormglass_flink_rules::stubs::ignored_recovery_options;
 use stormglass_flink_rules::unsimulated::{self, RowOrigin};
 use stormglass_sql_plan::{FlinkVersion, Script, redact_secrets};
 
@@ -10,7 +10,7 @@ const PRELUDE: &str = "
         WITH ('connector' = 'kafka', 'topic' = 'a', 'format' = 'json');
     CREATE TABLE shown (n BIGINT, s STRING) WITH ('connector' = 'print');";
 
-/// Returns the mistakes of a script, or all that is known about it.
+/// Returns the errors of a script, or all that is known about it.
 fn outcome(statements: &str) -> String {
     let (statements, flink_version) = match statements.split_once(':') {
         Some(("2.3", rest)) => (rest, FlinkVersion::V2_3),
@@ -83,11 +83,11 @@ fn statements_have_their_outcomes() {
 }
 
 #[test]
-fn no_function_of_flink_gets_a_stand_in() {
+fn no_function_of_flink_gets_a_stub() {
     for name in stormglass_sql_plan::built_in::names() {
-        assert!(!outcome(&format!("SELECT {name}(name) FROM t")).contains("StandIn"), "{name}");
+        assert!(!outcome(&format!("SELECT {name}(name) FROM t")).contains("Stub"), "{name}");
     }
-    assert!(outcome("SELECT shout(name) FROM t").contains("StandIn"));
+    assert!(outcome("SELECT shout(name) FROM t").contains("Stub"));
 }
 
 #[test]

@@ -1,6 +1,7 @@
-//! Right and wrong statements with known results, see `statements.txt`.
+//! Tests valid and invalid statements against the known results in `statements.txt`.
 //!
-//! A generated job is valid, so it shows neither a missing refusal nor a needless operator.
+//! Generated jobs are always valid, so they reveal neither a missing error nor a redundant
+//! operator.
 
 use std::ops::RangeInclusive;
 
@@ -49,7 +50,7 @@ impl Section {
         variants
     }
 
-    fn mistakes(self) -> Vec<String> {
+    fn mismatches(self) -> Vec<String> {
         let (variants, mut script) = (self.variants(), NumberedScript::with_tables());
         let ranges = Vec::from_iter(variants.iter().map(|variant| script.append(&variant.text)));
         let options = FlinkOptions::new(FlinkVersion::V2_3).for_script();
@@ -118,13 +119,13 @@ fn expand(case: &str) -> Vec<String> {
 
 #[test]
 fn statements_have_their_results() {
-    let wrong = Vec::from_iter(Section::all().flat_map(Section::mistakes));
+    let wrong = Vec::from_iter(Section::all().flat_map(Section::mismatches));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]
 fn each_kind_of_wrong_result_is_found() {
     for cases in ["SELECT z FROM t", "SELECT <<k|z|v>> FROM t", "SELECT k FROM t\n> Sink"] {
-        assert!(!Section { cases }.mistakes().is_empty(), "{cases}");
+        assert!(!Section { cases }.mismatches().is_empty(), "{cases}");
     }
 }

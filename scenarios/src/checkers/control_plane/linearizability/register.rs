@@ -1,4 +1,4 @@
-//! A register of the metadata, as a model for the search for a linearization.
+//! The model of a metadata register, used in the search for a linearization.
 
 use stormglass_cluster::observation::RegisterOp;
 use stormglass_runner::linearizability::{self, Invocation, Linearizability, Model};
@@ -23,8 +23,9 @@ pub(super) fn search(ops: &[Op], start: Option<u64>) -> Linearizability<bool> {
     linearizability::check(&Value(start), &Vec::from_iter(ops.iter().map(invocation)))
 }
 
-/// The value of the register; `None` if it can be any. The first reply then decides it, so a call
-/// carries its own reply, and the model answers whether that reply is possible.
+/// The value of the register; `None` if it is unknown, in which case the first reply determines it.
+/// For that reason each call includes its reply, and the model returns whether that reply is
+/// possible.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Value(Option<u64>);
 
@@ -49,7 +50,9 @@ impl Model for Value {
         op.call != RegisterOp::Read
     }
 
-    /// Proposes additions, or one set followed by additions.
+    /// Returns the sequences of `unanswered` operations, as indices, that could precede `op` and
+    /// explain its reply: some additions, or one set followed by additions. Returns `None` if it
+    /// cannot list them, as with an unanswered swap.
     fn prefixes(
         &self,
         op: &Op,
@@ -85,6 +88,7 @@ impl Model for Value {
     }
 }
 
+/// Returns the register's value after `call` is applied to `value`.
 fn after(call: RegisterOp, value: u64) -> u64 {
     match call {
         RegisterOp::Set(to) => to,
@@ -94,7 +98,8 @@ fn after(call: RegisterOp, value: u64) -> u64 {
     }
 }
 
-/// Returns the values from which `call` may lead to `answer`. For a set, one stands for all.
+/// Returns the values from which `call` may lead to `answer`. A set works from any value, so one
+/// example is returned.
 fn causes(call: RegisterOp, answer: u64) -> impl Iterator<Item = u64> {
     let (first, second) = match call {
         RegisterOp::Read | RegisterOp::Set(_) => (answer, None),
@@ -111,13 +116,16 @@ struct Sums<'a> {
 }
 
 impl Sums<'_> {
-    /// Extends `chosen` in each way that adds `goal`. `additions` has the indices of each amount.
+    /// Records each extension of `chosen` by additions that sum to `goal`. `additions` lists each
+    /// amount with the indices of the operations that add it.
     fn find(&mut self, additions: &[(u64, Vec<usize>)], mut goal: u64, chosen: &[usize]) {
         *self.steps_left = self.steps_left.saturating_sub(1);
         if goal == 0 {
             return self.found.push(chosen.to_vec());
         }
-        let sum = |(amount, all): &(u64, Vec<usize>)| u128::from(*amount) * all.len() as u128;
+        let sum = |(amount, operations): &(u64, Vec<usize>)| {
+            u128::from(*amount) * operations.len() as u128
+        };
         let max_sum: u128 = additions.iter().map(sum).sum();
         let [(amount, indices), others @ ..] = additions else { return };
         if max_sum < u128::from(goal) || *self.steps_left == 0 {

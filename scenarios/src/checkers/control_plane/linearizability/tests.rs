@@ -44,7 +44,7 @@ fn holds(lines: &[HistoryEntry]) {
 }
 
 #[track_caller]
-fn breaks(lines: &[HistoryEntry], start: Option<u64>, operations: &[(u16, u32)]) {
+fn violates(lines: &[HistoryEntry], start: Option<u64>, operations: &[(u16, u32)]) {
     let (violations, _) = check(lines);
     let [Violation { finding, .. }] = &violations[..] else { panic!("{violations:?}") };
     let Finding::NoOrder { register: 3, start: from, operations: named, earlier: 0 } = finding
@@ -78,7 +78,7 @@ fn a_stale_read() {
         (1, Read, 5, Some((6, 2))),
         (2, Read, 7, Some((8, 1))),
     ];
-    breaks(&lines, None, &[(1, 3), (2, 4)]);
+    violates(&lines, None, &[(1, 3), (2, 4)]);
     // The read may return the old value if it was invoked before the new write completed.
     lines[3] = (2, Read, 2, Some((8, 1)));
     lines[0].3 = Some((2, 1));
@@ -94,17 +94,17 @@ fn a_stale_read() {
 fn a_stale_read_with_nothing_in_between() {
     let lines =
         [(1, Set(1), 1, Some((2, 1))), (1, Set(2), 3, Some((4, 2))), (2, Read, 7, Some((8, 1)))];
-    breaks(&lines, None, &[(1, 2), (2, 3)]);
+    violates(&lines, None, &[(1, 2), (2, 3)]);
 }
 
 #[test]
 fn a_value_from_nowhere() {
-    breaks(&[(1, Read, 1, Some((2, 4)))], Some(0), &[(1, 1)]);
+    violates(&[(1, Read, 1, Some((2, 4)))], Some(0), &[(1, 1)]);
 }
 
 #[test]
 fn an_operation_that_took_effect_twice() {
-    breaks(
+    violates(
         &[(1, Set(9), 1, Some((2, 9))), (1, Add(1), 3, Some((4, 10))), (2, Read, 5, Some((6, 11)))],
         None,
         &[(1, 2), (2, 3)],
@@ -115,7 +115,7 @@ fn an_operation_that_took_effect_twice() {
 fn an_update_that_is_lost() {
     let lost =
         [(1, Add(1), 1, Some((4, 1))), (2, Add(1), 2, Some((5, 1))), (1, Read, 6, Some((7, 1)))];
-    breaks(&lost, None, &[(1, 1), (2, 2)]);
+    violates(&lost, None, &[(1, 1), (2, 2)]);
     let mut good = lost;
     good[1].3 = Some((5, 2));
     good[2].3 = Some((7, 2));
@@ -124,7 +124,7 @@ fn an_update_that_is_lost() {
 
 #[test]
 fn an_answer_that_says_something_else() {
-    breaks(&[(1, Set(4), 1, Some((2, 5)))], None, &[(1, 1)]);
+    violates(&[(1, Set(4), 1, Some((2, 5)))], None, &[(1, 1)]);
 }
 
 #[test]
@@ -140,13 +140,13 @@ fn without_an_answer_it_may_happen_late_or_never() {
     holds(&with([0, 0, 0]));
     holds(&with([7, 7, 7]));
     holds(&with([0, 7, 7]));
-    breaks(&with([0, 7, 0]), None, &[(2, 3), (2, 4)]);
+    violates(&with([0, 7, 0]), None, &[(2, 3), (2, 4)]);
 }
 
 /// An operation without a reply cannot take effect before its invocation, or twice.
 #[test]
 fn without_an_answer_it_happens_once() {
-    breaks(&[(2, Read, 1, Some((2, 7))), (1, Set(7), 3, None)], Some(0), &[(2, 1)]);
+    violates(&[(2, Read, 1, Some((2, 7))), (1, Set(7), 3, None)], Some(0), &[(2, 1)]);
     let adds = |read| [(1, Add(2), 1, None), (2, Add(2), 2, None), (3, Read, 3, Some((4, read)))];
     [0, 2, 4].into_iter().for_each(|read| holds(&adds(read)));
     let (violations, _) = check(&adds(6));

@@ -4,7 +4,7 @@
 //!
 //! Does not verify: *which* replicas form the quorum. Trace points report only the number of
 //! voters, and for a joint membership only that of the new configuration. An entry that is lost
-//! because a non-voter was counted breaks `leader-completeness`.
+//! because a non-voter was counted violates `leader-completeness`.
 //!
 //! Committing an entry of an older term by counting replicas passes this check: the entry is
 //! durable, although the commit is unsafe.
@@ -80,6 +80,7 @@ impl RaftChecker {
         }
     }
 
+    /// Reports a commit that was not durable on a majority of `voters`.
     fn check_majority(
         &self,
         commit: &LeaderCommit,
@@ -102,11 +103,13 @@ impl RaftChecker {
     /// allowed.
     pub(crate) fn check_membership_change(&mut self, index: Index, event: &mut CheckedEvent<'_>) {
         let Some(replica) = self.replicas.get_mut(&event.node) else { return };
-        let before =
-            replica.last_change.replace((index, **event)).filter(|(before, _)| *before < index);
+        let previous_change = replica
+            .last_change
+            .replace((index, **event))
+            .filter(|(previous_change, _)| *previous_change < index);
         let Some(term) = replica.leader_term.filter(|_| index > replica.commit) else { return };
         let commit = replica.commit;
-        let pending = before.filter(|(before, _)| *before > commit);
+        let pending = previous_change.filter(|(previous_change, _)| *previous_change > commit);
         if let Some((pending, first)) = pending {
             let finding = RaftFinding::OverlappingChange { index, pending }.for_replica(event.node);
             event.report(Subject::COORDINATOR, finding, [first]);

@@ -6,6 +6,7 @@
 
 use stormglass_cluster::raft::{Index, Term};
 
+/// A Raft log without its contents, stored as runs of entries with the same term.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct TermLog {
     /// Last index covered by a snapshot. Terms before this index are unknown.
@@ -57,6 +58,8 @@ impl TermLog {
     pub(crate) fn first_mismatch(&self, committed: &TermLog, upto: Index) -> Option<Index> {
         let upto = upto.min(committed.last);
         let begin = self.base.max(committed.base).max(Index(1));
+        // Terms change only where a run starts or this log ends, so only those indices need
+        // comparing.
         let starts = self.runs.iter().chain(&committed.runs).map(|(first, _)| *first);
         let end = Index(self.last.0 + 1);
         let candidates = starts.chain([begin, end]).filter(|at| (begin..=upto).contains(at));
@@ -77,6 +80,7 @@ impl TermLog {
     }
 }
 
+/// The logs that a replica may have, given its trace points so far.
 #[derive(Clone, Debug)]
 pub(crate) struct PossibleLogs {
     /// Never empty. All have the same last index.
@@ -95,6 +99,7 @@ impl PossibleLogs {
     pub(crate) fn possible(&self) -> &[TermLog] {
         &self.possible
     }
+    /// Returns the log if only one is possible.
     pub(crate) fn certain(&self) -> Option<&TermLog> {
         match self.possible.as_slice() {
             [log] => Some(log),

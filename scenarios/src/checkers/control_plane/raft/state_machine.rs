@@ -59,6 +59,8 @@ impl ApplyProgress {
 }
 
 impl AppliedEntries {
+    /// Checks that a replica applies the next index, and the same entry as the first replica that
+    /// applied this index.
     pub(crate) fn on_applied(
         &mut self,
         index: Index,

@@ -1,4 +1,4 @@
-//! Tests the Raft checker on hand-written histories. Each invariant has a history that breaks it
+//! Tests the Raft checker on hand-written histories. Each invariant has a history that violates it
 //! and a similar history that does not.
 
 mod durable;
@@ -100,7 +100,7 @@ impl RaftHistory {
     }
     /// Asserts that the only violation is this finding about replica `r`.
     #[track_caller]
-    fn breaks(&self, invariant: Invariant, r: u16, finding: RaftFinding) {
+    fn violates(&self, invariant: Invariant, r: u16, finding: RaftFinding) {
         assert_eq!(self.violations(), [(invariant, finding.for_replica(NodeId::new(r, 1)))]);
     }
 }

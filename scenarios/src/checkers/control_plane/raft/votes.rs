@@ -13,6 +13,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_verdict::finding::{RaftFinding, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;
 
+/// The votes of one replica, over all its incarnations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Votes {
     cast: Vec<Vote>,
@@ -111,14 +112,15 @@ impl Votes {
         to: ReplicaId,
         event: &mut CheckedEvent<'_>,
     ) {
-        let Some(at) = self.cast.iter().rposition(|vote| vote.term == term && vote.to == to) else {
+        let Some(position) = self.cast.iter().rposition(|vote| vote.term == term && vote.to == to)
+        else {
             return;
         };
-        self.cast[at].was_sent = true;
-        let vote = self.cast[at];
+        self.cast[position].was_sent = true;
+        let vote = self.cast[position];
         // An earlier vote may have been lost in a crash, but a later one always conflicts.
         let conflicts = |known: &&Vote| known.term == term && known.to != to;
-        if let Some(later) = self.cast[at..].iter().find(conflicts) {
+        if let Some(later) = self.cast[position..].iter().find(conflicts) {
             report_double_vote(node, &vote, later, event);
         }
     }

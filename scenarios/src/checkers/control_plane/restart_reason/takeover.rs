@@ -1,4 +1,5 @@
-//! Decides whether a new leader had a reason not to adopt the generation that it found.
+//! Decides whether a newly elected leader had a reason to restart the job, instead of adopting the
+//! running generation.
 
 use stormglass_api::ids::Generation;
 use stormglass_cluster::observation::Observation;
@@ -14,7 +15,8 @@ pub(super) struct Takeover {
     workers: u16,
     /// Workers whose current process has started the tasks of the generation.
     started: SortedSet<NodeId>,
-    /// Newest generation that has failed, lost a connection, spared tasks or begun to stop.
+    /// Newest generation that has failed, lost a connection, kept tasks running through a partial
+    /// restart, or begun to stop.
     unadoptable: Generation,
     /// Start of a leader that has not yet triggered a checkpoint in the generation.
     new_leader: Option<Witness>,
@@ -55,17 +57,20 @@ impl Takeover {
         }
     }
 
+    /// Notes that a new leader need not adopt `generation` or an older one.
     fn rule_out(&mut self, generation: Generation) {
         self.unadoptable = self.unadoptable.max(generation);
     }
 
-    /// Whether the change of leader explains a `grant`. A new leader waits at least `patience` for
+    /// Whether the change of leader explains a `grant`. A new leader waits at least `timeout` for
     /// the workers to register.
-    pub(super) fn explains(&self, grant: &Witness, patience: Span) -> bool {
+    pub(super) fn explains(&self, grant: &Witness, timeout: Span) -> bool {
         let Some(leads) = self.new_leader else { return false };
+        // The restart is unexplained only if all workers still ran the generation, and the leader
+        // decided before its wait could time out, so that all of them must have registered.
         let is_intact =
             self.unadoptable < self.generation && self.started.len() == usize::from(self.workers);
-        let have_registered = leads.node == grant.node && grant.at.since(leads.at) < patience;
+        let have_registered = leads.node == grant.node && grant.at.since(leads.at) < timeout;
         !(is_intact && have_registered)
     }
 }

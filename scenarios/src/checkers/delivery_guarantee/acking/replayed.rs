@@ -24,8 +24,9 @@ impl ReplayTracker {
         self.ranges.clear();
     }
 
-    /// Records a read. If it is the first in its partition and starts after the replay window
-    /// before `committed`, returns the record with which the source should have started.
+    /// Records a read of the record `root`. If it is the first in its partition and skips a part of
+    /// the replay window, which lies before `committed`, returns the record with which the source
+    /// should have started.
     pub(super) fn on_read(
         &mut self,
         spout: ComponentId,

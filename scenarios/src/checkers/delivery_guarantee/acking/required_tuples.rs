@@ -3,6 +3,9 @@
 //! Only the last delivery of a record counts. A bolt with state, timers or randomness emits
 //! different tuples when the record is read again, so the tuples of an earlier delivery need not
 //! recur.
+//!
+//! A tuple is identified by its `root`, the input record that it stems from, and its `child` number
+//! within that record's tuple tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -124,8 +127,9 @@ impl RequiredTuples {
         root: Root,
     ) -> impl Iterator<Item = Child> {
         self.0.get(&root).into_iter().flat_map(move |delivery| {
-            let here = delivery.executed.iter().filter(move |(by, _)| *by == component);
-            here.filter(|tuple| !delivery.unanchored.contains(tuple)).map(|(_, child)| *child)
+            let received =
+                delivery.executed.iter().filter(move |(receiver, _)| *receiver == component);
+            received.filter(|tuple| !delivery.unanchored.contains(tuple)).map(|(_, child)| *child)
         })
     }
 

@@ -3,7 +3,7 @@
 //! rows with the oracle's. If the sink upserts, these are the last of each key, except deletions.
 //!
 //! Does not verify: the order of rows, which a table does not have, or intermediate states.
-//! `visible-only-when-complete` and `ExpectedOutputs` judge each commit as it is reported.
+//! `visible-only-when-complete` and `ExpectedOutputs` check each commit as it is reported.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use stormglass_verdict::report::Findings;
 use crate::checkers::delivery_guarantee::mechanism::StoredRows;
 use crate::checkers::succession::Renumbering;
 
-/// Fingerprints of a key and of its new row, which a deletion lacks.
+/// Fingerprints of a key and of its new row; the row is `None` for a deletion.
 type Upsert = (u64, Option<u64>);
 
 #[derive(Clone, Debug)]
@@ -48,6 +48,7 @@ pub(super) struct CommittedRows {
     may_destroy: bool,
 }
 
+/// Returns a hash of an output's tuple id and content.
 fn identity(&(root, child, print): &SinkOutput) -> u64 {
     let mut mixer = Mixer::new();
     mixer.pair(root.0, child.0.into());
@@ -55,7 +56,7 @@ fn identity(&(root, child, print): &SinkOutput) -> u64 {
     mixer.finish64()
 }
 
-/// Returns an additive checksum: copies count, and the order does not.
+/// Returns an additive checksum, which depends on duplicates but not on order.
 fn checksum(fingerprints: impl Iterator<Item = u64>) -> u128 {
     fingerprints.fold(0, |sum: u128, fingerprint| {
         let mut mixer = Mixer::new();
@@ -65,12 +66,12 @@ fn checksum(fingerprints: impl Iterator<Item = u64>) -> u128 {
 }
 
 fn sorted(fingerprints: impl Iterator<Item = u64>) -> Vec<u64> {
-    let mut all = Vec::from_iter(fingerprints);
-    all.sort_unstable();
-    all
+    let mut list = Vec::from_iter(fingerprints);
+    list.sort_unstable();
+    list
 }
 
-/// Both lists are sorted, and copies count.
+/// Whether `part` is a sub-multiset of `whole`. Both lists must be sorted.
 fn is_subset(part: &[u64], whole: &[u64]) -> bool {
     let mut rest = whole.iter();
     part.iter().all(|row| rest.any(|other| other == row))
@@ -85,6 +86,8 @@ impl CommittedRows {
         CommittedRows { commits: Vec::new(), upserts: BTreeMap::new(), may_destroy }
     }
 
+    /// Records the key and effect of each tuple sent to an upserting sink, because commits report
+    /// only fingerprints.
     pub(super) fn on_batch(&mut self, topology: &Topology, data: &Data) {
         let component = topology.component_of(data.to);
         let merges = |id| topology.service(id).connector().merges_upserts();
@@ -104,6 +107,7 @@ impl CommittedRows {
         }
     }
 
+    /// Records a commit of `outputs` by a sink task.
     pub(super) fn on_published(
         &mut self,
         dataflow: &Dataflow,
@@ -111,13 +115,15 @@ impl CommittedRows {
         outputs: &[SinkOutput],
         at: Instant,
     ) {
-        if let Some(sink) = dataflow.component(task).filter(|_| !outputs.is_empty()) {
+        if let Some(sink) = dataflow.component(task)
+            && !outputs.is_empty()
+        {
             let upsert = |output| self.upserts.get(&(sink.id.0, identity(output))).copied();
             let upserts: Arc<[Upsert]> = outputs.iter().map_while(upsert).collect();
             let outputs = &outputs[upserts.len()..];
-            let all = outputs.iter().map(|(.., print)| *print);
-            let (rows, checksum) = (outputs.len() as u64, checksum(all.clone()));
-            let fingerprints = if self.may_destroy { all.collect() } else { Arc::default() };
+            let prints = outputs.iter().map(|(.., print)| *print);
+            let (rows, checksum) = (outputs.len() as u64, checksum(prints.clone()));
+            let fingerprints = if self.may_destroy { prints.collect() } else { Arc::default() };
             self.commits.push(Commit { sink: sink.id, at, rows, checksum, fingerprints, upserts });
         }
     }
@@ -128,15 +134,18 @@ impl CommittedRows {
         CommittedRows { commits, upserts: numbers.rows(self.upserts), ..self }
     }
 
-    /// Returns the rows that the commits after a time leave, as far as they are kept here.
+    /// Returns the sorted fingerprints of the rows left by the commits after `time`. Rows without a
+    /// key are included only if `may_destroy` is set.
     fn committed_after(&self, sink: &Component, time: Option<Instant>) -> Vec<u64> {
-        let commits = self.commits.iter().filter(|it| it.sink == sink.id && Some(it.at) > time);
+        let commits =
+            self.commits.iter().filter(|commit| commit.sink == sink.id && Some(commit.at) > time);
         let mut latest = BTreeMap::new();
         latest.extend(commits.clone().flat_map(|commit| commit.upserts.iter().copied()));
         let inserted = commits.flat_map(|commit| commit.fingerprints.iter().copied());
         sorted(inserted.chain(latest.into_values().flatten()))
     }
 
+    /// Compares the stored rows of each transactional sink of `service` with its commits.
     pub(super) fn compare(
         &self,
         dataflow: &Dataflow,
@@ -146,29 +155,33 @@ impl CommittedRows {
     ) {
         let sinks = dataflow.topology.sinks().filter(|sink| sink.service == service);
         for sink in sinks.filter(is_transactional_sink) {
-            let is_own = |task| dataflow.component(task).is_some_and(|it| it.id == sink.id);
-            let found = sorted(stored.rows.iter().filter_map(|row| match row.observation {
-                Observation::RowKept { task, print, .. } if is_own(task) => Some(print),
+            let is_sink_task =
+                |task| dataflow.component(task).is_some_and(|component| component.id == sink.id);
+            let stored_rows = sorted(stored.rows.iter().filter_map(|row| match row.observation {
+                Observation::RowKept { task, print, .. } if is_sink_task(task) => Some(print),
                 _ => None,
             }));
             let commits = self.commits.iter().filter(|commit| commit.sink == sink.id);
-            let rows = found.len() as u64;
-            let mut kept = self.committed_after(sink, None);
-            let mut committed = kept.len() as u64;
+            let rows = stored_rows.len() as u64;
+            let mut committed_rows = self.committed_after(sink, None);
+            let mut committed = committed_rows.len() as u64;
+            // If faults may destroy data, the table must contain all commits after the last loss,
+            // and only committed rows. Otherwise its row count and checksum must match exactly.
             let is_right = if self.may_destroy {
-                if stored.damaged_until.is_some() {
+                if stored.data_lost_until.is_some() {
                     // The loss of a commit brings back the rows that it has replaced.
                     let upserts = commits.flat_map(|commit| commit.upserts.iter());
-                    kept = sorted(upserts.filter_map(|(_, row)| *row).chain(kept));
+                    committed_rows =
+                        sorted(upserts.filter_map(|(_, row)| *row).chain(committed_rows));
                 }
-                is_subset(&self.committed_after(sink, stored.damaged_until), &found)
-                    && is_subset(&found, &kept)
+                is_subset(&self.committed_after(sink, stored.data_lost_until), &stored_rows)
+                    && is_subset(&stored_rows, &committed_rows)
             } else {
                 committed += commits.clone().map(|commit| commit.rows).sum::<u64>();
-                let upserted = checksum(kept.into_iter());
+                let upserted = checksum(committed_rows.into_iter());
                 let expected =
                     commits.map(|commit| commit.checksum).fold(upserted, u128::wrapping_add);
-                rows == committed && checksum(found.into_iter()) == expected
+                rows == committed && checksum(stored_rows.into_iter()) == expected
             };
             if !is_right {
                 let finding = Finding::CommittedRowsDiffer { component: sink.id, rows, committed };

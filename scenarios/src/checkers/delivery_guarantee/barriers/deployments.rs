@@ -1,8 +1,9 @@
-//! Follows the transactions that a deployment leaves to later ones.
+//! Tracks the sink transactions that are still open when a deployment ends.
 //!
-//! The checker of the old deployment judges their commits. A transaction is *due* if all later
-//! starts have restored a checkpoint that covers it: it must become visible (`no-loss`). A start
-//! from offsets skips its records without committing it, which is counted as a loss of that start.
+//! The old deployment's checker verifies their commits. A transaction is *due* if all later
+//! deployments have restored a checkpoint that covers it. It must then become visible (`no-loss`).
+//! A deployment that starts from offsets skips the transaction's records without committing it,
+//! which counts as a loss caused by that start.
 
 use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::topology::{Component, Topology};
@@ -18,6 +19,7 @@ use crate::checkers::delivery_guarantee::mechanism::RecoveryChecker;
 use crate::checkers::succession::{Renumbering, Succession};
 use crate::outcome::rows::LostTransaction;
 
+/// A deployment that has ended, with the checker that still verifies its open transactions.
 #[derive(Clone, Debug)]
 pub(super) struct EarlierDeployment {
     pub(super) checker: BarrierChecker,
@@ -61,7 +63,7 @@ impl EarlierDeployment {
         due.collect()
     }
 
-    /// Whether it has published the outputs of all records that `other` has covered.
+    /// Whether this deployment has published the outputs of all records that `other` has covered.
     fn has_overtaken(&self, other: &EarlierDeployment) -> bool {
         let Some(points) = &self.checker.start_points else { return false };
         let (reached, covered) =
@@ -93,26 +95,30 @@ impl EarlierDeployment {
         }
         checker.oracle.outputs.retain(&is_due);
         checker.expiry.retain(&is_due);
-        let mut own = Findings::default();
-        own.now = findings.now;
-        checker.check_commits(&mut own);
+        let mut earlier_findings = Findings::default();
+        earlier_findings.now = findings.now;
+        checker.check_commits(&mut earlier_findings);
         self.checker.expiry.assumed_loss = checker.expiry.assumed_loss;
-        self.pass_on(&own, findings);
+        self.pass_on(&earlier_findings, findings);
     }
 
-    fn pass_on(&self, own: &Findings, findings: &mut Findings) {
-        own.violations().iter().for_each(|found| findings.raise(self.owner.attach(found.clone())));
+    /// Raises this deployment's violations in the run's `findings`, attributed to its own topology.
+    fn pass_on(&self, earlier_findings: &Findings, findings: &mut Findings) {
+        earlier_findings
+            .violations()
+            .iter()
+            .for_each(|found| findings.raise(self.owner.attach(found.clone())));
     }
 }
 
 impl BarrierChecker {
-    /// Takes over what the deployment before has left in the services.
+    /// Inherits the transactions and rows that the previous deployment left in the services.
     pub(crate) fn succeed(&mut self, mut old: BarrierChecker, start: &Succession) {
         let numbers = Renumbering { old: &start.old.topology, new: &self.dataflow.topology };
         self.oracle.is_upgraded |=
-            start.restores_other_results && !(self.has_twin && self.oracle.has_own_state());
+            start.restores_other_results && !(self.has_reference && self.oracle.has_own_state());
         if start.restores_other_results || start.restores_drained_state {
-            self.oracle.start_twin();
+            self.oracle.start_reference();
         }
         self.mixes_results = start.mixes_results || old.mixes_results;
         self.oracle.take_over_queues(&old.oracle);
@@ -148,9 +154,9 @@ impl BarrierChecker {
         witness: Witness,
         findings: &mut Findings,
     ) -> Vec<SinkOutput> {
-        let (earlier, mut own) = (&mut self.earlier[deployment], Findings::default());
+        let (earlier, mut earlier_findings) = (&mut self.earlier[deployment], Findings::default());
         let (checker, mut visible) = (&mut earlier.checker, Vec::new());
-        let event = &mut own.begin_event(witness);
+        let event = &mut earlier_findings.begin_event(witness);
         match witness.observation {
             Observation::Staged { .. } => checker.on_staged(&[witness.observation]),
             Observation::Published { task, generation, checkpoint, records, commit } => {
@@ -165,7 +171,7 @@ impl BarrierChecker {
                 if checker.restores.covering((task, generation, id)).is_some() => {}
             _ => checker.on_observation(event),
         }
-        earlier.pass_on(&own, findings);
+        earlier.pass_on(&earlier_findings, findings);
         self.committed.on_published(&self.dataflow, heir, &visible, witness.at);
         visible
     }
@@ -176,7 +182,7 @@ impl BarrierChecker {
         let mut wanted = self.earlier.last().and_then(|last| last.resumed);
         for (index, ancestor) in ancestors.iter_mut().enumerate().rev() {
             let before = &self.earlier[..index];
-            // The ids of checkpoints rise over the whole life.
+            // The ids of checkpoints rise across all deployments.
             if before.iter().all(|old| old.checker.last_completed() < wanted) {
                 (*ancestor, wanted) = (wanted, before.last().and_then(|old| old.resumed));
             }
@@ -184,10 +190,14 @@ impl BarrierChecker {
         ancestors
     }
 
+    /// Returns, by earlier deployment and sink, the covered outputs that a start from offsets has
+    /// skipped.
     pub(crate) fn skipped_outputs(&self) -> Vec<SkippedOutputs> {
-        let (ancestors, mut all) = (self.ancestors(), Vec::new());
+        let (ancestors, mut skipped) = (self.ancestors(), Vec::new());
         for (deployment, earlier) in self.earlier.iter().enumerate() {
             let mut later = self.earlier.iter().zip(&ancestors).skip(deployment + 1);
+            // Nothing is missing if a later deployment, which is not an ancestor of this one, has
+            // published the outputs of the same records.
             if earlier.resumed < ancestors[deployment]
                 && later.any(|(other, ancestor)| ancestor.is_none() && other.has_overtaken(earlier))
             {
@@ -195,19 +205,24 @@ impl BarrierChecker {
             }
             let mut invisible = earlier.unpublished();
             let lost = earlier.checker.expiry.lost_transactions();
-            invisible.extend(lost.map(|it| (it.task, it.outputs.len() as u64, it.checkpoint)));
+            invisible.extend(lost.map(|transaction| {
+                (transaction.task, transaction.outputs.len() as u64, transaction.checkpoint)
+            }));
             invisible.retain(|&(task, _, checkpoint)| {
                 Some(checkpoint) <= ancestors[deployment]
                     && earlier.committer(task, checkpoint, &self.dataflow.topology).is_none()
             });
             for sink in earlier.owner.topology.sinks() {
-                let own = invisible.iter().filter(|(task, ..)| sink.tasks().any(|it| it == *task));
+                let own =
+                    invisible.iter().filter(|(task, ..)| sink.tasks().any(|own| own == *task));
                 let outputs: u64 = own.map(|(_, outputs, _)| outputs).sum();
                 let sink = sink.name.to_string();
-                all.extend((outputs > 0).then_some(SkippedOutputs { deployment, sink, outputs }));
+                if outputs > 0 {
+                    skipped.push(SkippedOutputs { deployment, sink, outputs });
+                }
             }
         }
-        all
+        skipped
     }
 
     /// Returns the last transaction with outputs that a sink has published, or may still publish.
@@ -217,8 +232,11 @@ impl BarrierChecker {
             .staging
             .sizes()
             .filter(|(key, outputs)| *outputs > 0 && self.restores.check_publish(*key).is_ok());
-        let all = published.chain(due.map(|((task, _, id), _)| (task, id)));
-        all.filter(|(task, _)| sink.tasks().any(|it| it == *task)).map(|(_, id)| id).max()
+        let transactions = published.chain(due.map(|((task, _, id), _)| (task, id)));
+        transactions
+            .filter(|(task, _)| sink.tasks().any(|sink_task| sink_task == *task))
+            .map(|(_, id)| id)
+            .max()
     }
 
     pub(crate) fn last_completed(&self) -> Option<CheckpointId> {

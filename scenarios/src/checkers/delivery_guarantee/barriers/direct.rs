@@ -5,18 +5,21 @@
 //! * A sink that writes whole micro-batches shows no output of one before the preceding checkpoint
 //!   is complete (`visible-only-when-complete`).
 //! * An older generation never overwrites a row of a newer one (`fencing`).
-//! * A restarted receiver has every row that was visible, or a newer version (`no-loss`).
+//! * A restarted sink system has every row that was visible, or a newer version (`no-loss`).
 //! * Once checkpoints cover the whole input, the rows equal the oracle's last writes (`no-loss` for
 //!   a missing key, otherwise `output-equals-oracle`).
 //!
 //! A write that a restart rolled back stays in the table unless its key is written again. This
-//! breaks exactly-once, unless the write can depend on a record that a queue has removed since.
-//! Under at-least-once it counts as a duplicate. So it does if its record was late only in a
-//! failed attempt, because watermarks can arrive at other times in a replay.
+//! violates exactly-once, unless the write can depend on a record that a queue has removed since.
+//! Under at-least-once it counts as a duplicate. It also counts as a duplicate if its record was
+//! late only in a failed attempt, because watermarks can arrive at other times in a replay.
 //!
 //! Does not verify: the values of outputs that are written again after a restore, which the audit
-//! judges for built-in operators, or that a service keeps the records of a plain sink. Only its
+//! checks for built-in operators, or that a service keeps the records of a plain sink. Only its
 //! connector's checker can (`service-rules`, `published-messages`).
+//!
+//! A checkpoint *covers* the writes that precede its barrier. A `root` identifies the input record
+//! that a write stems from, and `print` is the fingerprint of its values.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -84,7 +87,7 @@ pub(crate) struct DirectSinkChecker {
     pub(super) reported_late: BTreeSet<(TaskId, Root)>,
     exactly_once: bool,
     has_partition_persist: bool,
-    /// The last generation whose writes no replay repeats, because another job has followed it.
+    /// The last generation whose writes no replay repeats, because a different job has replaced it.
     pub(super) unrepeated_until: Option<Generation>,
     /// Whether time alone can cause writes: by a timer in processing time, or by the watermark when
     /// a partition of an endless input becomes idle.
@@ -99,7 +102,7 @@ pub(crate) struct DirectSinkChecker {
     recovering: SortedSet<NodeId>,
     /// For each service that has restarted: the rows that it has written since the last time.
     since_restart: SortedMap<NodeId, BTreeMap<(u16, Key), Row>>,
-    /// Rows that a restarted receiver has reported so far.
+    /// Rows that a restarted sink system has reported so far.
     recovered: BTreeSet<(u16, Key)>,
     /// Number of plain-sink outputs that a restart rolled back, and that are therefore published
     /// twice.
@@ -183,8 +186,9 @@ impl DirectSinkChecker {
         }
     }
 
-    /// Notes that a queue has had a record until now that already counted as removed, such as one
-    /// that an abandoned checkpoint covers but whose acknowledgement never arrived.
+    /// Records that a queue has only now removed a record that already counted as removed. This
+    /// happens if an abandoned checkpoint covered the record, but its acknowledgement never
+    /// arrived.
     pub(super) fn on_removed_later(&mut self, spout: ComponentId) {
         for (_, count) in self.removed_before.iter_mut().filter(|(key, _)| key.1 == spout) {
             *count = count.saturating_sub(1);
@@ -198,8 +202,8 @@ impl DirectSinkChecker {
         }
     }
 
-    /// Takes over the tables of the deployment before. Its last write of a key remains the expected
-    /// one until this deployment writes that key.
+    /// Inherits the previous deployment's tables. Its last write of a key remains the expected one
+    /// until this deployment writes that key.
     pub(super) fn succeed(&mut self, old: DirectSinkChecker, numbers: Renumbering<'_>) {
         self.rows = numbers.rows(old.rows);
         self.expected = numbers.rows(old.expected);
@@ -237,13 +241,14 @@ impl DirectSinkChecker {
         }
     }
 
-    /// Notes that a node lists rows during the run, which it does only after a restart or as a new
-    /// leader. Unlike the list at the end, this one can have writes whose reports were cut off.
+    /// Records that a node lists its rows during the run, which happens only after a restart or a
+    /// leader change. Unlike the list at the end of the run, this one can include writes that were
+    /// never reported.
     pub(crate) fn on_recovering(&mut self, node: NodeId) {
         self.recovering.insert(node);
     }
 
-    /// Handles a write that became visible, or a row that a restarted receiver reported.
+    /// Handles a write that became visible, or a row that a restarted sink system reported.
     pub(crate) fn on_observation(
         &mut self,
         dataflow: &Dataflow,
@@ -307,8 +312,8 @@ impl DirectSinkChecker {
                 self.sums.set_visible((component, key), Sum { value, records });
             }
             Observation::ServiceReturned { resource, .. } => {
-                if resource == Resource::Receiver {
-                    self.sums.on_receiver_restarted();
+                if resource == Resource::SinkSystem {
+                    self.sums.on_sink_system_restarted();
                 }
                 self.recovering.insert(event.node);
                 self.since_restart.insert(event.node, BTreeMap::new());
@@ -391,6 +396,8 @@ impl DirectSinkChecker {
         }
     }
 
+    /// Queues a visible write until a checkpoint covers it, or rolls it back if its generation has
+    /// been replaced.
     fn record_write(
         &mut self,
         task: TaskId,
@@ -405,7 +412,8 @@ impl DirectSinkChecker {
         }
     }
 
-    /// Puts a write before the later ones of other keys, whose partitions may have been faster.
+    /// Inserts a write in sequence order, ahead of later writes of other keys whose partitions were
+    /// faster.
     fn insert_write(&mut self, task: TaskId, sequence: u32, write: (Key, SinkOutput)) {
         let written = &mut self.written[usize::from(task.0)];
         let sequences = self.sequences.entry(task).or_default();
@@ -419,6 +427,8 @@ impl DirectSinkChecker {
         written.insert(at, write);
     }
 
+    /// Applies a write to the modelled table, and reports it if it overwrites a row of a newer
+    /// generation.
     fn upsert_row(
         &mut self,
         dataflow: &Dataflow,
@@ -604,17 +614,20 @@ impl DirectSinkChecker {
         self.sums.finish(dataflow, removed, findings);
         // Timers keep writing after the last checkpoint, where the oracle stops.
         let mut uncovered = BTreeSet::new();
-        for (task, written) in
-            (0..=u16::MAX).map(TaskId).zip(&self.written).filter(|_| self.has_timers)
-        {
-            let Some((component, _)) = direct_sink(dataflow, task) else { continue };
-            uncovered.extend(written.iter().map(|(key, (.., print))| ((component, *key), *print)));
+        if self.has_timers {
+            for (task, written) in (0..=u16::MAX).map(TaskId).zip(&self.written) {
+                let Some((component, _)) = direct_sink(dataflow, task) else { continue };
+                uncovered
+                    .extend(written.iter().map(|(key, (.., print))| ((component, *key), *print)));
+            }
         }
         let is_explained = |key, row: &Row| {
             self.is_rolled_back(key, row)
                 || self.is_rightly_absent(key, row)
                 || uncovered.contains(&(key, row.fingerprint))
         };
+        // Under exactly-once, a row from a rolled-back write is a violation unless one of these
+        // cases excuses it.
         let stale = self.stale_rows().find(|&(key, row)| {
             self.exactly_once
                 && Some(row.generation) > self.unrepeated_until
@@ -627,6 +640,7 @@ impl DirectSinkChecker {
             let finding = Finding::RowRolledBack { component, key, generation };
             findings.report(dataflow.subject_of(component), finding, []);
         }
+        // Each of the oracle's last writes must be in the table.
         for (&(component, key), &((root, _, expected), _)) in &self.expected {
             let row = self.rows.get(&(component, key));
             if row.is_some_and(|row| is_explained((component, key), row)) {
@@ -642,6 +656,7 @@ impl DirectSinkChecker {
             };
             findings.report(dataflow.subject_of(component), finding, []);
         }
+        // The table must have no other rows.
         let mut rows = self.rows.iter();
         let unexpected =
             rows.find(|(key, row)| !self.expected.contains_key(key) && !is_explained(**key, row));

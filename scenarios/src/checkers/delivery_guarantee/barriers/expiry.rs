@@ -1,16 +1,16 @@
 //! Verifies that no output of a completed checkpoint is lost because its transaction timed out at
-//! the receiver (`no-loss`). If the scenario assumes that outages are shorter than the transaction
-//! timeout and an outage was longer, the loss is counted and allowed.
+//! the sink system (`no-loss`). If the scenario assumes that outages are shorter than the
+//! transaction timeout and an outage was longer, the loss is counted and allowed.
 //!
 //! The *outage* of a transaction is the time from the sink's snapshot that ends it until the first
 //! commit request, or until the end of the run if there was none. It includes delays at the
-//! receiver. If this time is shorter than the timeout, the outage is instead measured from the
+//! sink system. If this time is shorter than the timeout, the outage is instead measured from the
 //! earliest time at which the transaction can have begun: the sink's previous snapshot or its
 //! restore. The reason is that the timeout counts from the first record, as in Kafka.
 //!
 //! Outputs that were stored only in a log that a fault destroyed are excused and counted.
 //!
-//! Does not verify: that the receiver waits for the full timeout, unless outputs are lost by it.
+//! Does not verify: that the sink system waits for the full timeout, unless outputs are lost by it.
 //! Otherwise an early expiry costs a restart, which a threshold on `restarts` finds.
 
 use std::ops::RangeBounds;
@@ -29,7 +29,7 @@ use stormglass_verdict::report::Findings;
 use super::lineage::Lineage;
 use super::restore::RestoreChecker;
 use super::staging::Staging;
-use crate::outcome::fates::{Acceptance, Fate, FateEffect, FateRule};
+use crate::outcome::record_outcomes::{Acceptance, OutcomeEffect, OutcomeRule, RecordOutcome};
 use crate::outcome::rows::LostTransaction;
 
 /// Tracks transactions that timed out or can no longer be committed.
@@ -39,17 +39,18 @@ pub(crate) struct ExpiryChecker {
     assumes_short_outages: bool,
     /// Earliest possible start time of each sink task's current transaction.
     start_times: SortedMap<TaskId, Instant>,
-    /// Transactions that their sink has ended, and that the receiver may not have yet.
+    /// Transactions that their sink has ended, and that the sink system may not have yet.
     ended: SortedMap<TransactionKey, OpenPeriod>,
     /// Transactions that are pre-committed but not visible, with the time of the pre-commit.
     pre_committed: SortedMap<TransactionKey, (OpenPeriod, Instant)>,
     /// Time of the first commit request for each transaction whose expiry was not yet durable at
-    /// the receiver.
+    /// the sink system.
     rejected_commits: SortedMap<TransactionKey, Instant>,
     expired: Vec<ExpiredTransaction>,
     /// Time of the last restore of each task.
     restores: SortedMap<TaskId, Instant>,
-    pub(crate) assumed_loss: Option<Fate>,
+    /// The loss that long outages excuse, if any. Set by `finish`.
+    pub(crate) assumed_loss: Option<RecordOutcome>,
 }
 
 /// The period in which a transaction was open at its sink.
@@ -81,8 +82,13 @@ struct ExpiredTransaction {
 }
 
 impl ExpiredTransaction {
-    fn new(key: TransactionKey, open: OpenPeriod, cause: ExpiryCause, from: &mut Staging) -> Self {
-        let outputs = from.uncommitted.take(key).unwrap_or_default();
+    fn new(
+        key: TransactionKey,
+        open: OpenPeriod,
+        cause: ExpiryCause,
+        staging: &mut Staging,
+    ) -> Self {
+        let outputs = staging.uncommitted.take(key).unwrap_or_default();
         ExpiredTransaction { key, outputs, open, commit_requested: None, is_lost: false, cause }
     }
 
@@ -96,9 +102,9 @@ impl ExpiredTransaction {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ExpiryCause {
     TimedOut(Witness),
-    /// The log of the receiver or service was destroyed.
+    /// The log of the sink system or service was destroyed.
     Destroyed,
-    /// The transaction is at the receiver, but no coordinator or no time is left to commit it.
+    /// The transaction is at the sink system, but no coordinator or no time is left to commit it.
     Abandoned,
 }
 
@@ -130,8 +136,8 @@ impl ExpiryChecker {
         self.ended.insert(key, OpenPeriod { began: began.unwrap_or(at), ended: at });
     }
 
-    /// Drops transactions before a completed checkpoint that never reached the receiver: they were
-    /// empty.
+    /// Drops transactions before a completed checkpoint that never reached the sink system: they
+    /// were empty.
     pub(crate) fn on_checkpoint_completed(&mut self, checkpoint: CheckpointId) {
         self.ended.retain(|(_, _, ended_by), _| *ended_by >= checkpoint);
     }
@@ -183,10 +189,10 @@ impl ExpiryChecker {
         cause: ExpiryCause,
         staging: &mut Staging,
     ) {
-        let (expiring, later): (SortedMap<_, _>, _) = std::mem::take(&mut self.pre_committed)
+        let (expiring, remaining): (SortedMap<_, _>, _) = std::mem::take(&mut self.pre_committed)
             .into_iter()
             .partition(|((task, ..), (_, at))| period.contains(at) && is_selected(*task));
-        self.pre_committed = later;
+        self.pre_committed = remaining;
         for (key, (open, _)) in expiring {
             self.expired.push(ExpiredTransaction::new(key, open, cause, staging));
         }
@@ -201,7 +207,7 @@ impl ExpiryChecker {
         }
     }
 
-    /// Forgets the expired transactions that nobody has to commit.
+    /// Drops the expired transactions that no deployment is required to commit.
     pub(super) fn retain(&mut self, is_due: &dyn Fn(TaskId, CheckpointId) -> bool) {
         self.expired.retain(|&ExpiredTransaction { key: (task, _, id), .. }| is_due(task, id));
     }
@@ -209,10 +215,10 @@ impl ExpiryChecker {
     /// Returns the covered transactions that will never be visible.
     pub(super) fn lost_transactions(&self) -> impl Iterator<Item = LostTransaction<'_>> {
         let lost = self.expired.iter().filter(|expired| expired.is_lost);
-        lost.map(|it| LostTransaction {
-            task: it.key.0,
-            checkpoint: it.key.2,
-            outputs: &it.outputs,
+        lost.map(|transaction| LostTransaction {
+            task: transaction.key.0,
+            checkpoint: transaction.key.2,
+            outputs: &transaction.outputs,
         })
     }
 
@@ -294,12 +300,17 @@ impl ExpiryChecker {
             }
             None => {
                 let job = dataflow.topology.name();
-                self.assumed_loss = Some(Fate {
+                self.assumed_loss = Some(RecordOutcome {
                     detail: enough
                         .map(|time| format!("a timeout of {time} would have been enough")),
                     accepted: Some(Acceptance::Allowed),
                     proofs: vec![LossProof::Assumption { outage: longest, timeout }],
-                    ..Fate::new(FateRule::ExpiredOutputs, FateEffect::Lost, job, outputs)
+                    ..RecordOutcome::new(
+                        OutcomeRule::ExpiredOutputs,
+                        OutcomeEffect::Lost,
+                        job,
+                        outputs,
+                    )
                 });
             }
         }

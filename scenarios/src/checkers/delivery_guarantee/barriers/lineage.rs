@@ -8,6 +8,9 @@
 //! Under exactly-once, child numbers are tracked only two levels deep, because deeper levels have
 //! too many. At deeper levels, an update is a duplicate only if an earlier checkpoint has fully
 //! covered its record.
+//!
+//! A tuple is identified by its `root`, the input record that it stems from, and its `child` number
+//! within that record's tuple tree. A checkpoint *covers* the work that precedes its barrier.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,7 +48,7 @@ struct ComponentEffects {
     applied: Vec<TupleSet>,
     /// Records that need not arrive here, because their tree ended upstream.
     exempt: RecordSet,
-    /// Records for which an earlier deployment accounts.
+    /// Records that an earlier deployment has accounted for.
     earlier: RecordSet,
     /// Whether the component is keyed and has broadcast inputs, which need only update each task's
     /// broadcast state.
@@ -79,6 +82,7 @@ impl Lineage {
         Lineage { dataflow, exactly_once, effects }
     }
 
+    /// Whether the component's tuples are tracked by child number, and not only by record.
     fn tracks_children(&self, component: usize) -> bool {
         self.dataflow.routing[component].depth <= EXACT_DEPTH || !self.exactly_once
     }
@@ -97,6 +101,7 @@ impl Lineage {
 
     /// Converts the state for a changed job, which need not process the records before `positions`.
     /// These must not take effect again, except downstream of a spout that has no saved offsets.
+    /// `saved` gives, by new component, the old component whose state it restores.
     pub(super) fn upgraded(
         &self,
         job: &Arc<Dataflow>,
@@ -140,32 +145,36 @@ impl Lineage {
         &mut self,
         checkpoint: CheckpointId,
         history: &History,
-        before: &CoveredInput<'_>,
+        covered_before: &CoveredInput<'_>,
         findings: &mut Findings,
     ) {
         let dataflow = Arc::clone(&self.dataflow);
         for component in dataflow.topology.components() {
             let tracks_children = self.tracks_children(index_of(component));
-            let was_covered = |root| before.is_complete(&dataflow, component.id, root);
+            let was_covered = |root| covered_before.is_complete(&dataflow, component.id, root);
             let all_effects = Arc::make_mut(&mut self.effects);
             let effects = &mut all_effects[index_of(component)];
-            let (mut duplicate, mut with_ends) = (None, Vec::new());
+            let (mut duplicate, mut filtering_chunks) = (None, Vec::new());
             for task in component.tasks() {
                 let Some(task_history) = history.task(task) else { continue };
                 let Some(cut) = task_history.cut(checkpoint) else { continue };
                 let chunks = || task_history.entries.until(cut.entries);
-                for chunk in chunks().filter(|_| component.is_keyed()) {
-                    let repeated =
-                        effects.count_updates(&dataflow, chunk, tracks_children, was_covered);
-                    duplicate = duplicate.or(repeated.map(|entry| (task, *entry)));
+                if component.is_keyed() {
+                    for chunk in chunks() {
+                        let repeated =
+                            effects.count_updates(&dataflow, chunk, tracks_children, was_covered);
+                        duplicate = duplicate.or(repeated.map(|entry| (task, *entry)));
+                    }
                 }
-                with_ends.extend(chunks().filter(|_| task_history.has_unused_streams));
+                filtering_chunks.extend(chunks().filter(|_| task_history.has_unused_streams));
             }
             if !tracks_children {
                 effects.mark_records(&dataflow, component, checkpoint, history);
             }
-            exempt_filtered(&dataflow, component, &with_ends, all_effects);
-            if let Some((task, entry)) = duplicate.filter(|_| self.exactly_once) {
+            exempt_filtered(&dataflow, component, &filtering_chunks, all_effects);
+            if let Some((task, entry)) = duplicate
+                && self.exactly_once
+            {
                 let finding = Finding::CountedTwice {
                     task,
                     tuple: entry.tuple(),
@@ -253,10 +262,11 @@ impl Lineage {
             if effects.applied.is_empty() {
                 continue;
             }
-            let (mut lost, mut first) = (0, Vec::new());
+            let (mut lost, mut first_lost) = (0, Vec::new());
             for partition in 0..effects.exempt.0.len() {
                 let end = covered.end(&self.dataflow, component.id, Partition(partition as u16));
                 let bitmap = self.effect_bitmap(component, partition as u16, end);
+                // Find the unset bits, skipping full words.
                 let holes = (0..).step_by(64).zip(&bitmap).filter(|(_, word)| **word != u64::MAX);
                 let missing = holes.flat_map(|(from, word)| {
                     (from..end.min(from + 64)).filter(move |n| word >> (n % 64) & 1 == 0)
@@ -265,13 +275,16 @@ impl Lineage {
                     let root = Root::new(Partition(partition as u16), offset);
                     if !covered.in_flight.contains(&root) {
                         lost += 1;
-                        first.extend(Some(root).filter(|_| first.len() < MAX_LISTED_RECORDS));
+                        if first_lost.len() < MAX_LISTED_RECORDS {
+                            first_lost.push(root);
+                        }
                     }
                 }
             }
             if lost > 0 {
                 let (component, records) = (component.id, lost);
-                let finding = Finding::RecordsWithoutEffect { component, records, first };
+                let finding =
+                    Finding::RecordsWithoutEffect { component, records, first: first_lost };
                 findings.report(self.dataflow.subject_of(component), finding, []);
             }
         }

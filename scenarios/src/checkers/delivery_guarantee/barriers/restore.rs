@@ -12,6 +12,9 @@
 //!
 //! Does not verify: that a task loads the state that was stored. The oracle does, at the next
 //! checkpoint.
+//!
+//! A *grant* is the coordinator's decision to start a generation. A *cut* is a task's snapshot for
+//! a checkpoint.
 
 use std::collections::BTreeSet;
 
@@ -118,8 +121,8 @@ impl RestoreChecker {
         let may_publish = self.completed_since(transaction).any(|completed| completed.may_publish);
         covering.filter(|_| may_publish).ok_or(covering)
     }
-    /// Returns the completed checkpoints of a transaction's generation from its own on, newest
-    /// first.
+    /// Returns the checkpoints that completed in a transaction's generation, newest first, down to
+    /// the one that ends the transaction.
     #[inline]
     fn completed_since(
         &self,
@@ -131,6 +134,8 @@ impl RestoreChecker {
         })
     }
 
+    /// Allows the outputs that `restore` covers to become visible, because a generation starts from
+    /// it.
     pub(super) fn on_start_from(&mut self, restore: Option<CheckpointId>) {
         if let Some(start) = self.completed.iter_mut().find(|c| Some(c.checkpoint) == restore) {
             start.may_publish = true;

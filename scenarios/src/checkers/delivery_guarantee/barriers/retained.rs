@@ -14,7 +14,7 @@ use stormglass_reference::epochs::Oracle;
 
 use super::lineage::Lineage;
 use crate::checkers::checker::RunDescription;
-use crate::outcome::fates::{Fate, FateEffect, FateRule};
+use crate::outcome::record_outcomes::{OutcomeEffect, OutcomeRule, RecordOutcome};
 use crate::protocol_state::retention::Retention;
 
 /// The checkers' state at the newest completed checkpoints. Clones share what has not changed
@@ -33,8 +33,9 @@ pub(crate) struct RetainedStates {
     /// checkpoint before it.
     retains_several: bool,
     states: Retention<Box<(Lineage, Oracle)>>,
+    /// Whether destroyed data has left no checkpoint to restore.
     pub(crate) all_lost: bool,
-    pub(crate) fates: Vec<Fate>,
+    pub(crate) record_outcomes: Vec<RecordOutcome>,
 }
 
 impl RetainedStates {
@@ -54,7 +55,7 @@ impl RetainedStates {
                 || operations.any(|spec| spec.operation == Operation::Savepoint {}),
             states: Retention::new(max_retained),
             all_lost: false,
-            fates: Vec::new(),
+            record_outcomes: Vec::new(),
         }
     }
 
@@ -71,6 +72,7 @@ impl RetainedStates {
         }
     }
 
+    /// Replaces the saved state of `start`, the checkpoint from which this deployment starts.
     pub(super) fn replace_start(
         &mut self,
         start: CheckpointId,
@@ -92,14 +94,17 @@ impl RetainedStates {
         self.states.remove(gone);
         let (restored, state) = self.states.newest()?;
         let state = state.clone();
+        // The records between the two checkpoints are lost if a queue has removed them, and
+        // repeated otherwise.
         if self.reads_queue || self.may_duplicate {
             let positions = newest.positions.concat().into_iter().zip(state.1.positions.concat());
             let records = positions.map(|(reached, start)| reached.saturating_sub(start)).sum();
-            let effect = if self.reads_queue { FateEffect::Lost } else { FateEffect::Repeated };
+            let effect =
+                if self.reads_queue { OutcomeEffect::Lost } else { OutcomeEffect::Repeated };
             let detail = Some(format!("the job fell back to checkpoint {}", restored.0));
-            self.fates.push(Fate {
+            self.record_outcomes.push(RecordOutcome {
                 detail,
-                ..Fate::new(FateRule::DestroyedCheckpoint, effect, job, records)
+                ..RecordOutcome::new(OutcomeRule::DestroyedCheckpoint, effect, job, records)
             });
         }
         Some(state)

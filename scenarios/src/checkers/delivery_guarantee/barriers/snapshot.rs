@@ -1,5 +1,8 @@
-//! Checker state that one deployment hands to the next: the records that have taken effect and the
-//! oracle's state, as of the savepoint or checkpoint between them.
+//! Checker state that passes from one deployment to the next: the records that have taken effect
+//! and the oracle's state, as of the savepoint or checkpoint between the two.
+//!
+//! `Lineage` tracks which records have taken effect. A *deployment* is the job from one submission
+//! until it is stopped for an upgrade.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,17 +29,18 @@ impl CheckerSnapshot {
         CheckerSnapshot { lineage: lineage.clone(), oracle: oracle.clone() }
     }
 
-    /// Returns the state of a job that starts at these offsets, by component, with nothing else.
+    /// Returns the state of a job that starts at these offsets (by component) with empty state.
     pub(crate) fn at_offsets(job: &Arc<Dataflow>, log: &InputLog, offsets: Vec<Vec<u64>>) -> Self {
         let mut oracle = Oracle::new(Arc::clone(job), log.clone());
         (oracle.first_positions, oracle.positions) = (offsets.clone(), offsets);
         let (partitions, saved) = (log.partitions.len(), vec![None; oracle.positions.len()]);
-        let exactly_once = true; // A restore does not take it over.
+        let exactly_once = true; // Arbitrary: `restore` does not copy this flag.
         let empty = Lineage::new(Arc::clone(job), partitions, exactly_once);
         let lineage = empty.upgraded(job, partitions, &saved, &oracle.positions);
         CheckerSnapshot { lineage, oracle }
     }
 
+    /// Whether the job started from committed offsets with empty state.
     pub(crate) fn stems_from_offsets(&self) -> bool {
         !self.oracle.first_positions.is_empty()
     }
@@ -87,14 +91,16 @@ pub(crate) struct StartPoints {
     pub(super) last_outputs: BTreeMap<TaskId, CheckpointId>,
     /// The offsets of the last checkpoint or savepoint whose outputs were to be committed.
     pub(crate) published: Vec<Vec<u64>>,
-    /// The number of its tuples in flight, by the name of their emitter.
+    /// The number of in-flight tuples in that checkpoint or savepoint, by the name of their
+    /// emitter.
     pub(crate) in_flight: BTreeMap<String, u64>,
-    /// Whether the job has restarted between its savepoint and the next checkpoint.
+    /// Whether the job restarted after its savepoint and before the next checkpoint.
     pub(crate) has_restarted_behind_savepoint: bool,
     is_savepoint_last: bool,
 }
 
 impl StartPoints {
+    /// Records a completed checkpoint or savepoint.
     pub(super) fn save(
         &mut self,
         checkpoint: CheckpointId,
@@ -117,8 +123,12 @@ impl StartPoints {
         }
     }
 
+    /// Handles a restart. If it directly follows a savepoint, the outputs up to that savepoint are
+    /// to be committed.
     pub(super) fn on_restart(&mut self) {
-        if let Some((_, saved)) = self.savepoint.as_ref().filter(|_| self.is_savepoint_last) {
+        if let Some((_, saved)) = self.savepoint.as_ref()
+            && self.is_savepoint_last
+        {
             self.has_restarted_behind_savepoint |= self.published != saved.offsets();
             self.published = saved.offsets().to_vec();
         }

@@ -1,5 +1,5 @@
-//! Models the receiver's uncommitted transactions, so that their outputs are known when they become
-//! visible. Verifies nothing by itself.
+//! Models the sink system's uncommitted transactions, so that their outputs are known when they
+//! become visible. Verifies nothing by itself.
 //!
 //! Does not verify: the order in which outputs are staged, since they become visible together, or
 //! that they are ever published (see `no-loss` and `progress`).
@@ -11,11 +11,11 @@ use stormglass_reference::expected_outputs::{SinkOutput, TransactionKey};
 
 use crate::protocol_state::staged::StagedOutputs;
 
-/// Outputs that the receiver holds in uncommitted transactions.
+/// Outputs that the sink system holds in uncommitted transactions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Staging {
     pub(super) uncommitted: StagedOutputs<SinkOutput>,
-    /// Committed transactions. A restarted receiver may report them again.
+    /// Committed transactions. A restarted sink system may report them again.
     visible: BTreeSet<(TransactionKey, CommitNumber)>,
 }
 
@@ -36,7 +36,8 @@ impl Staging {
             .filter(|(key, _)| !self.visible.contains(&(*key, CommitNumber::WHOLE)))
     }
 
-    /// Commits a transaction that should have `records` outputs, or a part of that size.
+    /// Commits a whole transaction, which should have `records` outputs, if `commit` is
+    /// `CommitNumber::WHOLE`. Any other number identifies a partial commit of `records` outputs.
     pub(crate) fn publish(
         &mut self,
         key: TransactionKey,

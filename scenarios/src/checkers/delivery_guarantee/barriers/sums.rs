@@ -8,7 +8,7 @@
 //! count as many surplus records as it has written tuples of such records.
 //!
 //! Does not verify: intermediate values, or the rows of a job that has lost a checkpoint. Neither
-//! is promised: the table can then be ahead of the job's state.
+//! is guaranteed: the table can then be ahead of the job's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,9 +36,9 @@ pub(crate) struct SumChecker {
     covered: Option<BTreeMap<SumKey, Sum>>,
     /// The tuples, by sink, that were written in attempts that failed.
     rolled_back: BTreeSet<(u16, Root, Child)>,
-    /// Whether the receiver has restarted and is about to report all its rows again.
+    /// Whether the sink system has restarted and is about to report all its rows again.
     expects_reload: bool,
-    /// Whether the sums cannot be compared, because a checkpoint or the receiver's log was lost.
+    /// Whether the sums cannot be compared, because a checkpoint or the sink system's log was lost.
     pub(crate) is_incomparable: bool,
     /// Number of records in rows that a fault has destroyed.
     pub(crate) destroyed_records: u64,
@@ -58,11 +58,11 @@ impl SumChecker {
         self.rolled_back.insert((sink, root, child));
     }
 
-    pub(crate) fn on_receiver_restarted(&mut self) {
+    pub(crate) fn on_sink_system_restarted(&mut self) {
         self.expects_reload = true;
     }
 
-    /// Handles the destruction of the receiver's log, which holds all rows.
+    /// Handles the destruction of the sink system's log, which holds all rows.
     pub(crate) fn on_log_destroyed(&mut self) {
         self.destroyed_records += self.visible.values().map(|sum| sum.records).sum::<u64>();
         self.is_incomparable = true;
@@ -91,6 +91,8 @@ impl SumChecker {
             let visible = sum_in(&self.visible, key);
             let covered = self.covered.as_ref().map(|rows| sum_in(rows, key));
             let expected = sum_in(&self.expected, key);
+            // A sum that was correct at the last checkpoint and has grown since, through timers,
+            // counts as correct.
             let is_ahead = covered == Some(expected) && visible.records > expected.records;
             (*key, if is_ahead { expected } else { visible }, expected)
         })
@@ -98,7 +100,9 @@ impl SumChecker {
 
     /// Returns the number of records that the sums include more than once.
     pub(crate) fn duplicates(&self) -> u64 {
-        self.rows().map(|(_, found, expected)| found.records.saturating_sub(expected.records)).sum()
+        self.rows()
+            .map(|(_, visible, expected)| visible.records.saturating_sub(expected.records))
+            .sum()
     }
 
     /// Compares the sums. Call this at the end, if checkpoints cover the whole input.
@@ -109,6 +113,8 @@ impl SumChecker {
         removed: &[BTreeSet<Root>],
         findings: &mut Findings,
     ) {
+        // By sink: the number of surplus records that it may count, because it wrote them in a
+        // failed attempt and a queue has since removed them.
         let mut dead_tuples = vec![0; dataflow.topology.components().len()];
         for (sink, root, _) in &self.rolled_back {
             let is_dead = removed.iter().any(|records| records.contains(root));

@@ -1,4 +1,4 @@
-//! Tests of the checkers of replicas, and of what services must not keep.
+//! Tests of the checkers for replicas, and for data that services must discard.
 
 use stormglass_api::ids::{Attempt, Child, Root};
 use stormglass_cluster::model::checkpoint::CheckpointKind;
@@ -38,7 +38,7 @@ impl History {
         self
     }
 
-    fn breaks_rules(&self) -> bool {
+    fn violates_rules(&self) -> bool {
         self.violated().contains(&Invariant::ServiceRules)
     }
 }
@@ -51,23 +51,26 @@ fn replicas_get_in_sync_again() {
         let (mut history, _) = start_service("words", &[]);
         history.observe_service(&[O::Input(InputEvent::Committed { partition, epoch, end: 9 })]);
         history.inspect_for(31, |look| look.in_sync = replicas[..in_sync].to_vec());
-        assert_eq!([history.checkers.awaits_replicas(), history.breaks_rules()], [in_sync < 3; 2]);
+        assert_eq!(
+            [history.checkers.awaits_replicas(), history.violates_rules()],
+            [in_sync < 3; 2]
+        );
     }
 }
 
 #[test]
 fn a_restored_sink_leaves_no_transaction() {
-    let start = || start_service("publish", &["services.receiver.kind=postgres"]);
+    let start = || start_service("publish", &["services.sink-system.kind=postgres"]);
     let ((_, task), generation, id) = (start(), Generation(1), CheckpointId(1));
     let prepared = O::PreCommitted { task, generation, checkpoint: id, records: 1 };
     let aborted = O::TransactionAborted { task, generation, checkpoint: Some(id), records: 1 };
     let generation = Generation(2);
     let granted = O::Granted { generation, workers: 1, restore: None };
     let restored = O::Restored { task, generation, attempt: Attempt(2), checkpoint: None };
-    let breaks_rules = |history: &[O]| start().0.observe_service(history).breaks_rules();
-    assert!(breaks_rules(&[prepared, granted, restored]));
-    assert!(!breaks_rules(&[prepared, granted, aborted, restored]));
-    assert!(!breaks_rules(&[granted, prepared, restored]));
+    let violates_rules = |history: &[O]| start().0.observe_service(history).violates_rules();
+    assert!(violates_rules(&[prepared, granted, restored]));
+    assert!(!violates_rules(&[prepared, granted, aborted, restored]));
+    assert!(!violates_rules(&[granted, prepared, restored]));
 }
 
 #[test]
@@ -88,7 +91,7 @@ fn a_covered_record_is_acknowledged() {
         if is_settled {
             history.observe_service(&[O::Queue(QueueBrokerEvent::Settled { component, root })]);
         }
-        assert_eq!(history.wait(60).breaks_rules(), !is_settled);
+        assert_eq!(history.wait(60).violates_rules(), !is_settled);
     }
 }
 
@@ -96,21 +99,21 @@ fn a_covered_record_is_acknowledged() {
 fn writes_to_a_table_do_what_was_asked() {
     let (history, task) = start_service("publish", TABLE);
     let table = history.checkers.dataflow.topology.component_of(task).id;
-    let breaks_rules =
-        |history: &[O]| start_service("publish", TABLE).0.observe_service(history).breaks_rules();
+    let violates_rules =
+        |history: &[O]| start_service("publish", TABLE).0.observe_service(history).violates_rules();
     let (key, timestamp, generation) = (7, 1 << 32, Generation(1));
     let written = |print| O::Table(TableEvent::Written { task, table, key, timestamp, print });
     let acknowledged = O::Table(TableEvent::Acknowledged { table, key, timestamp });
     let (root, child) = (Root(0), Child::ROOT);
     let visible = O::Upserted { task, generation, sequence: 0, key, root, child, print: 5 };
-    assert!(!breaks_rules(&[written(5), acknowledged, visible]));
-    assert!(breaks_rules(&[written(5), visible]));
-    assert!(breaks_rules(&[written(0), acknowledged, visible]));
+    assert!(!violates_rules(&[written(5), acknowledged, visible]));
+    assert!(violates_rules(&[written(5), visible]));
+    assert!(violates_rules(&[written(0), acknowledged, visible]));
 
     let write = O::Table(TableEvent::ConditionalWrite { request: 1, table, key, from: 0, to: 5 });
     let answer = |value| O::Table(TableEvent::ConditionalAnswer { request: 1, table, key, value });
-    assert!(!breaks_rules(&[write, answer(5)]));
-    assert!(breaks_rules(&[write, answer(0)]));
+    assert!(!violates_rules(&[write, answer(5)]));
+    assert!(violates_rules(&[write, answer(0)]));
 }
 
 #[test]

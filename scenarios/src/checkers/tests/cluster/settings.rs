@@ -1,4 +1,4 @@
-//! Tests of the checkers of mistakes that cost time or space, and change no result.
+//! Tests of the checkers that catch bugs which cost time or space but change no result.
 
 use std::sync::Arc;
 
@@ -58,12 +58,12 @@ impl History {
         self
     }
 
-    fn breaks(&self, invariant: Invariant) -> bool {
+    fn violates(&self, invariant: Invariant) -> bool {
         self.violated().contains(&invariant)
     }
 
     fn is_on_schedule(&self) -> bool {
-        !self.breaks(Invariant::CheckpointSchedule)
+        !self.violates(Invariant::CheckpointSchedule)
     }
 }
 
@@ -102,7 +102,7 @@ fn a_generation_ends_after_too_many_failed_checkpoints() {
     for tolerated in [0, 1] {
         let mut history = running(|settings| settings.tolerated_failures = Some(tolerated));
         history.trigger(1).decline(1).wait(2).trigger(2).complete(2);
-        assert_eq!(history.breaks(Invariant::Tolerance), tolerated == 0);
+        assert_eq!(history.violates(Invariant::Tolerance), tolerated == 0);
     }
 }
 
@@ -110,7 +110,7 @@ fn a_generation_ends_after_too_many_failed_checkpoints() {
 fn a_leader_steps_down_for_a_reason() {
     let is_in_vain = |history: &mut History| {
         let steps_down = O::Raft(RaftPoint::SteppedDown { term: Term(1) });
-        history.wait(3).observe(LEADER, steps_down).wait(1).breaks(Invariant::Available)
+        history.wait(3).observe(LEADER, steps_down).wait(1).violates(Invariant::Available)
     };
     assert!(is_in_vain(&mut running(|_| {})));
     let transfer = O::Raft(RaftPoint::TransferBegan { to: ReplicaId(0) });
@@ -124,10 +124,10 @@ fn a_leader_steps_down_for_a_reason() {
 fn an_election_follows_a_transfer() {
     let [mut ignored, mut followed] = [running(|_| {}), running(|_| {})];
     let transfer = O::Raft(RaftPoint::TransferBegan { to: ReplicaId(0) });
-    assert!(ignored.wait(3).observe(LEADER, transfer).wait(3).breaks(Invariant::Available));
+    assert!(ignored.wait(3).observe(LEADER, transfer).wait(3).violates(Invariant::Available));
     followed.wait(3).observe(LEADER, transfer);
     followed.observe(LEADER, O::Raft(RaftPoint::Campaigned { term: Term(2) }));
-    assert!(!followed.wait(3).breaks(Invariant::Available));
+    assert!(!followed.wait(3).violates(Invariant::Available));
 }
 
 const SAVEPOINT: ClientOperation = ClientOperation::Savepoint(CheckpointKind::Savepoint);
@@ -141,7 +141,7 @@ fn requesting(operation: ClientOperation) -> History {
 
 #[test]
 fn a_request_is_served_when_the_leader_is_free() {
-    let is_late = |history: &mut History| history.wait(4).breaks(Invariant::Operations);
+    let is_late = |history: &mut History| history.wait(4).violates(Invariant::Operations);
     assert!(is_late(&mut requesting(KILL)));
     assert!(!is_late(requesting(KILL).detail(Detail::OperationAbandoned)));
     let mut faulty = requesting(KILL);
@@ -156,7 +156,7 @@ fn a_request_is_served_when_the_leader_is_free() {
 fn an_answer_to_the_operator_is_true() {
     let is_false = |history: &mut History, operation, answer| {
         history.detail(Detail::OperationAnswered { operation, answer });
-        history.wait(1).breaks(Invariant::Operations)
+        history.wait(1).violates(Invariant::Operations)
     };
     for answer in [Some(1), None] {
         assert!(is_false(requesting(SAVEPOINT).trigger(1).complete(1), SAVEPOINT, answer));
@@ -174,7 +174,7 @@ fn a_new_leader_adopts_tasks_that_run() {
             history.detail(detail.clone());
         }
         history.observe(LEADER, O::Leads { term: Term(2) }).wait(seconds).grant(2, 1);
-        history.breaks(Invariant::NoNeedlessRestart)
+        history.violates(Invariant::NoNeedlessRestart)
     };
     let started = Detail::TasksStarted { generation: GENERATION };
     assert!(is_needless(&[&started], 0));
@@ -208,7 +208,7 @@ fn an_assignment_follows_its_rebalance() {
             ClientOperation::Command(Command::Rebalance { workers: Some(workers), executors });
         history.detail(Detail::OperationAnswered { operation, answer: Some(goal_version) });
         history.inspect_for(1, |snapshot| snapshot.placement = Some(placement.clone()));
-        history.breaks(Invariant::Rebalance)
+        history.violates(Invariant::Rebalance)
     };
     assert!(!is_ignored(1, 2, 99));
     assert!(is_ignored(1, 1, 99));
@@ -229,8 +229,8 @@ fn outdated_generations_and_obsolete_files_do_not_outlive_many_checkpoints() {
                 Some(StoredFile { store: STORE, id, subsumed_by: CheckpointId(2) });
         });
         history.complete(second);
-        assert_eq!(history.breaks(Invariant::MemoryReleased), second > 15, "{second}");
-        assert_eq!(history.breaks(Invariant::Rebalance), second > 24, "{second}");
+        assert_eq!(history.violates(Invariant::MemoryReleased), second > 15, "{second}");
+        assert_eq!(history.violates(Invariant::Rebalance), second > 24, "{second}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Sinks without transactions.
+//! Non-transactional sinks in the test engine.
 
 use stormglass_api::ids::Generation;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Grouping};
@@ -20,7 +20,7 @@ impl Task {
     ) {
         let TaskLogic::Sink(outputs) = &mut self.logic else { return };
         let (root, child, print) = outputs.pop().expect("just taken");
-        let (task, sequence, receiver) = (self.id, self.written, NodeId::new(2, 7));
+        let (task, sequence, sink_system) = (self.id, self.written, NodeId::new(2, 7));
         self.written += 1;
         if mini.generation != generation.0 {
             return;
@@ -34,6 +34,6 @@ impl Task {
             }
             _ => O::Appended { task, generation, root, child, print },
         };
-        mini.report(receiver, what);
+        mini.report(sink_system, what);
     }
 }

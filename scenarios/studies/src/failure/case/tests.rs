@@ -13,7 +13,7 @@ use super::Case;
 #[test]
 #[ignore = "slow: a few seconds"]
 fn medium_a_case_of_what_a_seed_drew_can_be_read_again() {
-    let settings = ["input.words.count=200", "phases.lull=60s"];
+    let settings = ["input.words.count=200", "phases.recovery=60s"];
     let scenario = Arc::new(catalog::load("swarm", &settings).expect("in the catalog"));
     let registry = Registry::default();
     for seed in 0..8 {
@@ -33,7 +33,7 @@ fn medium_a_case_of_what_a_seed_drew_can_be_read_again() {
 /// A replay with different records would be a different run.
 #[test]
 fn a_changed_input_file_is_named() {
-    let settings = ["input.csv.limit=20", "phases.lull=60s"];
+    let settings = ["input.csv.limit=20", "phases.recovery=60s"];
     let scenario = Arc::new(catalog::load("flight-delays", &settings).expect("in the catalog"));
     let registry = Registry::default();
     let setup = Setup::new(&scenario, &registry, &catalog::file, 0).expect("a run");

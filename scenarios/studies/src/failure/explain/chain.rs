@@ -18,6 +18,7 @@ use stormglass_verdict::layout::ClusterLayout;
 
 /// Maximum number of observations in a short chain, which has only the latest of each kind.
 const MAX_OBSERVATIONS_SHORT: usize = 14;
+/// Maximum number of observations in a long chain.
 const MAX_OBSERVATIONS_LONG: usize = 64;
 /// A short chain omits nothing if it would omit at most this many observations.
 const FEW_REPEATS: usize = 6;
@@ -31,18 +32,21 @@ const MAX_CANDIDATE_FAULTS: usize = 48;
 /// Events on which a violation depends, causes first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CausalChain {
+    /// The events in causal order.
     pub links: Vec<ChainLink>,
     /// Number of control-plane observations that happened before the violation but are not shown,
     /// because they are too old or a later one of the same kind is shown.
     pub omitted: usize,
 }
 
+/// One event of a causal chain.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ChainLink {
     /// True simulated time, not the reading of a node's clock.
     pub at: Instant,
     /// Process at which the event happened, if any.
     pub node: Option<NodeId>,
+    /// What happened.
     pub event: ChainEvent,
     /// Indices in the chain of the links that directly precede this one. Transitively implied
     /// predecessors are omitted.
@@ -51,15 +55,19 @@ pub struct ChainLink {
     pub message: Option<CausingMessage>,
 }
 
+/// The content of a chain link.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum ChainEvent {
     /// A fault, by its index in the plan.
     Fault(usize),
+    /// An observation that a process reported.
     Observed(Observation),
 }
 
+/// The message whose delivery caused an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CausingMessage {
+    /// The sender.
     pub from: NodeId,
     /// Name of the message type, such as `Deploy`.
     pub name: String,
@@ -81,7 +89,7 @@ type RowSet = u128;
 /// Executes the run and returns its outcome and the causal chain of its first violation.
 ///
 /// A short chain has only the latest observation of each kind; a long one also keeps earlier ones.
-/// The chain is empty if no invariant is broken.
+/// The chain is empty if no invariant is violated.
 pub fn chain(setup: &Setup, is_long: bool) -> (RunOutcome, CausalChain) {
     let mut outcome = setup
         .clone()
@@ -172,6 +180,8 @@ impl CausalGraph<'_> {
         let started = running.map(|(stamp, _)| stamp.time).filter(|at| !is_long && *at <= first);
         let preceding = observations
             .filter(|(_, (stamp, _))| is_before(stamp.event) && Some(stamp.time) > started);
+        // Latest first, keep one observation per process and kind (all in a long chain) until the
+        // chain is full.
         let mut omitted = Vec::new();
         for (index, (stamp, observation)) in preceding {
             if rows.iter().any(|row| row.content == ChainEvent::Observed(*observation)) {
@@ -185,7 +195,8 @@ impl CausalGraph<'_> {
                 shown.push(index);
             }
         }
-        // An equal step of another task, or an earlier one, is often the other half of the cause.
+        // Show a few omitted observations after all: an earlier one of the same kind is often part
+        // of the cause.
         if !is_long && omitted.len() <= FEW_REPEATS {
             shown.append(&mut omitted);
         }
@@ -264,6 +275,8 @@ impl CausalGraph<'_> {
             });
             fault_rows.fold(0, |set, (index, _)| set | 1 << index)
         };
+        // One pass over the kernel events: each inherits the rows before its cause and before the
+        // previous event of its process, and the faults that have hit that process.
         let mut sets = vec![0; rows.len()];
         let mut rows_by_event: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
         for (index, row) in rows.iter().enumerate() {

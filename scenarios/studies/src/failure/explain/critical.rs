@@ -16,6 +16,7 @@ use super::RerunResult;
 pub struct FaultSensitivity {
     /// Number of the fault in the plan, counted from 1.
     pub fault: usize,
+    /// Result without the fault.
     pub without: RerunResult,
     /// Result with the fault [`TIME_SHIFT`] earlier, or at the previous occurrence of its trigger
     /// event; `None` if it cannot be moved earlier.
@@ -24,6 +25,7 @@ pub struct FaultSensitivity {
     pub later: Option<RerunResult>,
 }
 
+/// Repeats a run without any of its faults, and compares its first violation with `invariant`.
 pub fn run_without_faults(setup: &Setup, invariant: Invariant) -> RerunResult {
     rerun(setup, Plan { faults: Vec::new(), ..setup.plan.clone() }, invariant)
 }
@@ -32,8 +34,8 @@ pub fn run_without_faults(setup: &Setup, invariant: Invariant) -> RerunResult {
 fn rerun(setup: &Setup, plan: Plan, invariant: Invariant) -> RerunResult {
     match super::unrecorded(Setup { plan, ..setup.clone() }).first_failure() {
         None => RerunResult::Passes,
-        Some(broken) if broken == invariant => RerunResult::Same,
-        Some(broken) => RerunResult::Other(broken),
+        Some(violated) if violated == invariant => RerunResult::Same,
+        Some(violated) => RerunResult::Other(violated),
     }
 }
 
@@ -55,7 +57,7 @@ impl FaultSensitivity {
 }
 
 /// Tests the sensitivity of the failure to each fault that took effect. `invariant` is the first
-/// broken invariant of `outcome`.
+/// violated invariant of `outcome`.
 ///
 /// Takes up to three runs per fault and calls `on_run` before each.
 pub fn test_faults(

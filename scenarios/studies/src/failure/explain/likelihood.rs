@@ -1,4 +1,4 @@
-//! Probability of the failure of a stream job at successive points of its run.
+//! Estimates the probability of a failure at successive points of a run, by forking the run there.
 
 use stormglass_runner::likelihood::{self, curve};
 pub use stormglass_runner::likelihood::{ForkResults, inevitable_from};
@@ -14,14 +14,14 @@ pub fn points(outcome: &RunOutcome, violation_time: Instant, points: u64) -> Vec
     likelihood::points(faults.filter_map(|fault| fault.at), violation_time, points)
 }
 
-/// Computes the [`curve`] for a run of the stream engine in which `broken` is the first broken
+/// Computes the [`curve`] for a run of the stream engine in which `violated` is the first violated
 /// invariant.
 pub fn failure_curve(
     setup: &Setup,
-    broken: Invariant,
+    violated: Invariant,
     points: &[Instant],
     forks: u64,
     on_run: impl FnMut(),
 ) -> Vec<ForkResults> {
-    curve(super::unrecorded(setup.clone()), &broken, points, forks, on_run)
+    curve(super::unrecorded(setup.clone()), &violated, points, forks, on_run)
 }

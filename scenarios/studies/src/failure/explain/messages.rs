@@ -1,4 +1,5 @@
-//! The requests and replies of the sink whose output was lost, repeated or published too early.
+//! Selects the messages between a sink and its service that explain a lost, duplicated or premature
+//! output.
 
 use std::collections::BTreeSet;
 
@@ -9,25 +10,25 @@ use stormglass_sim::time::Instant;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 use stormglass_verdict::pending::Pending;
 
-use super::lives::{LifeEvent, LifeFinder, Lives, blamed_component};
+use super::record_lineage::{LineageEvent, LineageFinder, RecordLineage, blamed_component};
 use super::state::DebugTree;
 
-/// Maximum number of messages before an event of the lives, and from that event on.
+/// Maximum number of messages before an event of the lineage, and from that event on.
 const MAX_EACH_SIDE: usize = 4;
 
-/// Returns the messages around the events that follow the last write in `lives`: of the sink that
+/// Returns the messages around the events that follow the last write in `lineage`: of the sink that
 /// the violation blames, or else of any.
 pub fn around<'a>(
-    finder: &LifeFinder<'a>,
+    finder: &LineageFinder<'a>,
     violation: &Violation,
-    lives: &Lives,
+    lineage: &RecordLineage,
 ) -> Vec<&'a (Instant, ClientMessage)> {
     let trace = finder.lineage.trace;
     if !is_about_delivery(trace, violation) {
         return Vec::new();
     }
-    let entries = Vec::from_iter(lives.events.iter().filter_map(|(_, event)| match event {
-        LifeEvent::Entry(index) => Some(*index),
+    let entries = Vec::from_iter(lineage.events.iter().filter_map(|(_, event)| match event {
+        LineageEvent::Entry(index) => Some(*index),
         _ => None,
     }));
     let blamed = blamed_component(&trace.topology, violation).filter(|blamed| blamed.is_sink());
@@ -39,13 +40,19 @@ pub fn around<'a>(
     });
     let Some((writer, written_at)) = last_write else { return Vec::new() };
     let sink = trace.topology.component_of(writer).id;
-    let (mut own, mut requests) = (Vec::new(), Vec::new());
+    // Between the last write and the violation, collect the messages of the writing task, and the
+    // requests of all tasks of its sink.
+    let (mut writer_messages, mut requests) = (Vec::new(), Vec::new());
     for (index, (at, message)) in trace.messages.iter().enumerate() {
         let task = message.envelope.client.task;
         if (written_at..=violation.at).contains(at) && trace.topology.component_of(task).id == sink
         {
-            own.extend((task == writer).then_some(index));
-            requests.extend(message.is_request.then_some(index));
+            if task == writer {
+                writer_messages.push(index);
+            }
+            if message.is_request {
+                requests.push(index);
+            }
         }
     }
     let mut shown = BTreeSet::<usize>::new();
@@ -53,7 +60,7 @@ pub fn around<'a>(
         // The request of another task can have discarded the output.
         let is_discarded =
             matches!(entry.event, TraceEvent::Observed(Observation::TransactionAborted { .. }));
-        let related = if is_discarded { &requests } else { &own };
+        let related = if is_discarded { &requests } else { &writer_messages };
         let next = related.partition_point(|index| trace.messages[*index].0 < entry.at);
         shown.extend(
             related.iter().take(next + MAX_EACH_SIDE).skip(next.saturating_sub(MAX_EACH_SIDE)),
@@ -68,7 +75,7 @@ pub fn in_words(message: &ClientMessage) -> String {
     format!("{verb} {}", DebugTree::parse(&format!("{:?}", message.envelope)).to_words())
 }
 
-/// Whether the mistake can lie between a sink and its service.
+/// Whether the bug can lie between a sink and its service.
 fn is_about_delivery(trace: &Trace, violation: &Violation) -> bool {
     use Invariant as I;
     match violation.invariant() {

@@ -11,6 +11,7 @@ use stormglass_sim::time::{Instant, Span};
 
 /// Maximum number of elements shown of a list, map or set.
 const MAX_ELEMENTS: usize = 8;
+/// The same limit for a deeply nested collection.
 const MAX_DEEP_ELEMENTS: usize = 3;
 /// Line width in columns. Values that are nested too deeply are cut off at half of it.
 const WIDTH: usize = 100;
@@ -29,6 +30,7 @@ pub fn state(setup: &Setup, until: Instant, name: &str) -> Result<Option<String>
     let mut run = super::unrecorded(setup.clone());
     let node = find_process(&run, name)?;
     let text = |run: &Run| run.world().process(node).map(|process| format!("{process:?}"));
+    // Capture the state in which the process first runs, to omit what has not changed since.
     let mut first = None;
     while first.is_none() && run.now() < until {
         let next = run.now() + Span::millis(1);
@@ -45,7 +47,7 @@ fn find_process(run: &Run, name: &str) -> Result<NodeId, Diagnostic> {
     let nodes: Vec<NodeId> = Role::ALL.iter().flat_map(|role| run.layout().nodes(*role)).collect();
     let names: Vec<String> = nodes.iter().map(|node| run.layout().name(*node)).collect();
     match names.iter().position(|known| known == name) {
-        Some(at) => Ok(nodes[at]),
+        Some(index) => Ok(nodes[index]),
         None => {
             let problem = Diagnostic::new("--state", format!("there is no process `{name}`"));
             Err(problem.help(suggest(name, names.iter().map(String::as_str), "processes")))
@@ -95,7 +97,9 @@ impl DebugTree {
             Some(key) => format!("{} {}", key.to_words(), value.to_words()),
             None => value.to_words(),
         }));
-        parts.extend((self.children.len() > MAX_ELEMENTS).then(|| "...".to_string()));
+        if self.children.len() > MAX_ELEMENTS {
+            parts.push("...".to_string());
+        }
         let name = name_in_words(&self.head);
         match (self.open, &parts[..]) {
             (None, _) => name,
@@ -111,9 +115,10 @@ impl DebugTree {
         let line = self.to_line();
         let long = line.chars().count() > WIDTH.saturating_sub(indent).max(WIDTH / 2);
         let (Some(open), true) = (self.open, long) else { return line + "\n" };
-        let was = baseline.filter(|was| was.head == self.head && was.open == self.open);
+        let old_tree =
+            baseline.filter(|old_tree| old_tree.head == self.head && old_tree.open == self.open);
         if let ('(', [(None, inner)]) = (open, &self.children[..]) {
-            let old = was.and_then(|was| was.child(None, 0));
+            let old = old_tree.and_then(|old_tree| old_tree.child(None, 0));
             return format!("{}({})\n", self.head, inner.render(old, indent).trim_end());
         }
         if indent > 2 * DEEP_INDENT {
@@ -128,10 +133,10 @@ impl DebugTree {
         let shown = if is_struct { self.children.len() } else { limit.min(self.children.len()) };
         for (index, (key, value)) in self.children[..shown].iter().enumerate() {
             let label = key.as_ref().map_or(String::new(), |key| format!("{}: ", key.to_line()));
-            let old = was.and_then(|was| was.child(key.as_ref(), index));
+            let old = old_tree.and_then(|old_tree| old_tree.child(key.as_ref(), index));
             let is_unchanged = old == Some(value);
             let text = match is_unchanged && value.to_line().chars().count() > SHORT_VALUE_LEN {
-                true => "(as at first)\n".to_string(),
+                true => "(unchanged)\n".to_string(),
                 false => value.render(old, indent + 2),
             };
             out.push_str(&format!("{margin}{label}{text}"));

@@ -67,7 +67,7 @@ fn the_chain_leads_from_the_fault_to_the_violation() {
 }
 
 #[test]
-fn the_critical_fault_is_the_one_without_which_it_holds() {
+fn the_critical_fault_is_the_one_without_which_it_passes() {
     let setup = setup();
     let outcome = setup.clone().run();
     let invariant = outcome.violations().first().expect("it fails").invariant();
@@ -124,7 +124,7 @@ fn the_state_of_a_process_is_shown_at_any_moment() {
     let setup = setup();
     let at = |ms: u64| Instant(ms * 1_000_000);
     let text = state(&setup, at(5_000), "worker-1").expect("there is one").expect("it is up");
-    assert!(text.starts_with("Worker(") && text.contains("(as at first)"), "{text}");
+    assert!(text.starts_with("Worker(") && text.contains("(unchanged)"), "{text}");
     assert!(text.lines().count() < 1_200, "{} lines", text.lines().count());
     let crashed = setup.clone().run().plan.faults[1].resolved.clone().expect("it struck").target;
     assert_eq!(state(&setup, at(5_510), &crashed).expect("there is one"), None, "it is down");
@@ -145,7 +145,7 @@ fn what_debug_writes_is_read_and_cut() {
     assert!(shown.contains("(12 more)"), "{shown}");
     let baseline = DebugTree::parse(&format!("A {{ old: {long:?}, n: 1 }}"));
     let now = DebugTree::parse(&format!("A {{ old: {long:?}, n: 2 }}"));
-    assert_eq!(now.render(Some(&baseline), 0), "A {\n  old: (as at first)\n  n: 2\n}\n");
+    assert_eq!(now.render(Some(&baseline), 0), "A {\n  old: (unchanged)\n  n: 2\n}\n");
     for odd in ["", "(", "}", "[1, ", "a: b: c", "\"", "a }, b"] {
         DebugTree::parse(odd);
     }

@@ -1,4 +1,4 @@
-//! The lasting waits of the tasks of a job that stands still.
+//! Explains a stall, by finding what each task has been waiting for without interruption.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,14 +7,14 @@ use stormglass_cluster::observation::wait::Wait;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::{Instant, Span};
 
-/// A prime, so that the samples do not keep step with a periodic timer.
+/// Number of samples. It is prime, to avoid aliasing with periodic timers.
 const SAMPLES: u64 = 1_999;
-/// Time from which a wait is not taken for normal work.
+/// Minimum duration of a wait that does not count as normal work.
 const MIN_WAIT: Span = Span::secs(1);
 
-/// Repeats a run. Returns each wait that all samples have had from some time until `end`, with that
-/// time. The oldest is first.
-pub fn lasting_until(setup: &Setup, end: Instant) -> Vec<(Instant, TaskId, Wait)> {
+/// Repeats a run, and returns each wait that lasts without interruption until `end`, with its start
+/// time. The oldest comes first.
+pub fn unbroken_until(setup: &Setup, end: Instant) -> Vec<(Instant, TaskId, Wait)> {
     let mut run = super::unrecorded(setup.clone());
     let log = setup.read_input();
     let mut began = BTreeMap::<(TaskId, Wait), Instant>::new();
@@ -28,12 +28,13 @@ pub fn lasting_until(setup: &Setup, end: Instant) -> Vec<(Instant, TaskId, Wait)
             }
             _ => true,
         });
+        // A wait keeps its start time only if every sample since then has shown it.
         began = waits.map(|wait| (wait, began.get(&wait).copied().unwrap_or(now))).collect();
     }
     began.retain(|_, at| end.since(*at) >= MIN_WAIT);
     let mut waits = Vec::from_iter(began.into_iter().map(|((task, wait), at)| (at, task, wait)));
     waits.sort_unstable();
-    // One fetch is for all partitions of a task.
+    // One fetch is for all partitions of a task, so keep only the oldest per task.
     let mut fetching = BTreeSet::new();
     waits.retain(|(_, task, wait)| !matches!(wait, Wait::Fetch { .. }) || fetching.insert(*task));
     waits

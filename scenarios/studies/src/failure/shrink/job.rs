@@ -7,7 +7,8 @@ use stormglass_verdict::finding::Finding;
 
 use super::{Candidate, Shrinker};
 
-/// The keys that hold a generated job, each with the text that ends a part of it.
+/// The keys that hold a generated job, each with the separator at which its text is split into
+/// removable parts: SQL statements, or `WHEN` clauses. A list needs no separator.
 const PARTS: [(&str, &str); 3] = [
     ("topology.settings.components", ""),
     ("scripts.generated-job", ";\n"),
@@ -60,6 +61,7 @@ impl Shrinker<'_> {
                 let Some(value) = smaller(&self.search.best, index) else { return };
                 let mut next = self.search.best.clone();
                 next.text.set(path, value);
+                // Also remove the settings that refer to the removed part.
                 while let Some(orphan) = self.refused_key(&next) {
                     next.text.remove(&orphan);
                 }
@@ -81,7 +83,7 @@ impl Shrinker<'_> {
         self.search.failure.required_finding = None;
     }
 
-    /// Returns a key that is refused because it names a removed part.
+    /// Returns a key that is invalid because it names a removed part.
     fn refused_key(&self, candidate: &Candidate) -> Option<String> {
         // Only the errors of a parsed text have a line.
         let scenario = Scenario::parse(&candidate.text.to_toml(), self.search.failure.source);

@@ -1,5 +1,8 @@
-//! Shrink passes that remove list elements: faults, forks, rare events, operations, planted bugs
+//! Shrink passes that remove list elements: faults, forks, buggify points, operations, planted bugs
 //! and settings.
+//!
+//! Each pass derives candidates from `search.best`, the smallest case so far, and accepts the first
+//! one that still fails. A fork changes the random draws of a run from a given time on.
 
 use stormglass_format::host::JOB_TABLE;
 use stormglass_format::scenario::Operation;
@@ -15,6 +18,7 @@ const LAST_FAULT_COUNTS: [usize; 4] = [1, 2, 3, 5];
 
 /// Forks are tried only while the plan has more faults than this.
 const FEW_FAULTS: usize = 3;
+/// Number of different forks that are tried in place of each fault.
 const FORKS_PER_FAULT: u64 = 32;
 
 /// Settings that are never removed, because they define the claim under test or are left to
@@ -59,6 +63,8 @@ const ATOMIC_TABLES: [&str; 3] = ["input.burst", "checkpoint.adaptive", "queries
 
 /// Returns the candidates in which the operation at `index`, if it is an upgrade, has one key less.
 fn with_simpler_upgrade(best: &Candidate, index: usize) -> Vec<Candidate> {
+    // Numbers 0 to 4 reset one key of the upgrade each. Higher ones remove one entry of
+    // `parallelism`, until none is left.
     let without = |key: usize| {
         let mut next = best.clone();
         let Operation::Upgrade { stop, from, job_id, downtime, parallelism, .. } =
@@ -169,8 +175,8 @@ impl Shrinker<'_> {
                     .iter()
                     .any(|key| is_within(path, &format!("{}.{key}", topic.key)))
             };
-            // `phases.lull` is the recovery deadline that the progress invariant checks.
-            let mut protected = PROTECTED_KEYS.iter().chain(progress.then_some(&"phases.lull"));
+            // `phases.recovery` is the recovery deadline that the progress invariant checks.
+            let mut protected = PROTECTED_KEYS.iter().chain(progress.then_some(&"phases.recovery"));
             protected.any(|kept| is_within(path, kept)) || topics.iter().any(is_topic_key)
         };
         let removal_unit = |path: String| {

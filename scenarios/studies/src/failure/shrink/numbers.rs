@@ -1,4 +1,7 @@
 //! Shrink passes that lower counts: records, machines and tasks.
+//!
+//! Each pass derives candidates from `search.best`, the smallest case so far, and accepts the first
+//! one that still fails. A topic's `keep` setting lists the numbers of the records that arrive.
 
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{InputSource, Role, Target};
@@ -22,6 +25,7 @@ const MAX_PARTS: usize = 32;
 /// Rates, in percent, at which the last few records are also tried. A record can seem necessary
 /// only because it shifts the others against a checkpoint or a fault.
 const NEAR_RATES: [u64; 2] = [97, 103];
+/// `NEAR_RATES` are tried once at most this many records remain.
 const LAST_RECORDS: usize = 4;
 
 /// One topic of the best candidate's input.
@@ -43,7 +47,8 @@ impl Shrinker<'_> {
     /// rate.
     pub(super) fn shrink_records(&mut self) {
         for topic in self.whole_topics() {
-            // With `keep`, a job reads a copy of another's topic, whose first records can differ.
+            // With `keep`, a job reads a copy of the topic that another job publishes. The first
+            // records of that copy can differ, so check that it still fails.
             let mut copied = self.search.best.clone();
             copied.text.set(&format!("{}.keep", topic.key), topic.kept.write());
             if topic.rate.is_none() && self.search.accept_first(vec![copied]).is_some() {
@@ -79,13 +84,16 @@ impl Shrinker<'_> {
                     let mut rest = kept.clone();
                     rest.drain(start..kept.len().min(start + size));
                     let series = rest.chunk_by(|number, next| number + 1 == *next);
-                    let ranges = Vec::from_iter(
-                        series.map(|all| Between { min: all[0], max: all[all.len() - 1] }),
-                    );
+                    let ranges = Vec::from_iter(series.map(|consecutive| Between {
+                        min: consecutive[0],
+                        max: consecutive[consecutive.len() - 1],
+                    }));
                     let mut next = self.search.best.clone();
                     next.text.set(&format!("{}.keep", topic.key), ranges.write());
                     let mut candidates = vec![next.clone()];
-                    if let Some(rate) = topic.rate.filter(|_| rest.len() <= LAST_RECORDS) {
+                    if let Some(rate) = topic.rate
+                        && rest.len() <= LAST_RECORDS
+                    {
                         for percent in NEAR_RATES {
                             let near = Rate { records: rate.records * percent / 100, ..rate };
                             next.text.set(&format!("{}.rate", topic.key), near.print());
@@ -125,14 +133,17 @@ impl Shrinker<'_> {
             let Some(&at) = times.get(number) else { return };
             let before = number.checked_sub(1).map_or(Instant::ZERO, |previous| times[previous]);
             let topics = self.whole_topics();
+            // Move this and all later events earlier, and drop as many records as arrive in the
+            // time saved.
             let candidates = GAPS.iter().filter_map(|gap| {
-                let by = at.since(before).as_nanos().checked_sub(gap.as_nanos())?;
-                let by = Some(Span::nanos(by)).filter(|by| *by >= Span::millis(500))?;
+                let time_saved = at.since(before).as_nanos().checked_sub(gap.as_nanos())?;
+                let time_saved = Some(Span::nanos(time_saved))
+                    .filter(|time_saved| *time_saved >= Span::millis(500))?;
                 let mut next = self.search.best.clone();
-                next.shift_earlier(at, by);
+                next.shift_earlier(at, time_saved);
                 for topic in &topics {
                     let Some(rate) = topic.rate else { continue };
-                    let records = u128::from(rate.records) * u128::from(by.as_nanos());
+                    let records = u128::from(rate.records) * u128::from(time_saved.as_nanos());
                     let skipped = records / u128::from(rate.per.as_nanos());
                     let left = topic.records.saturating_sub(u64::try_from(skipped).ok()?).max(1);
                     next.text.set(&topic.count_key, left);
@@ -258,8 +269,9 @@ impl Shrinker<'_> {
                 let topic_logs = logs.by_ref().take(partitions.into());
                 let records = topic_logs.map(|log| log.origin().len()).sum::<u64>();
                 let scale = input.source.file().map_or(setup.scenario.effective_scale(), |_| 1);
-                let all = Between { min: 1, max: records as u32 };
-                let kept = if input.keep.is_empty() { vec![all] } else { input.keep.clone() };
+                let all_records = Between { min: 1, max: records as u32 };
+                let kept =
+                    if input.keep.is_empty() { vec![all_records] } else { input.keep.clone() };
                 Topic { key, count_key, kept, records: records * scale, partitions, rate }
             })
             .collect()

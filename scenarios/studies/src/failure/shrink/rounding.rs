@@ -50,7 +50,8 @@ impl Shrinker<'_> {
     fn round_quantities(&mut self, is_selected: &dyn Fn(usize) -> bool) {
         let rounded_with = |mut rounding: Rounding| {
             let mut next = self.search.best.clone();
-            let chosen = next.plan.faults.iter_mut().enumerate().filter(|(at, _)| is_selected(*at));
+            let chosen =
+                next.plan.faults.iter_mut().enumerate().filter(|(index, _)| is_selected(*index));
             for (_, fault) in chosen {
                 if !fault.action.is_permanent() || rounding.max_duration != NO_LIMIT {
                     fault.action = fault.action.map(None, &mut rounding);

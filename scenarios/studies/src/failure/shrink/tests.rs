@@ -48,7 +48,7 @@ fn medium_every_scenario_of_the_catalog_can_be_written_as_its_seed_has_it() {
             let again = Scenario::parse(&text, "again.toml");
             let again = again.unwrap_or_else(|problem| panic!("{name}: {problem}\n{text}"));
             let mut expected = drawn;
-            (expected.summary, expected.rare_events.0) = (String::new(), 0);
+            (expected.summary, expected.buggify.0) = (String::new(), 0);
             expected.faults.clear();
             expected.chaos.clear();
             expected.drew.clear();

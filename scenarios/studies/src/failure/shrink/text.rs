@@ -7,8 +7,7 @@ use stormglass_sim::settings::{SettingsTree, TreeNode};
 const LEADING_KEYS: [&str; 5] = ["name", "guarantee", "topology", "input", "cluster"];
 /// Keys that are dropped: the summary, and those whose random draws are already fixed in the plan
 /// and the settings.
-const DROPPED_KEYS: [&str; 6] =
-    ["summary", "fault", "chaos", "draw", "rare-events", "unusual-settings"];
+const DROPPED_KEYS: [&str; 6] = ["summary", "fault", "chaos", "draw", "buggify", "random-knobs"];
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ScenarioKeys(pub(super) TreeNode);

@@ -48,7 +48,7 @@ fn keys_move_together_and_lists_may_hold_lists() {
 }
 
 #[test]
-fn mistakes_are_answered_with_a_remedy() {
+fn errors_are_reported_with_a_remedy() {
     for (text, expected) in [
         ("checkpoint.interval", "no `=`"),
         ("=1s", "a key is empty"),
@@ -56,11 +56,11 @@ fn mistakes_are_answered_with_a_remedy() {
         ("a=500ms..60s", "write 500ms..60s:log12 for twelve"),
         ("a=500ms..60s:12", "write log or lin and a number from 2 to 1000"),
         ("a=500ms..60s:log1", "such as 500ms..60s:log12"),
-        ("a=500ms..60MB:log3", "not a range of one unit"),
+        ("a=500ms..60MB:log3", "need matching units"),
         ("a=60s..500ms:log3", "ends before it begins"),
         ("a=0s..5s:log3", "or write 0s..5s:lin3"),
         ("a=0.001..0.003:lin9", "only 3 different values"),
-        ("a=1s,2s,1s", "`1s` is there twice"),
+        ("a=1s,2s,1s", "`1s` is listed twice"),
     ] {
         assert!(error_text(text).contains(expected), "{text}: {}", error_text(text));
     }

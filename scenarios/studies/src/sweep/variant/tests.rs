@@ -11,7 +11,7 @@ fn variant(name: &str, settings: &[&str], mechanism: RecoveryMechanism) -> Resul
 }
 
 #[test]
-fn a_mechanism_is_judged_by_the_strongest_guarantee_that_it_can_keep() {
+fn a_mechanism_is_checked_against_the_strongest_guarantee_that_it_can_keep() {
     use Guarantee::{AtLeastOnce, ExactlyOnce};
     use RecoveryMechanism::{Checkpoints, StatefulBolts};
     let plain = ["topology.sinks.publish=plain", "guarantee=at-least-once"];

@@ -1,5 +1,8 @@
-//! Events that are dense in hard inputs: few keys and values, nulls, duplicates, and times at or
-//! next to a multiple of [`STEP`]. They hit the edges of each span that is such a multiple.
+//! Events that are dense in edge cases: few keys and values, nulls, duplicates, and timestamps at
+//! or next to a multiple of [`STEP`]. They hit the boundaries of every window or interval whose
+//! length is such a multiple.
+//!
+//! Each event is a pure function of the seed and a `Root`, the partition and offset of its record.
 
 use stormglass_api::ids::Root;
 use stormglass_sim::draw::{Draw, RandomStream};
@@ -12,15 +15,18 @@ const MIN: i64 = i32::MIN as i64;
 /// The keys `n` and `-n - 1` have the same hash code as Java's `Long`.
 const KEYS: &[i64] = &[0, 0, 0, 0, 0, 0, -1, -1, -1, 1, 1, 1, 2, 2, MAX, MIN];
 const VALUES: &[i64] = &[0, 0, 1, 1, 2, 2, 3, 4, 5, 5, 6, 7, 7, 8, 9, 9, -1, MAX, MIN];
-/// The first time of all topics of a seed. Division rounds the other way before 1970.
+/// Start times, of which a seed uses one for all its topics. Before 1970, integer division rounds
+/// the other way.
 const ORIGINS: &[i64] = &[10_000, 10_000, 10_000, -2_000];
 /// Milliseconds, all less than [`super::DISORDER`].
 const ALLOWED_DELAYS: &[i64] = &[0, 0, 0, 0, 100, 200, 400];
-/// Milliseconds. The watermark lags a little more than [`super::DISORDER`].
+/// Delays in milliseconds, some of which make a record late. The watermark lags by slightly more
+/// than [`super::DISORDER`].
 const LATE_DELAYS: &[i64] = &[0, 0, 0, 0, 0, 0, 100, 300, 500, 500, 600, 600, 700, 800, 900, 1_500];
 /// Number of consecutive change events that can concern the same row.
 const EPISODE: u64 = 8;
 
+/// The mix of edge cases in a stream of events.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Grid {
     /// Rising times.
@@ -49,27 +55,27 @@ struct RowChange {
     after: Option<GridEvent>,
 }
 
-fn pick<T: Copy>(random: &mut RandomStream, all: &[T]) -> T {
-    all[random.below(all.len() as u64) as usize]
+fn pick<T: Copy>(random: &mut RandomStream, choices: &[T]) -> T {
+    choices[random.below(choices.len() as u64) as usize]
 }
 
 impl Grid {
     /// Returns a record `key,value,time`. A null is an empty field.
-    pub(super) fn csv(self, seed: u64, at: Root) -> String {
-        let GridEvent { key, value, time } = self.event(seed, at);
+    pub(super) fn csv(self, seed: u64, position: Root) -> String {
+        let GridEvent { key, value, time } = self.event(seed, position);
         format!("{},{},{}", text_or(key, ""), text_or(value, ""), timestamp(time))
     }
 
-    fn random(self, seed: u64, purpose: &str, at: Root) -> RandomStream {
-        RandomStream::new(seed, &[fingerprint(purpose.as_bytes()), self as u64, at.0])
+    fn random(self, seed: u64, purpose: &str, position: Root) -> RandomStream {
+        RandomStream::new(seed, &[fingerprint(purpose.as_bytes()), self as u64, position.0])
     }
 
-    fn event(self, seed: u64, at: Root) -> GridEvent {
-        let may_repeat = self != Grid::Sequence && at.offset() > 0;
-        if may_repeat && self.random(seed, "duplicate", at).below(8) == 0 {
-            return self.event(seed, Root::new(at.partition(), at.offset() - 1));
+    fn event(self, seed: u64, position: Root) -> GridEvent {
+        let may_repeat = self != Grid::Sequence && position.offset() > 0;
+        if may_repeat && self.random(seed, "duplicate", position).below(8) == 0 {
+            return self.event(seed, Root::new(position.partition(), position.offset() - 1));
         }
-        let random = &mut self.random(seed, "fields", at);
+        let random = &mut self.random(seed, "fields", position);
         let fields = match self {
             Grid::ManyKeys => {
                 [(random.below(2) * random.below(90)) as i64, random.below(200) as i64]
@@ -78,28 +84,30 @@ impl Grid {
         };
         let has_nulls = matches!(self, Grid::Nulls | Grid::Late);
         let [key, value] = fields.map(|field| (!has_nulls || random.below(6) > 0).then_some(field));
-        GridEvent { key, value, time: self.time(seed, at) }
+        GridEvent { key, value, time: self.time(seed, position) }
     }
 
-    fn time(self, seed: u64, at: Root) -> i64 {
+    fn time(self, seed: u64, position: Root) -> i64 {
         let origin = pick(&mut RandomStream::new(seed, &[fingerprint(b"origin")]), ORIGINS);
-        let random = &mut self.random(seed, "time", at);
+        let random = &mut self.random(seed, "time", position);
         let delay = match self {
             Grid::Sequence => 0,
             Grid::Late => pick(random, LATE_DELAYS),
             Grid::Ties | Grid::Nulls | Grid::ManyKeys => pick(random, ALLOWED_DELAYS),
         };
-        origin + (self.steps(seed, at) * STEP) as i64 - delay + pick::<i64>(random, &[-1, 0, 0, 1])
+        origin + (self.steps(seed, position) * STEP) as i64 - delay
+            + pick::<i64>(random, &[-1, 0, 0, 1])
     }
 
-    /// Returns the steps since the origin. Up to four records share one, and a pause follows them.
-    fn steps(self, seed: u64, at: Root) -> u64 {
-        let block = Root::new(at.partition(), at.offset() / 4);
+    /// Returns the number of steps since the start time. Up to four records share a step, and a
+    /// pause follows them.
+    fn steps(self, seed: u64, position: Root) -> u64 {
+        let block = Root::new(position.partition(), position.offset() / 4);
         let sharing: u64 = match self {
             Grid::Sequence => 1,
             _ => pick(&mut self.random(seed, "ties", block), &[1, 1, 2, 4]),
         };
-        at.offset() / sharing * sharing
+        position.offset() / sharing * sharing
     }
 }
 
@@ -112,11 +120,11 @@ fn object(GridEvent { key, value, time }: GridEvent) -> String {
     format!(r#"{{"k":{k},"v":{v},"ts":"{}"}}"#, timestamp(time))
 }
 
-/// Returns an object. Every third has numbers in strings, no nulls but missing fields, and a field
-/// that no table has.
-pub(super) fn json(seed: u64, at: Root) -> String {
-    let event = Grid::Nulls.event(seed, at);
-    if !at.offset().is_multiple_of(3) {
+/// Returns a JSON object. Every third one has numbers in strings, missing fields instead of nulls,
+/// and a field that no table has.
+pub(super) fn json(seed: u64, position: Root) -> String {
+    let event = Grid::Nulls.event(seed, position);
+    if !position.offset().is_multiple_of(3) {
         return object(event);
     }
     let member = |name: &str, field: Option<i64>| {
@@ -127,8 +135,8 @@ pub(super) fn json(seed: u64, at: Root) -> String {
 }
 
 /// Returns a change event of Debezium.
-pub(super) fn debezium(seed: u64, at: Root) -> String {
-    let RowChange { before, after } = row_change(seed, at);
+pub(super) fn debezium(seed: u64, position: Root) -> String {
+    let RowChange { before, after } = row_change(seed, position);
     let op = match (before, after) {
         (None, None) => return "null".into(),
         (None, Some(_)) => "c",
@@ -139,19 +147,21 @@ pub(super) fn debezium(seed: u64, at: Root) -> String {
     format!(r#"{{"before":{before},"after":{after},"op":"{op}"}}"#)
 }
 
-/// Replays the episode of a change, so that only a live row is retracted.
-fn row_change(seed: u64, at: Root) -> RowChange {
+/// Returns the change at a position. It recomputes the earlier changes of the same `EPISODE`, so
+/// that only a live row is retracted.
+fn row_change(seed: u64, position: Root) -> RowChange {
     let (mut live, mut change) = (Vec::new(), RowChange::default());
-    for offset in at.offset() / EPISODE * EPISODE..=at.offset() {
-        change = next_change(seed, Root::new(at.partition(), offset), &mut live);
+    for offset in position.offset() / EPISODE * EPISODE..=position.offset() {
+        change = next_change(seed, Root::new(position.partition(), offset), &mut live);
         live.extend(change.after);
     }
     change
 }
 
 /// Draws a change, and removes the row that it retracts from `live`.
-fn next_change(seed: u64, at: Root, live: &mut Vec<GridEvent>) -> RowChange {
-    let (new, random) = (Grid::Nulls.event(seed, at), &mut Grid::Nulls.random(seed, "change", at));
+fn next_change(seed: u64, position: Root, live: &mut Vec<GridEvent>) -> RowChange {
+    let (new, random) =
+        (Grid::Nulls.event(seed, position), &mut Grid::Nulls.random(seed, "change", position));
     if random.below(20) == 0 {
         return RowChange::default();
     }

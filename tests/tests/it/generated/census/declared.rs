@@ -1,4 +1,4 @@
-//! The entries of the census.
+//! The entries of the census: the declared features that generated jobs must cover.
 
 /// A key, value, option, construct or fault that the product declares.
 pub(crate) struct Declared {

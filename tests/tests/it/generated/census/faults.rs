@@ -1,5 +1,5 @@
-//! The actions with their keys and named values, the keys of faults and triggers, the events and
-//! phases, and the generators of chaos with their keys.
+//! The census of faults: actions with their keys and enum values, the keys of faults and triggers,
+//! events and phases, and chaos generators with their keys.
 
 use std::collections::BTreeSet;
 

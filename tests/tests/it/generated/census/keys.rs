@@ -1,5 +1,5 @@
-//! The keys of scenarios and their named values. The keys of a struct count once, wherever it is
-//! used. A key counts as drawn only with another value than its default.
+//! The census of scenario keys and their enum values. The keys of a struct count once, wherever it
+//! is used. A key counts as drawn only with a non-default value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -66,9 +66,12 @@ pub(super) fn drawn(job: &GeneratedJob, scenario: &Scenario) -> BTreeSet<String>
     // `generate` is a key of the scenarios that generate this job.
     let generate = KEYS.iter().find(|key| key.key == "generate").unwrap();
     let kinds = job.features.iter().filter(|(dimension, _)| *dimension == "job");
-    let life = job.features.get(&("life", "several deployments")).map(|_| JobKind::Life.name());
+    let lifecycle =
+        job.features.get(&("life", "several deployments")).map(|_| JobKind::Lifecycle.name());
     let tiny = job.features.get(&("sizes", "independent")).map(|_| JobKind::Tiny.name());
-    for kind in kinds.map(|(_, kind)| *kind).chain([JobKind::Any.name()]).chain(life).chain(tiny) {
+    for kind in
+        kinds.map(|(_, kind)| *kind).chain([JobKind::Any.name()]).chain(lifecycle).chain(tiny)
+    {
         names.extend([generate.id.clone(), value_name(generate, kind)]);
     }
     names
@@ -91,7 +94,7 @@ fn collect(keys: &[KeyDeclaration], table: &TreeNode, names: &mut BTreeSet<Strin
     }
 }
 
-/// Returns the named value that a table has if it lacks the key.
+/// Returns the enum value that applies if the key is absent.
 fn default_name(key: &KeyDeclaration) -> Option<String> {
     let is_exempt = key.exemption.as_ref().is_some_and(|exemption| exemption.names.is_empty());
     let name = key.default.as_ref().filter(|name| !is_exempt && key.names.contains(name))?;

@@ -1,5 +1,5 @@
-//! The operators of the Rust API and their options, read from its source: each constructor, builder
-//! method and variant of an enum. A built topology shows which of them a job has.
+//! The census of the Rust API's operators and their options, read from its source: each
+//! constructor, builder method and enum variant. A built topology shows which of them a job uses.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -136,7 +136,9 @@ impl UsedOptions {
     }
 
     fn add_if(&mut self, name: &str, is_used: bool) {
-        self.0.extend(is_used.then(|| name.to_string()));
+        if is_used {
+            self.0.insert(name.to_string());
+        }
     }
 
     fn add_variant<T: Debug>(&mut self, value: &T) {
@@ -229,8 +231,12 @@ impl UsedOptions {
         self.add_variant(assigner);
         self.add_variant(trigger);
         self.add_variant(domain);
-        evictor.iter().for_each(|evictor| self.add_variant(evictor));
-        aggregate.built_in().iter().for_each(|function| self.add_variant(function));
+        if let Some(evictor) = evictor {
+            self.add_variant(evictor);
+        }
+        if let Some(function) = &aggregate.built_in() {
+            self.add_variant(function);
+        }
         self.add_if("Window::purging", *is_purging);
         self.add_if("Window::evictor", evictor.is_some());
         self.add_if("Window::lateness", *lateness > 0);

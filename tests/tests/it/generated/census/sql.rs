@@ -80,7 +80,8 @@ impl PublicType {
     fn add_fields(&mut self, owner: &syn::Ident, fields: &Fields, text: &str) {
         for field in fields {
             let ty = &text[field.ty.span().byte_range()];
-            self.mentions.extend(ty.split(|it: char| !it.is_alphanumeric()).map(String::from));
+            self.mentions
+                .extend(ty.split(|letter: char| !letter.is_alphanumeric()).map(String::from));
             if let Some(name) = &field.ident
                 && (ty == "bool" || ty.starts_with("Option<"))
             {
@@ -154,9 +155,12 @@ pub(super) fn drawn(_: &GeneratedJob, scenario: &Scenario) -> BTreeSet<String> {
         return BTreeSet::new();
     };
     let parsed = stormglass_sql_syntax::parse(text, None, &[]);
-    let syntax = format!("{:?}", Vec::from_iter(parsed.iter().flat_map(|it| &it.statement)));
+    let syntax =
+        format!("{:?}", Vec::from_iter(parsed.iter().flat_map(|parsed| &parsed.statement)));
     let mut names = constructs_in(&syntax, SYNTAX);
-    names.extend(parsed.iter().flat_map(|it| &it.hints).map(|hint| format!("hint {}", hint.name)));
+    names.extend(
+        parsed.iter().flat_map(|parsed| &parsed.hints).map(|hint| format!("hint {}", hint.name)),
+    );
     let calls = syntax.split("FunctionCall { name: Ident { name: \"").skip(1);
     let functions = calls.filter_map(|call| function_names(call, text)).flatten();
     names.extend(functions.map(|name| format!("function {}", name.to_ascii_uppercase())));
@@ -176,7 +180,7 @@ fn function_names<'a>(debug_text: &'a str, sql: &'a str) -> Option<[&'a str; 2]>
 fn planned_constructs(scenario: &Scenario) -> BTreeSet<String> {
     let topology = scenario.topology(&Registry::default()).unwrap();
     let (mut bolts, mut spouts, mut key_types) = (Vec::new(), Vec::new(), Vec::new());
-    for definition in topology.components().iter().filter_map(|it| it.definition()) {
+    for definition in topology.components().iter().filter_map(|component| component.definition()) {
         spouts.push(definition.downcast_ref::<SpoutDefinition>());
         let Some(bolt) = definition.downcast_ref::<BoltDefinition>() else { continue };
         if let SqlOperator::GroupAggregate(group) = &bolt.operator.kind {
@@ -198,7 +202,9 @@ fn options_of(script: &Script) -> Vec<String> {
         names.extend(table.options.iter().map(|option| format!("table option {}", option.key)));
         for format in table.format.iter().chain(&table.key_format) {
             names.push(format!("format {}", format.name));
-            names.extend(table.format_options(format).map(|(it, _)| format!("format option {it}")));
+            names.extend(
+                table.format_options(format).map(|(option, _)| format!("format option {option}")),
+            );
         }
     }
     names
@@ -234,8 +240,12 @@ fn declarations_and_values_name_constructs_alike() {
     let declared = PublicTypes::read([Source::new("a.rs", text)].iter()).below("Top", PLAN);
     let value = r#"Top { kind: Fast { text: "Slow(" }, is_new: true, zone: None }"#;
     let drawn = constructs_in(value, PLAN);
-    let missing = declared.iter().filter(|it| it.exemption.is_none() && !drawn.contains(&it.name));
-    assert_eq!(Vec::from_iter(missing.map(|it| it.name.as_str())), ["plan Top.zone", "plan Slow("]);
+    let missing =
+        declared.iter().filter(|item| item.exemption.is_none() && !drawn.contains(&item.name));
+    assert_eq!(
+        Vec::from_iter(missing.map(|item| item.name.as_str())),
+        ["plan Top.zone", "plan Slow("]
+    );
 }
 
 fn run_recorded(job: RecordedScript, edit: impl Fn(String) -> String) -> Result<u64, JobFailure> {
@@ -261,10 +271,10 @@ fn medium_recorded_jobs_write_their_records() {
 }
 
 #[test]
-fn another_encoding_or_a_missing_record_breaks_a_recorded_job() {
+fn another_encoding_or_a_missing_record_fails_a_recorded_job() {
     let job = RecordedScript::all().find(|job| job.name == "csv-with-comments-and-tabs").unwrap();
     for (from, to) in [(r"'\t'", "'|'"), ("FROM given", "FROM given WHERE id > 1")] {
         let verdict = run_recorded(job, |script| script.replace(from, to));
-        assert!(matches!(verdict, Err(JobFailure::Broken(_))), "{to}: {verdict:?}");
+        assert!(matches!(verdict, Err(JobFailure::Failed(_))), "{to}: {verdict:?}");
     }
 }

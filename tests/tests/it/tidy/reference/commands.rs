@@ -1,4 +1,4 @@
-//! The help as a page of the guide.
+//! Renders the command-line help as a page of the guide.
 
 use clap::{Arg, Command};
 use stormglass::cli::{HELP, usage};
@@ -70,7 +70,9 @@ fn argument_row(argument: &Arg) -> [String; 2] {
     if argument.get_action().takes_values() {
         let values = argument.get_possible_values();
         let names = code_list(values.iter().map(|value| value.get_name()));
-        meaning.extend((!values.is_empty()).then(|| format!("Values: {names}.")));
+        if !values.is_empty() {
+            meaning.push(format!("Values: {names}."));
+        }
         let default = argument.get_default_values().first();
         meaning.extend(default.map(|value| format!("Default: `{}`.", value.to_string_lossy())));
     }

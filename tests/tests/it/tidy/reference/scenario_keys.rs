@@ -1,11 +1,12 @@
-//! The keys of scenarios, from their JSON schema: one section per table of TOML.
+//! Renders the scenario keys from their JSON schema, with one section per TOML table.
 
 use serde_json::Value as Json;
 
 use super::markdown::{code, code_list, escaped, paragraph, table};
 
 const FAULT_KEYS: [&str; 2] = ["fault", "chaos"];
-/// A table with more keys refers to an earlier one that has the same.
+/// A table with more keys than this links to an earlier table with the same keys instead of
+/// repeating them.
 const MAX_REPEATED_KEYS: usize = 5;
 
 pub(super) fn without_faults(mut schema: Json) -> String {
@@ -68,7 +69,7 @@ impl<'a> KeySections<'a> {
         match self.listed.iter().find(|earlier| earlier.keys == keys) {
             Some(earlier) if keys_of(schema).count() > MAX_REPEATED_KEYS => {
                 let link = link(&earlier.title, &earlier.title);
-                self.text += &format!("The keys are those of\n{link}.\n\n");
+                self.text += &format!("The keys are the same as in\n{link}.\n\n");
             }
             _ => {
                 self.listed.push(ListedTable { title, keys });
@@ -95,14 +96,14 @@ impl<'a> KeySections<'a> {
     }
 }
 
-/// Returns the keys of a table, without those that the schema only admits.
+/// Returns the keys of a table, without the empty schemas that merely permit a key.
 fn keys_of(schema: &Json) -> impl Iterator<Item = (&str, &Json)> {
     let keys = schema["properties"].as_object().into_iter().flatten();
     keys.filter(|(_, value)| value.as_object().is_some_and(|rules| !rules.is_empty()))
         .map(|(key, value)| (key.as_str(), value))
 }
 
-/// Returns the table with known keys that a value is or consists of.
+/// Returns the schema of the table that a value is, or that its elements are.
 fn entry_of(schema: &Json) -> Option<&Json> {
     let candidates = [schema, &schema["items"], &schema["additionalProperties"]];
     candidates.into_iter().find(|entry| keys_of(entry).next().is_some())
@@ -151,7 +152,8 @@ fn value_row(key: &str, schema: &Json, parent: &Json) -> [String; 3] {
 
 /// Describes how a value is written.
 fn form(schema: &Json) -> String {
-    let takes_range = |part: &Json| part["pattern"].as_str().is_some_and(|it| it.contains(r"\.\."));
+    let takes_range =
+        |part: &Json| part["pattern"].as_str().is_some_and(|pattern| pattern.contains(r"\.\."));
     if let Some(choices) = schema["anyOf"].as_array() {
         let choice = |part| if takes_range(part) { "range".into() } else { form(part) };
         return Vec::from_iter(choices.iter().map(choice)).join(" or ");

@@ -1,4 +1,5 @@
-//! The supported SQL, from the planner's tables and from its answers to the examples of a page.
+//! Renders the reference of the supported SQL, from the planner's tables and from planning the
+//! examples on the page.
 
 use std::collections::BTreeSet;
 
@@ -34,9 +35,9 @@ pub(super) fn accepted(old: &str) -> Result<String, String> {
             plan(example).map_err(|error| format!("`{example}` is refused: {}", error.message))?;
         let has_note = |kind| script.notes().iter().any(|note| note.kind == kind);
         let result = if has_note(ScriptNoteKind::PassedOver) {
-            "passed over"
-        } else if has_note(ScriptNoteKind::StandIn) {
-            "stand-in"
+            "ignored"
+        } else if has_note(ScriptNoteKind::Stub) {
+            "stub"
         } else {
             "accepted"
         };
@@ -63,7 +64,8 @@ pub(super) fn types(old: &str) -> String {
     table(["written", "type"], first_cells(old).map(row))
 }
 
-/// Sorts Flink's functions. Those with a syntax or place of their own have an example in the page.
+/// Groups Flink's functions by kind. Those with special syntax or placement need an example on the
+/// page.
 pub(super) fn functions(page: &str) -> Result<String, String> {
     let is_separator = |letter: char| !letter.is_alphanumeric() && letter != '_';
     let shown = BTreeSet::from_iter(first_cells(page).flat_map(|sql| sql.split(is_separator)));
@@ -79,7 +81,7 @@ pub(super) fn functions(page: &str) -> Result<String, String> {
     let section =
         |title, names: Vec<&str>| format!("## {title}\n\n{}", paragraph(&code_list(names)));
     Ok(section("Scalar functions", scalars)
-        + &section("Aggregates and functions with OVER", aggregates)
+        + &section("Aggregate and OVER functions", aggregates)
         + "## Functions that are refused\n\n"
         + &table(["function", "reason"], built_in::REFUSED.iter().map(refusal)))
 }
@@ -106,7 +108,7 @@ pub(super) fn options_of_connectors() -> String {
             BTreeSet::from_iter(keys).into_iter().partition(|key| takes_effect(&sample, key));
         if !effective.is_empty() {
             text += &format!("### {}\n\n", code_list(names.iter().copied()));
-            text += &paragraph(&format!("**With effect:** {}.", code_list(effective)));
+            text += &paragraph(&format!("**Take effect:** {}.", code_list(effective)));
             text += &paragraph(&format!("**Also accepted:** {}.", code_list(others)));
         }
     }
@@ -123,7 +125,7 @@ pub(super) fn flink_options() -> String {
         let values = escaped(&option.values.expected()) + &default.unwrap_or_default();
         [code(option.key), values, effect(&option.effect)]
     };
-    table(["option", "value", "acts on"], OPTIONS.iter().map(row))
+    table(["option", "value", "affects"], OPTIONS.iter().map(row))
 }
 
 fn effect(effect: &Effect) -> String {
@@ -132,7 +134,7 @@ fn effect(effect: &Effect) -> String {
         Effect::RestartParameter(strategy) => format!("`restart-strategy.{strategy}`"),
         Effect::Insert(_) => "the inserts that follow".into(),
         Effect::Job(_) => "the whole job".into(),
-        Effect::Upgrade => "only the command `upgrade`".into(),
+        Effect::Upgrade => "only `review`".into(),
     }
 }
 
@@ -142,7 +144,7 @@ pub(super) fn unsimulated<Condition>(rules: &[OptionRule<Condition>]) -> String 
             OptionValues::All => "any".into(),
             OptionValues::Only(list) => code_list(list.split(' ')),
             OptionValues::AllBut(list) => format!("not {}", code_list(list.split(' '))),
-            OptionValues::Durations(_) => "durations with this effect".into(),
+            OptionValues::Durations(_) => "durations that cause the difference".into(),
         };
         [code_list(rule.keys.split(' ')), values, escaped(rule.difference)]
     };

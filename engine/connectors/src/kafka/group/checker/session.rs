@@ -1,4 +1,7 @@
-//! The session of one member: when it may end, and when it must.
+//! Checks one group member's session: when the coordinator may expire it, and when it must.
+//!
+//! A member is *late* once the coordinator may have removed it, and its session is *over* once the
+//! coordinator must have.
 
 use alloc::vec::Vec;
 
@@ -10,6 +13,7 @@ use crate::kafka::group::ConsumerGroupSettings;
 /// The coordinator counts whole milliseconds.
 const ROUNDING: Span = Span::millis(1);
 
+/// The coordinator's answer to a member's poll.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PollResult {
     pub(crate) lost: Vec<Partition>,
@@ -42,22 +46,26 @@ impl MemberSession {
         self.last_poll.generation
     }
 
+    /// Whether the coordinator may have removed the member by `now`.
     fn is_late(&self, now: Instant) -> bool {
-        // To join again takes up to two polls, for which a rebalance waits one interval.
+        // Rejoining takes up to two polls, and a rebalance waits one poll interval for them.
         self.was_late
             || now.since(self.heard_at) + ROUNDING > self.settings.session_timeout
             || (now.since(self.polled_at) + ROUNDING) * 2 > self.settings.max_poll_interval
     }
 
+    /// Whether the coordinator must have removed the member by `now`.
     pub(super) fn is_over(&self, now: Instant) -> bool {
         let is_silent = now.since(self.heard_at) > self.settings.session_timeout + ROUNDING;
         self.has_expired || is_silent && !self.last_poll.is_joining
     }
 
+    /// Whether the member owns `partition` and cannot have been removed.
     pub(super) fn is_entitled_to(&self, partition: Partition, now: Instant) -> bool {
         self.owned.contains(&partition) && !self.is_late(now)
     }
 
+    /// Records a message from the member, and remembers whether it came too late.
     pub(super) fn on_heard(&mut self, now: Instant) {
         let is_idle = now.since(self.polled_at) > self.settings.max_poll_interval + ROUNDING;
         self.has_expired = self.is_over(now) || is_idle;
@@ -81,7 +89,7 @@ impl MemberSession {
         }
         self.owned.retain(|partition| !result.revoked.contains(partition));
         if result.assigned.iter().any(|partition| self.owned.contains(partition)) {
-            return Err("got a partition that it had already");
+            return Err("received a partition that it already owned");
         }
         self.owned.extend(&result.assigned);
         Ok(())

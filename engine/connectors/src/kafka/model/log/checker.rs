@@ -1,4 +1,5 @@
-//! Invariants of a log. Readers do not notice most mistakes in segments, epochs and cleanup.
+//! Assertions on a partition log. Most bugs in segments, epochs and cleanup would be invisible to
+//! consumers.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -22,6 +23,7 @@ impl TopicLog {
         assert!(newest_start.max(self.active().base) <= self.end, "nothing begins after the end");
         let Some(last) = self.active().batches.last() else { return };
         assert!(last.last_offset < self.end, "a log has no batch after its end");
+        // The last batch must carry the epoch that was current at its offset.
         let covering = self.epochs.iter().rfind(|known| known.start <= last.base_offset);
         let epoch = covering.map_or(0, |known| known.epoch);
         assert_eq!(last.leader_epoch, epoch, "a log knows the epoch of each batch");
@@ -82,14 +84,14 @@ impl TopicLog {
         }
         let mut expected: Vec<u64> = latest.into_values().flatten().collect();
         expected.sort_unstable();
-        let mut kept: Vec<u64> = Vec::new();
+        let mut retained: Vec<u64> = Vec::new();
         for batch in cleaned.iter().flat_map(|segment| &segment.batches) {
             let records = batch.records();
-            kept.extend(records.iter().map(|stored| stored.offset));
+            retained.extend(records.iter().map(|stored| stored.offset));
             let has_tombstone = records.iter().any(|stored| stored.record.value.is_none());
             assert!(!has_tombstone || batch.delete_horizon.is_some(), "tombstones expire");
         }
-        kept.retain(|offset| *offset >= self.start);
-        assert!(kept == expected, "compaction keeps exactly the last record of each key");
+        retained.retain(|offset| *offset >= self.start);
+        assert!(retained == expected, "compaction keeps exactly the last record of each key");
     }
 }

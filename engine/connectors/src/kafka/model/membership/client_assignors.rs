@@ -1,5 +1,5 @@
-//! The classic protocol for real clients, whose leader assigns the partitions. The coordinator
-//! passes their subscriptions and assignments on as bytes.
+//! The classic group protocol for real Kafka clients, in which the group leader assigns the
+//! partitions. The coordinator relays subscriptions and assignments as opaque bytes.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,9 +15,12 @@ pub type MemberProtocol = (SmolStr, Arc<[u8]>);
 /// The answer to `JoinGroup`.
 #[derive(Clone, Debug)]
 pub struct GroupGeneration {
+    /// Generation id, which increases with each rebalance.
     pub number: u32,
+    /// Name of the assignor that the group has chosen.
     pub protocol: SmolStr,
-    /// Empty if the assignment is complete, so that no member must compute one.
+    /// Member id of the group leader; empty if the assignment is complete, so that no member must
+    /// compute one.
     pub leader: SmolStr,
     /// For the leader: the id, the instance id and the subscription of each member.
     pub members: Vec<(SmolStr, Option<SmolStr>, Arc<[u8]>)>,
@@ -30,14 +33,17 @@ impl Member {
 }
 
 impl GroupMembers {
+    /// Returns the member ids.
     pub fn ids(&self) -> impl Iterator<Item = &SmolStr> {
         self.members.keys()
     }
 
+    /// Whether no rebalance is in progress.
     pub fn is_stable(&self) -> bool {
         self.phase == Phase::Stable
     }
 
+    /// Whether the member exists and has a `group.instance.id`.
     pub fn is_static(&self, id: &SmolStr) -> bool {
         self.members.get(id).is_some_and(|member| member.settings.instance.is_some())
     }
@@ -76,6 +82,8 @@ impl GroupMembers {
         }
         let member = Member { settings, protocols, last_heartbeat_at: now, ..former };
         self.members.insert(sender.id.clone(), member);
+        // No rebalance is needed if a static member returns and the protocol stays, or if a member
+        // repeats its join. In a stable group, a join by the leader always causes one.
         let keeps_generation = match self.phase {
             Phase::Stable if replaced.is_some() => elected == self.elect_protocol(),
             Phase::Stable => is_same && self.leader != sender.id,
@@ -102,6 +110,9 @@ impl GroupMembers {
     }
 
     /// Returns the generation that a member has joined, or `None` while it waits for the others.
+    ///
+    /// # Errors
+    /// If the member is unknown or fenced.
     pub fn joined(&self, sender: &GroupMember) -> TopicResult<Option<GroupGeneration>> {
         if self.member(sender)?.has_joined {
             return Ok(None);
@@ -118,7 +129,10 @@ impl GroupMembers {
     }
 
     /// Handles `SyncGroup`, in which the leader sends the `assignments` of all members. Returns the
-    /// sender's, or `None` while it waits for the leader.
+    /// sender's assignment, or `None` while it waits for the leader.
+    ///
+    /// # Errors
+    /// As [`Self::heartbeat_in_generation`].
     pub fn sync_assignments(
         &mut self,
         sender: &GroupMember,
@@ -128,15 +142,19 @@ impl GroupMembers {
         self.heartbeat_in_generation(sender, now)?;
         if self.phase == Phase::Completing && sender.id == self.leader {
             for (id, member) in self.members.iter_mut() {
-                let own = assignments.iter().find(|(receiver, _)| receiver == id);
-                member.assignment = own.map(|(_, bytes)| bytes.clone()).unwrap_or_default();
+                let assigned = assignments.iter().find(|(receiver, _)| receiver == id);
+                member.assignment = assigned.map(|(_, bytes)| bytes.clone()).unwrap_or_default();
             }
             self.phase = Phase::Stable;
         }
         Ok(Some(self.member(sender)?.assignment.clone()).filter(|_| self.is_stable()))
     }
 
-    /// Handles `Heartbeat`. Fails with `RebalanceInProgress` if the member must join again.
+    /// Handles `Heartbeat`.
+    ///
+    /// # Errors
+    /// If the member is unknown or fenced, or its generation is outdated. `RebalanceInProgress` if
+    /// it must rejoin.
     pub fn heartbeat_in_generation(&mut self, sender: &GroupMember, now: i64) -> TopicResult {
         self.member(sender)?;
         if sender.generation != self.generation {
@@ -149,8 +167,11 @@ impl GroupMembers {
         }
     }
 
-    /// Handles `LeaveGroup`, which also removes a static member. Without an id, the instance id
-    /// names the member.
+    /// Handles `LeaveGroup`, which also removes a static member. Without a member id, the instance
+    /// id identifies the member.
+    ///
+    /// # Errors
+    /// If the member is unknown or fenced.
     pub fn remove_member(&mut self, sender: &GroupMember, now: i64) -> TopicResult {
         let holder = self.holder_of(&sender.instance).filter(|_| sender.id.is_empty());
         let id = holder.unwrap_or(sender.id.clone());

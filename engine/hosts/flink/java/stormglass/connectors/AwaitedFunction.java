@@ -22,11 +22,16 @@ import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Texts;
 
-/** Waits for the real answer of an AsyncFunction, and hands it over at a seeded virtual time. */
+/**
+ * Wraps the job's AsyncFunction: waits in real time for each result, and delivers it at a seeded
+ * virtual time.
+ */
 final class AwaitedFunction extends AbstractRichFunction
         implements AsyncFunction<Object, Object>, CheckpointedFunction, CheckpointListener {
+    /** Bounds of the real time for which a call waits for its result. */
     private static final long SHORTEST_WAIT_MS = 1_000;
     private static final long LONGEST_WAIT_MS = 5_000;
+    /** Upper bound of the virtual time until a result is delivered. */
     private static final long LONGEST_DELAY_MS = 50;
     /** Minimum number of attempts that fit into the timeout. */
     private static final long ATTEMPTS = 20;
@@ -62,15 +67,16 @@ final class AwaitedFunction extends AbstractRichFunction
         long wait = Math.max(SHORTEST_WAIT_MS, Math.min(timeoutMs, LONGEST_WAIT_MS));
         try {
             Object value = answer.get(wait, TimeUnit.MILLISECONDS);
+            // No time passes within a step of a stepped session, so deliver the result at once.
             if (Sandbox.isStepped()) {
-                handOver(value, result);
+                deliver(value, result);
                 return;
             }
             ((StreamingRuntimeContext) getRuntimeContext())
                     .getProcessingTimeService()
-                    .registerTimer(Sandbox.now() + delay, time -> handOver(value, result));
+                    .registerTimer(Sandbox.now() + delay, time -> deliver(value, result));
         } catch (TimeoutException unanswered) {
-            // If the job's own timeout is over, Flink's timer will call `timeout`.
+            // If the job's own timeout has expired, Flink's timer calls `timeout` instead.
             if (wait < timeoutMs) {
                 throw Sandbox.fail(
                         Failure.Kind.UNSUPPORTED,
@@ -83,13 +89,13 @@ final class AwaitedFunction extends AbstractRichFunction
     }
 
     @SuppressWarnings("unchecked")
-    private static void handOver(Object answer, ResultFuture<Object> result) throws Exception {
+    private static void deliver(Object answer, ResultFuture<Object> result) throws Exception {
         if (answer instanceof Throwable failure) {
             result.completeExceptionally(failure);
         } else if (answer == null || answer instanceof Collection) {
             result.complete((Collection<Object>) answer);
         } else {
-            // Flink 2 also takes a supplier.
+            // In Flink 2, a result future can also be completed with a supplier.
             Class<?> supplier = Reflection.interfaceMethod(answer, "get", 0).getDeclaringClass();
             Reflection.invoke(ResultFuture.class.getMethod("complete", supplier), result, answer);
         }

@@ -18,16 +18,16 @@ import stormglass.sandbox.Failure;
 import stormglass.sandbox.Operator;
 import stormglass.sandbox.Sandbox;
 
-/** Replaces the sources and sinks of a job. Its nodes, chains and operator ids stay as they are. */
+/** Replaces the sources and sinks of a job, without changing its nodes, chains or operator ids. */
 public final class Connectors {
     /** The parts of the protocol's JobSpec that concern connectors. */
     public record Spec(long maxRecords, List<String> replaced, boolean hasRealConnectors) {}
 
     private static final long BROKER_MAX_TIMEOUT_MS = 900_000;
-    /** Flink's heartbeat timeout of 50 s, and a restart. */
+    /** Flink's default heartbeat timeout of 50 s, plus the time for a restart. */
     private static final long USUAL_FAILOVER_MS = 60_000;
 
-    /** By id of the stream node. */
+    /** The sources, by stream node id. */
     public final Map<Integer, JobSource> sources = new TreeMap<>();
 
     public final List<JobSink> sinks = new ArrayList<>();
@@ -45,7 +45,7 @@ public final class Connectors {
         this.spec = spec;
     }
 
-    /** The context class loader must be that of main. */
+    /** Replaces the connectors in `graph`. The context class loader must be the one that ran `main`. */
     public static Connectors replace(StreamGraph graph, Spec spec) throws Exception {
         Connectors connectors = new Connectors(graph, spec);
         connectors.pinChains();
@@ -64,13 +64,13 @@ public final class Connectors {
         operator.mayStartThreads = asynchronousNodes.contains(node);
     }
 
-    /** Whether a node is a part of a connector that writes a table. */
+    /** Whether a node belongs to a connector that writes a table. */
     public boolean writesTable(int node) {
         JobSink sink = sinkByNode.get(node);
         return sink != null && SinkNodes.isOfTable(graph.getStreamNode(sink.node()));
     }
 
-    /** The objects of which a source and the operators behind it consist, the nearest first. */
+    /** Returns the objects that make up a source and its downstream operators, nearest first. */
     public List<Object> partsFrom(int source) throws IOException {
         List<Object> parts = new ArrayList<>();
         for (StreamNode node : Nodes.from(graph.getStreamNode(source), graph).toList()) {
@@ -80,7 +80,10 @@ public final class Connectors {
         return parts;
     }
 
-    /** Stand-ins could be chained where the originals cannot. Chained sources become heads. */
+    /**
+     * Fixes the chain boundaries, because stubs could be chained where the original connectors
+     * cannot. Chained sources become chain heads.
+     */
     private void pinChains() {
         for (StreamNode node : Nodes.inOrder(graph)) {
             StreamOperatorFactory<?> factory = node.getOperatorFactory();
@@ -100,6 +103,7 @@ public final class Connectors {
                 .toList();
     }
 
+    /** Gives each source and sink a unique name, and checks that each name in `--replace` exists. */
     private void giveNames() {
         sourceNodes().forEach(node -> nameByNode.put(node.getId(), names.unique(Nodes.name(node))));
         for (SinkNodes sink : SinkNodes.find(graph)) {
@@ -139,6 +143,7 @@ public final class Connectors {
         }
     }
 
+    /** Warns of a transaction timeout that brokers refuse, or that a failover can exceed. */
     private void noteTimeout(String sink, long timeoutMs) {
         String setting = "The sink `" + sink + "` has a transaction.timeout.ms of " + timeoutMs;
         if (timeoutMs > BROKER_MAX_TIMEOUT_MS) {

@@ -26,7 +26,10 @@ import org.apache.flink.util.clock.Clock;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
-/** What Flink passes to schemas, watermark strategies and source functions when they open. */
+/**
+ * The contexts that Flink passes to schemas, watermark strategies and source functions when it
+ * opens them.
+ */
 public final class Contexts {
     private Contexts() {}
 
@@ -34,7 +37,7 @@ public final class Contexts {
         return Thread.currentThread().getContextClassLoader();
     }
 
-    /** For a schema, a timestamp assigner or a watermark generator. */
+    /** Returns the context for a schema, a timestamp assigner or a watermark generator. */
     public static <T> T plain(Class<T> type) {
         ClassLoader loader = loader();
         return Reflection.stub(type, (method, arguments) -> switch (method) {
@@ -45,6 +48,7 @@ public final class Contexts {
         });
     }
 
+    /** Returns the context of a source that is read outside any task, as subtask 0 of 1. */
     static RuntimeContext ofOnlySubtask(StreamGraph graph, String name) {
         JobID job = new JobID(0, 0);
         Map<String, Object> parts = Map.of(

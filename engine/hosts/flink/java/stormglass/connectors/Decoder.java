@@ -8,14 +8,14 @@ import org.apache.flink.api.connector.source.ReaderOutput;
 import org.apache.flink.api.connector.source.SourceOutput;
 import org.apache.flink.util.Collector;
 
-/** Turns the records of the simulated Kafka into the elements that a source emits. */
+/** Converts records of the simulated Kafka into the elements that a source emits. */
 public interface Decoder extends Serializable {
     default void open() throws Exception {}
 
-    /** `output` has a split for each partition, named by {@link #splitName}. */
+    /** Emits the elements of one record. `output` has a split for each partition, named by {@link #splitName}. */
     void decode(SourceRecord record, ReaderOutput<Object> output) throws Exception;
 
-    /** Whether the elements belong to splits of the decoder's own, not to the partitions. */
+    /** Whether the decoder defines its own splits instead of using one per partition. */
     default boolean hasOwnSplits() {
         return false;
     }
@@ -24,6 +24,7 @@ public interface Decoder extends Serializable {
         return topic + "-" + partition;
     }
 
+    /** Returns a collector that emits to the record's split, with the record's timestamp. */
     static Collector<Object> collector(SourceRecord record, ReaderOutput<Object> output) {
         SourceOutput<Object> split =
                 output.createOutputForSplit(splitName(record.topic(), record.partition()));
@@ -38,9 +39,11 @@ public interface Decoder extends Serializable {
         };
     }
 
-    /** Reads the user's lines in place of a replaced source. */
+    /** Decodes the input lines that the user supplies for a replaced source. */
     record Lines(DeserializationSchema<Object> schema) implements Decoder {
-        /** By the source's own schema if it has one, otherwise as strings or as JSON. */
+        /**
+         * Uses the source's deserialization schema if it has one, and otherwise strings or JSON.
+         */
         @SuppressWarnings("unchecked")
         static Lines replacing(Object source, TypeSerializer<Object> type) throws IOException {
             return new Lines(Parts.find(source, DeserializationSchema.class).stream()

@@ -7,8 +7,8 @@ import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.Obje
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 
 /**
- * A sink, whose rows are the input of the stream node `node`. `transactions` may be null. The sink
- * of a script has a `table`, and any other has `rows`.
+ * A sink of the job. Its rows are the input of the stream node `node`. `transactions` may be null.
+ * A SQL script's sink has a `table`; any other sink has `rows`.
  */
 public record JobSink(
         int index,
@@ -34,7 +34,7 @@ public record JobSink(
             @JsonProperty("timeout_ms") long timeoutMs,
             @JsonProperty("id_prefix") String idPrefix,
             List<String> servers) {
-        /** Both connectors put their default timeout into the producer's properties. */
+        /** Both Kafka sinks write their default timeout into the producer properties. */
         public static Transactions of(Properties producer, String idPrefix) {
             String timeout = producer.get("transaction.timeout.ms").toString().trim();
             String servers = String.valueOf(producer.get("bootstrap.servers"));
@@ -45,14 +45,17 @@ public record JobSink(
         }
     }
 
-    /** The protocol's HostedRow. `details` has the fields that only a script gives. */
+    /** The protocol's HostedRow. `details` holds the fields that only SQL scripts provide. */
     public record Row(int sink, String key, String value, boolean retracts, ObjectNode details) {
         Row(int sink, String key, String value, boolean retracts) {
             this(sink, key, value, retracts, null);
         }
     }
 
-    /** Call it once for each record, before the node's operator takes it. Null if it is no row. */
+    /**
+     * Converts a record to a row, or returns null if it is not one. Call it once per record, before
+     * the node's operator processes the record.
+     */
     public Row row(Object operator, StreamRecord<?> record) throws Exception {
         return operator instanceof KafkaCapture kafka
                 ? kafka.row(index, record)

@@ -2,7 +2,7 @@ package stormglass.connectors;
 
 import java.util.List;
 
-/** The protocol's JobSource. */
+/** A source of the job, as reported to the simulator (`JobSource` in `graph.rs`). */
 public record JobSource(
         String name,
         List<String> topics,
@@ -10,5 +10,5 @@ public record JobSource(
         boolean isTruncated,
         boolean hasMovingStart,
         boolean isEndless,
-        boolean isStandIn,
+        boolean isStub,
         boolean awaitsPartitions) {}

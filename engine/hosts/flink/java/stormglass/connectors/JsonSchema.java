@@ -24,7 +24,10 @@ import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Texts;
 
-/** Reads a line as a string, or as JSON. The fields of tuples and rows are taken in their order. */
+/**
+ * Deserializes an input line as a string or as JSON. Fields of tuples and rows are matched by
+ * position.
+ */
 final class JsonSchema extends AbstractDeserializationSchema<Object> {
     private final TypeSerializer<?> type;
     private transient ObjectMapper mapper;
@@ -40,7 +43,7 @@ final class JsonSchema extends AbstractDeserializationSchema<Object> {
         try {
             return type instanceof StringSerializer ? text : convert(mapper().readTree(text), type);
         } catch (IOException | RuntimeException cause) {
-            // A survey tries its next guess after an exception.
+            // While the simulator tries sample inputs on a watched job, an exception makes it try the next format.
             throw Sandbox.fail(
                     Sandbox.job().isWatched() ? Failure.Kind.EXCEPTION : Failure.Kind.UNSUPPORTED,
                     "the line `" + Texts.brief(text) + "` must be JSON with the fields of the "

@@ -12,7 +12,7 @@ import org.apache.flink.api.common.serialization.SerializationSchema;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import stormglass.sandbox.Reflection;
 
-/** Stands for a sink that writes to Kafka, and runs its serializer. */
+/** Replaces a Kafka sink: runs the sink's serializer and captures the records as rows. */
 abstract class KafkaCapture extends SinkNodes.Drain {
     final Object schema;
 
@@ -20,7 +20,7 @@ abstract class KafkaCapture extends SinkNodes.Drain {
         this.schema = schema;
     }
 
-    /** Null if the serializer skips the record. */
+    /** Serializes a record into a row of the sink with this index; null if the serializer skips it. */
     abstract JobSink.Row row(int sink, StreamRecord<?> record) throws Exception;
 
     private static Object schemaContext() {
@@ -33,6 +33,7 @@ abstract class KafkaCapture extends SinkNodes.Drain {
                 : record.getTimestamp();
     }
 
+    /** Converts a ProducerRecord, which may be null, to a row. */
     private static JobSink.Row producedRow(int sink, Object produced) throws Exception {
         if (produced == null) {
             return null;
@@ -64,7 +65,7 @@ abstract class KafkaCapture extends SinkNodes.Drain {
         }
     }
 
-    /** For a KafkaSink. */
+    /** Captures a KafkaSink. */
     static final class OfSink extends KafkaCapture {
         private transient Method serialize;
         private transient Object context;
@@ -95,7 +96,7 @@ abstract class KafkaCapture extends SinkNodes.Drain {
         }
     }
 
-    /** For a FlinkKafkaProducer, which has a schema of one of two kinds. */
+    /** Captures a FlinkKafkaProducer, which supports two kinds of serialization schema. */
     static final class OfProducer extends KafkaCapture {
         private final Object keyedSchema;
 

@@ -10,7 +10,9 @@ import stormglass.sandbox.Failure;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
-/** Gives ConsumerRecords to the job's deserializer, wherever its jar has put Kafka's classes. */
+/**
+ * Passes ConsumerRecords to the job's deserializer, even if the jar has relocated Kafka's classes.
+ */
 final class KafkaDecoder implements Decoder {
     private static final int PARAMETERS_OF_FULL_RECORD = 11;
 
@@ -27,13 +29,14 @@ final class KafkaDecoder implements Decoder {
     @Override
     public void open() throws Exception {
         deserialize = Reflection.interfaceMethod(schema, "deserialize", 2);
+        // Find ConsumerRecord's full constructor. Its parameter 4 is the timestamp type, 9 the headers, and 10 the leader epoch.
         newRecord = Stream.of(deserialize.getParameterTypes()[0].getConstructors())
                 .filter(candidate -> candidate.getParameterCount() == PARAMETERS_OF_FULL_RECORD)
                 .filter(candidate -> candidate.getParameterTypes()[10] == Optional.class)
                 .findFirst()
                 .orElseThrow(() -> Sandbox.fail(
                         Failure.Kind.UNSUPPORTED,
-                        "kafka-clients before 3.0 is not covered: use a newer Kafka connector"));
+                        "kafka-clients before 3.0 is not supported: use a newer Kafka connector"));
         createTime = newRecord.getParameterTypes()[4].getField("CREATE_TIME").get(null);
         Class<?> headers = newRecord.getParameterTypes()[9];
         newHeaders = headers.getClassLoader()

@@ -17,7 +17,7 @@ import org.apache.flink.streaming.api.checkpoint.CheckpointedFunction;
 import org.apache.flink.streaming.api.watermark.Watermark;
 import stormglass.sandbox.Reflection;
 
-/** Reads a SourceFunction or an InputFormat once, as the only subtask. */
+/** Reads a legacy SourceFunction or InputFormat once, with parallelism 1, into a recording. */
 record LegacyReading(Recording recording, RuntimeContext context) {
     void readFunction(Function source) throws Exception {
         FunctionUtils.setFunctionRuntimeContext(source, context);
@@ -34,6 +34,7 @@ record LegacyReading(Recording recording, RuntimeContext context) {
         }
     }
 
+    /** Handles a call that the source makes to its SourceContext. */
     private Object take(String method, Object[] arguments) throws Exception {
         switch (method) {
             case "collect" -> recording.add(arguments[0], null, null);

@@ -8,25 +8,27 @@ import org.apache.flink.api.connector.source.Source;
 import org.apache.flink.api.connector.source.SourceSplit;
 
 /**
- * A bounded Source that runs in its task, with its own snapshots. Each record of the simulated
- * topic lets it emit one element, and the last one all that it has left.
+ * Runs a bounded Source inside its task, so that the source's own snapshots are tested. Each record
+ * of the simulated topic lets it emit one element; the last record lets it emit all remaining ones.
  */
 public final class LiveSource implements Decoder, SourceReading.Elements {
     /** Number of polls without an element after which a restored source counts as stuck. */
-    private static final int PATIENCE = 1_000;
+    private static final int MAX_EMPTY_POLLS = 1_000;
 
     /**
-     * Flink keeps the enumerator when a task fails. Here it is rebuilt: from the snapshot `base`,
-     * or from nothing if that is null, and from the messages that it has had since.
+     * The state of the source. Flink keeps the enumerator when a task fails. Here it is rebuilt
+     * from the snapshot `base` (from scratch if that is null) by replaying the `messages` that it
+     * has received since.
      */
     public record Position(
             byte[] base, List<byte[]> messages, byte[] enumerator, List<byte[]> splits) {
+        /** Returns the position for a restore from a savepoint, which restores the enumerator directly. */
         public Position inSavepoint() {
             return new Position(enumerator, List.of(), enumerator, splits);
         }
     }
 
-    /** Null at the first start. */
+    /** The position to resume from; null at the first start. */
     public transient Position restored;
 
     private final Source<Object, SourceSplit, Object> source;
@@ -57,11 +59,12 @@ public final class LiveSource implements Decoder, SourceReading.Elements {
             reading.start(restored);
         }
         boolean isLast = record.offset() + 1 == records;
+        // Poll until the source emits an element or ends. At the last record, repeat until it ends.
         long before;
         do {
             before = emitted;
             for (int polls = 0; emitted == before && reading.poll(); polls++) {
-                if (polls == PATIENCE) {
+                if (polls == MAX_EMPTY_POLLS) {
                     throw new IOException("the source neither emits a record nor ends");
                 }
             }

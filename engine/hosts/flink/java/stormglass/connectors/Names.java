@@ -4,7 +4,9 @@ import java.util.HashSet;
 import java.util.Locale;
 import java.util.Set;
 
-/** Gives the parts of a job unique names of lower-case letters, digits and `-`. */
+/**
+ * Gives the chains, sources and sinks of a job unique names of lower-case letters, digits and `-`.
+ */
 public final class Names {
     private static final int MAX_LENGTH = 40;
 

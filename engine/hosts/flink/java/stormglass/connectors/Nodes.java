@@ -14,7 +14,7 @@ import org.apache.flink.streaming.api.operators.StreamOperatorFactory;
 import org.apache.flink.streaming.runtime.operators.sink.SinkWriterOperatorFactory;
 import stormglass.sandbox.Reflection;
 
-/** Reads and changes the nodes of a stream graph. */
+/** Helpers that read and modify the nodes of a StreamGraph. */
 final class Nodes {
     private Nodes() {}
 
@@ -24,7 +24,7 @@ final class Nodes {
                 .toList();
     }
 
-    /** The node and all that follow it. */
+    /** Returns the node and all nodes downstream of it. */
     static Stream<StreamNode> from(StreamNode node, StreamGraph graph) {
         return Stream.concat(
                         Stream.of(node),
@@ -47,7 +47,7 @@ final class Nodes {
                 : operator(node);
     }
 
-    /** The factory, if the operator is only made in the task. */
+    /** Returns the node's operator, or its factory if the operator is only created in the task. */
     static Object operator(StreamNode node) {
         return node.getOperatorFactory() instanceof SimpleOperatorFactory<?> simple
                 ? simple.getOperator()
@@ -75,6 +75,7 @@ final class Nodes {
         setFactory(node, SimpleOperatorFactory.of(operator));
     }
 
+    /** Replaces the node's operator factory, and keeps its chaining strategy. */
     static void setFactory(StreamNode node, StreamOperatorFactory<?> factory) throws Exception {
         factory.setChainingStrategy(node.getOperatorFactory().getChainingStrategy());
         Reflection.write(node, "operatorFactory", factory);

@@ -11,11 +11,11 @@ import java.util.stream.Stream;
 import org.apache.flink.util.InstantiationUtil;
 import stormglass.sandbox.Reflection;
 
-/** Finds and exchanges the objects that a source or a sink consists of, by serializing it. */
+/** Finds and replaces the objects inside a source or a sink, by serializing it. */
 final class Parts {
     private Parts() {}
 
-    /** The outermost first. */
+    /** Returns the contained objects of a type, outermost first. */
     static <T> List<T> find(Object whole, Class<T> type) throws IOException {
         List<T> found = new ArrayList<>();
         serialize(whole, part -> {
@@ -27,7 +27,9 @@ final class Parts {
         return found;
     }
 
-    /** Also the classes in fields, which serialization does not pass on. */
+    /**
+     * Returns all contained objects, including Class fields, which serialization does not report.
+     */
     static List<Object> all(Object whole) throws IOException {
         return find(whole, Object.class).stream()
                 .flatMap(part -> Stream.concat(
@@ -35,7 +37,10 @@ final class Parts {
                 .toList();
     }
 
-    /** `exchange` sees a lambda as a SerializedLambda. */
+    /**
+     * Returns a deep copy with `exchange` applied to each object. Lambdas appear as
+     * SerializedLambda.
+     */
     static <T> T copy(T whole, UnaryOperator<Object> exchange) throws Exception {
         return InstantiationUtil.deserializeObject(serialize(whole, exchange), Contexts.loader());
     }

@@ -14,11 +14,15 @@ import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Texts;
 import stormglass.sandbox.Time;
 
-/** Takes the elements of a source that runs for real, and stops it when it is full or silent. */
+/**
+ * Records the elements of a real source, and stops the source when the record limit is reached or
+ * it stays silent for too long.
+ */
 final class Recording implements SourceReading.Elements {
+    /** Interval at which the watcher thread checks the source, in real time. */
     private static final long LOOK_MS = 50;
     /** How long a source may wait without an element, in real time. */
-    private static final long PATIENCE_MS = 3_000;
+    private static final long IDLE_TIMEOUT_MS = 3_000;
 
     /** Unwinds the source. An Error, since sources often catch exceptions and go on. */
     private static final class Stop extends Error {}
@@ -49,6 +53,7 @@ final class Recording implements SourceReading.Elements {
         this.limit = limit;
     }
 
+    /** Runs the source on this thread until it ends or is stopped. Exceptions after a stop are ignored. */
     End run(RunnableWithException source) throws Exception {
         Thread watcher = startDaemon(this::watch);
         try {
@@ -61,7 +66,7 @@ final class Recording implements SourceReading.Elements {
             finish();
             watcher.interrupt();
             if (canceller != null) {
-                canceller.join(PATIENCE_MS);
+                canceller.join(IDLE_TIMEOUT_MS);
             }
         }
         return end;
@@ -117,7 +122,7 @@ final class Recording implements SourceReading.Elements {
         hasReturned = true;
         Thread.interrupted();
         if (end == End.SILENT && !entries.isEmpty()) {
-            // How far they came depends on the moment of the stop.
+            // Trailing watermarks depend on the real time at which the source was stopped.
             entries.get(entries.size() - 1).marks().clear();
         }
     }
@@ -131,7 +136,7 @@ final class Recording implements SourceReading.Elements {
         }
     }
 
-    /** Repeated, since a source may swallow an interrupt before it sees its cancellation. */
+    /** Called repeatedly, since a source may swallow an interrupt before it sees its cancellation. */
     private synchronized void interruptReader() {
         if (!hasReturned) {
             reader.interrupt();
@@ -145,6 +150,7 @@ final class Recording implements SourceReading.Elements {
         return thread;
     }
 
+    /** Runs on the watcher thread: stops the source once it falls silent, and then interrupts it until it returns. */
     private void watch() {
         try {
             long seen;
@@ -162,11 +168,15 @@ final class Recording implements SourceReading.Elements {
         }
     }
 
-    /** The time in which the reader only waits for a processor does not count. */
+    /**
+     * Waits for another element or the idle timeout. Time that the reader spends waiting for a CPU
+     * does not count.
+     */
     private void awaitElementAfter(long seen) throws InterruptedException {
-        long deadline = readerCpuMs() + PATIENCE_MS;
+        long deadline = readerCpuMs() + IDLE_TIMEOUT_MS;
         while (lastElementAt == seen && readerCpuMs() < deadline) {
             Thread.sleep(LOOK_MS);
+            // The deadline is in CPU time, so time spent blocked or asleep is subtracted from it.
             deadline -= reader.getState() == Thread.State.RUNNABLE ? 0 : LOOK_MS;
         }
     }

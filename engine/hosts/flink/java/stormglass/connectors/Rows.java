@@ -17,11 +17,11 @@ import org.apache.flink.types.RowKind;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Texts;
 
-/** Shows the elements of one stream as rows, which may be those of a changelog. */
+/** Converts the elements of one stream, which may be a changelog, into printable rows. */
 final class Rows {
-    /** Null unless the elements are RowData. */
+    /** Converts internal rows to external ones; null unless the elements are RowData. */
     private final DataStructureConverter<Object, Object> table;
-    /** Null if it is not known. */
+    /** Selects a row's primary key; null if the key is not known. */
     private final RowDataKeySelector primaryKey;
 
     private final Rows keys;
@@ -46,7 +46,7 @@ final class Rows {
         return converter;
     }
 
-    /** RowData as the list of its columns, whose names the graph does not have. */
+    /** Converts RowData to a list of column values, since the graph has no column names. */
     Object external(Object element) {
         if (table == null) {
             return element;
@@ -66,7 +66,7 @@ final class Rows {
         } else if (element instanceof Tuple2<?, ?> change
                 && change.f0 instanceof Boolean adds
                 && change.f1 instanceof Row row) {
-            // The form of `toRetractStream`.
+            // `toRetractStream` emits tuples of a flag and a row.
             kind = adds ? RowKind.INSERT : RowKind.DELETE;
             value = asInsertion(row);
         }

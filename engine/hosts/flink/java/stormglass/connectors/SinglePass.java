@@ -14,10 +14,14 @@ import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Time;
 
-/** Exchanges the parts of a source that wait in real time, or read files in no fixed order. */
+/**
+ * Prepares a source for recording: replaces its parts that wait in real time or that read files in
+ * an undefined order.
+ */
 final class SinglePass {
     private SinglePass() {}
 
+    /** Returns the replacement for one object inside a source, for `Parts.copy`. Without its continuous enumeration settings, a file source lists its files only once. */
     static Object exchange(Object part) {
         if (Parts.implementsInterface(part, RateLimiterStrategy.class)) {
             return new VirtualRate(pauseMs(part));
@@ -28,7 +32,7 @@ final class SinglePass {
         return part instanceof ContinuousEnumerationSettings ? null : part;
     }
 
-    /** `RateLimiterStrategy.perSecond` makes a lambda that holds its rate. */
+    /** Returns the pause between two records, or 0 if the rate is unknown. `RateLimiterStrategy.perSecond` makes a lambda that holds its rate. */
     private static long pauseMs(Object strategy) {
         return strategy instanceof SerializedLambda lambda
                         && lambda.getCapturedArgCount() == 1

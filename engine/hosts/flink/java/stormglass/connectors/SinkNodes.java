@@ -15,7 +15,10 @@ import org.apache.flink.table.runtime.keyselector.RowDataKeySelector;
 import org.apache.flink.table.runtime.operators.sink.SinkOperator;
 import stormglass.sandbox.Reflection;
 
-/** Captures one sink, or prepares it to run for real. */
+/**
+ * The stream nodes of one sink. They are either replaced by a stub that captures the rows, or
+ * prepared to run for real.
+ */
 record SinkNodes(StreamGraph graph, StreamNode writer) {
     private static final List<String> WRITERS = List.of(
             "SinkWriterOperatorFactory", "StreamSink", "SinkOperator", "AbstractStreamingWriter");
@@ -29,7 +32,7 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
             "AbstractStreamingWriter",
             "JdbcXaSinkFunction");
 
-    /** These sinks consist of ordinary operators. */
+    /** The Iceberg and Paimon sinks, which consist of ordinary operators. */
     private static final String LAKES = "org.apache.(iceberg|paimon).flink.sink.*";
 
     static boolean isOfTable(StreamNode node) {
@@ -40,7 +43,7 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
         return Nodes.connector(node).getClass().getName().matches(packages);
     }
 
-    /** A sink that follows a writer is a part of that one. */
+    /** Finds all sinks. A writer downstream of another writer belongs to the same sink. */
     static List<SinkNodes> find(StreamGraph graph) {
         List<SinkNodes> found = Nodes.inOrder(graph).stream()
                 .filter(node -> isAny(Nodes.operator(node), WRITERS) || isOf(node, LAKES))
@@ -51,14 +54,15 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
         return found.stream().filter(sink -> !followers.contains(sink.writer)).toList();
     }
 
-    /** The writer, the committer and the topologies around it. */
+    /** Returns the writer, the committer, and the nodes of the pre- and post-commit topologies. */
     List<StreamNode> nodes() {
         return Nodes.from(writer, graph).toList();
     }
 
+    /** Replaces a placeholder, discarding, printing or Kafka sink, or one named in `--replace`, with a stub. Any other sink runs for real, with its paths redirected. */
     JobSink replace(int index, String name, Connectors.Spec spec) throws Exception {
         Object sink = Nodes.connector(writer);
-        if (sink instanceof StandIn.Writing own) {
+        if (sink instanceof Stub.Writing own) {
             capture(own.writer);
             return new JobSink(
                     index, name, writer.getId(), own.kind, own.transactions, null, own.table);
@@ -82,7 +86,7 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
             boolean commits = sink instanceof SupportsCommitter
                     || isAny(sink, COMMITTING)
                     || isOf(writer, LAKES);
-            // A JdbcSink has a committer with each guarantee.
+            // A JdbcSink has a committer regardless of its delivery guarantee.
             commits &= !(Reflection.readOrNull(sink, "deliveryGuarantee") instanceof Enum<?> own)
                     || own.name().equals("EXACTLY_ONCE");
             kind = commits ? JobSink.Kind.COMMITTING : JobSink.Kind.WRITING;
@@ -93,7 +97,10 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
         return new JobSink(index, name, writer.getId(), kind, transactions, rows, null);
     }
 
-    /** A FlinkKafkaProducer adds the id of its operator to its prefix. */
+    /**
+     * Returns the transaction settings. A FlinkKafkaProducer gets no prefix, because it makes its
+     * ids unique with its operator id.
+     */
     private static JobSink.Transactions transactions(Object sink) {
         return Reflection.isFlinks(sink, "KafkaSink")
                 ? JobSink.Transactions.of(
@@ -102,20 +109,24 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
                 : JobSink.Transactions.of(Reflection.read(sink, "producerConfig"), null);
     }
 
-    /** The first operator of a lake has a general name, such as `Map`. */
+    /**
+     * Names Iceberg and Paimon sinks by format, since their first operator has a generic name such
+     * as `Map`.
+     */
     String name() {
         return isOf(writer, LAKES)
                 ? Nodes.connector(writer).getClass().getName().replaceAll(LAKES, "$1")
                 : Nodes.name(writer);
     }
 
-    private void capture(Drain standIn) throws Exception {
+    /** Replaces the writer with `stub`, and the sink's other operators with ones that drop their input. */
+    private void capture(Drain stub) throws Exception {
         for (StreamNode node : nodes()) {
-            Nodes.setOperator(node, node == writer ? standIn : new Drain());
+            Nodes.setOperator(node, node == writer ? stub : new Drain());
         }
     }
 
-    /** Each path becomes one below a folder of the sink's name, in the run's folder. */
+    /** Redirects each path of the sink to a subfolder `name` of the run folder. */
     private void redirectPaths(String name) throws Exception {
         for (StreamNode node : nodes()) {
             Nodes.setFactory(
@@ -128,12 +139,12 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
         }
     }
 
-    /** Without the working folder, whose name differs between processes. */
+    /** Strips the working folder, whose name differs between processes. */
     private static String tail(Path path) {
         return path.getPath().replace(new File("").getAbsolutePath(), "").replace("..", "up");
     }
 
-    /** The graph has a table's primary key only if the planner partitions the sink by it. */
+    /** Returns the selector of the sink's primary key, or null. The graph has a table's primary key only if the planner partitions the sink by it. */
     private RowDataKeySelector primaryKey(StreamNode node) {
         StreamEdge input = node.getInEdges().get(0);
         if (input.getPartitioner() instanceof KeyGroupStreamPartitioner<?, ?> hash
@@ -160,7 +171,10 @@ record SinkNodes(StreamGraph graph, StreamNode writer) {
         return classes.stream().anyMatch(name -> Reflection.isFlinks(object, name));
     }
 
-    /** Stands for a part of a sink that is not started. Its node stays, since ids depend on it. */
+    /**
+     * Replaces a sink operator that is not started. The node stays, since operator ids depend on
+     * it.
+     */
     static class Drain extends AbstractStreamOperator<Object>
             implements OneInputStreamOperator<Object, Object> {
         @Override

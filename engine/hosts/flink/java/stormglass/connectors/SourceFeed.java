@@ -6,9 +6,9 @@ import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.streaming.api.operators.AbstractStreamOperator;
 import stormglass.sandbox.Sandbox;
 
-/** The operator that stands for a source. The host gives it its splits and their records. */
+/** The operator that replaces a source. The host assigns its splits and passes it their records. */
 public final class SourceFeed extends AbstractStreamOperator<Object> {
-    /** The protocol's SourceSplit. */
+    /** The protocol's SourceSplit: a partition, and the offset after its last record. */
     public record Split(String topic, int partition, long end) {}
 
     public final Decoder decoder;
@@ -30,7 +30,7 @@ public final class SourceFeed extends AbstractStreamOperator<Object> {
         return strategy.getClass().getSimpleName().equals("WatermarkStrategyWithIdleness");
     }
 
-    /** Takes the splits that have records left, and forgets all watermarks. */
+    /** Assigns the splits that still have records, and resets all watermarks. */
     public void assign(List<Split> assigned) {
         if (watermarks != null) {
             watermarks.stop();
@@ -44,6 +44,7 @@ public final class SourceFeed extends AbstractStreamOperator<Object> {
         watermarks.start(processingTimeService, getExecutionConfig().getAutoWatermarkInterval());
     }
 
+    /** Decodes and emits a record, and releases its split if it was the last one. */
     public void read(SourceRecord record) throws Exception {
         watermarks.beforeRecord();
         decoder.decode(record, watermarks);
@@ -56,7 +57,10 @@ public final class SourceFeed extends AbstractStreamOperator<Object> {
         watermarks.emitPeriodically();
     }
 
-    /** Leaves idleness, in which a watermark would be dropped, and emits the last watermark. */
+    /**
+     * Emits the final watermark. The source becomes active first, since an idle one drops
+     * watermarks.
+     */
     public void end() {
         watermarks.stop();
         watermarks.emitWatermark(Watermark.MAX_WATERMARK);

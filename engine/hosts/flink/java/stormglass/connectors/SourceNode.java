@@ -23,7 +23,7 @@ import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
-/** Puts a SourceFeed in the place of one source. */
+/** Replaces one source node with a SourceFeed, the operator to which the simulator passes records. Kafka sources, SQL placeholders and sources named in `--replace` read simulated topics. Any other source is read once at load time, and then replayed (`Tape`) or run again inside its task (`LiveSource`). */
 @SuppressWarnings("unchecked")
 final class SourceNode {
     private final StreamGraph graph;
@@ -31,9 +31,13 @@ final class SourceNode {
     private final String name;
     private final List<String> notes;
     private final Object source;
+    /** Whether the source starts at the latest offsets, or at automatically committed ones. */
     private boolean hasMovingStart;
+    /** Whether the source would never end on a cluster. */
     private boolean isEndless;
-    private boolean isStandIn;
+    /** Whether the source is replaced by input lines, or is not one of Flink's and is only replayed. */
+    private boolean isStub;
+    /** Whether a task without a partition holds the watermark back, as in a KafkaSource. */
     private boolean awaitsPartitions;
 
     SourceNode(StreamGraph graph, StreamNode node, String name, List<String> notes)
@@ -48,7 +52,7 @@ final class SourceNode {
     }
 
     JobSource replace(Connectors.Spec spec) throws Exception {
-        if (source instanceof StandIn.Reading own) {
+        if (source instanceof Stub.Reading own) {
             isEndless = spec.hasRealConnectors();
             return readTopics(List.of(own.table), own.decoder);
         }
@@ -60,13 +64,16 @@ final class SourceNode {
         if (Reflection.isFlinks(source, "FlinkKafkaConsumerBase")) {
             return legacyKafka();
         }
-        isStandIn = spec.replaced().contains(name);
-        return isStandIn
+        isStub = spec.replaced().contains(name);
+        return isStub
                 ? readTopics(List.of(name), Decoder.Lines.replacing(source, type()))
                 : readOnce(spec);
     }
 
-    /** `readFile` makes a source of splits and an operator that reads them. Returns the format. */
+    /**
+     * Takes over the reader operator that `readFile` adds after its source of splits. Returns the
+     * input format.
+     */
     private Object takeOverFileReader() throws Exception {
         StreamNode reader = graph.getTargetVertex(node.getOutEdges().get(0));
         node.setSerializerOut(reader.getTypeSerializerOut());
@@ -77,6 +84,7 @@ final class SourceNode {
 
     private JobSource kafka() throws Exception {
         awaitsPartitions = true;
+        // Kafka's marker for the earliest offset.
         long earliest = -2;
         Object start = Reflection.read(source, "startingOffsetsInitializer");
         if (!Reflection.has(start, "startingOffset")
@@ -143,10 +151,11 @@ final class SourceNode {
                 isTruncated,
                 hasMovingStart,
                 isEndless,
-                isStandIn,
+                isStub,
                 awaitsPartitions);
     }
 
+    /** Records a copy of the source now, and installs a feed that replays the recording or reruns the source. */
     private JobSource readOnce(Connectors.Spec spec) throws Exception {
         Sandbox.rewind(name.hashCode());
         Object copy = Parts.copy(source, SinglePass::exchange);
@@ -155,16 +164,17 @@ final class SourceNode {
         if (end == Recording.End.SILENT) {
             note("fell silent after " + recording.entries.size() + " records, and ends there");
         }
-        isStandIn = source.getClass().getClassLoader() != Source.class.getClassLoader();
+        isStub = source.getClass().getClassLoader() != Source.class.getClassLoader();
         boolean isTruncated = end == Recording.End.FULL;
-        isEndless = isTruncated && (isEndless || isStandIn && source instanceof Function);
-        // It can run again if it ends by itself, and gives the same elements each time.
-        boolean isLive = isStandIn
+        // A source that hit the record limit counts as endless if it is declared unbounded, or is a SourceFunction from outside Flink.
+        isEndless = isTruncated && (isEndless || isStub && source instanceof Function);
+        // A source can run inside its task if it ends by itself and is deterministic.
+        boolean isLive = isStub
                 && copy instanceof Source
                 && end == Recording.End.FINISHED
                 && !Sandbox.job().mayReachServers()
                 && (!JobCode.isUsers(copy.getClass()) || !hasInfluences());
-        isStandIn &= !isLive;
+        isStub &= !isLive;
         Decoder decoder = !isLive
                 ? new Tape(recording.entries, type())
                 : new LiveSource(
@@ -179,10 +189,11 @@ final class SourceNode {
                 isTruncated,
                 hasMovingStart,
                 isEndless,
-                isStandIn,
+                isStub,
                 awaitsPartitions);
     }
 
+    /** Whether the source has read the clock or random numbers. Clears the recorded influences. */
     private static boolean hasInfluences() {
         Set<Influence> all = Sandbox.operator().takeInfluences();
         return all.contains(Influence.CLOCK) || all.contains(Influence.RANDOM);

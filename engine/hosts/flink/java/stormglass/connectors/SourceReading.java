@@ -36,13 +36,17 @@ import org.apache.flink.util.SimpleUserCodeClassLoader;
 import org.apache.flink.util.function.ThrowingRunnable;
 import stormglass.sandbox.Reflection;
 
-/** Reads a Source: its enumerator and a single reader take turns on one thread. */
+/**
+ * Runs a Source (FLIP-27) outside Flink: its enumerator and a single reader share one thread.
+ *
+ * <p>Their calls to each other are queued in `messages`, and delivered between polls. Each message to the enumerator is also logged in `history`, so that a restore can rebuild the enumerator by replaying the log on top of its snapshot `base`.
+ */
 @SuppressWarnings("unchecked")
 final class SourceReading {
     private static final String HOST = "localhost";
     private static final long WAIT_MS = 100;
 
-    /** Takes the output of a source. The split may be null. */
+    /** Receives the output of a source. The split may be null. */
     interface Elements {
         void add(Object element, Long timestamp, String split) throws Exception;
 
@@ -53,7 +57,7 @@ final class SourceReading {
         void releaseSplit(String split);
     }
 
-    /** The messages to an enumerator, beside the events of its reader. */
+    /** The messages to an enumerator, other than the source events of its reader. */
     private enum Message {
         READER_ADDED,
         SPLIT_REQUESTED,
@@ -63,7 +67,7 @@ final class SourceReading {
     private final Source<Object, SourceSplit, Object> source;
     private final Elements elements;
     private final ReaderOutput<Object> output = outputFor(null);
-    /** See {@link LiveSource.Position}. */
+    /** The serialized messages to the enumerator since `base`. See {@link LiveSource.Position}. */
     private final List<byte[]> history = new ArrayList<>();
 
     private byte[] base;
@@ -85,7 +89,7 @@ final class SourceReading {
         try {
             start(null);
             while (isWanted.getAsBoolean() && poll()) {
-                // The reader hands its elements over.
+                // The reader emits its elements while it is polled.
             }
         } finally {
             Thread.interrupted();
@@ -93,7 +97,7 @@ final class SourceReading {
         }
     }
 
-    /** `position` is null unless the source is restored. */
+    /** Creates and starts the enumerator and the reader. `position` is null unless the source is restored. */
     void start(LiveSource.Position position) throws Exception {
         var context = Reflection.stub(SplitEnumeratorContext.class, this::answerEnumerator);
         base = position == null ? null : position.base();
@@ -102,6 +106,7 @@ final class SourceReading {
                 : source.restoreEnumerator(
                         context, read(source.getEnumeratorCheckpointSerializer(), base));
         enumerator.start();
+        // Bring the enumerator to its state at the failure: replay its messages against a stub reader, and then report that reader as failed.
         if (position != null && !position.messages().isEmpty()) {
             reader = Reflection.stub(SourceReader.class, (method, arguments) -> null);
             for (byte[] message : position.messages()) {
@@ -146,6 +151,7 @@ final class SourceReading {
         return SimpleVersionedSerialization.writeVersionAndSerialize(type, value);
     }
 
+    /** Logs a message in `history`, and delivers it to the enumerator. */
     private void tell(Object message) {
         ThrowingRunnable.unchecked(() -> history.add(InstantiationUtil.serializeObject(message)))
                 .run();
@@ -168,7 +174,7 @@ final class SourceReading {
         }
     }
 
-    /** Returns false at the end of the input. */
+    /** Delivers pending messages, and polls the reader once. Returns false at the end of the input. */
     boolean poll() throws Exception {
         if (status == InputStatus.NOTHING_AVAILABLE && messages.isEmpty()) {
             awaitReader();
@@ -211,6 +217,7 @@ final class SourceReading {
         });
     }
 
+    /** Implements the methods of SourceReaderContext, by name. */
     private Object answerReader(String method, Object[] arguments) {
         return switch (method) {
             case "metricGroup" -> UnregisteredMetricsGroup.createSourceReaderMetricGroup();
@@ -225,6 +232,7 @@ final class SourceReading {
         };
     }
 
+    /** Implements the methods of SplitEnumeratorContext, by name. */
     private Object answerEnumerator(String method, Object[] arguments) {
         return switch (method) {
             case "metricGroup" -> UnregisteredMetricsGroup.createSplitEnumeratorMetricGroup();
@@ -249,7 +257,10 @@ final class SourceReading {
         return () -> addSplits(splits);
     }
 
-    /** A stub stands for the readers of the past, whose splits hold no watermark back. */
+    /**
+     * Assigns splits to the reader. When history is replayed, the reader is a stub, and its splits
+     * must not hold the watermark back.
+     */
     private void addSplits(List<SourceSplit> splits) {
         if (!(reader instanceof Proxy)) {
             splits.forEach(split -> elements.openSplit(split.splitId()));
@@ -257,6 +268,7 @@ final class SourceReading {
         }
     }
 
+    /** Returns the work of a `callAsync` as a message. A periodic call is also added to `discoveries`. */
     private Runnable asynchronousCall(Object[] arguments) {
         Callable<Object> work = (Callable<Object>) arguments[0];
         BiConsumer<Object, Throwable> handler = (BiConsumer<Object, Throwable>) arguments[1];

@@ -26,7 +26,10 @@ import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
-/** The output of a source, with a watermark generator for each split, as in a SourceOperator. */
+/**
+ * The output of a source, with a watermark generator per split, as in
+ * ProgressiveTimestampsAndWatermarks of Flink 1.20 and 2.3.
+ */
 final class SplitWatermarks implements ReaderOutput<Object> {
     /** The generators whose watermark depends only on the records. */
     private static final Set<String> DATA_DRIVEN = Set.of(
@@ -34,7 +37,10 @@ final class SplitWatermarks implements ReaderOutput<Object> {
             "org.apache.flink.api.common.eventtime.BoundedOutOfOrdernessWatermarks",
             "org.apache.flink.table.runtime.generated.GeneratedWatermarkGeneratorSupplier"
                     + "$DefaultWatermarkGenerator");
-    /** Time after the start in which the timer never pauses, as a run skips no quiet time then. */
+    /**
+     * Time after the start during which the timer never pauses, because a run does not skip idle
+     * time that early.
+     */
     private static final long WARM_UP_MS = 300_000;
 
     private final WatermarkStrategy<Object> strategy;
@@ -42,17 +48,21 @@ final class SplitWatermarks implements ReaderOutput<Object> {
     private final Output<StreamRecord<Object>> output;
     private final WatermarkOutputMultiplexer multiplexer = new WatermarkOutputMultiplexer(this);
     private final Map<String, SourceOutputWithWatermarks<Object>> splits = new TreeMap<>();
-    /** Whether the host asks for each periodic watermark, and no split becomes idle. */
+    /**
+     * Whether the session is stepped: periodic watermarks come only on request, and no split
+     * becomes idle.
+     */
     private final boolean isStepped = Sandbox.isStepped();
 
+    /** Whether all splits share one watermark generator. */
     private final boolean hasOneGenerator;
     /** For elements that belong to no split. */
     private SourceOutputWithWatermarks<Object> main;
-    /** A generator like that of each split. */
+    /** A generator of the same kind as those of the splits, for inspection. */
     private WatermarkGenerator<Object> prototype;
 
     private Future<?> timer;
-    /** Starts the timer again; null unless it pauses. */
+    /** Restarts the timer; null unless it is paused. */
     private Runnable resume;
 
     private long lastRecordAt;
@@ -70,6 +80,7 @@ final class SplitWatermarks implements ReaderOutput<Object> {
                 Contexts.plain(TimestampAssignerSupplier.Context.class));
     }
 
+    /** Starts emitting a watermark every `interval` ms, unless there are no periodic watermarks. */
     void start(ProcessingTimeService time, long interval) {
         prototype = isStepped || interval <= 0 ? new NoWatermarksGenerator<>() : newGenerator();
         if (!(prototype instanceof NoWatermarksGenerator)) {
@@ -97,13 +108,14 @@ final class SplitWatermarks implements ReaderOutput<Object> {
                 interval);
     }
 
-    /** Whether neither watermark nor idleness can change after this time without a record. */
+    /** Whether watermark and idleness can no longer change after `silence` ms without a record. */
     private boolean isSettled(long silence, long interval) {
         Object generator = prototype;
         long timeout = 0;
         if (generator.getClass() == WatermarksWithIdleness.class) {
             Object idleness = Reflection.read(generator, "idlenessTimer");
-            // Flink starts to count at the second call after a record.
+            // Flink's WatermarksWithIdleness starts its timer at the second periodic call after a
+            // record.
             timeout =
                     Reflection.<Long>read(idleness, "maxIdleTimeNanos") / 1_000_000 + 4 * interval;
             generator = Reflection.read(generator, "watermarks");

@@ -10,18 +10,19 @@ import org.apache.flink.api.connector.source.ReaderOutput;
 import org.apache.flink.api.connector.source.SourceOutput;
 import org.apache.flink.core.memory.DataInputDeserializer;
 
-/** Replays what a source has emitted when it was read once. */
+/** Replays the recorded elements of a source that was read once at load time. */
 final class Tape implements Decoder {
-    /** An element, without a split or a timestamp if they are null, and the marks that follow. */
+    /** A recorded element and the watermarks that follow it. `open` lists the splits that were open at the time. Split and timestamp may be null. */
     record Entry(byte[] bytes, Long timestamp, String split, List<String> open, List<Mark> marks)
             implements Serializable {}
 
-    /** A watermark of the source's own. */
+    /** A watermark that the source emitted itself. */
     record Mark(String split, long time) implements Serializable {}
 
     /** Kept outside of the operators, which are deserialized at each start. */
     static final List<List<Entry>> RECORDINGS = new ArrayList<>();
 
+    /** Index of this source's recording in `RECORDINGS`. */
     final int number;
     private final TypeSerializer<Object> type;
     private transient List<String> open;

@@ -8,7 +8,7 @@ import stormglass.stores.Database;
 import stormglass.stores.Lakes;
 import stormglass.stores.SchemaRegistry;
 
-/** Installs the sandbox and the stores before the host starts. */
+/** The Java agent: installs the sandbox and the embedded stores before the host starts. */
 public final class Agent {
     private static final int INITIAL_BUCKETS = 4;
 
@@ -18,12 +18,12 @@ public final class Agent {
         Lakes.install(patches);
         SchemaRegistry.install(patches);
         Uses.install(patches);
-        // The host takes the graph of a local environment, too.
+        // Allows `createLocalEnvironment`, since the host captures its graph too.
         patches.instead(
                 "org.apache.flink.streaming.api.environment.StreamExecutionEnvironment",
                 "areExplicitEnvironmentsAllowed",
                 call -> true);
-        // Flink 1.20 would look for a store of its own for each table without a connector.
+        // Flink 1.20 would treat each table without a connector as a managed table.
         patches.instead(
                 "org.apache.flink.table.catalog.ManagedTableListener",
                 "isManagedTable",

@@ -36,7 +36,7 @@ import stormglass.sandbox.Influence;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
-/** The state backends of sessions. */
+/** Creates the heap or RocksDB state backend of a session. */
 public final class Backends {
     private static final int MAX_SNAPSHOT_BYTES = 1 << 28;
 
@@ -99,7 +99,7 @@ public final class Backends {
         }
     }
 
-    /** The canonical format of savepoints refers to no file. */
+    /** Takes snapshots in the canonical savepoint format, which refers to no files. */
     private static Object withCanonicalSnapshots(CheckpointableKeyedStateBackend<?> backend) {
         CheckpointOptions options = new CheckpointOptions(
                 SavepointType.savepoint(SavepointFormatType.CANONICAL),
@@ -115,7 +115,7 @@ public final class Backends {
         });
     }
 
-    /** Map states are iterated in the order of RocksDB. */
+    /** Makes map states iterate in the same order as in RocksDB. */
     private static Object withOrderedMaps(CheckpointableKeyedStateBackend<?> backend) {
         return Reflection.wrap(backend, (method, call) -> {
             Object result = call.call();
@@ -133,6 +133,7 @@ public final class Backends {
         });
     }
 
+    /** Returns `part` of each entry, ordered by serialized key. Removing an element also removes its entry from the state. */
     private static <K, V> Iterable<Object> sorted(
             InternalMapState<?, ?, K, V> state, Function<Map.Entry<K, V>, Object> part)
             throws Exception {

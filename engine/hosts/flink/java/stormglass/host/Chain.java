@@ -13,11 +13,14 @@ import stormglass.connectors.JobSource;
 import stormglass.sandbox.Keys;
 import stormglass.sandbox.Reflection;
 
-/** Operators that run in one task, the head first. `source` is null if it has inputs. */
+/**
+ * An operator chain: the operators that run in one task, head first. `source` is null if the chain
+ * has inputs.
+ */
 record Chain(String name, JobVertex vertex, List<Node> nodes, List<Edge> inputs, JobSource source) {
     static final int DEFAULT_PARALLELISM = 2;
 
-    /** An operator. `sink` is the index of the sink that it is a part of, or null. */
+    /** An operator. `fedBy` is the index of its predecessor in the chain, or null for the head. `sink` is the index of the sink that it is a part of, or null. */
     record Node(StreamNode stream, OperatorIDPair ids, Origin origin, Integer fedBy, Integer sink) {
         OperatorID id() {
             return ids.getGeneratedOperatorID();
@@ -47,6 +50,7 @@ record Chain(String name, JobVertex vertex, List<Node> nodes, List<Edge> inputs,
         return nodes.stream().map(node -> node.stream.getId()).toList().indexOf(streamNode);
     }
 
+    /** Writes the description of this chain for the simulator into `chain`. */
     void describe(ObjectNode chain) {
         chain.put("name", name)
                 .put("parallelism", parallelism())
@@ -75,13 +79,13 @@ record Chain(String name, JobVertex vertex, List<Node> nodes, List<Edge> inputs,
                     .putPOJO("recorded", source.recorded())
                     .put("has_moving_start", source.hasMovingStart())
                     .put("is_endless", source.isEndless())
-                    .put("is_stand_in", source.isStandIn())
+                    .put("is_stub", source.isStub())
                     .put("awaits_partitions", source.awaitsPartitions())
                     .put("is_truncated", source.isTruncated());
         }
     }
 
-    /** An exchange between two chains. `input` is the input of the receiving operator, from 0. */
+    /** An exchange between the chains with the indexes `from` and `to`. `gate` is its index among the receiving chain's inputs. `input` is the input of the receiving operator, from 0. */
     record Edge(int from, int to, int gate, int input, boolean isPointwise) {
         int[] receivers(int sender, int[] parallelism) {
             return IntStream.range(0, parallelism[to])
@@ -95,6 +99,7 @@ record Chain(String name, JobVertex vertex, List<Node> nodes, List<Edge> inputs,
                     .toArray();
         }
 
+        /** Whether a channel connects two subtasks. On a pointwise edge, each receiver has a contiguous range of at least one sender. */
         private boolean joins(int sender, int receiver, int[] parallelism) {
             int first = receiver * parallelism[from] / parallelism[to];
             int next = (receiver + 1) * parallelism[from] / parallelism[to];

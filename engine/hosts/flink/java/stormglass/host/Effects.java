@@ -6,16 +6,17 @@ import stormglass.connectors.JobSink;
 import stormglass.sandbox.Fields;
 import stormglass.sandbox.Texts;
 
-/** Collects the protocol's TaskAnswer during a call. */
+/** Collects the output of a task during one call, as the protocol's TaskAnswer. Deferred output is held back for the answer to the next call. In a traced session, the answer also lists what each operator did. */
 final class Effects {
     final boolean isTraced;
-    /** Number of tickets that this call has sent. */
+    /** Number of tickets (see {@link Outlet}) that this call has sent. */
     int tickets;
 
     private ObjectNode answer = Main.JSON.createObjectNode();
     /** Output that belongs to the next answer; null while the call defers nothing. */
     private ObjectNode deferred;
 
+    /** The current key as text, for the trace; null if there is none. */
     private String key;
 
     Effects(Session.Mode mode) {
@@ -106,6 +107,7 @@ final class Effects {
         }
     }
 
+    /** Returns the answer of this call, and starts the next one with the deferred output. */
     ObjectNode take() {
         ObjectNode taken = answer;
         answer = deferred == null ? Main.JSON.createObjectNode() : deferred;

@@ -41,7 +41,7 @@ import org.apache.flink.util.SimpleUserCodeClassLoader;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
-/** What a task manager gives to a task. */
+/** Creates the runtime Environment of a task, which a TaskManager provides in a cluster. */
 final class Environments {
     private static final int MANAGED_BYTES = 64 << 20;
     private static final ExecutionGraphID GRAPH_ID =
@@ -51,7 +51,7 @@ final class Environments {
 
     private Environments() {}
 
-    /** Starts the threads of the I/O manager, before they could be taken for those of a job. */
+    /** Starts the I/O manager's threads early, so that they are not mistaken for job threads. */
     static void prepare() {
         IO.getSpillingDirectories();
     }
@@ -63,6 +63,7 @@ final class Environments {
         Map<String, Object> parts = new HashMap<>();
         addIdentity(parts, setup);
         addServices(parts, setup);
+        // `parts` maps the name of each getter to its result. A setter stores the result of its getter.
         return Reflection.stub(Environment.class, (method, arguments) -> switch (method) {
             case "getAllWriters" -> writers;
             case "getWriter" -> writers[(int) arguments[0]];

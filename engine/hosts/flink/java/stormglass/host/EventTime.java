@@ -12,11 +12,14 @@ import org.apache.flink.streaming.runtime.operators.TimestampsAndWatermarksOpera
 import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
 import stormglass.sandbox.Reflection;
 
-/** What an operator knows about event time and Flink does not restore. */
+/**
+ * Resets the event-time state that Flink does not restore, such as the current watermark, in a
+ * shadow operator. A shadow operator keeps its objects where the real one is restored from a snapshot, so it must lose only what a correct job may lose.
+ */
 final class EventTime {
     private static final String TABLE_ASSIGNER =
             "org.apache.flink.table.runtime.operators.wmassigners.WatermarkAssignerOperator";
-    /** The union state in which the window aggregations of tables keep their watermark. */
+    /** The union state in which SQL window aggregations keep their watermark. */
     private static final String WATERMARK_STATE = "watermark";
 
     private static final Set<String> WATERMARK_FIELDS = Set.of("currentWatermark", "lastWatermark");
@@ -27,7 +30,7 @@ final class EventTime {
     private final Stage stage;
     private final Map<String, Long> whenOpened = new HashMap<>();
 
-    /** For an operator that has just been opened. */
+    /** Remembers the initial watermarks of an operator that has just been opened. */
     EventTime(Stage stage) {
         this.stage = stage;
         for (String field : WATERMARK_FIELDS) {
@@ -37,8 +40,10 @@ final class EventTime {
         }
     }
 
+    /** Resets the operator's watermarks and idleness to what a restore would leave. */
     void forget(Scheduler scheduler) throws Exception {
         StreamOperator<?> operator = stage.operator;
+        // Flink's SQL window aggregations checkpoint their watermark, so a restore keeps it.
         boolean isInState = stage.node.origin().userClass() == null
                 && !whenOpened.isEmpty()
                 && stage.states().names().contains(WATERMARK_STATE);
@@ -51,6 +56,7 @@ final class EventTime {
             }
         }
         forgetInputsAndIdleness();
+        // Reopen a watermark assigner, so that it starts over.
         if (operator instanceof TimestampsAndWatermarksOperator
                 || operator.getClass().getName().equals(TABLE_ASSIGNER)) {
             scheduler.cancelTimers(stage.identity);

@@ -10,17 +10,18 @@ import org.apache.flink.util.ExceptionUtils;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.Sandbox;
 
-/** Exceptions as messages that are the same in all processes. */
+/** Classifies exceptions, and turns them into messages that are the same in every process. */
 public final class Failures {
     private static final int MAX_FRAMES = 4;
     private static final int MAX_CHARACTERS = 600;
+    /** Matches identity hashes (`@1b6d3586`) and the addresses in the class names of lambdas. */
     private static final Pattern ADDRESS =
             Pattern.compile("(?<=[\\w;]| )@\\p{XDigit}{4,8}\\b|(\\$\\d+)?/0x\\p{XDigit}+");
 
     private Failures() {}
 
     static Failure unsupported(String feature) {
-        return Sandbox.fail(Failure.Kind.UNSUPPORTED, "Stormglass does not cover " + feature);
+        return Sandbox.fail(Failure.Kind.UNSUPPORTED, "Stormglass does not support " + feature);
     }
 
     /** Fails the running task, even if the exception that this returns is swallowed. */
@@ -29,6 +30,7 @@ public final class Failures {
         return Sandbox.fail(failure.kind, failure.getMessage());
     }
 
+    /** Classifies an exception by its root cause: out of memory, a Stormglass bug, or the job's. */
     public static Failure from(Throwable thrown) {
         Throwable root = causes(thrown).get(0);
         if (root instanceof Failure failure) {
@@ -45,7 +47,7 @@ public final class Failures {
         return new Failure(Failure.Kind.EXCEPTION, describe(thrown));
     }
 
-    /** The root cause with the user's frames, or else with the innermost ones. */
+    /** Describes the root cause with the user's stack frames, or else with the innermost ones. */
     static String describe(Throwable thrown) {
         if (Boolean.getBoolean("stormglass.debug")) {
             return ExceptionUtils.stringifyException(thrown);
@@ -71,7 +73,7 @@ public final class Failures {
 
     static String rootCause(Throwable thrown) {
         List<Throwable> causes = causes(thrown);
-        // Without a message, the root says less than an exception around it, such as Kryo's.
+        // A root cause without a message says less than a wrapper such as Kryo's.
         String whole = causes.stream()
                 .filter(cause -> cause.getMessage() != null)
                 .findFirst()
@@ -81,14 +83,14 @@ public final class Failures {
         return repeatable(whole);
     }
 
-    /** Without addresses and the working folder, and not too long. */
+    /** Removes object addresses and the working folder from a message, and truncates it. */
     public static String repeatable(String whole) {
         String text =
                 ADDRESS.matcher(whole).replaceAll("").replace(new File("").getAbsolutePath(), ".");
         return text.length() > MAX_CHARACTERS ? text.substring(0, MAX_CHARACTERS) + "..." : text;
     }
 
-    /** The root cause first. */
+    /** Returns the chain of causes, from the root cause to `thrown` itself. */
     public static List<Throwable> causes(Throwable thrown) {
         List<Throwable> causes = new ArrayList<>();
         for (Throwable at = thrown; at != null && !causes.contains(at); at = at.getCause()) {

@@ -33,14 +33,18 @@ import stormglass.sandbox.Failure;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
-/** Runs `main`, and is the only executor that Flink finds in it: it takes the graph. */
+/**
+ * Runs the job's `main` and captures its StreamGraph, by being the only PipelineExecutor that Flink
+ * can find.
+ */
 public final class GraphCapture implements PipelineExecutorFactory {
+    /** Receives the graph of each `execute` call of the running `main`. */
     private static Function<Pipeline, JobClient> taker;
 
     /** Ends `main` where it would wait for the job. */
     static final class Stop extends Error {}
 
-    /** Returns how `main` has ended, as the message for the case that it has executed no job. */
+    /** Runs `main`. Returns the error message to use if it did not execute the chosen job. */
     static String runMain(JsonNode spec, ClassLoader loader, Function<Pipeline, JobClient> execute)
             throws Exception {
         ClassLoader context = new WithOnlyThisExecutor(loader);
@@ -49,6 +53,7 @@ public final class GraphCapture implements PipelineExecutorFactory {
         restartIds();
         int chosen = spec.path("execution").asInt(1);
         AtomicInteger executions = new AtomicInteger();
+        // If the user chose one of several executions, the others appear to finish at once.
         taker = pipeline -> executions.incrementAndGet() == chosen || !spec.hasNonNull("execution")
                 ? execute.apply(pipeline)
                 : client(true);
@@ -69,7 +74,7 @@ public final class GraphCapture implements PipelineExecutorFactory {
                 + "\nIts arguments go after `--`." + console.tail();
     }
 
-    /** After a job that ends, `main` continues, and may execute another. */
+    /** Returns a stub client. If the job `ends`, `main` continues and may execute another job. */
     static JobClient client(boolean ends) {
         var result = CompletableFuture.completedFuture(new JobExecutionResult(Job.ID, 0, Map.of()));
         return Reflection.stub(JobClient.class, (method, arguments) -> {
@@ -102,7 +107,7 @@ public final class GraphCapture implements PipelineExecutorFactory {
         return List.of(Main.JSON.convertValue(array, String[].class));
     }
 
-    /** The user's options over the defaults of the cluster. */
+    /** Returns the cluster defaults, overridden by the user's options. */
     static Configuration options(JsonNode given) {
         Configuration all = new Configuration()
                 .set(CoreOptions.DEFAULT_PARALLELISM, Chain.DEFAULT_PARALLELISM)
@@ -113,7 +118,10 @@ public final class GraphCapture implements PipelineExecutorFactory {
         return all;
     }
 
-    /** Ids decide the order of sources, and must not depend on earlier jobs. */
+    /**
+     * Resets Flink's id counters. Ids decide the order of sources, so they must not depend on
+     * earlier jobs.
+     */
     static void restartIds() throws ReflectiveOperationException {
         Field ids = Transformation.class.getDeclaredField("ID_COUNTER");
         ids.setAccessible(true);
@@ -134,6 +142,7 @@ public final class GraphCapture implements PipelineExecutorFactory {
         throw new Failure(Failure.Kind.EXCEPTION, jar + problem + "; give one with --class");
     }
 
+    /** Returns the main class that a jar's manifest names, or null. */
     private static String entryOf(String path) throws IOException {
         if (new File(path).isDirectory()) {
             return null;
@@ -145,7 +154,10 @@ public final class GraphCapture implements PipelineExecutorFactory {
         }
     }
 
-    /** Gives the user's options to `getExecutionEnvironment`, as a cluster's client does. */
+    /**
+     * Gives the user's options to `getExecutionEnvironment`, as StreamContextEnvironment of Flink
+     * 1.20 and 2.3 does.
+     */
     @SuppressWarnings("try") // It inherits `close` from Flink.
     private static final class ContextEnvironment extends StreamExecutionEnvironment {
         static void install(JsonNode options, ClassLoader loader) {

@@ -27,13 +27,18 @@ import stormglass.host.Chain.Edge;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
-/** The receiving ends of a task's channels, with Flink's valve for each input of its head. */
+/**
+ * The input channels of a task, with a StatusWatermarkValve for each input of its head operator.
+ *
+ * <p>A gate is an incoming edge of the job graph, and has one channel for each upstream subtask
+ * that sends to this task. Several gates feed the same operator input after a union.
+ */
 final class Inputs {
     private record Channel(int gate, int subtask) {}
 
     private final Task task;
     private final List<HeadInput> inputs = new ArrayList<>();
-    /** The channels whose last watermark is held back. */
+    /** The channels whose final watermark is held back. */
     private final Set<Channel> drained = new HashSet<>();
 
     Inputs(Task task, Deployment deployment) {
@@ -52,6 +57,7 @@ final class Inputs {
         return inputs.stream().allMatch(input -> input.open.isEmpty());
     }
 
+    /** Processes one serialized element, or the end-of-data marker, from a channel. */
     void receive(int gate, int subtask, byte[] bytes) throws Exception {
         HeadInput input = inputs.get(task.setup.chain().inputs().get(gate).input());
         Channel channel = new Channel(gate, subtask);
@@ -65,15 +71,19 @@ final class Inputs {
         }
     }
 
-    /** One input of the head. */
+    /** One input of the head operator. */
     private final class HeadInput {
         final int index;
         final List<Channel> channels;
+        /** The channels that have not delivered the end of their data yet. */
         final Set<Channel> open;
         final StreamElementSerializer<Object> serializer;
         final StatusWatermarkValve valve;
         final DataOutput<?> afterValve;
         final ThrowingConsumer<StreamRecord<Object>, Exception> processor;
+        /**
+         * Selects the key of a record. Null unless the input is keyed and the task was rescaled.
+         */
         final KeySelector<Object, ?> key;
 
         @SuppressWarnings("unchecked")
@@ -118,8 +128,9 @@ final class Inputs {
         }
 
         /**
-         * A channel with the last watermark counts as idle until all have it. Topics end only in a
-         * run, and event time would jump to that end once the others are idle (FLINK-38477).
+         * Processes a watermark. A channel that has delivered the final watermark counts as idle
+         * until all channels have. Real topics never end, and event time would jump to the end of
+         * the simulated one as soon as the other channels are idle (FLINK-38477).
          */
         private void takeWatermark(Channel channel, Watermark watermark) throws Exception {
             int number = channels.indexOf(channel);
@@ -143,6 +154,7 @@ final class Inputs {
             }
         }
 
+        /** Whether to process a record. A rescaled task skips the keys that it does not own. */
         private boolean accepts(Object value) throws Exception {
             if (task.hasEnded()) {
                 // A committer passes these on at the last checkpoint, after the end of the data.

@@ -31,7 +31,12 @@ import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Operator;
 import stormglass.sandbox.Sandbox;
 
-/** A loaded job: its code, and its graph with sources and sinks replaced. */
+/**
+ * A loaded job: its code, and its graph with sources and sinks replaced.
+ *
+ * <p>A chain is a JobVertex: the operators that run in one task. "The protocol" is the JSON
+ * protocol with the simulator, which `protocol.rs` and `graph.rs` define.
+ */
 final class Job {
     static final JobID ID = new JobID(1, 1);
 
@@ -46,6 +51,7 @@ final class Job {
     private final StreamGraph streams;
     private final Map<Integer, Origin> origins = new HashMap<>();
     private final Map<IntermediateDataSetID, Edge> edges = new HashMap<>();
+    /** The static fields that `main` has changed, as `Class.field`. */
     private final List<String> setInMain;
     final List<String> notes;
     private final List<String> assumptions;
@@ -82,6 +88,9 @@ final class Job {
         vertices.forEach(vertex -> chains.add(chain(vertex, vertices)));
     }
 
+    /**
+     * Returns a worker's class loader with the static fields as `main` sets them before `execute`.
+     */
     ClassLoader newWorkerWithStaticsOfMain() throws Exception {
         ClassLoader worker = code.newWorkerWithStaticsOfMain(
                 loader -> GraphCapture.runMain(spec, loader, pipeline -> {
@@ -91,18 +100,19 @@ final class Job {
         return worker;
     }
 
+    /** Whether every source was read to its end when the job was loaded. */
     boolean isBounded() {
         return connectors.sources.values().stream()
                 .allMatch(source -> source.topics().isEmpty() && !source.isTruncated());
     }
 
-    /** Whether it runs on when the sample has ended. A script with stand-ins does not. */
+    /** Whether the job would keep running after the sample input. False for a script with stubs. */
     boolean isEndless() {
         return !spec.hasNonNull("script")
                 && connectors.sources.values().stream().anyMatch(JobSource::isEndless);
     }
 
-    /** By source, the lists of records that it might take. */
+    /** Generates candidate input samples for each source, keyed by source name. */
     Map<String, List<List<ByteBuffer>>> samples(boolean areProbes, int uniqueId) throws Exception {
         Sandbox.enter(code, Sandbox.now(), 0);
         Thread.currentThread().setContextClassLoader(code.mainLoader());
@@ -119,13 +129,14 @@ final class Job {
         return all;
     }
 
-    /** In the order of the chain's record writers. */
+    /** Returns the output edges of a chain, in the order of its record writers. */
     List<Edge> outputs(Chain chain) {
         return chain.vertex().getProducedDataSets().stream()
                 .map(data -> edges.get(data.getId()))
                 .toList();
     }
 
+    /** Creates the object by which the sandbox identifies the operator of a stream node. */
     Operator newIdentity(int streamNode) {
         Operator identity = new Operator(origins.get(streamNode).label());
         connectors.describe(streamNode, identity);
@@ -162,6 +173,7 @@ final class Job {
         return job;
     }
 
+    /** Builds the next chain from its vertex, and registers its input edges. */
     private Chain chain(JobVertex vertex, List<JobVertex> vertices) {
         StreamConfig head = new StreamConfig(vertex.getConfiguration());
         List<StreamEdge> gates = head.getInPhysicalEdges(code.mainLoader());
@@ -172,6 +184,7 @@ final class Job {
                     vertices.indexOf(input.getSource().getProducer()),
                     chains.size(),
                     gate,
+                    // Flink numbers inputs from 1, but uses 0 if there is only one.
                     Math.max(0, gates.get(gate).getTypeNumber() - 1),
                     input.getDistributionPattern() == DistributionPattern.POINTWISE));
             edges.put(input.getSourceId(), inputs.get(gate));
@@ -187,6 +200,10 @@ final class Job {
         return new Chain(name, vertex, nodes, inputs, source);
     }
 
+    /**
+     * Appends an operator and those chained after it, depth first. `fedBy` is the index of its
+     * upstream operator in `nodes`, or null for the head.
+     */
     private void addNodes(
             JobVertex vertex, StreamConfig config, Integer fedBy, List<Chain.Node> nodes) {
         int id = config.getVertexID();

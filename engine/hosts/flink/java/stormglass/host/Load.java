@@ -18,7 +18,10 @@ import stormglass.sandbox.Sandbox;
 import stormglass.sql.Script;
 import stormglass.stores.Database;
 
-/** Makes a job of the graph that `main` executes, or of a script. */
+/**
+ * Serves the Load request: builds a {@link Job} from the graph that `main` executes, or from a SQL
+ * script.
+ */
 final class Load {
     private final JsonNode spec;
     private final JobCode code;
@@ -67,7 +70,7 @@ final class Load {
         return graph;
     }
 
-    /** A script in the place of a jar runs as one, with its real connectors. */
+    /** Plans a script. A script that is given instead of a jar keeps its real connectors. */
     private void plan(String text) throws Exception {
         Thread.currentThread().setContextClassLoader(code.mainLoader());
         GraphCapture.restartIds();
@@ -86,13 +89,14 @@ final class Load {
         if (job == null && failure == null) {
             throw new Failure(Failure.Kind.EXCEPTION, outcome);
         }
-        // What `main` was denied after it had executed the job, such as an exit, does not matter.
+        // Ignore what the guard denied `main` after it executed the job, such as an exit.
         Sandbox.takeFailure();
         if (failure != null) {
             throw failure;
         }
     }
 
+    /** Handles an `execute` call of `main`. Stops `main` if the job cannot be loaded. */
     private JobClient execute(Pipeline pipeline) {
         if (failure == null) {
             take(pipeline);
@@ -103,7 +107,9 @@ final class Load {
         return GraphCapture.client(job.isBounded());
     }
 
-    /** Reads the sources at once, since `main` may go on to delete their files. */
+    /**
+     * Builds the job. This reads its sources at once, since `main` may go on to delete their files.
+     */
     private void take(Pipeline pipeline) {
         try {
             if (job != null) {

@@ -27,7 +27,13 @@ import stormglass.sandbox.Watchdog;
 import stormglass.stores.Database;
 import stormglass.stores.WrittenFile;
 
-/** Answers the requests of `protocol.rs`, one line of JSON each. The argument is a timeout. */
+/**
+ * The entry point of the Flink host. It answers the requests defined in `protocol.rs`, one JSON
+ * line each. Its argument is the request timeout.
+ *
+ * <p>The Flink host is the JVM that runs a job's real operators for the simulator. A session holds
+ * the tasks and snapshots from one `reset` request to the next.
+ */
 public final class Main {
     static final ObjectMapper JSON =
             new ObjectMapper().disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES);
@@ -55,6 +61,7 @@ public final class Main {
         Runtime.getRuntime().halt(0);
     }
 
+    /** Answers a single request, or a batch of task calls. */
     private void serve(JsonNode request) {
         if (!request.has("calls")) {
             write(attempt(() -> answer(request)));
@@ -72,6 +79,10 @@ public final class Main {
         write(Map.of("Ok", results));
     }
 
+    /**
+     * Runs an action and returns its `Ok` or `Err` answer. A failure that the sandbox recorded
+     * takes precedence, since the job may have swallowed it.
+     */
     private static Map<String, ?> attempt(Callable<?> action) {
         Object answer = null;
         Failure failure = null;
@@ -81,6 +92,7 @@ public final class Main {
             failure = Failures.from(thrown);
         }
         Failure first = Sandbox.leave();
+        // Clears the interrupt flag, so that it does not affect the next request.
         Thread.interrupted();
         return first != null || failure != null
                 ? refusal(first != null ? first : failure)
@@ -111,6 +123,7 @@ public final class Main {
             case "files" -> {
                 session.closeFinishedTasks();
                 Sandbox.enter(Sandbox.job(), Sandbox.now(), 0);
+                // A null marks a record between a sink's operators that was never produced.
                 yield WrittenFile.list(!Outlet.KEPT.containsValue(null), Failures::rootCause);
             }
             case "samples" ->
@@ -123,7 +136,7 @@ public final class Main {
                                 jobs.get(job),
                                 snapshots(request.get("snapshots")),
                                 snapshots(request.get("later")))
-                        .fates();
+                        .statuses();
             default -> throw new IllegalArgumentException("unknown request " + request);
         };
     }
@@ -166,11 +179,11 @@ public final class Main {
         }
     }
 
-    /** Takes what the job prints, and keeps the end of it. */
+    /** Captures the job's console output, and keeps its tail. */
     static final class Console extends ByteArrayOutputStream {
         private static final int KEPT_BYTES = 600;
 
-        /** Puts a new console in the place of the standard streams. */
+        /** Redirects the standard streams to a new console. */
         static Console swallow() {
             Console console = new Console();
             System.setIn(InputStream.nullInputStream());

@@ -22,10 +22,16 @@ import stormglass.sandbox.Failure;
 import stormglass.sandbox.Fields;
 import stormglass.sandbox.Sandbox;
 
-/** Finds the fate of each state of a savepoint, by restoring it in scratch tasks of a job. */
+/**
+ * Checks savepoint compatibility: restores the savepoint in temporary tasks of the new job, and
+ * reports a status for each state.
+ *
+ * <p>An operator claims the savepoint's state that has its id, and "asks for" a state when it
+ * registers the state's name with its backend.
+ */
 final class Match {
-    /** The protocol's StateFate, the gravest last. */
-    private enum Fate {
+    /** The protocol's RestoreStatus, the most severe last. */
+    private enum RestoreStatus {
         NEW,
         UNUSED,
         UNKNOWN,
@@ -36,7 +42,7 @@ final class Match {
 
     private record Subject(String operator, OperatorID id, String state) {}
 
-    private record Finding(Fate fate, String reason) {}
+    private record Finding(RestoreStatus status, String reason) {}
 
     private final Job job;
     private final List<Snapshot> savepoint;
@@ -52,7 +58,7 @@ final class Match {
         this.later = later;
     }
 
-    JsonNode fates() throws Exception {
+    JsonNode statuses() throws Exception {
         Sandbox.enter(job.code, savepoint.get(0).time(), 0);
         findUnclaimed();
         ClassLoader loader = job.code.newWorker();
@@ -62,17 +68,18 @@ final class Match {
                 restore(Deployment.scratch(chain, subtask, parallelism), loader);
             }
         }
-        ArrayNode fates = Main.JSON.createArrayNode();
-        findings.forEach((subject, finding) -> fates.addObject()
+        ArrayNode statuses = Main.JSON.createArrayNode();
+        findings.forEach((subject, finding) -> statuses.addObject()
                 .put("operator", subject.operator)
                 .put("state", subject.state)
                 .put("id", subject.id.toString())
                 .putPOJO("contents", contents.getOrDefault(subject, List.of()))
-                .put("fate", Main.nameOf(finding.fate))
+                .put("status", Main.nameOf(finding.status))
                 .put("reason", finding.reason));
-        return fates;
+        return statuses;
     }
 
+    /** Reports the states of old operators whose id no operator of the new job has. */
     private void findUnclaimed() {
         List<OperatorID> claimed = job.chains.stream()
                 .flatMap(chain -> chain.nodes().stream())
@@ -88,7 +95,7 @@ final class Match {
                     snapshot.parts()
                             .get(old.id())
                             .names()
-                            .forEach(name -> note(old, name, Fate.UNCLAIMED, reason));
+                            .forEach(name -> note(old, name, RestoreStatus.UNCLAIMED, reason));
                 }
             }
         }
@@ -101,7 +108,7 @@ final class Match {
         } catch (IllegalStateException refusal) {
             for (Chain.Node node : job.chains.get(place.chain()).nodes()) {
                 oldNames(node)
-                        .forEach(name -> note(node, name, Fate.INCOMPATIBLE, refusal.getMessage()));
+                        .forEach(name -> note(node, name, RestoreStatus.INCOMPATIBLE, refusal.getMessage()));
             }
             return;
         }
@@ -115,6 +122,7 @@ final class Match {
         }
     }
 
+    /** Opens one restored operator, and records the status of each of its old and new states. */
     private void examine(Task task, Stage stage) throws Exception {
         Chain.Node node = stage.node;
         Set<String> old = oldNames(node);
@@ -126,30 +134,34 @@ final class Match {
         try {
             stage.run(() -> open(task, stage));
         } catch (Exception | LinkageError thrown) {
+            // Suspect the states that were not registered before the failure, or else all of them.
             if (!stage.states().askedNames().containsAll(old)) {
                 old.removeAll(stage.states().askedNames());
             }
             if (old.isEmpty() || Failures.from(thrown).kind != Failure.Kind.EXCEPTION) {
                 throw thrown;
             }
-            note(node, String.join(" or ", old), Fate.INCOMPATIBLE, Failures.rootCause(thrown));
+            note(node, String.join(" or ", old), RestoreStatus.INCOMPATIBLE, Failures.rootCause(thrown));
             return;
         }
         stage.states().contents().forEach((name, values) -> contents.computeIfAbsent(
-                        new Subject(node.label(), node.id(), name), it -> new ArrayList<>())
+                        new Subject(node.label(), node.id(), name), absent -> new ArrayList<>())
                 .addAll(values));
         Set<String> asked = stage.states().askedNames();
         for (String name : old) {
             if (asked.remove(name)) {
-                note(node, name, Fate.KEPT, "each entry was restored");
+                note(node, name, RestoreStatus.KEPT, "each entry was restored");
             } else {
                 noteUnasked(node, name, mayAskLater(stage, name));
             }
         }
-        asked.forEach(name -> note(node, name, Fate.NEW, "the savepoint does not have it"));
+        asked.forEach(name -> note(node, name, RestoreStatus.NEW, "the savepoint does not have it"));
     }
 
-    /** The heap reads each entry as it restores, and the new serializer must write it. */
+    /**
+     * Opens the operator. The heap backend deserializes every entry on restore, and the new
+     * serializer must be able to write it.
+     */
     private static void open(Task task, Stage stage) throws Exception {
         stage.operator.initializeState(
                 task.createStreamTaskStateInitializer(new SubTaskInitializationMetricsBuilder(0)));
@@ -157,21 +169,25 @@ final class Match {
         stage.states().serializeEachValue();
     }
 
-    /** For a state that the operator has not asked for at its start. */
+    /** Sets the status of a state that the operator did not register at its start. */
     private void noteUnasked(Chain.Node node, String name, boolean mayAskLater) {
         if (Restored.holders(node.id(), later).stream()
                 .anyMatch(snapshot -> snapshot.parts().get(node.id()).asked().contains(name))) {
-            note(node, name, Fate.KEPT, "the new operator has asked for it while running");
+            note(node, name, RestoreStatus.KEPT, "the new operator registered it while running");
         } else if (mayAskLater) {
-            note(node, name, Fate.UNKNOWN, "the new operator may ask for it, but has not so far");
+            note(node, name, RestoreStatus.UNKNOWN, "the new operator may register it, but has not so far");
         } else {
-            note(node, name, Fate.UNUSED, "the new operator never asks for it");
+            note(node, name, RestoreStatus.UNUSED, "the new operator never registers it");
         }
     }
 
-    /** Flink's own operators and triggers have the names of their states in serialized fields. */
+    /**
+     * Whether the operator may register the state later. Flink's built-in operators and triggers
+     * hold their state names in serialized fields.
+     */
     private static boolean mayAskLater(Stage stage, String name) throws IOException {
         Object factory = stage.node.stream().getOperatorFactory();
+        // The magic number and version that start each Java serialization stream, in bytes.
         int streamHeader = 4;
         return Fields.functionsOf(stage.operator).stream().anyMatch(CodeScan::asksForStateLater)
                 || serialized(factory).contains(serialized(name).substring(streamHeader));
@@ -181,6 +197,7 @@ final class Match {
         return new String(InstantiationUtil.serializeObject(value), StandardCharsets.ISO_8859_1);
     }
 
+    /** Returns the names of the states that the savepoint holds for an operator. */
     private Set<String> oldNames(Chain.Node node) {
         OperatorID id = Restored.claimedId(node, savepoint);
         return Restored.holders(id, savepoint).stream()
@@ -188,10 +205,11 @@ final class Match {
                 .collect(Collectors.toCollection(TreeSet::new));
     }
 
-    private void note(Chain.Node node, String state, Fate fate, String reason) {
+    /** Records the status of a state. The most severe status among the subtasks is kept. */
+    private void note(Chain.Node node, String state, RestoreStatus status, String reason) {
         findings.merge(
                 new Subject(node.label(), node.id(), state),
-                new Finding(fate, reason),
-                BinaryOperator.maxBy(Comparator.comparing(Finding::fate)));
+                new Finding(status, reason),
+                BinaryOperator.maxBy(Comparator.comparing(Finding::status)));
     }
 }

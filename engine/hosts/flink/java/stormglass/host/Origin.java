@@ -11,8 +11,8 @@ import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Reflection;
 
 /**
- * An operator as the user has made it: Flink's name, the user's class or null, and whether it is a
- * source that keeps its position in state.
+ * Where an operator comes from: its name in Flink, the user's class (or null), and whether it is a
+ * source that keeps its offsets in state.
  */
 record Origin(String name, Class<?> userClass, boolean keepsOffsets) {
     private static final int MAX_NAME = 60;
@@ -28,7 +28,7 @@ record Origin(String name, Class<?> userClass, boolean keepsOffsets) {
             "windowStateDescriptor",
             "aggFunction",
             "reduceFunction");
-    /** The planner of tables counts on from job to job. */
+    /** Numbers from the table planner's counters, which keep increasing across jobs. */
     private static final Pattern PLANNER_NUMBER = Pattern.compile("\\[\\d+]|\\$\\d+(?=\\*)");
 
     static Origin find(StreamNode node) {
@@ -60,6 +60,7 @@ record Origin(String name, Class<?> userClass, boolean keepsOffsets) {
                 : userClass.getSimpleName();
     }
 
+    /** Finds the user's classes inside Flink's wrappers, by following the `HOLDERS` fields. */
     private static Stream<Class<?>> userClasses(Object holder, int depth) {
         if (holder == null || depth > MAX_DEPTH || holder.getClass().isSynthetic()) {
             return Stream.empty();

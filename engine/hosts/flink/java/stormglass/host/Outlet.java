@@ -14,15 +14,21 @@ import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Texts;
 
-/** The sending ends of a task's channels along one edge, behind Flink's record writer. */
+/**
+ * The output channels of a task along one edge, underneath Flink's RecordWriter.
+ *
+ * <p>It replaces the network stack: each serialized element is added to the task's `Effects`, the
+ * answer to the current call, and the simulator delivers it.
+ */
 final class Outlet {
     /** No serialized element has this tag. */
     static final byte[] END_OF_DATA = {-1};
 
     private static final byte TAG_OF_TICKET = -2;
     /**
-     * Records between the parts of a sink, by ticket. They name files, and so differ between JVMs,
-     * and between a run and its twin. A ticket follows from the call that sends the record.
+     * Records sent between the operators of one sink, by ticket. Such records contain file names,
+     * which differ between JVMs and between a run and its shadow run. So they stay here, and the
+     * simulator gets a ticket that is derived from the sending call.
      */
     static final Map<ByteBuffer, byte[]> KEPT = new HashMap<>();
 
@@ -30,6 +36,7 @@ final class Outlet {
     private final Edge edge;
     private final int[] receivers;
     private final Effects effects;
+    /** Holds the element that Flink is writing, in its unserialized form. */
     private SerializationDelegate<StreamElement> current;
     private Consumer<Object> tap;
     private boolean isWithinSink;
@@ -56,17 +63,21 @@ final class Outlet {
         this.tap = tap;
         current = Reflection.read(output, "serializationDelegate");
         if (edge.isPointwise()) {
-            RescalePartitioner<?> inTurns = new RescalePartitioner<>();
-            inTurns.setup(receivers.length);
-            Reflection.write(Reflection.read(output, "recordWriter"), "channelSelector", inTurns);
+            RescalePartitioner<?> roundRobin = new RescalePartitioner<>();
+            roundRobin.setup(receivers.length);
+            Reflection.write(Reflection.read(output, "recordWriter"), "channelSelector", roundRobin);
         }
     }
 
-    /** The record of a ticket, and other bytes as they are. An unknown ticket is kept with null. */
+    /**
+     * Returns the record of a ticket, or other bytes unchanged. An unknown ticket is registered
+     * with null.
+     */
     static byte[] redeem(byte[] bytes) {
         return bytes[0] == TAG_OF_TICKET ? KEPT.putIfAbsent(ByteBuffer.wrap(bytes), null) : bytes;
     }
 
+    /** Stores a record in `KEPT`, and returns the ticket to send in its place. */
     private byte[] keep(byte[] record) {
         ByteBuffer ticket = ByteBuffer.allocate(1 + 2 * Long.BYTES)
                 .put(TAG_OF_TICKET)
@@ -82,6 +93,7 @@ final class Outlet {
         send(END_OF_DATA, "end of data", Long.MAX_VALUE, receivers);
     }
 
+    /** Sends an element that Flink has serialized with a 4-byte length prefix. */
     private Void send(ByteBuffer withLength, int... subtasks) {
         byte[] bytes = new byte[withLength.remaining() - Integer.BYTES];
         withLength.get(withLength.position() + Integer.BYTES, bytes);

@@ -24,8 +24,12 @@ import stormglass.host.Chain.Edge;
 import stormglass.host.Snapshot.Progress;
 
 /**
- * What a task starts from, dealt out by Flink's rules. `keyGroups` is the maximum parallelism by
- * chain. Without a restore, `checkpoint` is null.
+ * The state that a task is restored from, redistributed as by StateAssignmentOperation and
+ * RoundRobinOperatorStateRepartitioner of Flink 1.20 and 2.3. `keyGroups` is the maximum
+ * parallelism of each chain. `checkpoint` is null without a restore.
+ *
+ * <p>A chain is a JobVertex. `place` identifies the subtask that is being restored, and `progress`
+ * is its position in the input.
  */
 record Restored(
         int[] keyGroups,
@@ -37,6 +41,7 @@ record Restored(
         return new Restored(keyGroups, null, Map.of(), new Progress());
     }
 
+    /** Restores from the task's `own` snapshot. Union state also needs its sibling subtasks'. */
     static Restored checkpoint(Deployment place, Snapshot own, Collection<Snapshot> all) {
         List<Snapshot> siblings =
                 new ArrayList<>(all.stream().filter(own::isSiblingOf).toList());
@@ -65,7 +70,10 @@ record Restored(
                 : new PrioritizedOperatorSubtaskState.Builder(state, List.of(), checkpoint).build();
     }
 
-    /** The id under which an operator finds its state: that of `setUidHash` comes first. */
+    /**
+     * Returns the id under which an operator finds its state. The id from `setUidHash` takes
+     * precedence.
+     */
     static OperatorID claimedId(Chain.Node node, List<Snapshot> all) {
         return node.ids()
                 .getUserDefinedOperatorID()
@@ -73,15 +81,18 @@ record Restored(
                 .orElse(node.id());
     }
 
+    /** Returns the snapshots that contain the operator with this id. */
     static List<Snapshot> holders(OperatorID id, List<Snapshot> all) {
         return all.stream().filter(snapshot -> snapshot.parts().containsKey(id)).toList();
     }
 
-    /** The offsets of all old subtasks. An input has ended if all that feeds it has. */
+    /**
+     * Merges the offsets of all old subtasks. An input has ended if it has ended in all of them.
+     */
     static Progress progress(Job job, Chain chain, List<Snapshot> all) {
         List<Snapshot> old = holders(claimedId(chain.nodes().get(0), all), all);
         if (old.isEmpty() && chain.source() != null) {
-            // The cluster's readers find their offsets by name.
+            // The simulated topic readers find their offsets by chain name.
             old = all.stream()
                     .filter(each -> each.chain().name().equals(chain.name()))
                     .toList();
@@ -100,6 +111,7 @@ record Restored(
                 .forEach(position -> progress.position = position.inSavepoint());
         progress.hasEnded = old.stream().allMatch(snapshot -> snapshot.progress().hasEnded);
         progress.endedInputs.addAll(old.get(0).progress().endedInputs);
+        // An input stays ended only if every chain that feeds it in the new job has ended too.
         for (Edge edge : chain.inputs()) {
             if (progress.endedInputs.contains(edge.input())
                     && !progress(job, job.chains.get(edge.from()), all).hasEnded) {
@@ -110,6 +122,7 @@ record Restored(
         return progress;
     }
 
+    /** Returns a chain's maximum parallelism: the configured one, or else the savepoint's. */
     private static int keyGroups(Chain chain, List<Snapshot> all) {
         if (chain.vertex().getMaxParallelism() > 0) {
             return chain.maxParallelism();
@@ -121,6 +134,7 @@ record Restored(
                 .orElse(chain.maxParallelism());
     }
 
+    /** Returns the state that one subtask gets for each operator of its chain. */
     private static Map<OperatorID, OperatorSubtaskState> deal(
             Chain chain, Deployment place, int keyGroups, List<Snapshot> all) {
         Map<OperatorID, OperatorSubtaskState> states = new HashMap<>();
@@ -141,7 +155,10 @@ record Restored(
         return states;
     }
 
-    /** Of two snapshots of a subtask, the later one counts. */
+    /**
+     * Returns an operator's old states by subtask. Of two snapshots of a subtask, the later one
+     * counts.
+     */
     private static List<OperatorSubtaskState> bySubtask(OperatorID id, List<Snapshot> holders) {
         int count = holders.isEmpty() ? 0 : holders.get(0).deployment().subtasks();
         List<OperatorSubtaskState> states = new ArrayList<>(
@@ -151,6 +168,7 @@ record Restored(
         return states;
     }
 
+    /** Returns one new subtask's share of the states of all old subtasks. */
     private static OperatorSubtaskState share(
             List<OperatorSubtaskState> old, Deployment place, int keyGroups) {
         KeyGroupRange range = KeyGroupRangeAssignment.computeKeyGroupRangeForOperatorIndex(
@@ -193,11 +211,11 @@ record Restored(
                 .flatMap(List::stream)
                 .map(OperatorStateHandle::getDelegateStateHandle)
                 .toList();
-        own.sort(Comparator.comparingInt(it -> files.indexOf(it.getDelegateStateHandle())));
+        own.sort(Comparator.comparingInt(stateHandle -> files.indexOf(stateHandle.getDelegateStateHandle())));
         return new StateObjectCollection<>(own);
     }
 
-    /** The repartitioner changes the handles that it gets. */
+    /** Copies the handles, because Flink's repartitioner modifies its arguments. */
     private static List<List<OperatorStateHandle>> copies(List<List<OperatorStateHandle>> handles) {
         Function<OperatorStateHandle, OperatorStateHandle> copy =
                 handle -> new OperatorStreamStateHandle(

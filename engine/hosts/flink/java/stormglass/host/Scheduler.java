@@ -19,20 +19,23 @@ import stormglass.connectors.Contexts.VirtualClock;
 import stormglass.sandbox.Operator;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
-import stormglass.sandbox.Strands;
+import stormglass.sandbox.ThreadScheduler;
 
-/** The mailbox and the processing time of a task. A wait for mail lets virtual time pass. */
+/** The mailbox and processing-time service of a task. Waiting for mail advances virtual time. */
 final class Scheduler extends TaskMailboxImpl {
     private static final long LONGEST_WAIT_MS = 3_600_000;
 
     private record Timer(long due, long number, Operator owner, RunnableWithException action) {}
 
-    // By label first, since a restore registers timers in another order.
+    // Ties are broken by operator label, since a restore registers timers in another order.
     private final TreeSet<Timer> timers = new TreeSet<>(Comparator.comparingLong(Timer::due)
             .thenComparing(timer -> timer.owner == null ? "" : timer.owner.label)
             .thenComparingLong(Timer::number));
+    /** The operator that posted each mail, which counts as running while the mail runs. */
     private final Map<Mail, Operator> senders = new ConcurrentHashMap<>();
+    /** The number of timers registered so far, which orders timers that otherwise tie. */
     private long registered;
+    /** The virtual milliseconds spent in `take` since the mailbox was last drained. */
     private long waited;
 
     TimerService timerService() {
@@ -49,9 +52,9 @@ final class Scheduler extends TaskMailboxImpl {
         });
     }
 
-    /** The timeouts of the task's threads count, too. */
+    /** Returns the time of the next timer, including the timeouts of the task's threads. */
     long nextTimer() {
-        return Math.min(timers.isEmpty() ? Strands.NEVER : timers.first().due, Strands.nextWake());
+        return Math.min(timers.isEmpty() ? ThreadScheduler.NEVER : timers.first().due, ThreadScheduler.nextWake());
     }
 
     void cancelTimers(Operator owner) {
@@ -82,17 +85,18 @@ final class Scheduler extends TaskMailboxImpl {
         super.put(mail);
     }
 
+    /** Instead of blocking, advances the clock from timer to timer until a mail arrives. */
     @Override
     public Mail take(int priority) {
         Optional<Mail> mail;
         while ((mail = tryTake(priority)).isEmpty()) {
-            if (nextTimer() == Strands.NEVER || waited > LONGEST_WAIT_MS) {
+            if (nextTimer() == ThreadScheduler.NEVER || waited > LONGEST_WAIT_MS) {
                 throw Failures.unsupported("waiting in the mailbox for another thread");
             }
             long pause = Math.max(nextTimer(), Sandbox.now()) - Sandbox.now();
             waited += pause;
             Sandbox.advanceTo(Sandbox.now() + pause);
-            if (!Strands.runUntil(Sandbox.now())) {
+            if (!ThreadScheduler.runUntil(Sandbox.now())) {
                 ThrowingRunnable.unchecked(this::fireNextTimer).run();
             }
         }
@@ -118,7 +122,8 @@ final class Scheduler extends TaskMailboxImpl {
         }
 
         Schedule at(long time) {
-            // As in Flink, a timer fires when its millisecond is over.
+            // A timer fires 1 ms after its timestamp, as in ProcessingTimeServiceUtil of Flink 1.20
+            // and 2.3.
             next = new Timer(time + 1, registered++, Sandbox.operator(), () -> fire(time));
             if (time < Long.MAX_VALUE) {
                 timers.add(next);

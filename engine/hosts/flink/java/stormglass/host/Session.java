@@ -15,7 +15,11 @@ import stormglass.sandbox.RunFolder;
 import stormglass.sandbox.Sandbox;
 import stormglass.sql.Lookup;
 
-/** The tasks, workers and snapshots between two resets. */
+/**
+ * The tasks, workers and snapshots of one simulated run. A Reset request begins a new session.
+ *
+ * <p>The simulator drives each task with TaskCall requests (see `protocol.rs`). An attempt is superseded once a later attempt of its subtask has started. It may keep running as a zombie, unless the mode fences zombies, in which case its calls are ignored.
+ */
 final class Session {
     /** The protocol's SessionMode. */
     record Mode(
@@ -40,13 +44,17 @@ final class Session {
 
     private record Worker(int job, int number) {}
 
+    /** A subtask on a particular worker. At most one attempt runs in each slot. */
     private record Slot(int job, int worker, int chain, int subtask) {}
 
     private final Map<Integer, Job> jobs;
     private final Mode mode;
     private final Map<Worker, ClassLoader> loaders = new HashMap<>();
     private final Map<Slot, Task> running = new LinkedHashMap<>();
-    /** Superseded attempts. Closing one could flush it, so that waits for the next reset. */
+    /**
+     * Superseded attempts. Closing one could flush its output, so they stay open until the next
+     * reset.
+     */
     private final List<Task> fenced = new ArrayList<>();
     /** The attempt of the newest generation, by chain and subtask. */
     private final Map<List<Integer>, Task> newest = new LinkedHashMap<>();
@@ -66,6 +74,7 @@ final class Session {
     /** Serves a TaskCall. */
     JsonNode call(JsonNode call) throws Exception {
         String action = call.get("action").asText();
+        // A lookup table record is stored even if the task that the call names is not running.
         if (action.equals("store")) {
             Lookup.store(SourceInput.parse(call));
             if (!tasks.containsKey(call.get("task").asLong())) {
@@ -113,7 +122,7 @@ final class Session {
         return task.answer();
     }
 
-    /** Those that were taken in this session; a twin may have only some. */
+    /** Returns the numbered snapshots that exist in this session. A shadow run, which replays only the calls that no restore has undone, may lack some. */
     List<Snapshot> snapshots(List<Long> numbers) {
         return Stream.ofNullable(numbers)
                 .flatMap(List::stream)
@@ -122,7 +131,10 @@ final class Session {
                 .toList();
     }
 
-    /** As Flink does at the end of a bounded job. A sink may write its last lines only then. */
+    /**
+     * Closes finished tasks, as Flink does when a bounded job ends. A sink may write its last lines
+     * only then.
+     */
     void closeFinishedTasks() {
         for (Task task : newest.values()) {
             if (task.hasEnded() && task.setup.job().isBounded()) {
@@ -145,18 +157,20 @@ final class Session {
         Thread.currentThread().setContextClassLoader(Session.class.getClassLoader());
     }
 
+    /** Creates and starts a task attempt, and retires the earlier attempts that it replaces. */
     private Task start(JsonNode call, Deployment place) throws Exception {
         Job job = jobs.get(place.job());
         enter(job, call);
         tasks.remove(call.get("task").asLong());
         Slot slot = new Slot(place.job(), place.worker(), place.chain(), place.subtask());
-        // Flink has cancelled a superseded attempt long ago, so it must not flush now.
+        // Flink would have cancelled a superseded attempt long ago, so it must not flush now.
         Task old = running.remove(slot);
         if (old != null && old.attempt.isSuperseded) {
             fenced.add(old);
         } else if (old != null) {
             old.dispose();
         }
+        // If the mode asks for it, fence the attempts of this subtask on other workers.
         for (Slot other : List.copyOf(running.keySet())) {
             if (mode.fencesZombies && other.chain == slot.chain && other.subtask == slot.subtask) {
                 fenced.add(running.remove(other));
@@ -171,6 +185,7 @@ final class Session {
         if (newest.isEmpty()) {
             RunFolder.restoreFilesOfLoad();
         }
+        // A task that starts after its successor is superseded at once. Otherwise it supersedes the newest attempt so far.
         Task superseded = call.path("is_superseded").asBoolean()
                 ? task
                 : newest.put(List.of(slot.chain, slot.subtask), task);
@@ -187,6 +202,7 @@ final class Session {
         Sandbox.enter(job.code, call.get("now").asLong(), call.get("seed").asLong());
     }
 
+    /** Returns the class loader of the task's worker. Workers that share the static fields of `main` also share one loader. */
     private ClassLoader loader(Job job, Deployment place) throws Exception {
         boolean isShared = mode.sharesStaticsOfMain;
         Worker worker = new Worker(place.job(), isShared ? 0 : place.worker());

@@ -19,7 +19,10 @@ import org.apache.flink.streaming.api.operators.CoordinatedOperatorFactory;
 import org.apache.flink.streaming.api.operators.SourceOperatorFactory;
 import stormglass.sandbox.Reflection;
 
-/** Refuses the features of a graph that are not covered, and overrides those of the cluster. */
+/**
+ * Rejects unsupported features of a job graph, and overrides the options that the simulated cluster
+ * controls.
+ */
 final class Settings {
     private static final List<String> OPTIONS_OF_THE_CLUSTER =
             List.of("state.", "execution.checkpointing.", "taskmanager.", "metrics.latency.");
@@ -41,7 +44,7 @@ final class Settings {
         return graph;
     }
 
-    /** For an operator that is neither a source nor replaced. */
+    /** Rejects an operator coordinator. Sources and replaced operators are not checked. */
     static void refuseCoordinator(StreamNode node) {
         if (node.getOperatorFactory() instanceof CoordinatedOperatorFactory) {
             throw Failures.unsupported("the operator coordinator of " + node.getOperatorName()
@@ -49,6 +52,7 @@ final class Settings {
         }
     }
 
+    /** Returns what the user must change for the simulated guarantee to hold on a cluster. */
     @SuppressWarnings("deprecation")
     static List<String> assumptions(StreamGraph graph) {
         CheckpointConfig checkpoints = graph.getCheckpointConfig();
@@ -59,12 +63,12 @@ final class Settings {
         }
         String backend = graph.getJobConfiguration().get(StateBackendOptions.STATE_BACKEND);
         if (!backend.matches("(?i)hashmap|jobmanager|filesystem|.*rocksdb.*")) {
-            conditions.add("you replace the state backend `" + backend + "`, which has not run, "
-                    + "by hashmap or rocksdb");
+            conditions.add("you replace the state backend `" + backend + "`, which was not tested, with hashmap or rocksdb");
         }
         return conditions;
     }
 
+    /** Describes the settings of the job that the simulation ignores. */
     @SuppressWarnings("deprecation")
     static List<String> notes(StreamGraph graph) {
         CheckpointConfig checkpoints = graph.getCheckpointConfig();
@@ -74,7 +78,7 @@ final class Settings {
         }
         if (graph.getStateBackend() != null
                 || graph.getJobConfiguration().contains(StateBackendOptions.STATE_BACKEND)) {
-            notes.add("The job chooses a state backend; here --backend does.");
+            notes.add("The job's state backend is ignored; choose one with --backend.");
         }
         if (graph.getStreamNodes().stream().anyMatch(Settings::alignsWatermarks)) {
             notes.add("The job aligns watermarks; here no source waits for another.");
@@ -147,7 +151,10 @@ final class Settings {
                         .isEnabled();
     }
 
-    /** Leaves aligned checkpoints without a storage, and nothing that needs a thread. */
+    /**
+     * Configures aligned checkpoints without checkpoint storage, and disables features that need a
+     * thread.
+     */
     static void override(StreamGraph graph) {
         Configuration checkpoints = Reflection.read(graph.getCheckpointConfig(), "configuration");
         for (Configuration options : List.of(graph.getJobConfiguration(), checkpoints)) {

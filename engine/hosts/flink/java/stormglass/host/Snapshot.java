@@ -8,25 +8,27 @@ import org.apache.flink.runtime.checkpoint.OperatorSubtaskState;
 import org.apache.flink.runtime.jobgraph.OperatorID;
 import stormglass.connectors.LiveSource;
 
-/** The snapshot of a task. */
+/** The snapshot of one task at a checkpoint: its operators' state and its input position. */
 record Snapshot(
         Task.Setup task,
         long checkpoint,
         long time,
         Map<OperatorID, Part> parts,
         Progress progress) {
-    /** The state of an operator, the names in it, and those that it has asked for. */
+    /**
+     * One operator's state, the state names in it, and the names that the operator has registered.
+     */
     record Part(OperatorSubtaskState state, Set<String> names, Set<String> asked) {}
 
     /** A partition of a topic. */
     record Partition(String topic, int number) {}
 
-    /** How far a task has come in its input. */
+    /** The position of a task in its input. */
     static final class Progress {
         final Map<Partition, Long> offsets = new HashMap<>();
         final Set<Integer> endedInputs = new HashSet<>();
         boolean hasEnded;
-        /** Null unless a source runs for real. */
+        /** The position of a source whose own code runs (`LiveSource`); otherwise null. */
         LiveSource.Position position;
 
         Progress copy() {
@@ -58,7 +60,10 @@ record Snapshot(
                 && deployment().subtasks() == other.deployment().subtasks();
     }
 
-    /** Leaves out sinks, whose state has paths that differ between processes. */
+    /**
+     * Returns the size in bytes without sinks, whose state holds paths that differ between
+     * processes.
+     */
     long size() {
         return chain().nodes().stream()
                 .filter(node -> node.sink() == null)

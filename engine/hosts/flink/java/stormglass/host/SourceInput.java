@@ -11,7 +11,13 @@ import stormglass.connectors.SourceRecord;
 import stormglass.host.Snapshot.Progress;
 import stormglass.sandbox.Sandbox;
 
-/** Drives the head of a source's chain, and keeps the offsets of its splits. */
+/**
+ * Feeds records to the head operator of a source chain, and tracks the offsets of its splits.
+ *
+ * <p>`SourceFeed` is the operator that replaces the job's source. Normally the input ends with the
+ * last record of the splits. In a stepped session, records may come in any order, and the simulator
+ * ends the input explicitly.
+ */
 final class SourceInput {
     private final SourceFeed feed;
     private final List<SourceFeed.Split> splits;

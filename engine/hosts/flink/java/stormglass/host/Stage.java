@@ -37,7 +37,7 @@ import org.apache.flink.util.concurrent.FutureUtils;
 import org.apache.flink.util.function.RunnableWithException;
 import org.apache.flink.util.function.ThrowingConsumer;
 import stormglass.connectors.JobSink;
-import stormglass.connectors.StandIn;
+import stormglass.connectors.Stub;
 import stormglass.sandbox.Fields;
 import stormglass.sandbox.Influence;
 import stormglass.sandbox.JobCode;
@@ -45,7 +45,12 @@ import stormglass.sandbox.Operator;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
-/** An operator in a task. Each way into it tells the sandbox that it runs. */
+/**
+ * One operator of a running task. Every call into the operator is announced to the sandbox, which
+ * attributes effects to it.
+ *
+ * <p>In a traced session, the stage also reports the operator's fields and its sources of nondeterminism. A shadow run is a replay in which operators keep their objects instead of being restored, for comparison with the real run.
+ */
 final class Stage {
     final int index;
     final Chain.Node node;
@@ -54,9 +59,9 @@ final class Stage {
     final boolean writesTable;
     /** One for each edge, to a chained operator or to a record writer. */
     final List<Output<?>> outputs = new ArrayList<>();
-    /** An operator that is off is not opened by its chain, and gets no records. */
+    /** If set, the chain does not open this operator, and it gets no records. */
     boolean isOff;
-    /** Null unless the task is traced, as is `drawnFields`. */
+    /** This field and `drawnFields` are null unless the task is traced. */
     EventTime eventTime;
 
     Fields.Drawn drawnFields;
@@ -70,7 +75,9 @@ final class Stage {
     private final boolean isEndless;
     private boolean hasFinished;
     private boolean hasHadRecord;
-    /** Its snapshots since it has finished, and the one with which Flink would have closed it. */
+    /**
+     * The snapshots that a table writer took after it finished, by checkpoint. The one whose checkpoint completes becomes `finalPart`: Flink would close the operator then, so all later snapshots repeat it.
+     */
     private final Map<Long, Snapshot.Part> lastParts = new HashMap<>();
 
     private Snapshot.Part finalPart;
@@ -84,9 +91,9 @@ final class Stage {
         index = task.setup.chain().indexOf(id);
         effects = task.effects;
         operator = wrapper.getStreamOperator();
-        var own = job.connectors.sinks.stream().filter(it -> it.node() == id).findAny();
-        sink = own.filter(it -> it.rows() != null).orElse(null);
-        if (operator instanceof StandIn.Writer writer) {
+        var own = job.connectors.sinks.stream().filter(candidate -> candidate.node() == id).findAny();
+        sink = own.filter(candidate -> candidate.rows() != null).orElse(null);
+        if (operator instanceof Stub.Writer writer) {
             writer.attach(own.orElseThrow().index(), row -> effects.row(index, row));
         }
         dropsUncounted = Reflection.isFlinks(operator, "IntervalJoinOperator")
@@ -100,14 +107,17 @@ final class Stage {
         Reflection.write(wrapper, "wrapped", announcing(operator));
     }
 
-    /** After an exception this stays the running operator, for the message. */
+    /**
+     * Runs code as this operator. After an exception it stays the running operator, so that the
+     * error names it.
+     */
     void run(RunnableWithException action) throws Exception {
         Operator previous = Sandbox.switchTo(identity);
         action.run();
         Sandbox.switchTo(previous);
     }
 
-    /** Connects to the output of the operator before; `tap` gets the value of each record. */
+    /** Connects to the output of the upstream operator; `tap` gets the value of each record. */
     void attach(Output<?> chaining, Consumer<Object> tap) {
         ThrowingConsumer<StreamRecord<Object>, Exception> plain =
                 Reflection.read(chaining, "recordProcessor");
@@ -121,6 +131,7 @@ final class Stage {
         Reflection.write(chaining, "input", announcing(operator));
     }
 
+    /** Passes a record to the operator through `by`. Counts it if it is late, and reports it as a row if the operator is a sink. */
     void process(StreamRecord<Object> record, ThrowingConsumer<StreamRecord<Object>, Exception> by)
             throws Exception {
         hasHadRecord = true;
@@ -136,14 +147,14 @@ final class Stage {
         }
     }
 
-    /** Returns the number of records that it has dropped as late since the last call. */
+    /** Returns the number of records that the operator has dropped as late since the last call. */
     long takeLateRecords() {
         long count = lateRecords.getCount();
         lateRecords.dec(count);
         return count;
     }
 
-    /** Runs the asynchronous part at once. */
+    /** Takes a snapshot, and runs its asynchronous part immediately. */
     Snapshot.Part snapshot(long id) throws Exception {
         if (finalPart != null) {
             return finalPart;
@@ -195,20 +206,26 @@ final class Stage {
         return times;
     }
 
-    /** An operator of an unbounded job may rely on a further checkpoint, and lack `finish`. */
+    /**
+     * Flushes a user's operator as before a checkpoint. In an unbounded job it may rely on the next
+     * checkpoint and not implement `finish`.
+     */
     void flushAsForCheckpoint(long id) throws Exception {
         if (node.sink() == null && JobCode.isUsers(operator.getClass())) {
             run(() -> operator.prepareSnapshotPreBarrier(id));
         }
     }
 
+    /** Runs the asynchronous part of a snapshot, and returns its state handle, if any. */
     private static <T extends StateObject> StateObjectCollection<T> written(
             RunnableFuture<SnapshotResult<T>> part) throws Exception {
         return StateObjectCollection.singletonOrEmpty(
                 FutureUtils.runIfNotDoneAndGet(part).getJobManagerOwnedSnapshot());
     }
 
-    /** For a twin that has ended, and that a rescale gives the input of another subtask. */
+    /**
+     * Reactivates a finished shadow operator, which gets another subtask's input after a rescale.
+     */
     void undoFinish() {
         Reflection.<Optional<?>>read(wrapper, "processingTimeService")
                 .ifPresent(timers -> Reflection.write(timers, "quiesced", false));
@@ -217,6 +234,7 @@ final class Stage {
         }
     }
 
+    /** Called after Flink has opened the operator. Sets up late record counting, tracing and the timer order. */
     void opened() {
         if (Reflection.readOrNull(operator, "numLateRecordsDropped") instanceof Counter own) {
             lateRecords = own;
@@ -228,7 +246,7 @@ final class Stage {
                 Sandbox.influencesOnWorker().forEach(identity::used);
             }
         }
-        // A stepped session has no twin, and is compared with recordings row by row.
+        // A stepped session (see SessionMode) keeps Flink's own timer order: it has no shadow run, and is compared with recordings row by row.
         if (!Sandbox.isStepped()) {
             orderTimers();
         }
@@ -254,7 +272,10 @@ final class Stage {
         }
     }
 
-    /** Flink leaves the order of timers of the same time open. Here no restore changes it. */
+    /**
+     * Orders timers with equal timestamps, which Flink leaves undefined, so that a restore cannot
+     * reorder them.
+     */
     private void orderTimers() {
         PriorityComparator<InternalTimer<?, ?>> order =
                 Comparator.<InternalTimer<?, ?>>comparingLong(InternalTimer::getTimestamp)
@@ -287,6 +308,7 @@ final class Stage {
                         "altered_states", index, new Fields.Shown(name, false, text)));
     }
 
+    /** Adds to the trace each {@link Influence}, such as the clock, that the operator has used since the last call. */
     void traceUses() {
         if (timerServices().stream().anyMatch(timers -> timers.numProcessingTimeTimers() > 0)) {
             identity.used(Influence.CLOCK);
@@ -299,13 +321,15 @@ final class Stage {
     }
 
     /**
-     * A table's connector acts on the end of its input. An endless job has none, and a task without
-     * records ends early only because a single task replays a source.
+     * Whether the end of input is hidden from a connector that writes a table. An unbounded job has
+     * no such end, and a task without records ends early only because recorded sources are replayed
+     * by a single task.
      */
     private boolean staysOpen() {
         return writesTable && (isEndless || !hasHadRecord);
     }
 
+    /** Wraps an operator so that each call runs under its identity. Skips the calls that would open an operator that is off, or finish one that stays open. */
     private Object announcing(Object target) {
         return Reflection.wrap(target, (method, call) -> {
             if (isOff && (method.equals("initializeState") || method.equals("open"))
@@ -320,7 +344,7 @@ final class Stage {
         });
     }
 
-    /** Looks through Flink's outputs that only count or copy. */
+    /** Finds the real outputs behind Flink's counting and copying wrappers. */
     private void findOutputs(Object candidate) {
         if (candidate instanceof Object[] several) {
             Arrays.stream(several).forEach(this::findOutputs);

@@ -24,11 +24,11 @@ import stormglass.sandbox.Fields;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Texts;
 
-/** A look into the state backends of an operator. */
+/** Inspects the state backends of an operator. */
 final class States {
     private final Object keyed;
     private final OperatorStateBackend unkeyed;
-    /** Stands for the state that a source would have if it were not replaced. */
+    /** Represents the state that a replaced source would have had. */
     private final Map<String, ?> offsets;
 
     States(StreamOperator<?> operator, Origin origin) {
@@ -47,11 +47,12 @@ final class States {
         }
     }
 
-    /** The names of the states that the operator has asked for, or that were restored. */
+    /** Returns the names of the states that the operator has registered or restored. */
     Set<String> names() {
         return union(tables(), lists(), broadcasts(), map(keyed, "kvStateInformation"), offsets);
     }
 
+    /** Returns the names of the states that the operator has registered since it started. */
     Set<String> askedNames() {
         return union(
                 map(keyed, "keyValueStatesByName"),
@@ -60,17 +61,17 @@ final class States {
                 offsets);
     }
 
-    /** In milliseconds. */
+    /** Returns the TTL of each state that has one, in milliseconds. */
     Stream<Long> timesToLive() {
         return map(keyed, "keyValueStatesByName").values().stream()
                 .map(state -> Reflection.<Long>readOrNull(state, "ttl"))
                 .filter(Objects::nonNull);
     }
 
-    /** By state on the heap, each value and each key as JSON. */
+    /** Returns the keys and values of each heap state as JSON, by state name. */
     Map<String, List<String>> contents() {
         Map<String, List<String>> all = new TreeMap<>();
-        forEachValue((name, value, serializer) -> all.computeIfAbsent(name, it -> new ArrayList<>())
+        forEachValue((name, value, serializer) -> all.computeIfAbsent(name, absent -> new ArrayList<>())
                 .add(Texts.show(Texts.decoded(value, serializer))));
         return all;
     }
@@ -79,7 +80,7 @@ final class States {
         return lists().values().stream().anyMatch(list -> list.get().iterator().hasNext());
     }
 
-    /** By state on the heap, what a round trip through its serializer changes. */
+    /** Returns what a serializer round trip changes in each heap state, by state name. */
     Map<String, String> alterations() {
         Map<String, String> found = new TreeMap<>();
         forEachValue((name, value, serializer) ->
@@ -93,6 +94,7 @@ final class States {
                 .run());
     }
 
+    /** Visits each key and value of keyed heap state, and each value of operator state. */
     private void forEachValue(TriConsumer<String, Object, TypeSerializer<Object>> visitor) {
         tables().forEach((name, table) -> table.forEach(entry -> {
             visitor.accept(name, entry.getState(), table.getStateSerializer());

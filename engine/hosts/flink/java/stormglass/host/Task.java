@@ -38,14 +38,19 @@ import stormglass.sandbox.Influence;
 import stormglass.sandbox.Operator;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
-import stormglass.sandbox.Strands;
+import stormglass.sandbox.ThreadScheduler;
 
-/** An attempt of a subtask: Flink's own task and operator chain, without a thread or a network. */
+/**
+ * One execution attempt of a subtask: Flink's StreamTask and operator chain, run without their own
+ * thread or a network.
+ *
+ * <p>The simulator calls the task through {@link Session}, and gets its effects back from `answer`. A Stage wraps one operator of the chain, and an Outlet captures the elements for one outgoing edge. A shadow task belongs to a replay in which tasks are resumed with their objects instead of being restored.
+ */
 final class Task extends StreamTask<Object, StreamOperator<Object>> {
-    /** Time after the end of a sample within which an endless job's timers still fire. */
+    /** How long after the end of the sample the timers of an unbounded job still fire. */
     private static final long EPILOGUE_MS = 86_400_000;
 
-    /** All that a task is made from. */
+    /** Everything that is needed to create a task. */
     record Setup(
             Job job,
             Deployment deployment,
@@ -68,9 +73,9 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
     private final List<Outlet> outlets;
     private final StateBackend backend;
     private final List<Stage> stages = new ArrayList<>();
-    /** That of the start, and then one for each resumption. */
+    /** The initial deployment, followed by one for each time that the task was resumed. */
     private final List<Deployment> places = new ArrayList<>();
-    /** That of the last TaskCall. */
+    /** The `delay` of the last TaskCall: the milliseconds of the clock that have passed in outages and pauses. */
     long delay;
 
     private Progress progress;
@@ -120,13 +125,17 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         connect(setup.deployment);
     }
 
+    /** Builds the operator chain without initializing or opening its operators. */
     List<Stage> startWithOperatorsOff() throws Exception {
         areOperatorsOff = true;
         restore();
         return stages;
     }
 
-    /** `savepoint` is empty if the task would be restored from its own last snapshot. */
+    /**
+     * Continues a shadow task with its objects instead of restoring it. `savepoint` is empty if the
+     * task would be restored from its own last snapshot.
+     */
     void resume(Deployment place, List<Snapshot> savepoint) throws Exception {
         Reflection.write(getEnvironment().getTaskInfo(), "attemptNumber", place.attempt());
         boolean hadEnded = progress.hasEnded;
@@ -148,6 +157,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         connect(place);
     }
 
+    /** Switches the current thread to this task's class loader and head operator. */
     void enter() {
         Thread.currentThread().setContextClassLoader(setup.loader);
         Sandbox.switchTo(head().identity);
@@ -155,7 +165,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
 
     void fireDueTimers() throws Exception {
         if (!progress.hasEnded) {
-            Strands.runUntil(Sandbox.now());
+            ThreadScheduler.runUntil(Sandbox.now());
             scheduler.fireDueTimers();
         }
         effects.forgetKey();
@@ -206,12 +216,13 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         lastSnapshot = checkpoint;
         effects.passBarrier();
         Map<OperatorID, Snapshot.Part> parts = new HashMap<>();
-        // From the tail to the head, as in Flink.
+        // From the tail to the head, as in RegularOperatorChain of Flink 1.20 and 2.3.
         for (int index = stages.size() - 1; index >= 0; index--) {
             Stage at = stages.get(index);
             at.run(() -> parts.put(at.node.id(), at.snapshot(checkpoint)));
         }
         Snapshot snapshot = new Snapshot(setup, checkpoint, Sandbox.now(), parts, progress.copy());
+        // Report the snapshot's size, the shortest state TTL, and the time until the next keyed processing-time timer.
         effects.put("size", snapshot.size());
         effects.put(
                 "ttl",
@@ -222,7 +233,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         effects.put(
                 "keyed_timer_in",
                 stages.stream()
-                        .flatMap(it -> it.processingTimers().stream())
+                        .flatMap(stage -> stage.processingTimers().stream())
                         .min(Long::compare)
                         .map(time -> time - Sandbox.now())
                         .orElse(null));
@@ -243,15 +254,17 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         operatorChain.notifyCheckpointAborted(checkpoint);
     }
 
-    /** Ends a call. */
+    /** Ends a call, and returns its TaskAnswer. */
     JsonNode answer() throws Exception {
+        // Run mails and the job's threads until neither has work left at the current time.
         do {
             scheduler.runMails();
-        } while (Strands.runUntil(progress.hasEnded ? Strands.AT_ONCE : Sandbox.now()));
+        } while (ThreadScheduler.runUntil(progress.hasEnded ? ThreadScheduler.AT_ONCE : Sandbox.now()));
         long timer = scheduler.nextTimer();
-        effects.put("timer", progress.hasEnded || timer == Strands.NEVER ? null : timer);
+        effects.put("timer", progress.hasEnded || timer == ThreadScheduler.NEVER ? null : timer);
         long late = stages.stream().mapToLong(Stage::takeLateRecords).sum();
         effects.put("late", late > 0 ? late : null);
+        // Ask for an immediate timer call, whose answer carries the deferred effects.
         if (effects.hasDeferred()) {
             effects.put("timer", Sandbox.now());
         }
@@ -285,6 +298,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         return places.stream().anyMatch(place -> place.subtasks() != setup.deployment.subtasks());
     }
 
+    /** Whether the key has belonged to this task in all of its deployments. */
     boolean ownsKey(Object key) {
         return places.stream().allMatch(place -> isKeyOf(place, key));
     }
@@ -295,6 +309,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
                         key, setup.keyGroups(), place.subtasks());
     }
 
+    /** Sets up the inputs for a deployment. A task that had already ended repeats its final watermark and end of input. */
     private void connect(Deployment place) throws Exception {
         places.add(place);
         inputs = new Inputs(this, place);
@@ -310,6 +325,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         endIfExhausted();
     }
 
+    /** Finishes the operators and ends the outputs, once all input has ended. */
     private void endIfExhausted() throws Exception {
         if (progress.hasEnded || !(source == null ? inputs.haveEnded() : source.hasEnded())) {
             return;
@@ -330,7 +346,9 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         progress.hasEnded = true;
     }
 
-    /** Lets time pass until the timers have fired that are set now. The end would drop them. */
+    /**
+     * Advances time until the pending timers have fired, since the end of input would drop them.
+     */
     private void awaitTimers() throws Exception {
         for (Stage stage : stages) {
             for (long time : stage.processingTimers().headSet(Sandbox.now() + EPILOGUE_MS)) {
@@ -340,7 +358,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         }
     }
 
-    /** Flink calls it when the operators are made, and before it opens them. */
+    /** Called by Flink after it has created the operators and before it opens them. */
     @Override
     protected void init() {
         Map<OperatorID, StreamOperatorWrapper<?, ?>> wrappers = new HashMap<>();
@@ -356,7 +374,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         stages.forEach(this::attachOutputs);
     }
 
-    /** Of the edges that carry the same records, the first is traced. */
+    /** Connects the outputs. If several edges carry the same records, only the first is traced. */
     private void attachOutputs(Stage from) {
         Set<Object> tags = new HashSet<>();
         var serializer = from.node.stream().getTypeSerializerOut();
@@ -396,7 +414,7 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
     @Override
     protected void processInput(MailboxDefaultAction.Controller controller) {}
 
-    /** Flink's finalizer would keep each task for another collection. */
+    /** Disables Flink's finalizer, which would keep each task alive for another GC cycle. */
     @Override
     @SuppressWarnings({"deprecation", "removal"})
     protected void finalize() {}

@@ -14,7 +14,7 @@
  *       replace the task manager.
  *   <li>State: {@link Backends} creates it, and {@link States} inspects it. {@link Restored}
  *       assigns {@link Snapshot}s to a {@link Deployment}. {@link Match} checks an upgrade.
- *   <li>Diagnosis: the twin of a task is resumed instead of restored. It keeps its objects, and
+ *   <li>Diagnosis: the shadow of a task is resumed instead of restored. It keeps its objects, and
  *       loses only what a correct job may lose, such as its {@link EventTime}.
  * </ul>
  */

@@ -5,7 +5,11 @@ import static stormglass.sandbox.Reflection.send;
 import java.io.ByteArrayOutputStream;
 import java.util.List;
 
-/** Writes a record with the job's own library. `encoder` is a BinaryEncoder. */
+/**
+ * Writes a sample record in Avro, with the job's own Avro library. `encoder` is a BinaryEncoder.
+ *
+ * <p>That library is not on the host's class path, so `send` calls its methods by reflection.
+ */
 record Avro(Values values, Object encoder) {
     /** The magic byte of Confluent's format, and the id 1. */
     static final byte[] HEADER = {0, 0, 0, 0, 1};
@@ -30,7 +34,7 @@ record Avro(Values values, Object encoder) {
                                 write(send(field, "name"), send(field, "schema"), depth + 1));
             case "UNION" -> {
                 List<?> branches = list(schema, "getTypes");
-                // A null ends a type that contains itself.
+                // Avoid the null branch until depth 4, and then choose it, to end a recursive type.
                 boolean skipsFirst = typeOf(branches.get(0)).equals("NULL") == depth < 4;
                 int branch = skipsFirst ? branches.size() - 1 : 0;
                 send(encoder, "writeIndex", branch);

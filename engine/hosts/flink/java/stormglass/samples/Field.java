@@ -15,11 +15,14 @@ import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
 /**
- * The uses that a job has made of all fields with one name. In a probe, a text is the mark of its
- * field, and an object begins with a key that has the mark.
+ * How a job uses the input fields of one name. To find out, a probe record gives each string field
+ * a unique marker value (its mark), and each object a first key that contains the mark.
+ *
+ * <p>The findings are used to generate sample input that the job accepts. A job is "watched" if its
+ * classes are instrumented to report such uses (see `Uses`).
  */
 final class Field {
-    /** Marks are numbers, because a job may parse a text as one. */
+    /** Marks are numeric, because a job may parse a string as a number. */
     private static final int FIRST_MARK = 1_234_500_000;
 
     private static final Pattern MARK = Pattern.compile("12345\\d{5}");
@@ -30,17 +33,17 @@ final class Field {
     private static final Map<String, Field> BY_MARK = new ConcurrentHashMap<>();
 
     final String mark = "" + (FIRST_MARK + BY_MARK.size());
-    /** The names that the job has looked up in it: true if it has read the value. */
+    /** The member names that the job has looked up in this field, and whether it read the value. */
     final Map<String, Boolean> members = new LinkedHashMap<>();
-    /** The texts with which the job has compared it. */
+    /** The strings that the job has compared this field with. */
     final List<String> constants = new ArrayList<>();
 
     Class<?> type = String.class;
     boolean isArray;
-    /** Writes a text that its parser takes, given its name; null if no parser has got it. */
+    /** Generates a string that the field's parser accepts; null if the job has not parsed it. */
     BiFunction<Values, String, String> form;
 
-    /** A job that is not watched has no uses. */
+    /** Returns the field with this name. It has no recorded uses unless the job is watched. */
     static Field named(String name) {
         if (!Sandbox.job().isWatched()) {
             return new Field();
@@ -56,7 +59,7 @@ final class Field {
         return field != null && Sandbox.job().isWatched() ? field : null;
     }
 
-    /** The field that a text, bytes, a map, a list or a node stand for, or null. */
+    /** Returns the field whose mark is in a string, byte array, map, list or JSON node, or null. */
     static Field ofJson(Object value) {
         if (value instanceof String json) {
             Matcher key = KEY.matcher(json);
@@ -64,7 +67,7 @@ final class Field {
         } else if (value instanceof byte[] bytes) {
             return ofJson(new String(bytes, UTF_8));
         } else if (value instanceof Map<?, ?> map) {
-            // A cache can be large, and can hold records.
+            // The map may be a large cache that contains records.
             return map.keySet().stream()
                     .limit(MAX_KEYS)
                     .filter(key -> key instanceof String text && text.startsWith("#"))
@@ -78,9 +81,9 @@ final class Field {
                 || JobCode.isUsers(value.getClass())) {
             return null;
         }
-        // The node of each library wraps one of these.
+        // The JSON node of every library wraps one of the types above.
         return Reflection.values(value)
-                .filter(it -> it instanceof Map || it instanceof List || it instanceof String)
+                .filter(wrapped -> wrapped instanceof Map || wrapped instanceof List || wrapped instanceof String)
                 .findFirst()
                 .map(Field::ofJson)
                 .orElse(null);

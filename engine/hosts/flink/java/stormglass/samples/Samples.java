@@ -29,10 +29,15 @@ import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Texts;
 
-/** Makes samples in all forms that a source might take. A trial run chooses among them. */
+/**
+ * Generates sample input in every format that a source might accept. The survey (`survey.rs`) then runs the job on each sample, and picks the one that reaches the most operators.
+ *
+ * <p>A probe is a short sample whose strings are unique markers. Running the job on probes reveals which fields it reads, and {@link Field} records them.
+ */
 public final class Samples {
     private static final int MAX_CLASSES = 3;
     private static final int RECORDS_OF_PROBE = 30;
+    /** The timestamp patterns to try. Null means a number. */
     private static final List<String> TIMES = Arrays.asList(
             "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'", Values.OF_SQL, "yyyy-MM-dd'T'HH:mm:ss", null);
 
@@ -40,6 +45,7 @@ public final class Samples {
     private final boolean areProbes;
     private final Predicate<String> isUnique;
     private final Set<Class<?>> classes = new LinkedHashSet<>();
+    /** The distinct samples so far, each a list of serialized records. */
     private final Set<List<ByteBuffer>> found = new LinkedHashSet<>();
 
     private Samples(int source, boolean areProbes, Predicate<String> isUnique) {
@@ -48,7 +54,10 @@ public final class Samples {
         this.isUnique = isUnique;
     }
 
-    /** Returns a test for one name of an id, by its index in the order of use; -1 is none. */
+    /**
+     * Returns a predicate that matches the `index`-th distinct id field name that it sees; none for
+     * -1.
+     */
     public static Predicate<String> idAt(int index) {
         List<String> ids = new ArrayList<>();
         return name -> {
@@ -59,7 +68,10 @@ public final class Samples {
         };
     }
 
-    /** `parts` are the objects of a source and of the operators behind it, the nearest first. */
+    /**
+     * Returns the candidate samples for a source. `parts` are the objects of the source and its
+     * downstream operators, nearest first.
+     */
     public static List<List<ByteBuffer>> of(
             int source, List<Object> parts, boolean areProbes, Predicate<String> isUnique)
             throws Exception {
@@ -67,7 +79,7 @@ public final class Samples {
         String name = "record of source " + source;
         Field record = Field.named(name);
         Function<Values, Object> asUsed = values -> values.asUsed(name, Map.class, 0);
-        // Guesses end when the job shows its use. They would get far into a sink for dead letters.
+        // Stop guessing once the real usage is known: wrong guesses would reach a dead-letter sink.
         if (record.members.isEmpty() && !JobCode.isUsers(record.type)) {
             samples.guess(parts);
         }
@@ -78,6 +90,7 @@ public final class Samples {
         return List.copyOf(samples.found);
     }
 
+    /** Adds samples for the record types that `parts` suggest: user classes, Avro schemas and SQL row types. Plain numbers come last. */
     private void guess(List<Object> parts) throws Exception {
         for (Object part : parts) {
             addClassesNamedIn(
@@ -94,7 +107,7 @@ public final class Samples {
                 addAvro(Reflection.read(part, "reader"));
             }
         }
-        // Loggers name the classes of functions.
+        // Keep only plausible record types. A function's own class is named only to create its logger.
         classes.removeIf(type -> type.isEnum()
                 || Reflection.instanceFields(type).isEmpty()
                 || parts.stream().anyMatch(type::isInstance));
@@ -150,7 +163,9 @@ public final class Samples {
         add(values -> Avro.encode(schema, values, new byte[0]));
     }
 
-    /** As JSON. The first and likeliest type also comes in snake case, and as CSV. */
+    /**
+     * Adds a JSON sample. The first and most likely type is also added in snake case and as CSV.
+     */
     private void addText(Function<Values, Object> record) throws Exception {
         if (!(record.apply(Values.ofRow(0)) instanceof Map<?, ?> first) || first.isEmpty()) {
             return;
@@ -171,6 +186,7 @@ public final class Samples {
                 .replaceAll(capital -> "_" + capital.group().toLowerCase(Locale.ROOT))));
     }
 
+    /** Adds a sample for each variant and timestamp pattern. `form` serializes one record. */
     private void add(FunctionWithException<Values, byte[], Exception> form) throws Exception {
         int size = areProbes ? RECORDS_OF_PROBE : Values.RECORDS;
         for (Variant variant : Variant.values()) {

@@ -9,9 +9,14 @@ import java.util.Map;
 import stormglass.jvm.Patches;
 import stormglass.sandbox.JobCode;
 
-/** Notes in each {@link Field} what the job does with its mark. */
+/**
+ * Hooks that record in each {@link Field} what the job does with the field's mark.
+ *
+ * <p>A mark is the unique value that a field has in a probe record, by which the hooks recognise
+ * the field. The recorded uses determine the sample input that is generated.
+ */
 public final class Uses {
-    /** Writes a text that the parser of a call takes. */
+    /** Generates a string that the intercepted parser accepts. */
     private interface Form {
         String write(Object[] call, Values values, String name);
     }
@@ -52,7 +57,10 @@ public final class Uses {
                         .encodeToString(new byte[] {(byte) (values.row() % 99 + 1)}));
     }
 
-    /** The parser gets a valid text in the place `index` of its call, so that the job continues. */
+    /**
+     * Intercepts a parser, and replaces a mark at argument `index` with valid text so that the job
+     * continues.
+     */
     private static void onParse(Patches patches, String type, String method, int index, Form form) {
         patches.before(type, method, call -> {
             Field field = Field.ofMark(call[index]);
@@ -63,7 +71,7 @@ public final class Uses {
         });
     }
 
-    /** One of the two may be a set or a map of texts. */
+    /** Records a comparison. One operand may be a set or a map of strings. */
     public static synchronized void onComparison(Object first, Object second) {
         Field field = Field.ofMark(second);
         if (field == null && Field.ofMark(first) != null) {
@@ -77,7 +85,7 @@ public final class Uses {
         }
     }
 
-    /** A library makes an object of this type from a text, from bytes or from a node. */
+    /** Records that a library maps a string, bytes or a JSON node to an object of this type. */
     public static synchronized void onMapping(Object json, Object type) {
         Field field = Field.ofJson(json);
         if (field != null
@@ -89,8 +97,8 @@ public final class Uses {
     }
 
     /**
-     * The job calls a node of JSON, or a map. `method` ends with the type to which the job casts
-     * the result. Libraries agree in the words of such names, as in `getAsLong` and `optLong`.
+     * Records a call on a JSON node or a map. `method` ends with the type to which the job casts
+     * the result. Libraries use similar method names, such as `getAsLong` and `optLong`.
      */
     public static synchronized void onAccess(Object node, Object key, String method) {
         if (key instanceof String text && Field.hasMark(text)) {
@@ -101,12 +109,14 @@ public final class Uses {
         if (field == null) {
             return;
         }
+        // A lookup by name or JSON pointer: record each member, and descend into it.
         if (key instanceof String path && !method.startsWith("as")) {
             for (String name : path.replaceFirst("^/", "").split("/")) {
                 field.members.merge(name, !method.matches("has.*|containsKey"), Boolean::logicalOr);
                 field = Field.named(name);
             }
         }
+        // Infer the field's type from the name of the accessor.
         if (key instanceof Integer && method.matches("get.*|path")
                 || method.matches(".*(Array|List).*|elements")) {
             field.isArray = true;

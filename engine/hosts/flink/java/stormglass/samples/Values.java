@@ -34,21 +34,27 @@ import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Reflection;
 
 /**
- * The values of one record. Fields with the same name agree in all sources, and times rise.
- * `pattern` is that of times in text, or null for numbers. `source` counts from 0, or is -1.
- * `isUnique` tells the further ids that do not repeat, by their plain names.
+ * Generates the field values of one sample record. Fields with the same name match across sources,
+ * and timestamps increase.
+ *
+ * <p>`pattern` formats timestamps as text, or is null for numbers. `source` counts from 0, or is
+ * -1. `isUnique` selects, by plain name, further id fields whose values do not repeat.
+ *
+ * <p>A probe is a sample that is run only to learn how the job reads its input. Its strings are marks: unique markers by which a field is recognised when the job uses its value.
  */
 public record Values(
         int source, int row, String pattern, Variant variant, Predicate<String> isUnique) {
+    /** How the strings and numbers of a sample are chosen. */
     enum Variant {
-        /** A text is one of the constants with which the job compares it. */
+        /** A string is one of the constants that the job compares it with. */
         CONSTANTS,
-        /** A text can also be none of them, and some numbers are large. */
+        /** A string may also match no constant, and some numbers are large. */
         MIXED,
-        /** A text is its first constant, which may decide the type of other fields. */
+        /** A string is always its first constant, which may decide the type of other fields. */
         FIRST,
+        /** A string is guessed from its field name, and constants are ignored. */
         PLAIN,
-        /** Mixed, with the mark of its {@link Field} for each text that is no constant. */
+        /** Like MIXED, but each string that is not a constant is the mark of its {@link Field}. */
         PROBE;
 
         boolean isMixed() {
@@ -57,24 +63,26 @@ public record Values(
     }
 
     public static final int RECORDS = 200;
-    /** Number of keys that take turns. `survey.rs` has it, too. */
+    /** Number of keys, which are used round-robin. Keep it equal to the number in `survey.rs`. */
     private static final int KEYS = 5;
     /** Number of records after which the last two keys change. */
-    private static final int LIFE_OF_KEY = 40;
-    /** Number of records by which each source is ahead of the next for one of these keys. */
+    private static final int KEY_LIFETIME = 40;
+    /** Number of records by which a source changes one of these two keys earlier than the next source does. */
     private static final int LEAD = 15;
 
     private static final int MAX_DEPTH = 4;
+    /** Matches the plain names of timestamp fields. `edat` is the end of names such as `createdAt`. */
     private static final Predicate<String> TIME = Pattern.compile(
                     ".*(time(stamp)?|date|edat|millis)(ms|utc)?|(event)?ts(ms)?")
             .asMatchPredicate();
+    /** Matches the plain names of ids that identify a record, and so must not repeat. */
     private static final Predicate<String> UNIQUE =
             Pattern.compile("(event|transaction|txn?|message|request|uu)?id").asMatchPredicate();
     private static final Pattern SEPARATOR = Pattern.compile("[^A-Za-z0-9]");
-    /** With this pattern, the times in numbers are seconds. */
+    /** The SQL timestamp pattern. With it, numeric timestamps are in seconds. */
     static final String OF_SQL = "yyyy-MM-dd HH:mm:ss";
 
-    /** In lower case, and without separators. */
+    /** Returns the name in lower case and without separators. */
     static String plain(String name) {
         return SEPARATOR.matcher(name).replaceAll("").toLowerCase(Locale.ROOT);
     }
@@ -83,7 +91,7 @@ public record Values(
         return new Values(-1, row, OF_SQL, Variant.PLAIN, name -> false);
     }
 
-    /** A tuple of literals. The columns of the key are unique. */
+    /** Returns a row of SQL literals, with unique values in the key columns. */
     public static String sqlRow(List<RowType.RowField> fields, List<String> key, int row) {
         StringJoiner tuple = new StringJoiner(", ", "(", ")");
         for (RowType.RowField field : fields) {
@@ -97,7 +105,7 @@ public record Values(
         return tuple.toString();
     }
 
-    /** The last record is from the start of a run. */
+    /** Returns the record's timestamp. Records are 1 s apart and end at the start of a run. */
     long millis() {
         return 1_700_000_000_000L - 1_000L * (RECORDS - row);
     }
@@ -118,19 +126,26 @@ public record Values(
         return ((Enum<?>) oneOf(List.of(enumeration.getEnumConstants()))).name();
     }
 
-    /** Each key gets all in turn, and the keys end with different ones. */
+    /**
+     * Picks a value so that each key cycles through all of them, and keys end on different ones.
+     */
     private <T> T oneOf(List<T> all) {
         return all.get((row / KEYS + row % KEYS) % all.size());
     }
 
-    /** Other texts are digits, so that they can be parsed as numbers, too. */
+    /**
+     * Guesses a string from the field name. The default is digits, which also parse as a number.
+     */
     String text(String name) {
         boolean isTime = TIME.test(plain(name));
         long digits = isTime ? millis() : id(name);
         return text(name, isTime && pattern != null ? time(pattern) : "" + digits);
     }
 
-    /** Prefers the form of the field's parser to the guess, and then its constants. */
+    /**
+     * Returns a string. The field's parser format and then its constants take precedence over
+     * `guess`.
+     */
     private String text(String name, String guess) {
         Field field = Field.named(name);
         if (field.form != null) {
@@ -140,18 +155,19 @@ public record Values(
         if (variant == Variant.CONSTANTS && !choices.isEmpty()) {
             return oneOf(choices);
         }
-        // Not each parser of times reports a mark, so one probe has the guess for them.
+        // Some date parsers do not report marks, so one probe uses the guessed value instead.
         boolean isGuessed = OF_SQL.equals(pattern) && TIME.test(plain(name));
         choices.add(variant == Variant.PROBE && !isGuessed ? field.mark : guess);
-        // A probe ends at its first exception, which a text that is no constant may cause.
+        // A probe ends at its first exception, which an unexpected string may cause.
         if (variant == Variant.FIRST || variant == Variant.PROBE && row == 0) {
             return choices.get(0);
         }
-        // Each field draws by itself, because a filter may want one constant and refuse another.
+        // Each field makes its own random choice, because a filter may require one constant and reject another.
         int draw = new SplittableRandom(plain(name).hashCode() + row).nextInt(choices.size());
         return variant == Variant.PLAIN ? guess : choices.get(draw);
     }
 
+    /** Guesses a number from the field name: a timestamp, an id, or a value from 1 to 89. In mixed variants, every 11th such value is 1,000 times larger. */
     long number(String name, boolean isLong) {
         if (TIME.test(plain(name)) && isLong) {
             return OF_SQL.equals(pattern) ? millis() / 1_000 : millis();
@@ -162,18 +178,24 @@ public record Values(
                 : (row * 37 % 89 + 1) * (isOutlier ? 1_000 : 1);
     }
 
-    /** New keys and leads let records wait for their partners throughout a sample. */
+    /**
+     * Returns an id. New keys, and one source running ahead, make records wait for their join
+     * partners throughout the sample.
+     */
     private int id(String name) {
         int key = row % KEYS;
+        // The last two keys are replaced every KEY_LIFETIME records. Even and odd sources each lead for one of them.
         boolean changes = source >= 0 && key >= KEYS - 2;
         int place = row + (changes && key % 2 == source % 2 ? LEAD : 0);
         return 1
                 + (UNIQUE.or(isUnique).test(plain(name))
                         ? place
-                        : changes ? key + place / LIFE_OF_KEY * KEYS : key);
+                        : changes ? key + place / KEY_LIFETIME * KEYS : key);
     }
 
-    /** A value of JSON that follows the job's uses of a field; one of `type` if there are none. */
+    /**
+     * Returns a JSON value that fits the job's uses of a field, or one of `type` if it has none.
+     */
     Object asUsed(String name, Class<?> type, int depth) {
         Field field = Field.named(name);
         Class<?> used = field.type == String.class ? type : field.type;
@@ -181,15 +203,15 @@ public record Values(
         Object value = isMap ? Map.of() : of(name, used, depth);
         if (isMap || !field.members.isEmpty()) {
             Map<Object, Object> all = new LinkedHashMap<>();
-            // A class may refuse the key, and so end the probe. Its first records have none.
+            // A class may reject the unknown key and end the probe, so the first records omit it.
             if (variant == Variant.PROBE && (!JobCode.isUsers(used) || row > KEYS)) {
                 all.put(field.key(), 0);
             }
             all.putAll(value instanceof Map<?, ?> own ? own : Map.of());
             field.members.forEach((member, isRead) -> {
-                // The job may drop a record for a member that it only tests for.
+                // The job may drop records that have a member whose presence it only tests.
                 if (depth < MAX_DEPTH && (isRead || !variant.isMixed() || row % 2 == 0)) {
-                    all.computeIfAbsent(member, it -> asUsed(member, String.class, depth + 1));
+                    all.computeIfAbsent(member, absent -> asUsed(member, String.class, depth + 1));
                 }
             });
             value = all;
@@ -201,7 +223,7 @@ public record Values(
         if (type instanceof RowType columns) {
             Map<String, Object> all = new LinkedHashMap<>();
             columns.getFields()
-                    .forEach(it -> all.put(it.getName(), of(it.getName(), it.getType())));
+                    .forEach(column -> all.put(column.getName(), of(column.getName(), column.getType())));
             return all;
         }
         return type instanceof ArrayType array
@@ -209,7 +231,7 @@ public record Values(
                 : of(name, type.getDefaultConversion(), 0);
     }
 
-    /** A value of JSON for a type of Java; null if there is none. */
+    /** Returns a JSON value for a Java type, or null if there is none. */
     Object of(String name, Type generic, int depth) {
         Class<?> type = ClassUtils.primitiveToWrapper(TypeFactory.rawClass(generic));
         if (type == Boolean.class) {
@@ -233,6 +255,7 @@ public record Values(
             return Stream.ofNullable(item == null ? null : of(name, item, depth))
                     .toList();
         } else if (Map.class.isAssignableFrom(type)) {
+            // Fill only a raw map, or one from strings to strings or objects.
             boolean takesKey = generic.getTypeName()
                     .matches("[^<]*(<java.lang.String, java.lang.(String|Object)>)?");
             return takesKey ? asUsed(name, Map.class, depth) : Map.of();
@@ -240,6 +263,7 @@ public record Values(
         return JobCode.isUsers(type) && depth < MAX_DEPTH ? fields(type, depth) : null;
     }
 
+    /** Returns a JSON object for a user class, with the field names that its Jackson or Gson annotations give. */
     private Map<String, Object> fields(Class<?> type, int depth) {
         Map<String, Object> all = new LinkedHashMap<>();
         for (var field : Reflection.instanceFields(type)) {
@@ -256,7 +280,7 @@ public record Values(
         return all;
     }
 
-    /** Fills a builder of Protobuf, and returns its message. */
+    /** Fills a Protobuf builder, and returns its message. */
     Object message(Object builder, int depth) {
         Object type = Reflection.ask(builder, "getDescriptorForType");
         for (Object field : (List<?>) Reflection.ask(type, "getFields")) {

@@ -19,8 +19,13 @@ import org.objectweb.asm.tree.TableSwitchInsnNode;
 import org.objectweb.asm.tree.TypeInsnNode;
 import stormglass.jvm.ClassFiles;
 
-/** Lets a class of the user report its comparisons and its reads of JSON to {@link Uses}. */
+/**
+ * Instruments a user class so that it reports its comparisons and JSON reads to {@link Uses}.
+ *
+ * <p>This reveals which fields and constants the job expects in its input. An instance handles one method call, and collects in `steps` the instructions to insert before it.
+ */
 public final class Watcher {
+    /** Matches the JSON tree classes of common libraries, and the JDK's maps. */
     private static final String NODES = "(?i).*/(json(node|object|array|element|primitive)"
             + "|(object|array)node)|java/util/\\w*Map";
     private static final String OBJECT = "Ljava/lang/Object;";
@@ -57,6 +62,7 @@ public final class Watcher {
         return ClassFiles.write(type);
     }
 
+    /** Emits the hook that fits the call, if any: for mapping JSON to a class, a comparison, an access to a JSON node, or a string switch. */
     private void report() {
         int last = operands.size() - 1;
         if (last >= 1
@@ -75,7 +81,7 @@ public final class Watcher {
                     : "";
             report("onAccess", 0, call.name + cast.replaceAll(".*/", ""));
         } else if (call.name.equals("hashCode") && call.owner.equals("java/lang/String")) {
-            // A switch compares a text only with the constants of its hash.
+            // A string switch calls `equals` only for constants with the same hash.
             for (LabelNode label : cases(call.getNext())) {
                 Stream.<AbstractInsnNode>iterate(label, Objects::nonNull, AbstractInsnNode::getNext)
                         .takeWhile(step -> !(step instanceof JumpInsnNode))
@@ -100,7 +106,7 @@ public final class Watcher {
         return step instanceof LookupSwitchInsnNode lookup ? lookup.labels : List.of();
     }
 
-    /** Gives the hook the operand at `first`, the next one or null, and `method` if it has one. */
+    /** Emits a call of `hook` with the operand at `first`, the next operand or null, and `method` unless that is null. All operands are saved in locals and pushed again, so the stack is unchanged. */
     private void report(String hook, int first, String method) {
         for (int at = operands.size() - 1; at >= 0; at--) {
             move(at, Opcodes.ISTORE);
@@ -122,7 +128,7 @@ public final class Watcher {
         }
     }
 
-    /** Each operand has two slots, as a long needs. */
+    /** Stores or loads an operand. Each gets two local slots, enough for a long. */
     private void move(int operand, int opcode) {
         steps.visitVarInsn(operands.get(operand).getOpcode(opcode), firstFreeSlot + 2 * operand);
     }

@@ -18,7 +18,12 @@ import org.objectweb.asm.tree.MethodNode;
 import stormglass.jvm.ClassFiles;
 import stormglass.jvm.Patches;
 
-/** Redirects the calls that cannot be patched in the JDK, since they are native there. */
+/**
+ * Rewrites bytecode to redirect calls of JDK methods that cannot be patched because they are
+ * native.
+ *
+ * <p>In the job's classes it also redirects monitor methods to the {@link ThreadScheduler} and JDBC connections to the embedded database, and reports reads of nondeterministic values.
+ */
 final class Bytecode implements ClassFileTransformer {
     private static final String TIME = "stormglass/sandbox/Time";
     private static final String THREAD = "java/lang/Thread";
@@ -62,7 +67,7 @@ final class Bytecode implements ClassFileTransformer {
         return JobCode.holdsGeneratedCode(loader) ? ofJob(code) : null;
     }
 
-    /** With the virtual clock. */
+    /** Rewrites a Flink class to use the virtual clock. */
     static byte[] ofFlink(byte[] code) {
         ClassNode type = ClassFiles.read(code);
         for (MethodNode method : type.methods) {
@@ -71,7 +76,7 @@ final class Bytecode implements ClassFileTransformer {
         return ClassFiles.write(type);
     }
 
-    /** With the virtual clock, and with reports of influences. */
+    /** Rewrites a job class to use the virtual clock and to report each {@link Influence}. */
     static byte[] ofJob(byte[] code) {
         ClassNode type = ClassFiles.read(code);
         boolean isShared = Packages.SHARED.contain(type.name.replace('/', '.'));
@@ -82,10 +87,11 @@ final class Bytecode implements ClassFileTransformer {
                     method.instructions.insert(call, after(call));
                     if (OF_MONITOR.contains(call.name + call.desc)) {
                         call.name = call.name.equals("wait") ? "wait" : "notifyAll";
-                        redirect(call, Type.getInternalName(Strands.class));
+                        redirect(call, Type.getInternalName(ThreadScheduler.class));
                     } else if (call.name.equals("isAlive") && call.owner.equals(THREAD)) {
-                        redirect(call, Type.getInternalName(Strands.class));
+                        redirect(call, Type.getInternalName(ThreadScheduler.class));
                     }
+                    // A class that all workers share must look up classes through JobCode.
                     if (isShared && FOR_NAME.equals(call.owner + "." + call.name + call.desc)) {
                         call.owner = Type.getInternalName(JobCode.class);
                     }
@@ -95,7 +101,7 @@ final class Bytecode implements ClassFileTransformer {
         return ClassFiles.write(type);
     }
 
-    /** With the embedded database in the place of each JDBC driver. */
+    /** Rewrites a class to use the embedded database instead of any JDBC driver. */
     static byte[] withDatabase(byte[] code) {
         if (!new String(code, StandardCharsets.ISO_8859_1).contains("Connection;")) {
             return code;
@@ -114,7 +120,10 @@ final class Bytecode implements ClassFileTransformer {
         return ClassFiles.write(type);
     }
 
-    /** To a static method of the same name, which takes the receiver first. */
+    /**
+     * Redirects a call to the static method of the same name in `owner`, with the receiver as its
+     * first argument.
+     */
     private static void redirect(MethodInsnNode call, String owner) {
         if (call.getOpcode() != Opcodes.INVOKESTATIC) {
             call.desc = "(Ljava/lang/Object;" + call.desc.substring(1);
@@ -124,13 +133,14 @@ final class Bytecode implements ClassFileTransformer {
         call.itf = false;
     }
 
+    /** Redirects clock reads and sleeps, including method references to them, to the class `clock`. */
     private static void redirectTime(MethodNode method, String clock) {
         for (AbstractInsnNode step : method.instructions) {
             if (step instanceof MethodInsnNode call && isTimed(call.owner, call.name)) {
                 call.owner = clock;
             } else if (step instanceof MethodInsnNode call
                     && NOW.equals(call.owner + "." + call.name + call.desc)) {
-                // Constructors of records often call it, and the JDK's patch walks the stack.
+                // Rewrite `Instant.now()` in place: record constructors call it often, and the JDK patch would walk the stack each time.
                 method.instructions.insertBefore(
                         call,
                         new MethodInsnNode(
@@ -153,6 +163,7 @@ final class Bytecode implements ClassFileTransformer {
         return owner.startsWith("java/lang/") && TIMED.contains(owner + "." + method);
     }
 
+    /** Returns the instructions to insert after a call. They report its influence, or undo the redirection in the class name of a serialized method reference. */
     private static InsnList after(MethodInsnNode call) {
         InsnList steps = new InsnList();
         if (call.owner.startsWith("org/apache/flink/") && READ_CLOCK.contains(call.name)) {

@@ -26,11 +26,16 @@ import org.objectweb.asm.tree.MethodInsnNode;
 import org.objectweb.asm.tree.MethodNode;
 import stormglass.jvm.ClassFiles;
 
-/** Finds static fields and requests for state in the user's classes. */
+/**
+ * Scans the user's classes for static fields and for code that registers state.
+ *
+ * <p>An instance walks the call graph from some entry methods, matching callees by name only. It collects the static fields that the reached code accesses in `used`.
+ */
 public final class CodeScan {
+    /** Methods that have already run once a function is open. */
     private static final Set<String> STARTING =
             Set.of("<init>", "<clinit>", "main", "setup", "initializeState", "open");
-    /** Methods without an effect, whose result cannot be changed. */
+    /** Methods without side effects whose result is immutable. */
     private static final Pattern PURE = Pattern.compile(
             "org/slf4j/LoggerFactory.getLogger|java/lang/Class.desiredAssertionStatus"
                     + "|java/lang/(Integer|Long|Double).valueOf|java/util/regex/Pattern.compile"
@@ -45,7 +50,7 @@ public final class CodeScan {
         this.loader = loader;
     }
 
-    /** The names of the fields that differ from what class initialisers alone make of them. */
+    /** Returns the static fields that `main` has changed from their initial values. */
     static List<String> staticsChangedIn(WorkerLoader main) {
         List<Class<?>> classes = main.defined.stream()
                 .filter(JobCode::isUsers)
@@ -62,7 +67,7 @@ public final class CodeScan {
         return List.copyOf(changed);
     }
 
-    /** The fields that the code of this object of the user can reach. */
+    /** Returns the static fields that the code of a user function can reach. */
     static List<Fields.Shown> staticsUsedBy(Object function) {
         Class<?> type = function.getClass();
         CodeScan scan = new CodeScan((WorkerLoader) type.getClassLoader());
@@ -75,7 +80,10 @@ public final class CodeScan {
         return scan.shown();
     }
 
-    /** Whether an open function, or an object in its fields, has code left that asks for state. */
+    /**
+     * Whether an opened function, or an object in its fields, has code that may still register
+     * state.
+     */
     public static boolean asksForStateLater(Object function) {
         CodeScan scan = new CodeScan((WorkerLoader) function.getClass().getClassLoader());
         Predicate<MethodNode> isEntry = method -> !STARTING.contains(method.name)
@@ -86,7 +94,9 @@ public final class CodeScan {
         return scan.asksForState;
     }
 
-    /** Whether a class that has been used cannot be told from a new copy. */
+    /**
+     * Whether all static fields are constants, so that a used class equals a freshly loaded one.
+     */
     static boolean hasOnlyConstants(ClassNode type) {
         return type.fields.stream()
                         .filter(field -> Modifier.isStatic(field.access))
@@ -110,7 +120,7 @@ public final class CodeScan {
         };
     }
 
-    /** Initialises no class of the worker: a trace must not change the run. */
+    /** Returns the used fields with their values. Uninitialised classes are read from a fresh loader, because a trace must not change the run. */
     private List<Fields.Shown> shown() {
         List<Fields.Shown> shown = new ArrayList<>();
         Sandbox.asInMain(new WorkerLoader(loader.job), fresh -> {
@@ -131,7 +141,7 @@ public final class CodeScan {
                         && !isPlainConstant(field));
     }
 
-    /** An enum with fields that change can be a singleton with state. */
+    /** Whether a field is the constant of an enum without instance fields. Any other enum can be a singleton with state. */
     private static boolean isPlainConstant(Field field) {
         return field.isEnumConstant()
                 && Reflection.instanceFields(field.getType()).stream()
@@ -142,6 +152,7 @@ public final class CodeScan {
         return Texts.ofField(Reflection.get(field, null));
     }
 
+    /** Prints the value that a static field has in the `fresh` loader, in which `main` has not run. */
     private static String initialText(Field field, ClassLoader fresh) {
         return initialise(field.getDeclaringClass(), fresh)
                 .map(copy -> text(Reflection.field(copy, field.getName())))
@@ -179,6 +190,7 @@ public final class CodeScan {
         }
     }
 
+    /** Follows one instruction: visits the methods that it calls or refers to, or records the static field that it accesses. */
     private void follow(AbstractInsnNode step) {
         if (step instanceof MethodInsnNode call) {
             asksForState |= call.name.endsWith("State") && call.desc.contains("StateDescriptor;");
@@ -208,7 +220,7 @@ public final class CodeScan {
         }
     }
 
-    /** As far as they are the user's. */
+    /** Returns a class and its supertypes, as long as they are user classes. */
     private List<ClassNode> withSupertypes(String owner) {
         String name = owner.replace('/', '.');
         Jars.Code code = Packages.SHARED.contain(name) || JobCode.isLibrary(name)

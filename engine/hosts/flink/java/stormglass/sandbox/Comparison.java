@@ -16,16 +16,16 @@ import java.util.stream.Stream;
 import org.apache.flink.api.java.tuple.Tuple;
 import org.apache.flink.table.data.RowData;
 
-/** Finds the innermost part in which an object differs from its copy. */
+/** Finds the innermost difference between an object and its copy from a serializer round trip. */
 final class Comparison {
     private final Set<Object> seen = Collections.newSetFromMap(new IdentityHashMap<>());
 
-    /** A phrase, or null. */
+    /** Describes the difference, or returns null if there is none. */
     String difference(String place, Object value, Object copy) {
         if (value == null || copy == null) {
             return value == copy ? null : changed(place, value, copy);
         }
-        // A row of a table has several forms, and no code of the user in its serializer.
+        // RowData has several representations, and its serializer contains no user code.
         if (value instanceof RowData) {
             return null;
         }
@@ -39,7 +39,9 @@ final class Comparison {
                 : changed(place, value, copy);
     }
 
-    /** One list is as good as another, but a collection may lose the rule of its order. */
+    /**
+     * Whether the copy's class matters. Any list will do, but a collection may lose its ordering.
+     */
     private static boolean losesClass(Object value, Object copy) {
         return value.getClass() != copy.getClass()
                 && (JobCode.isUsers(value.getClass())
@@ -48,6 +50,7 @@ final class Comparison {
                         || value instanceof Set != copy instanceof Set);
     }
 
+    /** Returns the first difference among map values, elements or fields, or null. */
     private String inParts(String place, Object value, Object copy) {
         Stream<String> differences = Stream.empty();
         if (value instanceof Map<?, ?> map && copy instanceof Map<?, ?> copied) {

@@ -3,7 +3,7 @@ package stormglass.sandbox;
 import java.util.List;
 import java.util.stream.Stream;
 
-/** The reason for which a request has no answer; the protocol's HostFailure. */
+/** The reason why a request failed (`HostFailure` in `protocol.rs`). */
 public final class Failure extends RuntimeException {
     /** The protocol's HostFailureKind. */
     public enum Kind {
@@ -16,7 +16,7 @@ public final class Failure extends RuntimeException {
         INTERNAL
     }
 
-    /** These call the job's code where Flink would not. */
+    /** Host classes that call the job's code where Flink would not. */
     private static final List<String> INSPECTORS =
             List.of(Texts.class.getName(), Fields.class.getName());
 
@@ -54,6 +54,7 @@ public final class Failure extends RuntimeException {
                 .toList();
         boolean isBug =
                 root instanceof RuntimeException || root instanceof IncompatibleClassChangeError;
+        // Either the innermost frame outside the JDK is the host's, or an inspector made the call.
         return isBug && classes.stream().limit(1).anyMatch(Packages.HOST::contain)
                 || classes.stream().anyMatch(INSPECTORS::contains);
     }

@@ -35,11 +35,15 @@ import org.apache.flink.streaming.runtime.tasks.ProcessingTimeService;
 import org.apache.flink.table.functions.UserDefinedFunction;
 import org.apache.flink.util.Collector;
 
-/** What an operator remembers outside of Flink's state, and what its state does not remember. */
+/**
+ * Inspects the fields of user functions, to find data that is kept outside Flink state or that a
+ * state serializer loses.
+ */
 public final class Fields {
-    /** How many objects of Flink may lie between an operator and the user's function. */
+    /** Maximum number of Flink wrapper objects between an operator and the user's function. */
     private static final int MAX_WRAPPERS = 6;
 
+    /** Types of fields that hold Flink's handles or loggers, and not the user's data. */
     private static final List<Class<?>> PLUMBING = List.of(
             State.class,
             StateDescriptor.class,
@@ -53,6 +57,7 @@ public final class Fields {
             ProcessingTimeService.class,
             org.slf4j.Logger.class,
             java.util.logging.Logger.class);
+    /** Types other than Function that are, or may hold, the user's code. */
     private static final List<Class<?>> CODE = List.of(
             Trigger.class,
             Evictor.class,
@@ -65,12 +70,12 @@ public final class Fields {
             TimestampAssigner.class,
             UserDefinedFunction.class);
 
-    /** `name` is `Class.field`. */
+    /** A field and its value as text. `name` is `Class.field`. */
     public record Shown(String name, boolean isStatic, String text) {}
 
     /**
-     * The fields that an operator sets once after `open`, from a random number or the clock, such
-     * as the id of an instance. They hold no input, and a correct restore draws them again.
+     * The fields that an operator sets once after `open` from a random number or the clock, such as
+     * an instance id. They do not depend on the input, so a correct restore sets them anew.
      */
     public static final class Drawn {
         private static final Pattern UUID_TEXT =
@@ -86,6 +91,7 @@ public final class Fields {
                 double.class,
                 Double.class);
 
+        /** A field of one function that may be such a field, with its initial and latest value. */
         private static final class Slot {
             final Field field;
             final Object owner;
@@ -99,7 +105,10 @@ public final class Fields {
                 last = initial;
             }
 
-            /** Whether the value is unchanged, or has its first change in a call that has drawn. */
+            /**
+             * Whether the value is unchanged, or changed first in a call that used randomness or
+             * the clock.
+             */
             boolean staysDrawn(boolean hasDrawn) {
                 Object before = last;
                 last = Reflection.get(field, owner);
@@ -108,6 +117,7 @@ public final class Fields {
         }
 
         private final List<Slot> slots = new ArrayList<>();
+        /** The number of calls that used randomness or the clock since the last `forget`. */
         private int drawingCalls;
 
         /** Takes a StreamOperator that has just been opened. */
@@ -121,13 +131,17 @@ public final class Fields {
             }
         }
 
+        /** Stops tracking the fields that the latest call changed in any other way. */
         public void onCall(Set<Influence> used) {
             boolean hasDrawn = used.contains(Influence.RANDOM) || used.contains(Influence.CLOCK);
             drawingCalls += hasDrawn ? 1 : 0;
             slots.removeIf(slot -> !slot.staysDrawn(hasDrawn));
         }
 
-        /** If an operator draws in many calls, only a UUID is told from data of its input. */
+        /**
+         * Resets these fields. If the operator used randomness in several calls, only UUIDs can be
+         * told apart from input data.
+         */
         public void forget() throws IllegalAccessException {
             for (Slot slot : slots) {
                 if (drawingCalls == 1
@@ -140,14 +154,17 @@ public final class Fields {
         }
     }
 
-    /** The user's functions, triggers and the like in a StreamOperator, which can be one itself. */
+    /**
+     * Returns the user's functions, triggers and similar objects in a StreamOperator, which may be
+     * one of them itself.
+     */
     public static List<Object> functionsOf(Object operator) {
         List<Object> functions = new ArrayList<>();
         findFunctions(operator, 0, functions);
         return functions;
     }
 
-    /** Takes the StreamOperator. */
+    /** Returns the fields of the user's functions in a StreamOperator. */
     public static List<Shown> ofOperator(Object operator) {
         Map<String, Shown> shown = new LinkedHashMap<>();
         for (Object function : functionsOf(operator)) {
@@ -180,7 +197,7 @@ public final class Fields {
         }
     }
 
-    /** As opposed to data, such as the last record or key, and to the rest of the task. */
+    /** Whether the value is a function or similar, rather than data or another part of the task. */
     private static boolean isCode(Object value) {
         return value instanceof org.apache.flink.api.common.functions.Function
                 || CODE.stream().anyMatch(kind -> kind.isInstance(value));
@@ -209,7 +226,7 @@ public final class Fields {
                 : type.getSimpleName();
     }
 
-    /** What a round trip through the serializer changes, as a phrase; null if nothing. */
+    /** Describes what a serializer round trip changes in a value; null if nothing. */
     public static <T> String alteration(T value, TypeSerializer<T> serializer) {
         if (value == null) {
             return null;

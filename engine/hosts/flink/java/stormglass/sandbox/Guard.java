@@ -10,9 +10,12 @@ import org.apache.commons.lang3.exception.ExceptionUtils;
 import stormglass.jvm.AccessGuard;
 import stormglass.jvm.Patches;
 
-/** Keeps the job from the network, from other processes, and from ending the JVM. */
+/** Prevents the job from using the network, starting processes and exiting the JVM. */
 final class Guard extends AccessGuard {
-    /** A name is looked up before its port is used, but the remedy needs both. */
+    /**
+     * The last address that the thread created. A host name is resolved without its port, but the
+     * error message needs both.
+     */
     private static final ThreadLocal<Address> LAST_NAMED = new ThreadLocal<>();
 
     /** The metadata services of AWS, Azure, Google and Alibaba. */
@@ -56,6 +59,7 @@ final class Guard extends AccessGuard {
         });
     }
 
+    /** Restricts DNS lookups, and makes the local host resolve to the loopback address. */
     private static void installNames(Patches patches) {
         String names = "java.net.InetAddress";
         patches.before(
@@ -70,7 +74,7 @@ final class Guard extends AccessGuard {
 
     @Override
     protected void checkProgram(String program) {
-        // Hadoop probes for programs, and does without them.
+        // Hadoop probes for external commands, and works without them.
         if (Sandbox.caller().getName().endsWith("hadoop.util.Shell")) {
             ExceptionUtils.rethrow(new IOException("a job may start no process"));
         } else if (isInJob()) {
@@ -122,6 +126,7 @@ final class Guard extends AccessGuard {
         return Stream.ofNullable(Sandbox.request).flatMap(last -> last.job.addresses.stream());
     }
 
+    /** Whether the intercepted call comes from the job, and not from Flink or the host. */
     private static boolean isInJob() {
         return JobCode.isJobs(Sandbox.caller())
                 || Sandbox.userFrame(new Throwable().getStackTrace()) != null;
@@ -132,10 +137,11 @@ final class Guard extends AccessGuard {
                 deed + " " + address,
                 "a run uses no network",
                 METADATA.matcher(address).lookingAt()
-                        ? "give it test credentials: that address hands out those of a cloud"
+                        ? "give it test credentials: that address is a cloud metadata service"
                         : "allow it with `--allow-access " + address + "`");
     }
 
+    /** Fails the request with the message "the job `deed`, but `rule`: `remedy`". */
     static Failure forbid(String deed, String rule, String remedy) {
         Operator running = Sandbox.operator();
         String name = running == null ? null : running.replaceableAs;
@@ -150,7 +156,9 @@ final class Guard extends AccessGuard {
                         + replacement + remedy);
     }
 
-    /** Empty if the thread is not in the user's code. */
+    /**
+     * Returns " at FRAME" for the user's innermost frame, or "" if the thread is not in user code.
+     */
     static String place(Thread thread) {
         String frame = Sandbox.userFrame(thread.getStackTrace());
         return frame == null ? "" : " at " + frame;

@@ -1,6 +1,6 @@
 package stormglass.sandbox;
 
-/** A cause for which the same records can give another output. */
+/** A source of nondeterminism: a reason why the same records can produce different output. */
 public enum Influence {
     CLOCK,
     RANDOM,

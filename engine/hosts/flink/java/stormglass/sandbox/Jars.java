@@ -25,13 +25,19 @@ import java.util.zip.ZipFile;
 import org.objectweb.asm.tree.ClassNode;
 import stormglass.jvm.ClassFiles;
 
-/** The job's class path. It loads the shared libraries, and keeps the code of all other classes. */
+/**
+ * The job's class path. It loads the shared libraries itself, and caches the bytecode of all other
+ * classes for the workers' loaders.
+ *
+ * <p>Shared libraries (`Packages.SHARED`) are loaded once for all simulated workers. Each
+ * `WorkerLoader` defines its own copy of the other classes.
+ */
 final class Jars extends URLClassLoader {
     static {
         registerAsParallelCapable();
     }
 
-    /** On a cluster it finds Hadoop beside Flink. Here that may be among the job's jars. */
+    /** This class expects Hadoop in Flink's `lib`, but here Hadoop may be among the job's jars. */
     private static final String FOR_HADOOP = "org.apache.flink.runtime.util.HadoopUtils";
 
     /** A rewritten class. */
@@ -40,11 +46,11 @@ final class Jars extends URLClassLoader {
     private final Map<String, Optional<Code>> code = new ConcurrentHashMap<>();
     private final Map<String, Optional<Class<?>>> ofFlink = new ConcurrentHashMap<>();
     private final Map<String, Boolean> namesJob = new ConcurrentHashMap<>();
-    /** The classes that a scan has read. Each traced start scans them again. */
+    /** A cache of scanned classes, since each traced start scans them again. */
     final Map<String, ClassNode> scanned = new HashMap<>();
 
     boolean embedsDatabase;
-    /** Null outside of a survey. */
+    /** Instruments the user's classes to report how they use their input. Null if not needed. */
     UnaryOperator<byte[]> watcher;
 
     Jars(List<String> classPath) throws IOException {
@@ -75,7 +81,10 @@ final class Jars extends URLClassLoader {
                         && source.contains(own.getKey().split("\\$")[0])));
     }
 
-    /** As `flink run` does. */
+    /**
+     * Adds the jars that are nested in the job's jar, as PackagedProgram of Flink 1.20 and 2.3
+     * does.
+     */
     private void addNestedJars(String jar) throws IOException {
         try (ZipFile zip = new ZipFile(jar)) {
             for (ZipEntry entry : Collections.list(zip.entries())) {
@@ -99,6 +108,7 @@ final class Jars extends URLClassLoader {
         return code.get(name).orElse(null);
     }
 
+    /** Reads a class from the job's jars and rewrites it for the sandbox. Null if it is absent. */
     private Code read(String name) {
         String file = name.replace('.', '/') + ".class";
         URL url = name.equals(FOR_HADOOP) ? getResource(file) : findResource(file);
@@ -124,6 +134,7 @@ final class Jars extends URLClassLoader {
         }
     }
 
+    /** Looks a class up on the JVM's own class path, which holds Flink and the host. */
     private Optional<Class<?>> inFlink(String name) {
         if (!ofFlink.containsKey(name)) {
             try {

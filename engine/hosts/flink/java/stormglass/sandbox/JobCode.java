@@ -11,7 +11,12 @@ import java.util.function.UnaryOperator;
 import org.apache.flink.util.FileUtils;
 import org.apache.flink.util.function.ThrowingConsumer;
 
-/** The classes of a job, and what it may touch. */
+/**
+ * The class loaders of a job, and the addresses and folders that it may access.
+ *
+ * <p>`main` and each simulated worker have their own `WorkerLoader`, and so their own static
+ * fields. "The Load" is the request that runs `main` and captures the job graph.
+ */
 public final class JobCode {
     final Path folder;
     final Path filesOfLoad = Files.createTempDirectory(RunFolder.HOST, "load");
@@ -51,7 +56,10 @@ public final class JobCode {
         FileUtils.deleteDirectory(filesOfLoad.toFile());
     }
 
-    /** Call it before any class is loaded. A job that may reach servers keeps its drivers. */
+    /**
+     * Decides whether JDBC calls go to the embedded database. By default, a job that may reach
+     * servers keeps its drivers. Call it before any class is loaded.
+     */
     public boolean embedDatabase(boolean isAskedFor) {
         jars.embedsDatabase = isAskedFor || addresses.isEmpty();
         return jars.embedsDatabase;
@@ -78,7 +86,10 @@ public final class JobCode {
         return main;
     }
 
-    /** Call it once, when main has ended and before sources are read. Gives `set_in_main`. */
+    /**
+     * Returns the static fields that `main` has changed. Call it once, after `main` has ended and
+     * before sources are read.
+     */
     public List<String> endMain() {
         setInMain = CodeScan.staticsChangedIn(main);
         return setInMain;
@@ -88,14 +99,20 @@ public final class JobCode {
         return spareWorkers.isEmpty() ? new WorkerLoader(this) : spareWorkers.remove();
     }
 
-    /** Keeps a worker of a closed session if it is as new: its classes are linked and compiled. */
+    /**
+     * Keeps the loader of a closed session for reuse if it is unchanged, since its classes are
+     * already linked and compiled.
+     */
     public static void release(ClassLoader loader) {
         if (loader instanceof WorkerLoader worker && worker.isAsNew()) {
             worker.job.spareWorkers.add(worker);
         }
     }
 
-    /** One for all workers of a session. Main runs anew, since tasks may change what it has set. */
+    /**
+     * Returns one loader for all workers of a session, with the static fields that `main` sets. It
+     * reruns `main`, since tasks may have changed them.
+     */
     public <E extends Exception> ClassLoader newWorkerWithStaticsOfMain(
             ThrowingConsumer<ClassLoader, E> runMain) throws E {
         WorkerLoader worker = new WorkerLoader(this);
@@ -110,7 +127,7 @@ public final class JobCode {
         return type.getClassLoader() instanceof WorkerLoader && !isLibrary(type.getName());
     }
 
-    /** Shared libraries call it in the place of Class.forName. */
+    /** Shared libraries call this instead of Class.forName. */
     public static Class<?> forName(String name) throws ClassNotFoundException {
         return Class.forName(name, true, Sandbox.caller().getClassLoader());
     }

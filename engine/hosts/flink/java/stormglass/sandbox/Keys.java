@@ -29,8 +29,9 @@ import org.apache.flink.api.java.typeutils.runtime.kryo.KryoSerializer;
 import org.apache.flink.types.Row;
 
 /**
- * Finds keys whose hash differs between processes. It builds sample keys that differ only in the
- * identity of one part, and asks them: so any `hashCode` that avoids the part raises no alarm.
+ * Finds key types whose hash code differs between processes. It compares the hashes of sample keys
+ * that differ only in the identity of one part, so a `hashCode` that ignores the part raises no
+ * false alarm.
  */
 public final class Keys {
     private static final int MAX_DEPTH = 5;
@@ -55,9 +56,10 @@ public final class Keys {
     /** The parts that are hashed by identity, by their path. All samples share them. */
     private final Map<List<String>, Object> suspects = new LinkedHashMap<>();
 
+    /** The field names from the key to the part that is being built. */
     private final List<String> path = new ArrayList<>();
 
-    /** A sentence, or null if no unstable part is found. */
+    /** Describes the part of the key with an unstable hash, or returns null if there is none. */
     public static String unstablePart(TypeSerializer<?> key) {
         try {
             return new Keys().search(key);
@@ -68,10 +70,12 @@ public final class Keys {
         }
     }
 
+    /** Replaces one suspect after another with a new object, and describes the first whose replacement changes the key's hash. */
     private String search(TypeSerializer<?> key) {
         int hash = sample(key).hashCode();
         for (List<String> place : List.copyOf(suspects.keySet())) {
             Object part = suspects.remove(place);
+            // The next sample creates the removed part anew. An enum constant cannot be recreated, so its hash is changed instead.
             Randomness.disturbedEnum = part;
             if (sample(key).hashCode() != hash) {
                 String subject = place.isEmpty()
@@ -116,7 +120,7 @@ public final class Keys {
                 .toArray();
     }
 
-    /** Only the serializer knows what a type variable stands for. */
+    /** Builds a sample POJO from its serializer, which alone knows the actual type arguments. */
     private Object pojo(TypeSerializer<?> type) {
         Object pojo = sample((Class<?>) Reflection.read(type, "clazz"));
         Field[] fields = (Field[]) Reflection.read(type, "fields");
@@ -129,7 +133,7 @@ public final class Keys {
         return pojo;
     }
 
-    /** Null if the type does not tell what the value is. */
+    /** Builds a sample of a Java type. Returns null if the type does not tell what the value is. */
     private Object sample(Type type) {
         if (type instanceof ParameterizedType generic) {
             return container((Class<?>) generic.getRawType(), generic.getActualTypeArguments());
@@ -187,11 +191,12 @@ public final class Keys {
         return object;
     }
 
+    /** Returns the shared object for the current path, which is `fresh` if there is none yet. */
     private Object suspect(Object fresh) {
         return suspects.computeIfAbsent(List.copyOf(path), absent -> fresh);
     }
 
-    /** A sample of the part, whose type is a Type or a TypeSerializer. */
+    /** Builds a sample of the part `name` below the current path. `type` is a Type or a TypeSerializer. */
     private Object at(String name, Object type) {
         if (path.size() == MAX_DEPTH) {
             return null;

@@ -3,13 +3,16 @@ package stormglass.sandbox;
 import java.util.EnumSet;
 import java.util.Set;
 
-/** An operator of a task, or a source that is read once: the one to whom effects are ascribed. */
+/**
+ * The sandbox's identity for an operator, or for a source that is being recorded. Files, threads
+ * and nondeterminism are attributed to it.
+ */
 public final class Operator {
     /** The execution attempt of a task, to which threads and connections belong. */
     public static final class Attempt {
         /** Whether a later attempt of its subtask has started. */
         public boolean isSuperseded;
-        /** The next attempt on the same worker, which takes over the threads that are left. */
+        /** The next attempt on the same worker, which inherits the remaining threads. */
         public Attempt heir;
     }
 
@@ -20,7 +23,7 @@ public final class Operator {
     public String replaceableAs;
     /** Index of the sink whose writer or committer it is, or null. */
     public Integer sink;
-    /** True for asynchronous functions, whose threads take no turns. */
+    /** True for asynchronous functions, whose threads run outside the scheduler. */
     public boolean mayStartThreads;
 
     private Set<Influence> influences = EnumSet.noneOf(Influence.class);
@@ -33,7 +36,7 @@ public final class Operator {
         influences.add(influence);
     }
 
-    /** The influences since the last call. */
+    /** Returns and clears the sources of nondeterminism that the operator has used. */
     public synchronized Set<Influence> takeInfluences() {
         Set<Influence> taken = influences;
         influences = EnumSet.noneOf(Influence.class);

@@ -1,6 +1,6 @@
 package stormglass.sandbox;
 
-/** Sets of classes, by the starts of their names. */
+/** Groups of classes that the sandbox treats alike, defined by name prefixes. */
 enum Packages {
     JDK("java. javax. jdk. sun. com.sun."),
     INSIDE_JDK("jdk. sun."),
@@ -8,7 +8,7 @@ enum Packages {
             """
             stormglass.host. stormglass.connectors. stormglass.sandbox. stormglass.sql.
             stormglass.stores. stormglass.samples."""),
-    /** They start threads and wait on behalf of a source of the job. */
+    /** Classes that start threads and wait on behalf of the job's sources. */
     READERS("org.apache.flink.connector.base.source. stormglass.connectors.SourceReading"),
 
     /** Flink's `classloader.parent-first-patterns.default`, and the host. */
@@ -19,7 +19,9 @@ enum Packages {
             org.apache.log4j org.apache.logging org.apache.commons.logging ch.qos.logback
             stormglass.host. stormglass.connectors. stormglass.sandbox. stormglass.sql."""),
 
-    /** Loaded once for all workers. A library can be here only with all types of its API. */
+    /**
+     * Libraries that are loaded once for all workers. All types in their API must be shared too.
+     */
     SHARED(
             """
             org.apache.kafka.clients. org.apache.kafka.common. org.apache.kafka.server.
@@ -51,7 +53,7 @@ enum Packages {
             org.eclipse. io.smallrye. org.jboss. com.beust. com.codahale. io.micrometer. javax.
             jakarta."""),
 
-    /** They talk to real servers, so they keep the real clock, and may have threads. */
+    /** Clients of real servers, which keep the real clock and may start threads. */
     CLIENTS(
             """
             org.apache.kafka. org.apache.flink.kafka.shaded. io.netty. io.grpc. io.vertx.
@@ -60,7 +62,7 @@ enum Packages {
             com.datastax.driver. com.datastax.oss. com.rabbitmq. org.elasticsearch. org.opensearch.
             org.apache.commons.pool2. software.amazon.awssdk."""),
 
-    /** Parts of Flink in which the clock reaches rows, watermarks or the names of files. */
+    /** Flink classes in which the clock affects rows, watermarks or file names. */
     TIMED_IN_FLINK(
             """
             org.apache.flink.util.clock.SystemClock org.apache.flink.api.common.eventtime.
@@ -70,13 +72,13 @@ enum Packages {
             org.apache.flink.table.runtime.operators. org.apache.flink.table.runtime.functions.
             org.apache.flink.table.utils.DateTimeUtils"""),
 
-    /** Their random names must differ even between calls that have the same seed. */
+    /** Classes whose random file names must differ even between calls with the same seed. */
     TRULY_RANDOM(
             """
             org.apache.flink.runtime. org.apache.flink.contrib.streaming.state.
             org.apache.flink.state. org.apache.flink.table.planner.loader. org.rocksdb."""),
 
-    /** Classes of libraries in which a function may keep what it has seen, or its settings. */
+    /** Library classes in which a function may keep data or settings. */
     DATA(
             """
             java.util.Random java.util.SplittableRandom java.util.StringJoiner java.util.IntSummary
@@ -86,14 +88,19 @@ enum Packages {
             org.apache.flink.streaming.api.windowing.windows. org.apache.commons.lang3.mutable.
             com.google.common.hash. com.google.common.cache.LocalCache$Local"""),
 
-    /** Their fields tell of the JVM, and not of a record that refers to them. */
+    /**
+     * Infrastructure classes, whose fields describe the JVM and not the record that refers to them.
+     */
     MACHINERY(
             """
             java.lang.Thread java.lang.Module java.lang.ref java.lang.invoke. java.text. java.io.
             java.time.format. java.util.logging. java.util.concurrent.locks. jdk. sun. org.slf4j.
             org.apache.log com.fasterxml.jackson.databind."""),
 
-    /** They act for their caller when they read the clock, draw a number or start a thread. */
+    /**
+     * Classes that read the clock, draw a random number or start a thread on behalf of their
+     * caller.
+     */
     GO_BETWEENS(
             """
             java.lang. java.util. java.time. java.math. java.io. java.nio.file. sun.util.

@@ -12,17 +12,19 @@ import stormglass.jvm.Unseeded;
 import stormglass.sandbox.Sandbox.Request;
 
 /**
- * Seeds what the job leaves unseeded. Such a generator has no state: each number follows from the
- * request's seed, so that a restored task draws the same as one that has lived on.
+ * Makes unseeded random generators deterministic. They keep no state: each number is derived from
+ * the request's seed, so a restored task draws the same numbers as one that never failed.
  */
 final class Randomness {
+    /** The counter behind the numbers that need not repeat between runs. */
     private static final AtomicLong UNREPEATED = new AtomicLong(System.nanoTime());
+    /** The increment of the SplitMix64 generator. */
     private static final long GOLDEN_RATIO = 0x9E37_79B9_7F4A_7C15L;
 
-    /** This constant has another hash for a moment, to see whether a key depends on it. */
+    /** An enum constant whose hash is changed temporarily, to test whether a key depends on it. */
     static volatile Object disturbedEnum;
 
-    /** Each has its own stream, so that lazy work elsewhere does not shift it. */
+    /** A call site. Each has its own random stream, so that lazy work elsewhere cannot shift it. */
     record Site(String operator, String caller) {}
 
     static void install(Patches patches) throws ReflectiveOperationException {
@@ -30,15 +32,16 @@ final class Randomness {
         installHashTables(patches);
         patches.instead("java.security.SecureRandom", "nextBytes", Randomness::fill);
         patches.instead("java.lang.Enum", "hashCode", call -> hash((Enum<?>) call[0]));
-        // Flink's datagen draws from it. Its seed is the sum of these two.
+        // Flink's datagen connector uses this generator, which sums these two values for its seed.
         String generator = "org.apache.commons.math3.random.RandomDataGenerator";
         patches.filter(generator, "currentTimeMillis", real -> draw());
         patches.filter(generator, "identityHashCode", real -> 0);
     }
 
     /**
-     * Serializers choose the capacity of a hash table, and so change its order. In a trace it grows
-     * as the user's original did, so that the order is not taken for lost state.
+     * Serializers presize hash tables, which changes their iteration order. In a traced session the
+     * tables grow like the user's originals, so that a different order is not mistaken for lost
+     * state.
      */
     private static void installHashTables(Patches patches) {
         String flink = "org.apache.flink.api.common.typeutils.base.";
@@ -64,7 +67,10 @@ final class Randomness {
         return type == HashMap.class ? new HashMap<>() : new HashSet<>();
     }
 
-    /** Most enums of the JDK keep their hash: they were in hash tables before the agent ran. */
+    /**
+     * Returns a stable hash. Most JDK enums keep theirs: they were in hash tables before the agent
+     * ran.
+     */
     private static Integer hash(Enum<?> constant) {
         if (constant == disturbedEnum) {
             return ~constant.name().hashCode();
@@ -75,7 +81,10 @@ final class Randomness {
         return isByName ? constant.name().hashCode() : null;
     }
 
-    /** SHA1PRNG is left alone, since jobs derive keys from its seed. */
+    /**
+     * Replaces `SecureRandom.nextBytes`. SHA1PRNG is left alone, since jobs derive keys from its
+     * seed.
+     */
     private static Object fill(Object[] call) {
         Class<?> caller = Sandbox.caller();
         if (!isSeededFor(caller) || ((SecureRandom) call[0]).getAlgorithm().equals("SHA1PRNG")) {
@@ -98,14 +107,16 @@ final class Randomness {
                 && !Packages.TRULY_RANDOM.contain(name);
     }
 
+    /** Returns the next seeded number for the running operator and the calling class. */
     private static long drawFor(Class<?> caller) {
         Threads.stopIfRetired();
         Request request = Sandbox.request;
         Operator running = Sandbox.operator();
-        // The names of lambdas and of generated classes have numbers that depend on the past.
+        // Names of lambdas and generated classes contain numbers that depend on earlier jobs.
         String name = JobCode.holdsGeneratedCode(caller.getClassLoader())
                 ? ""
                 : (caller.isHidden() ? caller.getNestHost() : caller).getName();
+        // Only one session runs a shared class's initialiser, so its seed must not matter.
         if (!JobCode.isUsers(caller) && Sandbox.initialisesSharedClass()) {
             return next(0, new Site("<clinit>", name));
         }

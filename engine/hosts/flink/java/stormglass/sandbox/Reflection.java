@@ -22,16 +22,22 @@ import org.apache.flink.util.function.FunctionUtils;
 import org.apache.flink.util.function.ThrowingRunnable;
 
 /**
- * Access to members that are private, lie in the job's jar, or differ between versions of Flink.
- * The JDK's modules stay closed to the job.
+ * Reflection helpers for members that are private, are in the job's jar, or differ between Flink
+ * versions.
+ *
+ * <p>`read` and `write` access a field by its name, and `get` and `set` access a given `Field`.
+ * `invoke` calls a given `Method`. Four helpers call a method by its name, and differ in where they
+ * look for it: `callInterface` in the object's interfaces, `send` among the public methods and
+ * constructors, `ask` among the public methods without parameters, and `call` among the methods that
+ * one class declares, including private ones.
  */
 public final class Reflection {
-    /** Answers the calls of a stub. */
+    /** Computes the result of each call to a proxy that `stub` has created. */
     public interface Answers {
         Object to(String method, Object[] arguments) throws Exception;
     }
 
-    /** Runs around each call of a wrapped object. */
+    /** Runs around each call to a proxy that `wrap` has created. */
     public interface Advice {
         Object around(String method, Callable<Object> call) throws Exception;
     }
@@ -43,7 +49,12 @@ public final class Reflection {
         }
     }
 
+    /**
+     * The JDK's internal `setAccessible`, which skips the module check. It opens one member for the
+     * sandbox, whereas `--add-opens` would also open the whole package to the job's code.
+     */
     private static final Method FORCE = method(AccessibleObject.class, "setAccessible0", 1);
+
     private static final Object UNSAFE;
     private static final ClassValue<List<Field>> FIELDS = new ClassValue<>() {
         @Override
@@ -65,12 +76,12 @@ public final class Reflection {
         UNSAFE = get(field(unsafe, "theUnsafe"), null);
     }
 
-    /** Those of superclasses first. */
+    /** Returns all instance fields, those of superclasses first. */
     public static List<Field> instanceFields(Class<?> type) {
         return FIELDS.get(type);
     }
 
-    /** None if the jar lacks the type of one. */
+    /** Returns the declared fields, or none if the jar lacks the type of one of them. */
     static Stream<Field> declared(Class<?> type) {
         try {
             return Stream.of(type.getDeclaredFields()).map(Reflection::open);
@@ -79,6 +90,7 @@ public final class Reflection {
         }
     }
 
+    /** Returns the field that the class or its nearest superclass declares. It must exist. */
     static Field field(Class<?> type, String name) {
         return declared(type)
                 .filter(field -> field.getName().equals(name))
@@ -86,6 +98,7 @@ public final class Reflection {
                 .orElseGet(() -> field(type.getSuperclass(), name));
     }
 
+    /** Returns the value of a field. The owner of a static field is null. */
     static Object get(Field field, Object owner) {
         try {
             return field.get(owner);
@@ -98,12 +111,13 @@ public final class Reflection {
         return find(owner, name).isPresent();
     }
 
+    /** Returns the instance field with this name. Fails as unsupported if there is none. */
     @SuppressWarnings("unchecked")
     public static <T> T read(Object owner, String name) {
         return (T) get(find(owner, name).orElseThrow(() -> lacks(owner, name)), owner);
     }
 
-    /** Null if the owner is null or has no such field. */
+    /** Like `read`, but returns null if the owner is null or has no such field. */
     public static <T> T readOrNull(Object owner, String name) {
         return owner != null && has(owner, name) ? read(owner, name) : null;
     }
@@ -113,6 +127,7 @@ public final class Reflection {
         return instanceFields(owner.getClass()).stream().map(field -> get(field, owner));
     }
 
+    /** Sets the instance field with this name. Fails as unsupported if there is none. */
     public static void write(Object owner, String name, Object value) {
         Field field = find(owner, name).orElseThrow(() -> lacks(owner, name));
         ThrowingRunnable.unchecked(() -> field.set(owner, value)).run();
@@ -135,7 +150,10 @@ public final class Reflection {
                         && type.getSimpleName().equals(name));
     }
 
-    /** The method as an interface of the owner declares it, and so no overload of the user. */
+    /**
+     * Finds a method as one of the owner's interfaces declares it, which excludes the user's
+     * overloads.
+     */
     public static Method interfaceMethod(Object owner, String name, int arity) {
         return interfaceMethod(owner, name, method -> method.getParameterCount() == arity);
     }
@@ -150,19 +168,23 @@ public final class Reflection {
                 .orElseThrow(() -> lacks(owner, name)));
     }
 
+    /** Calls the interface method that accepts these arguments, and throws its own exception. */
     public static Object callInterface(Object owner, String name, Object... arguments)
             throws Exception {
-        return invoke(interfaceMethod(owner, name, it -> takes(it, arguments)), owner, arguments);
+        return invoke(interfaceMethod(owner, name, method -> takes(method, arguments)), owner, arguments);
     }
 
-    /** Calls a public method of an object, or a static one of a class; `new` is a constructor. */
+    /**
+     * Calls the first public method with this name that accepts the arguments. If `target` is a
+     * class, the method is a static one, and the name `new` selects a constructor.
+     */
     @SuppressWarnings("unchecked")
     public static <T> T send(Object target, String name, Object... arguments) {
         Class<?> type = target instanceof Class<?> own ? own : target.getClass();
         Executable[] all = name.equals("new") ? type.getConstructors() : type.getMethods();
         Executable found = Stream.of(all)
-                .filter(it -> it instanceof Constructor || it.getName().equals(name))
-                .filter(it -> takes(it, arguments))
+                .filter(candidate -> candidate instanceof Constructor || candidate.getName().equals(name))
+                .filter(candidate -> takes(candidate, arguments))
                 .findFirst()
                 .orElseThrow(() -> lacks(target, name));
         return (T) FunctionUtils.uncheckedSupplier(() -> found instanceof Method method
@@ -171,11 +193,12 @@ public final class Reflection {
                 .get();
     }
 
+    /** Whether the arguments can be assigned to the parameters of the method. */
     private static boolean takes(Executable method, Object[] arguments) {
         return ClassUtils.isAssignable(ClassUtils.toClass(arguments), method.getParameterTypes());
     }
 
-    /** Throws the method's own exception. */
+    /** Calls a method, and throws its own exception instead of the reflective wrapper. */
     public static Object invoke(Method method, Object owner, Object... arguments) throws Exception {
         try {
             return method.invoke(owner, arguments);
@@ -185,7 +208,10 @@ public final class Reflection {
         }
     }
 
-    /** The answer null stands for the method's default implementation, or else for false. */
+    /**
+     * Returns a proxy that implements an interface with `answers`. If the answer is null, a default
+     * method runs its own body, another boolean method returns false, and the rest return null.
+     */
     public static <T> T stub(Class<T> type, Answers answers) {
         InvocationHandler handler = (proxy, method, arguments) -> {
             if (method.getDeclaringClass() == Object.class) {
@@ -201,7 +227,10 @@ public final class Reflection {
                 Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, handler));
     }
 
-    /** An object with the target's public interfaces of Flink. */
+    /**
+     * Returns a proxy that implements the target's public Flink interfaces, and forwards each call to
+     * the target through `advice`.
+     */
     public static Object wrap(Object target, Advice advice) {
         ClassLoader flink = ClassLoader.getSystemClassLoader();
         Class<?>[] interfaces = ClassUtils.getAllInterfaces(target.getClass()).stream()
@@ -212,20 +241,22 @@ public final class Reflection {
     }
 
     public static Object unwrap(Object value) {
-        return value instanceof Proxy && Proxy.getInvocationHandler(value) instanceof Wrapper it
-                ? it.target
+        return value instanceof Proxy && Proxy.getInvocationHandler(value) instanceof Wrapper wrapper
+                ? wrapper.target
                 : value;
     }
 
+    /** Returns the object's class, followed by its superclasses. */
     private static Stream<Class<?>> lineage(Object object) {
         return Stream.iterate(object.getClass(), Objects::nonNull, Class::getSuperclass);
     }
 
+    /** Reports a missing member as an unsupported version of its class. */
     private static Failure lacks(Object owner, String member) {
         Class<?> type = owner instanceof Class<?> own ? own : owner.getClass();
         return Sandbox.fail(
                 Failure.Kind.UNSUPPORTED,
-                "this version of " + type.getName() + " is not covered: it has no `" + member
+                "this version of " + type.getName() + " is not supported: it has no `" + member
                         + "`");
     }
 
@@ -238,11 +269,14 @@ public final class Reflection {
         }
     }
 
+    /** Calls the method that `declarer` declares with this name and arity, even a private one. */
     public static Object call(Class<?> declarer, Object owner, String name, Object... arguments) {
         return invokeUnchecked(open(method(declarer, name, arguments.length)), owner, arguments);
     }
 
-    /** The class itself or its supertype with a name that ends so, even if shaded; or null. */
+    /**
+     * Returns the class or supertype whose name ends with `name`, even if it is shaded, or null.
+     */
     public static Class<?> supertype(Class<?> type, String name) {
         if (type == null || type.getName().endsWith(name)) {
             return type;
@@ -258,18 +292,22 @@ public final class Reflection {
         return !(boolean) unsafe("shouldBeInitialized", type);
     }
 
-    /** An object for which no constructor has run. */
+    /** Allocates an object without running a constructor. */
     static Object allocate(Class<?> type) {
         return unsafe("allocateInstance", type);
     }
 
-    /** Also sets the component of a record. Ignores a value that is no object of its type. */
+    /**
+     * Sets a reference field through `Unsafe`, which unlike `write` also works for a record. Ignores
+     * null and a value of the wrong type.
+     */
     static void set(Field field, Object owner, Object value) {
         if (field.getType().isInstance(value)) {
             unsafe("putReference", owner, unsafe("objectFieldOffset", field), value);
         }
     }
 
+    /** Calls a method of the JDK's internal `Unsafe`. */
     private static Object unsafe(String name, Object... arguments) {
         return call(UNSAFE.getClass(), UNSAFE, name, arguments);
     }
@@ -283,11 +321,13 @@ public final class Reflection {
         throw new IllegalStateException(declarer + " has no method " + name);
     }
 
+    /** Makes a member accessible, even in a module that is not open. */
     private static <T extends AccessibleObject> T open(T member) {
         invokeUnchecked(FORCE, member, true);
         return member;
     }
 
+    /** Like `invoke`, but wraps what the method throws in an `IllegalStateException`. */
     private static Object invokeUnchecked(Method method, Object owner, Object... arguments) {
         try {
             return method.invoke(owner, arguments);

@@ -22,17 +22,20 @@ import stormglass.jvm.AccessGuard.Deed;
 import stormglass.jvm.Patches;
 
 /**
- * The files of the job. It writes in the JVM's working folder. What it does not find there, it
- * reads from the files that its Load has written, or else from the user's folder.
+ * The file system that the job sees. Writes go to the JVM's working folder (the run folder). Reads
+ * fall back to the files written during the Load request, and then to the user's folder.
+ *
+ * <p>The Load request runs the job's `main` once. The files that it writes are set aside, so that each session (one simulated run) starts with the same files.
  */
 public final class RunFolder {
     private static final Path ROOT = Path.of("").toAbsolutePath();
+    /** The folder for the host's and Flink's own temporary files. Access to it is not checked or recorded. */
     static final Path HOST = ROOT.resolve(".host");
     private static final Path NULL_DEVICE = Path.of("/dev/null");
 
     /** What the session has written or deleted, each with the last operator that did so. */
     private static final Map<Path, Optional<Operator>> CHANGED = new ConcurrentHashMap<>();
-    /** Files that a commit has written, or given their name. */
+    /** Files that were written or renamed during a commit. */
     private static final Set<Path> COMMITTED = ConcurrentHashMap.newKeySet();
     /** Entries of the working folder that the job has made. No others are ever removed. */
     private static final Set<Path> CREATED = ConcurrentHashMap.newKeySet();
@@ -41,7 +44,7 @@ public final class RunFolder {
 
     private static final ThreadLocal<Boolean> IS_OWN_ACCESS = ThreadLocal.withInitial(() -> false);
 
-    /** `name` is the same in all processes. */
+    /** A file that an operator has written. `name` is relative to the run folder, and so the same in all processes. */
     public record Written(String name, Path file, Operator writer, boolean isCommitted) {}
 
     private interface Access<T> {
@@ -66,7 +69,7 @@ public final class RunFolder {
         });
     }
 
-    /** A file sink asks for its file system in main, before its path can be redirected. */
+    /** Gives remote URIs the local file system, and fails only when such a file is opened. A file sink asks for its file system in `main`, before its path can be redirected. */
     private static void installRemote(Patches patches) {
         patches.instead(
                 "org.apache.flink.core.fs.FileSystem",
@@ -112,6 +115,7 @@ public final class RunFolder {
         COMMITTED.clear();
     }
 
+    /** Moves the files that the Load has created out of the run folder, to where later reads find them. */
     static void keepFilesOfLoad() {
         for (Path entry : CREATED) {
             Path kept = Sandbox.request.job.filesOfLoad.resolve(entry.getFileName());
@@ -120,7 +124,9 @@ public final class RunFolder {
         clear();
     }
 
-    /** Copies the folders that the Load has made, so that a listing shows old and new files. */
+    /**
+     * Copies the folders created during the Load, so that a listing shows both old and new files.
+     */
     public static void restoreFilesOfLoad() {
         Path kept = Sandbox.request.job.filesOfLoad;
         unguarded(() -> {
@@ -137,8 +143,8 @@ public final class RunFolder {
         });
     }
 
-    /** The place in the run's folder for any path or URL, as an absolute path. */
-    public static String standIn(String location) {
+    /** Maps any path or URL to an absolute path in the run folder. */
+    public static String redirect(String location) {
         String path = location.replace(ROOT.toString(), "").replaceFirst("^\\w+:", "");
         String name = path.replace("..", "up").replace(':', '-').replaceFirst("^/*(lake/)?", "");
         return ROOT.resolve("lake").resolve(name).normalize().toString();
@@ -151,6 +157,7 @@ public final class RunFolder {
         }
     }
 
+    /** Checks and records a rename. For a folder, the records of its files move with it. */
     static void rename(Object from, Object to) {
         change(Deed.RENAMES, from);
         change(Deed.WRITES, to);
@@ -169,7 +176,7 @@ public final class RunFolder {
         }
     }
 
-    /** The String, File or Path that is read for this one. */
+    /** Returns the String, File or Path that a read of `name` really opens. */
     static Object locate(Object name) {
         Path path = guardedPath(name);
         if (path == null || !path.startsWith(ROOT)) {
@@ -182,7 +189,7 @@ public final class RunFolder {
         return name instanceof Path ? found : name instanceof File ? found.toFile() : "" + found;
     }
 
-    /** The file of the Load or of the user that stands in for this one, or null. */
+    /** Returns the file to read in place of `path`: one that the Load wrote, or one in the user's folder. Null if there is none, or the session has its own version. */
     private static Path underlying(Path path) {
         JobCode job = Sandbox.request.job;
         Path relative = ROOT.relativize(path);
@@ -197,7 +204,9 @@ public final class RunFolder {
         return !Sandbox.isLoading() && exists(ofLoad) ? ofLoad : exists(users) ? users : null;
     }
 
-    /** Checks and notes the change of a String, File or Path, which it returns. */
+    /**
+     * Checks that a String, File or Path may be modified, records the change, and returns `name`.
+     */
     static Object change(Deed deed, Object name) {
         Path path = guardedPath(name);
         if (path == null || path.equals(NULL_DEVICE)) {
@@ -223,7 +232,10 @@ public final class RunFolder {
         return name;
     }
 
-    /** One class loader owns a library, but each Load unpacks it under the same seeded name. */
+    /**
+     * Copies a native library that was loaded before. Only one class loader may own it, but each
+     * Load unpacks it under the same seeded name.
+     */
     private static Path unsharedLibrary(Path library) {
         int count = LIBRARIES.merge(library, 1, Integer::sum);
         Path copy = library.resolveSibling(count + "-" + library.getFileName());
@@ -231,19 +243,23 @@ public final class RunFolder {
         return isTaken ? unguarded(() -> Files.copy(library, copy)) : library;
     }
 
+    /** Records that the running operator changes a path in the run folder, after copying the underlying file there. */
     private static Path note(Path path) throws IOException {
         Path entry = ROOT.resolve(ROOT.relativize(path).getName(0));
         if (!exists(entry)) {
             CREATED.add(entry);
         }
         copyUnderlying(path);
-        // A library may unpack its native part, once in a JVM.
+        // A shared library may unpack its native code, once per JVM.
         Operator writer = Sandbox.initialisesSharedClass() ? null : Sandbox.operator();
         CHANGED.merge(path, Optional.ofNullable(writer), (old, last) -> last.or(() -> old));
         return path;
     }
 
-    /** Makes true what the job may have seen: that the file or its folders exist. */
+    /**
+     * Copies the underlying file and its folders into the run folder, since the job may have seen
+     * that they exist.
+     */
     private static void copyUnderlying(Path path) throws IOException {
         if (!exists(path)) {
             copyUnderlying(path.getParent());
@@ -277,6 +293,7 @@ public final class RunFolder {
         return path.toFile().exists();
     }
 
+    /** Runs a file access of the host itself, which is neither checked nor redirected. */
     private static <T> T unguarded(Access<T> access) {
         IS_OWN_ACCESS.set(true);
         try {

@@ -17,8 +17,15 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.apache.flink.util.function.ThrowingConsumer;
 import stormglass.jvm.Patches;
 
-/** The surroundings of the job's code during a request. */
+/**
+ * The context of the job's code during a request: clock, seed, running operator and first failure.
+ *
+ * <p>A request comes from the simulator. It is either a Load, which runs the job's `main` and reads
+ * its sources, or one call of a task. A session is the series of calls between two resets. An
+ * `Influence` is a source of nondeterminism, such as the clock.
+ */
 public final class Sandbox {
+    /** The virtual time at which each Load starts, in milliseconds since 1970. */
     private static final long TIME_OF_LOAD = 1_700_000_000_000L;
     private static final StackWalker STACK = StackWalker.getInstance(
             Set.of(
@@ -32,7 +39,7 @@ public final class Sandbox {
             "notifyCheckpointComplete");
     private static final AtomicReference<Failure> FAILURE = new AtomicReference<>();
 
-    /** The latest one, since threads of the job may outlast it. Null before the first Load. */
+    /** The latest request, kept because job threads may outlive it. Null before the first Load. */
     static volatile Request request;
 
     static volatile boolean isTraced;
@@ -64,7 +71,7 @@ public final class Sandbox {
         }
     }
 
-    /** Settings of the whole JVM. A session has them as its job's main has left them. */
+    /** JVM-wide settings. A session starts with the values that its job's `main` left. */
     record Defaults(Properties properties, TimeZone zone, Locale locale) {
         static Defaults current() {
             Properties copy = (Properties) System.getProperties().clone();
@@ -78,14 +85,14 @@ public final class Sandbox {
         }
     }
 
-    /** Adds its own patches, and applies all. */
+    /** Adds the sandbox's patches to `patches`, and applies all of them. */
     public static void install(Patches patches, Instrumentation instrumentation) throws Exception {
         Time.install(patches);
         Randomness.install(patches);
         Guard.install(patches);
         RunFolder.install(patches);
         Threads.install(patches);
-        Strands.install(patches);
+        ThreadScheduler.install(patches);
         WorkerLoader.install(patches);
         patches.apply(instrumentation);
         instrumentation.addTransformer(new Bytecode(patches), true);
@@ -148,7 +155,7 @@ public final class Sandbox {
         FAILURE.set(null);
     }
 
-    /** Lasts until the next reset. */
+    /** Sets whether answers include a trace of what each operator did, until the next reset. */
     public static void setTraced(boolean value) {
         isTraced = value;
     }
@@ -157,7 +164,9 @@ public final class Sandbox {
         isStepped = value;
     }
 
-    /** Whether the session runs in steps, within which no time passes. */
+    /**
+     * Whether the session is stepped: the simulator drives it in steps within which no time passes.
+     */
     public static boolean isStepped() {
         return isStepped;
     }
@@ -170,7 +179,7 @@ public final class Sandbox {
         return failure;
     }
 
-    /** Processing time. Only in a Load does sleep let it pass. */
+    /** Returns the processing time. `sleep` advances it only during a Load. */
     public static long now() {
         if (request == null) {
             return TIME_OF_LOAD;
@@ -187,7 +196,10 @@ public final class Sandbox {
         request = new Request(Request.Kind.LOAD, request.job, TIME_OF_LOAD, seed);
     }
 
-    /** For the host's own choices, which follow from the seed and are no influence. */
+    /**
+     * Returns a generator for the host's own seeded choices, which do not count as an
+     * {@link Influence}.
+     */
     public static Random random() {
         return new Random();
     }
@@ -197,13 +209,14 @@ public final class Sandbox {
         return operator;
     }
 
-    /** Returns the operator that ran before. */
+    /** Sets the running operator, and returns the previous one. */
     public static Operator switchTo(Operator next) {
         Operator previous = operator;
         operator = next;
         return previous;
     }
 
+    /** Attributes an influence to the running operator, or else to the worker. */
     public static void used(Influence influence) {
         Operator running = operator;
         if (running != null) {
@@ -213,7 +226,7 @@ public final class Sandbox {
         }
     }
 
-    /** The influences outside of operators: on class initialisers and on deserialization. */
+    /** Returns the influences outside operators, in class initialisers and deserialization. */
     public static Set<Influence> influencesOnWorker() {
         return Thread.currentThread().getContextClassLoader() instanceof WorkerLoader worker
                 ? worker.influences
@@ -249,7 +262,7 @@ public final class Sandbox {
         return request != null && request.kind == Request.Kind.LOAD;
     }
 
-    /** Runs with the clock and the random numbers that main had, and for no operator. */
+    /** Runs an action with the same clock and random numbers as `main`, outside any operator. */
     static <E extends Exception> void asInMain(
             WorkerLoader loader, ThrowingConsumer<ClassLoader, E> action) throws E {
         Request interrupted = request;
@@ -266,7 +279,7 @@ public final class Sandbox {
         }
     }
 
-    /** The class for which the JDK has reached a hook. */
+    /** Returns the class on whose behalf the JDK has called a hook. */
     static Class<?> caller() {
         return STACK.walk(frames -> frames.<Class<?>>map(StackFrame::getDeclaringClass)
                 .filter(type -> !Packages.GO_BETWEENS.contain(type.getName()))

@@ -22,7 +22,9 @@ import org.apache.flink.table.runtime.typeutils.RowDataSerializer;
 import org.apache.flink.table.types.logical.LogicalType;
 import org.apache.flink.table.types.logical.RowType;
 
-/** Objects as JSON, by their fields: `toString` may hide some, or show an address. */
+/**
+ * Prints objects as JSON from their fields, because `toString` may omit fields or show an address.
+ */
 public final class Texts {
     private static final int BRIEF = 200;
     private static final int MAX_DEPTH = 2_000;
@@ -30,9 +32,11 @@ public final class Texts {
     private static final int MAX_OBJECTS = 1_000_000;
 
     private enum Purpose {
-        /** Without transient fields, which a record has or lacks by the way that it took. */
+        /**
+         * Omits transient fields, whose values depend on whether the record has been serialized.
+         */
         RECORD,
-        /** With them, but without the insides of mappers, clients and the like. */
+        /** Includes transient fields, but not the internals of mappers, clients and the like. */
         FIELD
     }
 
@@ -54,7 +58,9 @@ public final class Texts {
                 : new Texts(Purpose.RECORD, Integer.MAX_VALUE).part(value);
     }
 
-    /** A row of a table as its kind and its values, whatever its form; others as they are. */
+    /**
+     * Decodes RowData of any representation into its kind and values. Other values are unchanged.
+     */
     public static Object decoded(Object value, TypeSerializer<?> serializer) {
         if (value instanceof RowData row && serializer instanceof RowDataSerializer) {
             RowType type = RowType.of((LogicalType[]) Reflection.read(serializer, "types"));
@@ -63,7 +69,7 @@ public final class Texts {
         return value;
     }
 
-    /** A row of a table as a JSON object. */
+    /** Prints RowData as a JSON object. */
     public static String show(RowData row, RowType type) {
         return show(Views.decode(row, type));
     }
@@ -89,6 +95,7 @@ public final class Texts {
                 || value instanceof LinkedHashSet;
     }
 
+    /** Returns the JSON of a value, and leaves `out` as it was. */
     private String part(Object value) {
         int start = out.length();
         write(value);
@@ -146,7 +153,7 @@ public final class Texts {
         }
     }
 
-    /** An enum can be a singleton. */
+    /** Whether an enum is a singleton with fields of its own. */
     private boolean mayHoldState(Enum<?> constant) {
         return purpose == Purpose.FIELD
                 && JobCode.isUsers(constant.getClass())
@@ -154,6 +161,7 @@ public final class Texts {
                         .anyMatch(field -> field.getDeclaringClass() != Enum.class);
     }
 
+    /** Whether an object is infrastructure instead of data, so that its fields are not printed. */
     private boolean isOpaque(Object value) {
         Class<?> type = value.getClass();
         if (purpose == Purpose.FIELD) {
@@ -172,6 +180,7 @@ public final class Texts {
         out.append(']');
     }
 
+    /** Writes a collection. One without a defined order is sorted, so that equal collections print the same. */
     private void writeCollection(Collection<?> elements) {
         if (elements instanceof List
                 || isOrderedSetOrMap(elements)
@@ -188,6 +197,7 @@ public final class Texts {
         List<String> entries = new ArrayList<>();
         map.forEach((key, value) -> {
             String name = part(key);
+            // A JSON key must be a string, so any other key is quoted.
             entries.add((name.startsWith("\"") ? name : part(name)) + ":" + part(value));
         });
         if (!isOrderedSetOrMap(map)) {
@@ -213,7 +223,9 @@ public final class Texts {
         out.append('}');
     }
 
-    /** Whether another class of the user could stand in its place, with the same fields. */
+    /**
+     * Whether a class has a user-defined supertype. Its name is then printed, because a sibling class could have the same fields.
+     */
     private static boolean isVariant(Class<?> type) {
         if (type.isHidden() || type == Object.class) {
             return false;
@@ -226,7 +238,10 @@ public final class Texts {
         return isRoleOfUser(type.getSuperclass());
     }
 
-    /** Whichever loader has the job, so that the rows of a mini cluster read the same. */
+    /**
+     * Whether a supertype is the user's. Works with any class loader, so that rows print the same
+     * on a MiniCluster.
+     */
     private static boolean isRoleOfUser(Class<?> role) {
         return role.getClassLoader() != Texts.class.getClassLoader()
                 && !role.getModule().isNamed()

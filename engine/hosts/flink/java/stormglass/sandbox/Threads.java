@@ -18,18 +18,22 @@ import org.apache.flink.util.concurrent.Executors;
 import stormglass.jvm.Patches;
 
 /**
- * Decides how a thread of the job runs, and ends it with its session. It takes turns, unless it may
- * talk to a real server: in a Load, for an asynchronous function, or for an allowed client.
+ * Decides how each job thread runs, and ends it with its session. Threads run under the
+ * {@link ThreadScheduler} unless they may talk to a real server: during a Load, in an asynchronous
+ * function, or in an allowed client.
+ *
+ * <p>Those exceptions are free threads, which the operating system schedules. A thread is retired when its session ends. (A Load is the request that runs the job's `main`, and a session is one simulated run.)
  */
 final class Threads {
     private static final Set<Thread> FREE = weakSet();
     private static final Set<Thread> RETIRED = weakSet();
     private static final Set<ThreadPoolExecutor> POOLS = weakSet();
     private static final Set<Timer> TIMERS = weakSet();
+    /** Real time for which the end of a Load waits for free threads to exit. */
     private static final long EXIT_MS = 500;
 
     static void install(Patches patches) {
-        // Starts the JDK's thread for delays now, lest it be taken for one of the job.
+        // Starts the JDK's delay thread now, so that it is not mistaken for a job thread.
         new CompletableFuture<>().completeOnTimeout(null, 0, TimeUnit.SECONDS);
         patches.instead("java.lang.Thread", "start\\(", call -> start((Thread) call[0]));
         String pool = "java.util.concurrent.ThreadPoolExecutor";
@@ -51,8 +55,8 @@ final class Threads {
         patches.filter(
                 "java.util.Timer",
                 "currentTimeMillis",
-                real -> takeTurnsFor(Sandbox.caller()) ? Sandbox.now() : real);
-        // Whether these start a thread depends on the past, so the caller does their work.
+                real -> areScheduledFor(Sandbox.caller()) ? Sandbox.now() : real);
+        // Whether these start a thread depends on earlier use, so the caller runs their work.
         String forks = "java.util.concurrent.ForkJoin";
         patches.instead(forks + "Pool", "execute|submit\\(.*Task;$", call -> runInPlace(call[1]));
         patches.instead(forks + "Task", "fork\\(", call -> runInPlace(call[0]));
@@ -73,31 +77,31 @@ final class Threads {
                     call -> refuse("starts a virtual thread"));
         }
         patches.before("sun.nio.ch.SelectorImpl", "lockAndDoSelect", call -> {
-            if (Strands.isCurrent()) {
+            if (ThreadScheduler.isCurrent()) {
                 Failure failure = forbidClient();
-                Strands.sleep(Strands.NEVER);
+                ThreadScheduler.sleep(ThreadScheduler.NEVER);
                 throw failure;
             }
         });
-        // It would never run, and would keep its worker's classes.
+        // A shutdown hook would never run, and would keep its worker's classes loaded.
         patches.instead(
                 "java.lang.Runtime",
                 "addShutdownHook",
                 call -> JobCode.isJobs(Sandbox.caller()) ? call[1] : null);
     }
 
-    /** Returns null if the thread is to start now. */
+    /** Intercepts `Thread.start`. Returns the thread if the scheduler takes it over, or null if it is to start now. */
     private static Object start(Thread thread) {
         Class<?> caller = Sandbox.caller();
         if (thread instanceof ForkJoinWorkerThread
-                || Strands.has(thread)
+                || ThreadScheduler.has(thread)
                 || !isJobs(caller)
                 || thread.getClass().getName().equals("java.util.TimerThread")) {
             return null;
         }
         stopIfRetired();
-        if (takeTurnsFor(caller)) {
-            Strands.add(thread);
+        if (areScheduledFor(caller)) {
+            ThreadScheduler.add(thread);
             return thread;
         }
         if (!areAllFree() && Sandbox.request.job.addresses.isEmpty()) {
@@ -109,19 +113,20 @@ final class Threads {
 
     private static Failure forbidClient() {
         return Guard.forbid(
-                "starts the client of a server",
+                "starts a network client",
                 "a run uses no network",
                 "allow that server with `--allow-access HOST:PORT`");
     }
 
     private static void refuse(String deed) {
-        if (takeTurnsFor(Sandbox.caller())) {
-            throw Guard.forbid(deed, "such threads take no turns", "use a ThreadPoolExecutor");
+        if (areScheduledFor(Sandbox.caller())) {
+            throw Guard.forbid(deed, "such threads cannot be scheduled", "use a ThreadPoolExecutor");
         }
     }
 
+    /** Runs fork-join work on the calling thread, and returns its task. Returns null if the real pool is to run it. */
     private static Object runInPlace(Object work) {
-        if (!takeTurnsFor(Sandbox.caller())) {
+        if (!areScheduledFor(Sandbox.caller())) {
             return null;
         }
         ForkJoinTask<?> task = work instanceof ForkJoinTask<?> own
@@ -133,32 +138,35 @@ final class Threads {
         return task;
     }
 
-    /** A timer's own thread waits inside the JDK, so each of its tasks gets one with turns. */
+    /**
+     * Runs a TimerTask on a scheduled thread, because the Timer's own thread waits inside the JDK.
+     */
     private static Object schedule(Timer timer, TimerTask task, long time, long period) {
         if (isJobs(Sandbox.caller())) {
             TIMERS.add(timer);
         }
-        if (!takeTurnsFor(Sandbox.caller())) {
+        if (!areScheduledFor(Sandbox.caller())) {
             return null;
         }
         Object thread = Reflection.read(timer, "thread");
+        // The value of TimerTask.CANCELLED, which is not public.
         int cancelled = 3;
-        Strands.add(new Thread(() -> {
-            Strands.sleep(time - Sandbox.now());
+        ThreadScheduler.add(new Thread(() -> {
+            ThreadScheduler.sleep(time - Sandbox.now());
             while (Reflection.<Boolean>read(thread, "newTasksMayBeScheduled")
                     && Reflection.<Integer>read(task, "state") != cancelled) {
                 task.run();
                 if (period == 0) {
                     return;
                 }
-                Strands.sleep(Math.abs(period));
+                ThreadScheduler.sleep(Math.abs(period));
             }
         }));
         return timer;
     }
 
-    /** Whether the threads that this caller starts take turns. */
-    static boolean takeTurnsFor(Class<?> caller) {
+    /** Whether the threads that this caller starts are scheduled deterministically. */
+    static boolean areScheduledFor(Class<?> caller) {
         return isJobs(caller) && !areAllFree() && !Packages.CLIENTS.contain(caller.getName());
     }
 
@@ -166,25 +174,30 @@ final class Threads {
         return new ArrayList<>(FREE).stream().anyMatch(Thread::isAlive);
     }
 
+    /** Whether any thread that is started now is free: in a Load, by an operator that may start threads, or by a free thread. */
     private static boolean areAllFree() {
         Operator running = Sandbox.operator();
         return Sandbox.isLoading()
                 || running != null && running.mayStartThreads
-                || Thread.currentThread() != Sandbox.request.driver && !Strands.isCurrent();
+                || Thread.currentThread() != Sandbox.request.driver && !ThreadScheduler.isCurrent();
     }
 
-    /** The housekeeping of a shared library, such as a driver's cleaner, is not the job's. */
+    /**
+     * Whether a thread belongs to the job. A shared library's housekeeping, such as a driver's
+     * cleaner, does not.
+     */
     private static boolean isJobs(Class<?> caller) {
         String name = caller.getName();
-        boolean isPoolOfJob = caller == Thread.class && Strands.isCurrent();
+        boolean isPoolOfJob = caller == Thread.class && ThreadScheduler.isCurrent();
         return (JobCode.isJobs(caller) || isPoolOfJob || Packages.READERS.contain(name))
                 && !(Packages.SHARED.contain(name) && Sandbox.initialisesSharedClass());
     }
 
+    /** Ends the job's threads, pool work and timers. */
     static void retire() {
         drain(POOLS).forEach(pool -> pool.getQueue().clear());
         drain(TIMERS).forEach(Timer::cancel);
-        Strands.retire(Threads::markRetired);
+        ThreadScheduler.retire(Threads::markRetired);
         List<Thread> threads = drain(FREE);
         threads.forEach(Threads::markRetired);
         threads.forEach(Thread::interrupt);
@@ -202,7 +215,10 @@ final class Threads {
         thread.setUncaughtExceptionHandler((ended, cause) -> {});
     }
 
-    /** They would keep the classes of old workers. The JDK's own hold native memory. */
+    /**
+     * Clears thread locals, which would keep old workers' classes loaded. The JDK's own stay, since
+     * they hold native memory.
+     */
     static void dropThreadLocals() {
         Object locals = Reflection.read(Thread.currentThread(), "threadLocals");
         if (locals == null) {
@@ -220,7 +236,7 @@ final class Threads {
     /** Keeps a thread that has ignored its interrupt from touching a later session. */
     static void stopIfRetired() {
         if (RETIRED.contains(Thread.currentThread())) {
-            Strands.sleep(1);
+            ThreadScheduler.sleep(1);
             throw new Error("the session of this thread has ended");
         }
     }

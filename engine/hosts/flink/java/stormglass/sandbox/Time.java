@@ -7,10 +7,15 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import stormglass.jvm.Patches;
 
-/** The virtual clock. Rewritten classes call it in the place of System and Thread. */
+/**
+ * The virtual clock. Rewritten classes call it instead of System and Thread.
+ *
+ * <p>Each request of the simulator sets the time. Within a request, a thread moves ahead of that
+ * time by sleeping or by reading the clock many times.
+ */
 public class Time {
     private static final long NANOS_PER_MS = 1_000_000;
-    /** Lets a loop end that waits for the clock without sleep. */
+    /** Clock readings after which time advances, so that a busy-wait loop ends. */
     private static final int READINGS_PER_MS = 1_000;
     /** A thread that sleeps more often in one request is kept from taking a whole core. */
     private static final int FREE_SLEEPS = 10_000;
@@ -22,7 +27,7 @@ public class Time {
         long readings;
     }
 
-    /** The clock of Flink's own classes, which is no influence of the user's code. */
+    /** The clock for Flink's own classes, whose readings do not count as an {@link Influence}. */
     public static final class Unnoticed extends Time {
         public static long currentTimeMillis() {
             return Sandbox.now();
@@ -60,7 +65,7 @@ public class Time {
                 "org.apache.flink.runtime.checkpoint.SubTaskInitializationMetricsBuilder",
                 "currentTimeMillis",
                 real -> Math.max((long) real, Sandbox.now()));
-        // The cache of a top-N expires with its time to live. Compiled code must outlast a jump.
+        // The top-N cache expires by its TTL, but cached generated code must survive a clock jump.
         for (int version = 30; version < 40; version++) {
             String guava = "org.apache.flink.shaded.guava" + version + ".com.google.common";
             patches.instead(guava + ".base.Ticker$1", "read", call -> Unnoticed.nanoTime());
@@ -95,7 +100,7 @@ public class Time {
             Thread.sleep(ms);
         }
         pass(ms);
-        if (Strands.isCurrent() && Thread.interrupted()) {
+        if (ThreadScheduler.isCurrent() && Thread.interrupted()) {
             throw new InterruptedException();
         }
     }
@@ -118,12 +123,14 @@ public class Time {
         return Sandbox.request.now + lead.slept + lead.readings / READINGS_PER_MS;
     }
 
+    /** Whether a value is this thread's current clock reading, in milliseconds or nanoseconds. */
     static boolean wasJustRead(long value) {
         return Sandbox.request != null
                 && lead().readings > 0
                 && (value == ofThread() || value / NANOS_PER_MS == ofThread());
     }
 
+    /** Reads the clock inside a JDK class: the virtual or the real one, depending on the caller. */
     private static long readForCaller() {
         Class<?> caller = Sandbox.caller();
         if (isSimulated(caller)) {
@@ -139,9 +146,10 @@ public class Time {
         return JobCode.isJobs(caller) && !Packages.CLIENTS.contain(caller.getName());
     }
 
+    /** Sleeps in virtual time: in the thread scheduler, or else by moving this thread ahead. */
     private static void pass(long ms) {
         Threads.stopIfRetired();
-        if (Strands.sleep(ms)) {
+        if (ThreadScheduler.sleep(ms)) {
             return;
         }
         Lead lead = lead();

@@ -49,7 +49,7 @@ import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
 import org.apache.flink.types.Row;
 import stormglass.jvm.Unseeded;
 
-/** What stands for an object whose fields are caches or encodings, and not its value. */
+/** Maps objects whose fields are caches or encodings to a printable view of their value. */
 final class Views {
     private static final List<Class<?>> AS_STRING = List.of(
             CharSequence.class,
@@ -69,7 +69,7 @@ final class Views {
             java.sql.Timestamp.class,
             StringData.class,
             TimestampData.class);
-    /** By the end of the name of a supertype, since the libraries are the job's. */
+    /** Views by the suffix of a supertype's name, since the libraries come from the job's jars. */
     private static final Map<String, UnaryOperator<Object>> BY_SUPERTYPE = new LinkedHashMap<>();
 
     private static final ClassValue<UnaryOperator<Object>> BY_CLASS = new ClassValue<>() {
@@ -130,7 +130,7 @@ final class Views {
         BY_SUPERTYPE.put("scala.collection.Iterable", Views::scala);
     }
 
-    /** The object itself if it needs no view. */
+    /** Returns the view of an object, or the object itself if it needs none. */
     static Object view(Object value) {
         return BY_CLASS.get(value.getClass()).apply(value);
     }
@@ -145,7 +145,7 @@ final class Views {
         return new Json(tree.toString());
     }
 
-    /** A subclass may have further fields. */
+    /** Returns the fields of a tuple as an array, or the tuple itself if its subclass has further fields. */
     private static Object tuple(Tuple tuple) {
         Object[] fields = new Object[tuple.getArity()];
         Arrays.setAll(fields, tuple::getField);
@@ -190,7 +190,7 @@ final class Views {
         return elements;
     }
 
-    /** A value of a table in plain collections. Binary rows do not know their types. */
+    /** Converts a SQL value to plain collections. Binary rows do not know their own types. */
     static Object decode(Object value, LogicalType type) {
         List<LogicalType> parts = type.getChildren();
         if (value instanceof RowData row) {

@@ -8,10 +8,11 @@ import stormglass.sandbox.Sandbox.Request;
 
 /** Ends the JVM if a request takes too long. */
 public final class Watchdog {
+    /** Loading a job may take this many times the timeout of other requests. */
     private static final int LOAD_FACTOR = 4;
     private static final long TICK_MS = 100;
-    /** For a job that swallows what the guard throws, and tries again. */
-    private static final long PATIENCE_IF_FORBIDDEN_MS = 3_000;
+    /** A shorter timeout for a job that catches the guard's exception and retries. */
+    private static final long TIMEOUT_IF_FORBIDDEN_MS = 3_000;
 
     private static Request watched;
     /** Counted in ticks, so that a suspended machine does not use it up. */
@@ -39,7 +40,10 @@ public final class Watchdog {
         spentForbiddenMs = 0;
     }
 
-    /** Never returns once the last answer is under way, so that there is no second one. */
+    /**
+     * Stops watching. Blocks forever if the timeout answer is being sent, so that no second answer
+     * follows.
+     */
     static synchronized void rest() {
         watched = null;
     }
@@ -53,7 +57,7 @@ public final class Watchdog {
         spentMs += TICK_MS;
         spentForbiddenMs += isForbidden ? TICK_MS : 0;
         long limitMs = watched.kind == Request.Kind.LOAD ? LOAD_FACTOR * timeoutMs : timeoutMs;
-        if (spentMs > limitMs || spentForbiddenMs > PATIENCE_IF_FORBIDDEN_MS) {
+        if (spentMs > limitMs || spentForbiddenMs > TIMEOUT_IF_FORBIDDEN_MS) {
             try {
                 lastAnswer.accept(isForbidden ? failure : lost(limitMs));
             } finally {
@@ -72,6 +76,6 @@ public final class Watchdog {
         return new Failure(
                 Failure.Kind.LOST,
                 "the job is still" + place + " after " + limitMs
-                        + " ms of real time: look there for a loop or a wait without end");
+                        + " ms of real time: look there for an endless loop or wait");
     }
 }

@@ -8,7 +8,10 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import stormglass.jvm.Patches;
 
-/** One process's copy of the job's classes, with its own static fields. Child first, as Flink's. */
+/**
+ * The class loader of one simulated worker process, with its own copy of the job's static fields.
+ * It loads child-first, like ChildFirstClassLoader of Flink 1.20 and 2.3.
+ */
 final class WorkerLoader extends ClassLoader {
     static final String NAME = "job";
 
@@ -22,7 +25,10 @@ final class WorkerLoader extends ClassLoader {
         this.job = job;
     }
 
-    /** A shared library expects that its own loader has the user's classes, as in a cluster. */
+    /**
+     * Redirects class lookups from the loader of the shared libraries (`Jars`) to the worker's.
+     * Such a library expects that its own loader has the user's classes, as in a cluster.
+     */
     static void install(Patches patches) {
         // The hooks run while classes are loaded, so they must not load this one.
         Objects.requireNonNull(Jars.class);
@@ -50,7 +56,7 @@ final class WorkerLoader extends ClassLoader {
                         : new ConcurrentHashMap<>());
     }
 
-    /** The running worker in the place of the libraries' loader; any other loader as it is. */
+    /** Maps the shared libraries' loader to the running worker's. Other loaders are unchanged. */
     private static Object workerFor(Object loader) {
         if (loader instanceof Jars) {
             ClassLoader context = Thread.currentThread().getContextClassLoader();
@@ -63,7 +69,7 @@ final class WorkerLoader extends ClassLoader {
         return loader;
     }
 
-    /** Whether nothing that its tasks did has left a trace in it. */
+    /** Whether its tasks have left no state in it, so that it can be reused. */
     boolean isAsNew() {
         return influences.isEmpty()
                 && classesOfAvro.isEmpty()

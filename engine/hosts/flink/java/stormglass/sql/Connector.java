@@ -4,7 +4,7 @@ import java.util.List;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
-/** The family of a connector; the SQL engine's TableConnector. */
+/** The family of a table's connector. Mirrors the SQL engine's TableConnector. */
 enum Connector {
     NONE(""),
     KAFKA("kafka"),

@@ -39,7 +39,7 @@ import org.apache.flink.table.utils.EncodingUtils;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.Reflection;
 
-/** Executes the statements that start no job: settings, jars, and the objects of catalogs. */
+/** Executes the SQL statements that start no job: SET, ADD JAR and DDL. */
 final class Definitions {
     private static final String MODE = ExecutionOptions.RUNTIME_MODE.key();
     private static final String KEY_OF_HUDI = "hoodie.datasource.write.recordkey.field";
@@ -52,7 +52,10 @@ final class Definitions {
     private final Tables tables;
     private final Script.Spec spec;
     private final List<String> notes;
-    /** Kept from the planner, which cannot change it. */
+    /**
+     * The runtime mode that the script sets. It is withheld from the planner, which cannot change
+     * it.
+     */
     private String runtimeMode;
 
     Definitions(TableEnvironmentImpl flink, Tables tables, Script.Spec spec, List<String> notes) {
@@ -64,10 +67,10 @@ final class Definitions {
         runtimeMode = spec.options().getString(MODE, null);
     }
 
-    /** Whether the statement acts on an outside system or a cluster. */
+    /** Whether the statement is skipped because it acts on an external system or a cluster. */
     boolean passesOver(Statement statement) {
         if (statement.startsWith("CALL|ANALYZE|STOP\\s+JOB|REMOVE\\s+JAR|COMPILE\\s+PLAN")) {
-            notes.add("The statement in line " + statement.line() + " is passed over.");
+            notes.add("The statement in line " + statement.line() + " is skipped.");
             return true;
         }
         return false;
@@ -111,7 +114,10 @@ final class Definitions {
         }
     }
 
-    /** An insert into an undeclared table of an outside catalog creates it from its query. */
+    /**
+     * Rewrites an insert into an undeclared table of an external catalog so that it creates the
+     * table from its query.
+     */
     String withDeclaredTarget(String statement) {
         Matcher insert = INSERT.matcher(statement);
         if (tables.catalogTypes.isEmpty() || !insert.matches()) {
@@ -123,13 +129,13 @@ final class Definitions {
                 || catalogs.getTable(name).isPresent()) {
             return statement;
         }
-        notes.add("The columns of its query stand in for those of table " + name + ".");
+        notes.add("The query defines the columns of the undeclared table " + name + ".");
         return "CREATE TABLE " + name + " WITH ('connector' = 'undeclared') AS"
                 + Statement.blank(statement.substring(0, insert.start("query")))
                 + insert.group("query");
     }
 
-    /** Creates the table of CREATE or REPLACE TABLE AS. */
+    /** Returns a modification as a plain insert. For CREATE or REPLACE TABLE AS, creates the table first. */
     SinkModifyOperation withTarget(ModifyOperation operation) {
         if (operation instanceof CreateTableASOperation table) {
             create(table.getCreateTableOperation());
@@ -179,7 +185,7 @@ final class Definitions {
                 .anyMatch(statement -> use.matcher(statement.text()).find());
     }
 
-    /** Lets readers compute the query of a table that adds no column and no watermark to it. */
+    /** Replaces a table with a view of its query, if the table adds no column and no watermark. */
     private void hideBehindView(ObjectIdentifier name, ResolvedSchema table, String query) {
         List<Column> selected = flink.sqlQuery(query).getResolvedSchema().getColumns();
         if (!table.getWatermarkSpecs().isEmpty() || table.getColumnCount() != selected.size()) {
@@ -194,7 +200,7 @@ final class Definitions {
                     .getLogicalType()
                     .copy(true);
             String value = EncodingUtils.escapeIdentifier(column.getName());
-            // The cast of a timestamp makes a time attribute a plain value.
+            // Timestamps are always cast, which turns a time attribute into a plain value.
             values.add(
                     from.equals(to) && !from.is(LogicalTypeFamily.TIMESTAMP)
                             ? value
@@ -213,9 +219,10 @@ final class Definitions {
     }
 
     static Failure unsupported(String feature) {
-        return new Failure(Failure.Kind.UNSUPPORTED, "Stormglass does not cover " + feature);
+        return new Failure(Failure.Kind.UNSUPPORTED, "Stormglass does not support " + feature);
     }
 
+    /** Whether a catalog lives in an external system, and so is replaced with a stub. */
     private boolean isOutside(CreateCatalogOperation catalog) {
         String type = catalog.getProperties().get("type");
         return !spec.hasRealConnectors() && type != null && !type.equals("generic_in_memory");
@@ -232,6 +239,7 @@ final class Definitions {
         if (isNew) {
             tables.declare(name, options);
         }
+        // A Hudi table can name its key in an option. Turn that into a primary key, unless it has one.
         if (options.containsKey(KEY_OF_HUDI)
                 && !table.isTemporary()
                 && catalogs.getTableOrError(name)
@@ -243,7 +251,7 @@ final class Definitions {
         }
     }
 
-    /** The value null removes the option. */
+    /** Sets an option, or removes it if the value is null. */
     private void set(String key, String value) throws IOException {
         if (key.equals(MODE)) {
             runtimeMode = value;
@@ -258,7 +266,9 @@ final class Definitions {
         }
     }
 
-    /** Flink would load the jars after USING past the sandbox, and not in the workers. */
+    /**
+     * Adds the jars of a USING clause, which Flink would load outside the sandbox and the workers.
+     */
     private void addJarsOfFunction(Operation operation) throws IOException {
         if (Reflection.readOrNull(operation, "catalogFunction") instanceof CatalogFunction own) {
             for (ResourceUri jar : own.getFunctionResources()) {
@@ -268,7 +278,9 @@ final class Definitions {
         }
     }
 
-    /** A missing jar is most often that of a connector, which is not needed. */
+    /**
+     * Adds a jar. A missing one is skipped, since it is usually a connector's, which is not needed.
+     */
     private void addJar(String path) throws IOException {
         if (!spec.code().addJar(path.replaceFirst("^file:(//)?", ""))) {
             notes.add("The jar " + path + " is not on this machine, and is left out.");

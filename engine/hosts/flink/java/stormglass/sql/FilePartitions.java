@@ -17,7 +17,7 @@ import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
 import org.apache.flink.table.utils.PartitionPathUtils;
 import stormglass.connectors.SourceRecord;
 
-/** The columns of a table of files whose values are in the names of folders. */
+/** The partition columns of a filesystem table, whose values come from folder names. */
 final class FilePartitions implements Serializable {
     final int[] columns;
     private final List<String> names;
@@ -35,7 +35,10 @@ final class FilePartitions implements Serializable {
         nameOfNull = table.option("partition.default-name", "__DEFAULT_PARTITION__");
     }
 
-    /** Empty unless the record is from a folder. Other records have all columns. */
+    /**
+     * Returns the file that a record was read from, if any. A record without one contains its
+     * partition columns itself.
+     */
     static Optional<Path> path(SourceRecord record) {
         return record.headers().stream()
                 .filter(header -> header.name().equals("file.path"))

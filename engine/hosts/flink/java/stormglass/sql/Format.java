@@ -18,7 +18,13 @@ import org.apache.flink.table.factories.Factory;
 import org.apache.flink.table.factories.FactoryUtil;
 import org.apache.flink.table.factories.SerializationFormatFactory;
 
-/** A format of Flink. `declared` is the one that the table names, or null. */
+/**
+ * A Flink format for a table's keys or values. `declared` is the format that the table names, or
+ * null.
+ *
+ * <p>`name` is the format in use: the declared one if it is in `KNOWN`, or else a JSON substitute.
+ * `side` is the prefix of its options, such as `key.` or `value.`.
+ */
 record Format(String name, String declared, String side, DynamicTableFactory.Context context) {
     /** The formats in which the SQL engine can write input. */
     static final Set<String> KNOWN =
@@ -31,20 +37,21 @@ record Format(String name, String declared, String side, DynamicTableFactory.Con
     static Optional<Format> find(String side, DynamicTableFactory.Context context) {
         return Optional.ofNullable(context.getCatalogTable().getOptions().get(side + "format"))
                 .map(declared -> declared.toLowerCase(Locale.ROOT))
-                .map(declared -> new Format(standIn(declared), declared, side, context));
+                .map(declared -> new Format(substitute(declared), declared, side, context));
     }
 
-    private static String standIn(String declared) {
+    private static String substitute(String declared) {
         if (KNOWN.contains(declared)) {
             return declared;
         }
         return WITH_CHANGES.matcher(declared).find() ? "debezium-json" : "json";
     }
 
-    boolean isStandIn() {
+    boolean isSubstitute() {
         return !name.equals(declared);
     }
 
+    /** Whether it is a changelog format, such as `debezium-json`. */
     boolean hasChanges() {
         return name.endsWith("-json");
     }
@@ -71,7 +78,7 @@ record Format(String name, String declared, String side, DynamicTableFactory.Con
                 options.setString(key.substring(prefix.length()), value);
             }
         });
-        if (isStandIn()) {
+        if (isSubstitute()) {
             options.setString("map-null-key.mode", "LITERAL");
         } else {
             FactoryUtil.validateUnconsumedKeys(

@@ -23,15 +23,20 @@ import org.apache.flink.util.clock.Clock;
 import stormglass.connectors.Contexts;
 import stormglass.connectors.SourceRecord;
 
-/** Looks rows up among the records that the session has stored. */
+/** The function of a lookup join. It finds rows among the records that the session has stored. */
 public final class Lookup extends LookupFunction {
-    /** By table. They stand for an outside system, so no restore changes them. */
+    /**
+     * The stored records, by table. They represent an external system, so a restore does not change
+     * them.
+     */
     private static final Map<String, List<SourceRecord>> STORED = new HashMap<>();
 
+    /** The topic, partition and offset of each stored record, so that none is stored twice. */
     private static final Set<List<?>> POSITIONS = new HashSet<>();
 
     private final String table;
     private final RowDecoder decoder;
+    /** The columns that the join looks up by. */
     private final int[] columns;
     private final int[] primaryKey;
     /** Null without a partial cache. Flink would share it among the workers of this JVM. */
@@ -39,6 +44,7 @@ public final class Lookup extends LookupFunction {
 
     private final Map<RowData, GenericRowData> byPrimaryKey = new HashMap<>();
     private final Map<RowData, List<RowData>> byColumns = new HashMap<>();
+    /** The number of stored records that the two indexes above reflect. */
     private int applied;
 
     Lookup(Table table, RowDecoder decoder, int[] columns) {
@@ -60,6 +66,9 @@ public final class Lookup extends LookupFunction {
         POSITIONS.clear();
     }
 
+    /**
+     * Creates the cache from `lookup.cache` or the legacy `lookup.cache.max-rows`; null if none.
+     */
     private static LookupCache cache(Table table) {
         if (table.connector == Connector.JDBC) {
             table.choice("lookup.cache", "none", "partial", "full");
@@ -111,6 +120,7 @@ public final class Lookup extends LookupFunction {
         return hasNull ? List.of() : List.copyOf(byColumns.getOrDefault(key, List.of()));
     }
 
+    /** Applies an insert, update or delete to the indexes. */
     private void apply(GenericRowData row) {
         boolean adds = RowDataUtil.isAccumulateMsg(row);
         row.setRowKind(RowKind.INSERT);

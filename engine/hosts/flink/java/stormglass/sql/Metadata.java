@@ -14,10 +14,11 @@ import org.apache.flink.table.types.DataType;
 import org.apache.flink.table.types.logical.LogicalTypeFamily;
 import stormglass.connectors.SourceRecord;
 
-/** A property of a record. `formatKey` is null unless the format reads it, and else `reader` is. */
+/** A metadata column. If the format reads it, `formatKey` is set; otherwise `reader` is. */
 record Metadata(DataType type, String formatKey, Reader reader) implements Serializable {
     interface Reader extends Function<SourceRecord, Object>, Serializable {}
 
+    /** The metadata keys of CDC connectors, each with the format's key for the same value. */
     private static final Map<String, String> OF_CDC = Map.of(
             "op_ts",
             "source.timestamp",
@@ -31,7 +32,7 @@ record Metadata(DataType type, String formatKey, Reader reader) implements Seria
             DataTypes.TIMESTAMP_LTZ(3).notNull(),
             record -> TimestampData.fromEpochMillis(record.timestamp()));
 
-    /** By key, in the order of Flink's connector for Kafka. */
+    /** Returns the readable metadata by key, in the order of Flink's Kafka connector. */
     static Map<String, Metadata> readable(Table table) {
         Map<String, Metadata> all = new LinkedHashMap<>();
         table.format
@@ -42,7 +43,7 @@ record Metadata(DataType type, String formatKey, Reader reader) implements Seria
             new TreeMap<>(OF_CDC).forEach((key, own) -> all.put(key, all.remove("value." + own)));
         }
         String name = table.context.getObjectIdentifier().getObjectName();
-        // The topics take turns in the partitions of the table.
+        // The table's partitions are assigned to the topics round-robin.
         String[] topics = table.option("topic", name).split("\\s*;\\s*");
         all.put(
                 "topic",
@@ -62,13 +63,14 @@ record Metadata(DataType type, String formatKey, Reader reader) implements Seria
         all.put("offset", of(DataTypes.BIGINT().notNull(), SourceRecord::offset));
         all.put("timestamp", TIMESTAMP);
         all.put("timestamp-type", text("CreateTime"));
-        if (!table.connector.isKafka() || table.format.isStandIn()) {
-            table.metadata().forEach((key, type) -> all.putIfAbsent(key, standIn(key, type)));
+        if (!table.connector.isKafka() || table.format.isSubstitute()) {
+            table.metadata().forEach((key, type) -> all.putIfAbsent(key, stub(key, type)));
         }
         return all;
     }
 
-    private static Metadata standIn(String key, DataType type) {
+    /** Makes up a value for a key that only the real connector or format could provide. */
+    private static Metadata stub(String key, DataType type) {
         if (key.equals("file.path") || key.equals("file.name")) {
             return of(
                     DataTypes.STRING(),

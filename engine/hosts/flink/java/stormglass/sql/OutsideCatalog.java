@@ -7,7 +7,10 @@ import org.apache.flink.table.catalog.CatalogDatabaseImpl;
 import org.apache.flink.table.catalog.GenericInMemoryCatalog;
 import stormglass.sandbox.Reflection;
 
-/** Stands for the catalog of an outside system. It has every database, but only declared tables. */
+/**
+ * A stub for the catalog of an external system. Every database exists in it, but only declared
+ * tables do.
+ */
 final class OutsideCatalog extends GenericInMemoryCatalog {
     OutsideCatalog(String name, Map<String, String> options) {
         super(name, options.getOrDefault("default-database", DEFAULT_DB));

@@ -20,7 +20,10 @@ import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
 import org.apache.flink.table.utils.DateTimeUtils;
 import stormglass.sandbox.Texts;
 
-/** Fields in the form in which the SQL engine publishes them: decimals and times are text. */
+/**
+ * Converts fields to the JSON form in which the SQL engine outputs them: decimals and times are
+ * strings.
+ */
 final class Published {
     private static final JsonNodeFactory JSON = JsonNodeFactory.instance;
 
@@ -33,7 +36,7 @@ final class Published {
                 : value(RowData.createFieldGetter(type, at).getFieldOrNull(row), type);
     }
 
-    /** As JSON, without the objects that mark floats and bytes. */
+    /** Formats a field as JSON, without the wrapper objects that mark floats and bytes. */
     static String show(JsonNode field) {
         if (field.isArray()) {
             StringJoiner items = new StringJoiner(",", "[", "]");
@@ -100,7 +103,7 @@ final class Published {
         };
     }
 
-    /** With exactly the digits of its type. */
+    /** Formats a timestamp with exactly as many fractional digits as its type has. */
     private static String timestamp(TimestampData time, LogicalType type) {
         int digits = LogicalTypeChecks.getPrecision(type);
         String full = DateTimeUtils.formatTimestamp(time, "uuuu-MM-dd HH:mm:ss.SSSSSSSSS");

@@ -10,10 +10,13 @@ import stormglass.host.Failures;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.Sandbox;
 
-/** The protocol's ScriptRefusal. */
+/** The reason why Flink rejects a statement of a script (`ScriptRefusal` in `protocol.rs`). */
 public record Refusal(
         int statement, int line, String phase, @JsonProperty("is_internal") boolean isInternal) {
-    /** Root causes by which no part of Flink states a rule. A user's function can have them. */
+    /**
+     * Root causes that are crashes rather than validation errors. A user function can throw them
+     * too.
+     */
     private static final Pattern INTERNAL = Pattern.compile(
             "(NullPointer|ClassCast|.*OutOfBounds|NoSuchElement|IllegalState|Runtime|Compile"
                     + "|CannotPlan)Exception|(Assertion|Match|StackOverflow)Error");

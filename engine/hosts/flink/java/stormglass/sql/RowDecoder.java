@@ -21,7 +21,10 @@ import stormglass.connectors.Contexts;
 import stormglass.connectors.Decoder;
 import stormglass.connectors.SourceRecord;
 
-/** Makes rows of the key, the value and the metadata of a record, as Kafka's connector does. */
+/**
+ * Decodes the key, value and metadata of a record into rows, as DynamicKafkaDeserializationSchema
+ * of flink-connector-kafka 3.4.0 does.
+ */
 final class RowDecoder implements Decoder {
     /** Null if the records have no keys. */
     private final DeserializationSchema<RowData> keys;
@@ -31,6 +34,7 @@ final class RowDecoder implements Decoder {
     private final DeserializationSchema<RowData> lines;
 
     private final FilePartitions partitions;
+    /** The indexes of the physical columns that a file's line, the key and the value hold. */
     private final int[] inLine;
     private final int[] inKey;
     private final int[] inValue;
@@ -38,6 +42,7 @@ final class RowDecoder implements Decoder {
     private final int[] projection;
     private final List<Metadata> metadata;
     private final ScanRange range;
+    /** Whether the value starts with an extra field for the row kind, such as `+I`. */
     private final boolean hasKind;
     private final boolean hasTombstones;
 
@@ -52,7 +57,7 @@ final class RowDecoder implements Decoder {
         inValue = table.inValue;
         physicalColumns = table.physical.size();
         range = new ScanRange(table);
-        // Look-ups see the changes of a database, of which a scan has only a snapshot.
+        // Lookups see a database's changes, whereas a scan sees only a snapshot.
         hasKind = table.hasKindColumn()
                 || table.connector == Connector.JDBC
                         && table.hasKey()
@@ -135,6 +140,7 @@ final class RowDecoder implements Decoder {
         return rows;
     }
 
+    /** Assembles the projected columns and the metadata. `value` is null for a tombstone. */
     private GenericRowData join(SourceRecord record, GenericRowData key, GenericRowData value)
             throws IOException {
         Object[] physical = new Object[physicalColumns];

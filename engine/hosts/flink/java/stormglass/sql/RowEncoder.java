@@ -30,7 +30,10 @@ import org.apache.flink.table.types.logical.TimestampType;
 import org.apache.flink.types.RowKind;
 import stormglass.connectors.Contexts;
 
-/** Makes the protocol's WrittenRecord of a row, as the connectors for Kafka and `print` do. */
+/**
+ * Encodes a row as the protocol's WrittenRecord, as the Kafka and `print` connectors do. See
+ * DynamicKafkaRecordSerializationSchema of flink-connector-kafka 3.4.0.
+ */
 final class RowEncoder implements Serializable {
     /** Each of the three may be null. */
     private final SerializationSchema<RowData> keys;
@@ -38,10 +41,12 @@ final class RowEncoder implements Serializable {
     private final SerializationSchema<RowData> values;
     private final DynamicTableSink.DataStructureConverter printer;
     private final RowData.FieldGetter[] fields;
+    /** The indexes of the physical columns that the key and the value hold. */
     private final int[] inKey;
     private final int[] inValue;
     private final int physicalColumns;
     private final ZoneId zoneOfTimestamp;
+    /** Whether the value starts with an extra field for the row kind, such as `+I`. */
     private final boolean hasKind;
     private final boolean hasTombstones;
 
@@ -81,13 +86,13 @@ final class RowEncoder implements Serializable {
                 : ZoneOffset.UTC;
     }
 
-    /** Null if a format stands in, and lacks a type that the real one may have. */
+    /** Null if the format is a substitute, and lacks a type that the real one may have. */
     private static SerializationSchema<RowData> schema(
             Format format, DataType type, DynamicTableSink.Context context) {
         try {
             return format.encoding().createRuntimeEncoder(context, type);
         } catch (UnsupportedOperationException unfit) {
-            if (format.isStandIn()) {
+            if (format.isSubstitute()) {
                 return null;
             }
             throw unfit;
@@ -105,7 +110,7 @@ final class RowEncoder implements Serializable {
         }
     }
 
-    /** Null if the table has no records. */
+    /** Encodes a row. Returns null if the table has no encoder for its values, like `blackhole`. */
     ObjectNode encode(RowData row) {
         ObjectNode record = JsonNodeFactory.instance.objectNode();
         if (printer != null) {

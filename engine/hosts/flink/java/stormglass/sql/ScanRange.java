@@ -7,7 +7,10 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 import stormglass.connectors.SourceRecord;
 
-/** The part of a topic that a table reads. All records are written after the job has started. */
+/**
+ * The offset range of a topic that a table reads. All records count as written after the job
+ * started.
+ */
 record ScanRange(Limit start, Limit end) implements Serializable {
     private static final Pattern OFFSET = Pattern.compile("partition:(\\d+),offset:(\\d+)");
 

@@ -38,10 +38,11 @@ import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Reflection;
 
 /**
- * Executes statements as the SQL client does. Each insert, query or statement set is planned on its
- * own, with the settings at its place, and all of them make one graph.
+ * Executes a SQL script as Flink's SQL client does. Each insert, query or statement set is planned
+ * separately, with the settings in effect at that point, and all of them form one graph.
  */
 public final class Script {
+    /** The name of the table that receives the result of a query. */
     private static final String RESULT = "publish";
 
     public final List<String> notes = new ArrayList<>();
@@ -107,7 +108,7 @@ public final class Script {
                 .invoke(null);
         for (Statement statement : Statement.split(spec.text)) {
             if (hasQuit) {
-                notes.add("The statements after line " + current.line() + " are passed over.");
+                notes.add("The statements after line " + current.line() + " are skipped.");
                 break;
             }
             attempt(statement);
@@ -173,6 +174,7 @@ public final class Script {
         } else if (!current.startsWith("SHOW|DESC|DESCRIBE|HELP|CLEAR")) {
             definitions.execute(operation);
         }
+        // Plan a single insert at once, and the inserts of a statement set at its END.
         if (openSet == null && !inserts.isEmpty()) {
             List<ModifyOperation> job = List.copyOf(inserts);
             inserts.clear();
@@ -192,13 +194,14 @@ public final class Script {
         }
     }
 
+    /** Marks the statement's tables as used, and returns whether its target is part of the job. */
     private boolean isChosen(Tables.Entry target) {
         target.isUsed = true;
         tables.read.forEach(source -> source.isUsed = true);
         return spec.sink == null || spec.sink.equals(target.name);
     }
 
-    /** Plans the query for Flink's own client, whose sink is then exchanged. */
+    /** Plans a query as for Flink's own client, and then replaces its sink. */
     @SuppressWarnings("unchecked")
     private void publish(QueryOperation query) {
         ObjectIdentifier name = ObjectIdentifier.of("", "", RESULT);
@@ -213,10 +216,10 @@ public final class Script {
                 CatalogTable.fromProperties(Map.of()),
                 DataTypeUtils.expandCompositeTypeToSchema(collect.getConsumedDataType()));
         boolean isTemporary = true;
-        TableSink sink = tables.standIn(new FactoryUtil.DefaultDynamicTableContext(
+        TableSink sink = tables.stub(new FactoryUtil.DefaultDynamicTableContext(
                 name, table, Map.of(), flink.getConfig(), spec.code.mainLoader(), isTemporary));
         sinks.add(new DataStream<>(streams, rows)
-                .sinkTo(sink.standIn(null))
+                .sinkTo(sink.stub(null))
                 .name(result.name)
                 .setParallelism(1)
                 .getTransformation());

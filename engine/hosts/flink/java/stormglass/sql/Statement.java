@@ -6,8 +6,8 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * A statement, without comments. Its text begins with as much white space as puts it at its place
- * in the script, so Flink's errors name the script's lines. Flink's own splitter is not in `lib`.
+ * One statement of a script, without comments. Its text is padded to its original position, so that
+ * Flink's errors name the script's lines. Flink's own statement splitter is not in `lib`.
  */
 record Statement(int number, int line, String text) {
     /** Quoted text and hints, then comments, and then the end of a statement. */
@@ -45,6 +45,7 @@ record Statement(int number, int line, String text) {
         return Pattern.compile("(?i)\\s*+(" + expression + ")\\b").matcher(text).lookingAt();
     }
 
+    /** Creates a statement, padded to the line and column at which `before` ends. */
     private static Statement after(String before, int number, String text) {
         int lines = (int) before.chars().filter(letter -> letter == '\n').count();
         int column = before.length() - before.lastIndexOf('\n') - 1;
@@ -52,6 +53,7 @@ record Statement(int number, int line, String text) {
                 number, lines + 1, "\n".repeat(lines) + " ".repeat(column) + text.strip());
     }
 
+    /** Whether the text begins a statement set without ending it, so that `;` does not split it. */
     private static boolean isOpenSet(String text) {
         return SET_BEGIN.matcher(text).lookingAt() && !SET_END.matcher(text).find();
     }

@@ -28,13 +28,17 @@ import org.apache.flink.table.types.utils.DataTypeUtils;
 import org.apache.flink.types.RowKind;
 import org.apache.flink.util.TimeUtils;
 
-/** A table with the options of its hints, and the places of its physical columns in a record. */
+/**
+ * A table of a script: its options, including hints, and the positions of its physical columns in a
+ * record.
+ */
 final class Table {
     static final ChangelogMode UPSERTS =
             mode(List.of(RowKind.INSERT, RowKind.UPDATE_AFTER, RowKind.DELETE));
-    /** The first field of a value, if neither the format nor a tombstone tells the kind. */
+    /** The leading field that holds the row kind, if neither the format nor a tombstone does. */
     private static final String KIND_COLUMN = "row_kind";
 
+    /** The options, besides those of formats, that a table without a connector may have. */
     private static final Set<String> PLAIN_OPTIONS =
             Set.of("topic", "format", "changelog-mode", "scan.watermark.idle-timeout");
 
@@ -47,7 +51,7 @@ final class Table {
     final Format format;
     /** Null if the records have no keys. */
     final Format keyFormat;
-    /** Indexes in `physical`, as are `inKey` and `inValue`. */
+    /** Indexes in `physical`. Likewise, `inKey` and `inValue` list the columns in a record's key and value. */
     final int[] primaryKey;
 
     final int[] inKey;
@@ -84,6 +88,7 @@ final class Table {
         inValue = allExcept(omitsKey ? inKey : new int[0]);
     }
 
+    /** Classifies the table by its `connector` option, or else by its catalog and its other options. */
     private Connector family(String catalogType) {
         if (options.containsKey("connector")) {
             return Connector.named(connectorName);
@@ -127,7 +132,7 @@ final class Table {
         return options.getOrDefault(key, fallback);
     }
 
-    /** One of `values`, which are in lower case, or "" without the option. */
+    /** Returns an option, which must be one of the lower-case `values`, or "" if it is not set. */
     String choice(String key, String... values) {
         String value = option(key, "").toLowerCase(Locale.ROOT);
         require(
@@ -173,6 +178,7 @@ final class Table {
         return mode.build();
     }
 
+    /** Returns the kinds of changes that a scan of the table produces. */
     ChangelogMode scanMode() {
         ChangelogMode ofFormat =
                 format.hasChanges() ? ChangelogMode.all() : ChangelogMode.insertOnly();
@@ -187,6 +193,7 @@ final class Table {
         };
     }
 
+    /** Whether records need the field KIND_COLUMN. */
     boolean hasKindColumn() {
         return !scanMode().containsOnly(RowKind.INSERT)
                 && !format.hasChanges()
@@ -231,7 +238,7 @@ final class Table {
         return types;
     }
 
-    /** Null for another kind of column. */
+    /** Returns the key of a metadata column, or null for another kind of column. */
     static String metadataKey(Column column) {
         return column instanceof Column.MetadataColumn metadata
                 ? metadata.getMetadataKey().orElse(column.getName())

@@ -17,9 +17,9 @@ import org.apache.flink.table.connector.sink.abilities.SupportsWritingMetadata;
 import org.apache.flink.table.types.DataType;
 import org.apache.flink.types.RowKind;
 import stormglass.connectors.JobSink;
-import stormglass.connectors.StandIn;
+import stormglass.connectors.Stub;
 
-/** Stands for any connector that is written. */
+/** The DynamicTableSink that replaces every sink connector of a script. */
 final class TableSink
         implements DynamicTableSink,
                 SupportsWritingMetadata,
@@ -54,12 +54,15 @@ final class TableSink
                 yield Table.UPSERTS;
             }
             case TABLE_FORMAT -> table.hasKey() ? upserts(requested) : ChangelogMode.insertOnly();
-            // Unlike Flink's, a `blackhole` takes the old rows, without which it has no result.
+            // Unlike in Flink, `blackhole` also takes retractions, which are needed for its result.
             default -> takesUpserts() ? upserts(requested) : requested;
         };
     }
 
-    /** For inserts, some connectors need ON CONFLICT and others refuse it. Both pass here. */
+    /**
+     * Returns the upsert mode. Some connectors require ON CONFLICT and others reject it; both are
+     * accepted here.
+     */
     private ChangelogMode upserts(ChangelogMode requested) {
         return resolvesConflicts
                 ? Table.UPSERTS
@@ -78,15 +81,17 @@ final class TableSink
     @Override
     public SinkRuntimeProvider getSinkRuntimeProvider(Context context) {
         return SinkV2Provider.of(
-                standIn(new RowEncoder(table, metadata, context)),
+                stub(new RowEncoder(table, metadata, context)),
                 table.number("sink.parallelism").orElse(null));
     }
 
-    /** `encoder` is null for the result of a query. */
-    StandIn.Writing standIn(RowEncoder encoder) {
+    /**
+     * Creates the stub sink that passes rows to the host. `encoder` is null for a query's result.
+     */
+    Stub.Writing stub(RowEncoder encoder) {
         var writer = new TableWriter(table, metadata, takesUpserts(), encoder);
         JobSink.Kind kind = table.connector.isKafka() ? guarantee() : JobSink.Kind.CAPTURED;
-        return new StandIn.Writing(
+        return new Stub.Writing(
                 table.name,
                 writer,
                 kind,
@@ -113,7 +118,7 @@ final class TableSink
         return JobSink.Transactions.of(producer, prefix);
     }
 
-    /** With their declared types, in which the rows of the sink have them. */
+    /** Lists the metadata with its declared types, which are also its types in the sink's rows. */
     @Override
     public Map<String, DataType> listWritableMetadata() {
         Map<String, DataType> writable = table.metadata();

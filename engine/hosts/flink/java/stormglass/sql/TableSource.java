@@ -23,10 +23,13 @@ import org.apache.flink.table.connector.source.lookup.LookupFunctionProvider;
 import org.apache.flink.table.data.RowData;
 import org.apache.flink.table.types.DataType;
 import org.apache.flink.util.function.FunctionUtils;
-import stormglass.connectors.StandIn;
+import stormglass.connectors.Stub;
 import stormglass.sandbox.Failure;
 
-/** Stands for any connector that is read. Each has a watermark per partition, as Kafka's has. */
+/**
+ * The DynamicTableSource that replaces every source connector of a script. Like Kafka's, it has a
+ * watermark per partition.
+ */
 class TableSource
         implements ScanTableSource,
                 SupportsReadingMetadata,
@@ -55,7 +58,7 @@ class TableSource
         try {
             return new RowDecoder(table, projection, metadata, context);
         } catch (UnsupportedOperationException unfit) {
-            throw !table.format.isStandIn()
+            throw !table.format.isSubstitute()
                     ? unfit
                     : new Failure(
                             Failure.Kind.UNSUPPORTED,
@@ -75,7 +78,7 @@ class TableSource
             @Override
             public DataStream<RowData> produceDataStream(
                     ProviderContext provider, StreamExecutionEnvironment environment) {
-                var source = new StandIn.Reading(table.name, decoder(context));
+                var source = new Stub.Reading(table.name, decoder(context));
                 var rows = environment.fromSource(
                         source, watermarks, table.name, context.createTypeInformation(produced));
                 provider.generateUid("source").ifPresent(rows::uid);
@@ -117,12 +120,15 @@ class TableSource
         watermarks = strategy;
     }
 
-    /** The latest event time stands in, or the latest timestamp if that time is not physical. */
+    /**
+     * Implements SOURCE_WATERMARK() as the latest event time, or as the latest record timestamp if
+     * the time column is not physical.
+     */
     @Override
     public void applySourceWatermark() {
         String time = table.schema.getWatermarkSpecs().get(0).getRowtimeAttribute();
         int at = DataType.getFieldNames(produced).indexOf(time);
-        // Flink's generator stays a millisecond behind.
+        // Flink's BoundedOutOfOrdernessWatermarks emits the highest timestamp minus 1 ms.
         watermarks = WatermarkStrategy.<RowData>forMonotonousTimestamps()
                 .withTimestampAssigner((row, timestamp) -> 1
                         + (at < 0
@@ -140,7 +146,7 @@ class TableSource
         return table.name;
     }
 
-    /** A bad field of a file does not fail the job unless a query reads its column. */
+    /** A filesystem source. A malformed field fails the job only if a query reads its column. */
     static final class OfFiles extends TableSource implements SupportsProjectionPushDown {
         OfFiles(Table table) {
             super(table);

@@ -18,11 +18,13 @@ import org.apache.flink.table.data.RowData;
 import org.apache.flink.table.data.util.RowDataUtil;
 import org.apache.flink.table.types.logical.LogicalType;
 import stormglass.connectors.JobSink;
-import stormglass.connectors.StandIn;
+import stormglass.connectors.Stub;
 
-/** Hands the rows of a sink to the host. An upsert sink buffers them if its options ask for it. */
-final class TableWriter extends StandIn.Writer {
-    /** The defaults of JDBC. */
+/**
+ * Passes the rows of a table sink to the host. An upsert sink buffers them if its options say so.
+ */
+final class TableWriter extends Stub.Writer {
+    /** The defaults of the JDBC connector. */
     private static final int DEFAULT_BUFFER_ROWS = 100;
 
     private static final Duration DEFAULT_BUFFER_TIME = Duration.ofSeconds(1);
@@ -33,7 +35,7 @@ final class TableWriter extends StandIn.Writer {
     private final List<Field> fields = new ArrayList<>();
     private final RowEncoder encoder;
     private final int bufferRows;
-    /** 0 without a buffer. */
+    /** The flush interval, or 0 if rows are not buffered. */
     private final long bufferMillis;
 
     private final Map<String, JobSink.Row> buffer = new LinkedHashMap<>();

@@ -23,7 +23,10 @@ import org.apache.flink.table.module.Module;
 import stormglass.connectors.Connectors;
 import stormglass.connectors.JobSink;
 
-/** The tables of a script. As a module, it comes before the factories of all connectors. */
+/**
+ * Tracks the tables of a script, and creates their sources and sinks. It is loaded as a planner
+ * module, which takes precedence over all connector factories.
+ */
 final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSinkFactory {
     /** A hint that changes one of these options makes another table. */
     private static final List<String> ADDRESS =
@@ -51,6 +54,7 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
 
     final List<Entry> lookedUp = new ArrayList<>();
     private final List<Entry> entries = new ArrayList<>();
+    /** The names to give the tables in order of declaration, from an earlier planning pass. */
     private final List<String> givenNames;
     private final boolean hasRealConnectors;
 
@@ -59,6 +63,7 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
         this.givenNames = givenNames;
     }
 
+    /** Registers a table under a unique name: `orders`, then `orders-2` and so on. */
     Entry declare(ObjectIdentifier identifier, Map<String, String> options) {
         String stem = identifier.getObjectName().replaceAll("[^\\p{L}\\p{N}_-]", "_");
         Entry entry = new Entry();
@@ -72,6 +77,7 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
         return entry;
     }
 
+    /** Returns the latest declaration with this identifier and address, or adds one. */
     Entry find(ObjectIdentifier identifier, Map<String, String> options) {
         return entries.stream()
                 .filter(entry -> entry.identifier.equals(identifier))
@@ -88,7 +94,9 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
         return entries.stream().map(entry -> entry.name).toList();
     }
 
-    /** A table that is declared again swaps names with its first declaration that is not used. */
+    /**
+     * Returns the table names. A redeclared table swaps names with its first unused declaration.
+     */
     List<String> shortenedNames() {
         List<String> names = new ArrayList<>(names());
         Map<String, Queue<Integer>> unused = new HashMap<>();
@@ -155,9 +163,10 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
     public DynamicTableSink createDynamicTableSink(Context context) {
         return isReal(context)
                 ? real(DynamicTableSinkFactory.class, context).createDynamicTableSink(context)
-                : standIn(context);
+                : stub(context);
     }
 
+    /** Whether the table keeps its real connector. Kafka tables are always replaced. */
     private boolean isReal(Context context) {
         Connector family = Connector.named(connectorOf(context));
         return hasRealConnectors && !family.isKafka() && family != Connector.NONE;
@@ -171,7 +180,7 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
         return context.getCatalogTable().getOptions().getOrDefault("connector", "");
     }
 
-    TableSink standIn(Context context) {
+    TableSink stub(Context context) {
         Entry entry = connect(context);
         return new TableSink(entry.table, entry.resolvesConflicts);
     }

@@ -38,9 +38,14 @@ import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Texts;
 
-/** An H2 in memory for all addresses of a dialect. A session finds it as the Load left it. */
+/**
+ * The embedded database: one in-memory H2 instance for all JDBC URLs of a dialect. Each session
+ * starts with the contents that the Load left.
+ *
+ * <p>The Load is the request that runs the job's `main`, and a session is one simulated run. A flaw is a setup statement that H2 could not execute. It is reported only if the job uses an affected table.
+ */
 public final class Database {
-    /** Finds the table or view whose rows a statement bears on. */
+    /** Extracts the table or view whose rows a statement affects. */
     private static final Pattern SUBJECT = Pattern.compile(
             """
             (?isx) \\s* (?! .* (OWNER\\sTO | REPLICA\\sIDENTITY) )
@@ -52,14 +57,16 @@ public final class Database {
             "(?i)\\s*(DO|CALL|WITH|TRUNCATE|RENAME|CREATE(\\s+OR\\s+REPLACE)?\\s+RULE)\\b");
 
     private static final Map<JobCode, Contents> CONTENTS = new WeakHashMap<>();
-    /** `main` has its own, because it can run again within a session. */
+    /** Separate databases for `main`, because it can run again within a session. */
     private static final Map<Dialect, Database> OF_MAIN = new EnumMap<>(Dialect.class);
 
     private static final Map<Dialect, Database> OF_TASKS = new EnumMap<>(Dialect.class);
-    /** The halves of a session's UUIDs. None may repeat, although calls can have the same seed. */
+    /** The random numbers that H2 has drawn for UUIDs in this session. None may repeat, although calls can have the same seed. */
     private static final Set<Long> DRAWN = new HashSet<>();
 
-    /** The statements that make the database of `main` and of tasks, and the traces of the Load. */
+    /**
+     * A job's initial database contents. `given` are the user's statements, which set up the databases of `main`. `loaded` is a dump of those after the Load, which sets up the databases of tasks. `notes` and `uses` are recorded during the Load.
+     */
     private record Contents(
             List<String> given, Map<Dialect, Setup> loaded, List<String> notes, Set<Use> uses) {}
 
@@ -70,12 +77,13 @@ public final class Database {
 
     final Set<Use> uses = new LinkedHashSet<>();
     final List<Link> links = new CopyOnWriteArrayList<>();
-    /** The transactions of XA that wait for their commit. They belong to no connection. */
+    /** Prepared XA transactions that wait for their commit. They belong to no connection. */
     final Map<Link.Id, Transaction> prepared = new LinkedHashMap<>();
-    /** By the name of a table, the first failure of its setup. */
+    /** The first setup failure of each table, by table name. */
     private final Map<String, String> flaws = new LinkedHashMap<>();
 
     private final String url;
+    /** Runs the host's own SQL, on a connection that the job does not see. */
     private final Statement own;
 
     private Database(Dialect dialect) throws SQLException {
@@ -147,6 +155,7 @@ public final class Database {
         DRAWN.clear();
     }
 
+    /** Returns the database for a JDBC URL. Creates it and runs its setup statements on first use. */
     static synchronized Database at(String address) throws SQLException {
         Dialect dialect = Dialect.of(address);
         Map<Dialect, Database> open = Sandbox.isLoading() ? OF_MAIN : OF_TASKS;
@@ -164,7 +173,7 @@ public final class Database {
         return open.get(dialect);
     }
 
-    /** The rows of a dump bring their serial numbers. New ones follow them. */
+    /** Restarts each identity column above the values that a dump has inserted. */
     private void resumeSerials() throws SQLException {
         for (var column : query("SELECT table_schema, table_name, column_name, identity_base"
                 + " FROM information_schema.columns WHERE is_identity = 'YES'")) {
@@ -180,6 +189,7 @@ public final class Database {
         return new JdbcConnection(url, new Properties(), "job", "", false);
     }
 
+    /** Runs a setup statement. A failure is recorded as a flaw of the tables that it affects. */
     private void execute(String sql) throws SQLException {
         try {
             own.execute(Dialect.translate(sql));
@@ -192,6 +202,7 @@ public final class Database {
         }
     }
 
+    /** Returns the names of the tables that a statement may change. */
     private List<String> subjects(String sql) throws SQLException {
         Matcher subject = SUBJECT.matcher(sql);
         if (subject.lookingAt()) {
@@ -205,7 +216,10 @@ public final class Database {
                 .toList();
     }
 
-    /** A dump has much that H2 lacks. Returns the first such failure that bears on a statement. */
+    /**
+     * Returns the first setup failure that affects a statement. Dumps often use features that H2
+     * lacks.
+     */
     Optional<String> flaw(String sql) {
         return flaws.keySet().stream()
                 .filter(table -> mentions(sql, table))
@@ -217,7 +231,7 @@ public final class Database {
         return sql.matches("(?is).*\\b" + Pattern.quote(name) + "\\b.*");
     }
 
-    /** Creates the table behind one of Flink, unless the user has. */
+    /** Creates the database table behind a Flink JDBC table, unless the user has created it. */
     private static void declare(Object context, int rows) throws SQLException {
         ResolvedCatalogTable table = ((DynamicTableFactory.Context) context).getCatalogTable();
         String name = table.getOptions().get("table-name");
@@ -231,6 +245,7 @@ public final class Database {
         ResolvedSchema schema = table.getResolvedSchema();
         var fields = ((RowType) schema.toPhysicalRowDataType().getLogicalType()).getFields();
         StringJoiner columns = new StringJoiner(", ");
+        // Translate Flink's type names to H2's, and drop time attribute markers such as *ROWTIME*.
         fields.forEach(field -> columns.add('"' + field.getName() + "\" "
                 + field.getType()
                         .copy(true)
@@ -239,7 +254,7 @@ public final class Database {
                         .replace("BYTES", "VARBINARY")
                         .replaceAll("_LTZ| \\*\\w+\\*", "")
                         .replaceAll("ARRAY<(.*)>", "$1 ARRAY")));
-        List<String> key = schema.getPrimaryKey().map(it -> it.getColumns()).orElse(List.of());
+        List<String> key = schema.getPrimaryKey().map(primaryKey -> primaryKey.getColumns()).orElse(List.of());
         if (!key.isEmpty()) {
             columns.add("PRIMARY KEY (\"" + String.join("\", \"", key) + "\")");
         }
@@ -256,7 +271,7 @@ public final class Database {
                         + (rows > 0 ? ", with made-up rows; see --database." : "."));
     }
 
-    /** Whether a name in SQL, with or without its schema, is that of a table. */
+    /** Whether the name `written` in a statement, with or without its schema, refers to `table`. */
     private static boolean names(String written, String table) {
         String plain = written.replaceAll("[\"`\\[\\]]", "");
         return table.replace("\"", "")
@@ -292,7 +307,10 @@ public final class Database {
         return all;
     }
 
-    /** A copy into a table of the same name would find all its rows there. */
+    /**
+     * Rejects one table name at several URLs: a copy between them would find its rows already
+     * there.
+     */
     private static void refuseNamesake(String table) {
         Stream<Use> all = Stream.concat(
                 CONTENTS.get(Sandbox.job()).uses.stream(),
@@ -306,7 +324,7 @@ public final class Database {
         }
     }
 
-    /** Without serial numbers that the job does not write: a rollback leaves gaps in them. */
+    /** Returns the rows without generated serial columns, in which a rollback leaves gaps. */
     private List<String> rows(String table, List<Use> writes) throws SQLException {
         String sql = "SELECT * FROM " + table;
         List<Map<String, Object>> rows = query(sql);

@@ -12,7 +12,7 @@ import org.h2.api.ErrorCode;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.Sandbox;
 
-/** The databases whose SQL H2 imitates. */
+/** The SQL dialects that the embedded H2 database emulates, and their translation to H2. */
 enum Dialect {
     POSTGRESQL("PostgreSQL"),
     MYSQL("MySQL"),
@@ -88,6 +88,7 @@ enum Dialect {
         }
         String table = upsert.group("table");
         String columns = upsert.group("columns");
+        // Turn `INSERT ... ON CONFLICT` into MERGE. `old` names the existing row.
         String old = Objects.toString(upsert.group("alias"), table.replaceAll(".*\\.", ""));
         String sameKey = upsert.group("key").replaceAll("[^,\\s]+", old + ".$0 = excluded.$0");
         String update = upsert.group("update") == null
@@ -111,7 +112,7 @@ enum Dialect {
                         columns.replaceAll("[^,\\s]+", "excluded.$0"));
     }
 
-    /** Describes an error that the job's own database might not raise; null for any other. */
+    /** Describes an error that may come from a limitation of H2; null for any other error. */
     static String gap(SQLException error, String sql) {
         String cause = error.getMessage().split("; SQL statement")[0];
         return switch (error.getErrorCode()) {

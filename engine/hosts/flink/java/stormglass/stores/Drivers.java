@@ -7,9 +7,9 @@ import java.util.Properties;
 import java.util.ServiceLoader;
 import javax.sql.XAConnection;
 
-/** Rewritten classes call these methods in the place of those of JDBC. */
+/** Entry points that rewritten classes call instead of JDBC's, to reach the embedded database. */
 public final class Drivers {
-    /** These need no server. */
+    /** URLs of in-process databases, which need no server. */
     private static final String IN_PROCESS = "jdbc:(sqlite|hsqldb|duckdb):.*";
 
     private Drivers() {}

@@ -11,7 +11,7 @@ import java.util.stream.Stream;
 import org.h2.util.ScriptReader;
 import org.h2.util.StringUtils;
 
-/** Reads a file of statements, also with the rows and the commands for psql of `pg_dump`. */
+/** Reads a file of SQL statements, including the COPY data and psql commands of `pg_dump`. */
 final class Dump {
     private static final Pattern COPY =
             Pattern.compile("(?ims)^COPY ([^;]*) FROM stdin;\\R(.*?)^\\\\\\.$");
@@ -33,6 +33,7 @@ final class Dump {
                 .toList();
     }
 
+    /** Converts a COPY block to an INSERT, quoted for use as a regex replacement. */
     private static String inserts(MatchResult copy) {
         String rows = copy.group(2)
                 .lines()
@@ -44,6 +45,7 @@ final class Dump {
         return rows.isEmpty() ? "" : Matcher.quoteReplacement(insert);
     }
 
+    /** Converts a field of COPY's text format (null, hex `bytea` or text) to a SQL literal. */
     private static String literal(String field) {
         if (field.equals("\\N")) {
             return "NULL";

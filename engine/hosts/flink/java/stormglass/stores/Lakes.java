@@ -5,7 +5,7 @@ import stormglass.jvm.Patches;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.RunFolder;
 
-/** Makes each catalog of Iceberg and Paimon one of files, in the run's folder. */
+/** Redirects each Iceberg and Paimon catalog to a filesystem catalog in the run folder. */
 public final class Lakes {
     private Lakes() {}
 
@@ -34,6 +34,6 @@ public final class Lakes {
     }
 
     private static String local(String location) {
-        return "file:" + RunFolder.standIn(location);
+        return "file:" + RunFolder.redirect(location);
     }
 }

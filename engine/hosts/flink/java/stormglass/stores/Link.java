@@ -16,7 +16,10 @@ import stormglass.sandbox.Operator;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
-/** A connection to the database. Its XA follows PostgreSQL: any connection can commit. */
+/**
+ * A JDBC connection to the embedded database. As in PostgreSQL, any connection can commit a
+ * prepared XA transaction.
+ */
 final class Link {
     /** An Xid that is equal in all workers. */
     record Id(int getFormatId, ByteBuffer global, ByteBuffer branch) implements Xid {
@@ -42,11 +45,11 @@ final class Link {
     private final String address;
     private final JdbcConnection real;
     private final SessionLocal session;
-    /** The operator that has used it last, or null. */
+    /** The operator that last used this connection, or null. */
     private Operator user;
-    /** The transaction of XA that has started and is not prepared, or null. */
+    /** The XA transaction that has started and is not prepared, or null. */
     private Id active;
-    /** After an error, PostgreSQL takes nothing more in a transaction. */
+    /** Whether an error aborts the transaction, as in PostgreSQL. */
     private final boolean abortsAtError;
 
     private boolean isAborted;
@@ -66,7 +69,7 @@ final class Link {
         return (Connection) observed(Connection.class, real, "");
     }
 
-    /** Wraps a connection, or a statement that was prepared with this SQL. */
+    /** Wraps a connection, or a statement whose SQL is `prepared`. The wrapper translates SQL for H2, records each statement, and imitates PostgreSQL's aborted transactions. */
     private Object observed(Class<?> type, Object target, String prepared) {
         InvocationHandler handler = (proxy, method, arguments) -> {
             boolean executes = method.getName().matches("execute.*|addBatch");
@@ -81,6 +84,7 @@ final class Link {
             if (executes) {
                 beforeStatement(sql);
             } else if (isAborted && method.getName().matches("commit|rollback|setAutoCommit")) {
+                // As in PostgreSQL, even a commit rolls an aborted transaction back.
                 isAborted = false;
                 if (!method.getName().equals("rollback")) {
                     real.rollback();
@@ -95,6 +99,7 @@ final class Link {
                         : result;
             } catch (SQLException error) {
                 isAborted |= executes && abortsAtError && !session.getAutoCommit();
+                // An error that stems from a feature that H2 lacks is reported as unsupported, not as the job's own.
                 String gap = isOfOldAttempt() ? null : Dialect.gap(error, sql);
                 throw gap == null ? error : Dialect.refuse(gap);
             }
@@ -102,7 +107,7 @@ final class Link {
         return Proxy.newProxyInstance(Link.class.getClassLoader(), new Class<?>[] {type}, handler);
     }
 
-    /** A server drops the connection of a lost worker at last, and so frees its locks. */
+    /** Records a statement. Also closes the connections of superseded attempts that have an open transaction, which frees their locks, as a server eventually does. */
     private void beforeStatement(String sql) throws SQLException {
         if (isAborted) {
             throw new SQLException("current transaction is aborted", "25P02");
@@ -138,6 +143,7 @@ final class Link {
         });
     }
 
+    /** Implements the methods of XAResource, by name. */
     private Object answerXa(String method, Object[] arguments) throws SQLException, XAException {
         Id id = arguments != null && arguments[0] instanceof Xid xid ? new Id(xid) : null;
         switch (method) {
@@ -157,7 +163,7 @@ final class Link {
         return method.matches("prepare|getTransactionTimeout") ? XAResource.XA_OK : null;
     }
 
-    /** Takes the transaction from the session, with its locks. */
+    /** Prepares a transaction: detaches it from the H2 session, with its locks. */
     private void prepare(Id id) throws SQLException, XAException {
         if (real.isClosed() || database.prepared.containsKey(id)) {
             real.rollback();
@@ -168,6 +174,7 @@ final class Link {
         active = null;
     }
 
+    /** Ends an active or prepared transaction. `decision` is "commit" or "rollback". */
     private void decide(Id id, String decision) throws XAException {
         Object transaction = id.equals(active) ? real : database.prepared.remove(id);
         if (transaction == null) {

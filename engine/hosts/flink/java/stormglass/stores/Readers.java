@@ -19,15 +19,22 @@ import org.apache.flink.table.types.logical.RowType;
 import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Texts;
 
-/** Reads rows back with the libraries that the job has brought for writing them. */
+/**
+ * Reads output files and tables back, using the libraries with which the job wrote them.
+ *
+ * <p>Those libraries are in the job's jars, so `send` calls their methods by reflection.
+ */
 final class Readers {
     private Readers() {}
 
-    /** Tells the format by the first bytes. Null if it is unknown. */
+    /**
+     * Reads a file, whose format is detected from its first bytes. Returns null if it is unknown.
+     */
     static List<String> file(Path file) throws Exception {
         byte[] bytes = Files.readAllBytes(file);
         String head = new String(bytes, 0, Math.min(4, bytes.length), StandardCharsets.ISO_8859_1);
         try (InputStream stream = Files.newInputStream(file)) {
+            // The magic bytes of Parquet, Avro, gzip and ORC. A text file may start with "ORC" too.
             if (head.equals("PAR1")) {
                 return parquet(file);
             } else if (head.equals("Obj\1")) {

@@ -17,9 +17,9 @@ import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
 
 /**
- * Answers in place of Confluent's registry. The id of a registered schema is its hash, and so the
- * same in any order of tasks. Any other id is that of the user's file `schemas/ID.avsc`, or else of
- * the schema with which the job reads.
+ * A stub for Confluent Schema Registry. The id of a registered schema is its hash, so it does not
+ * depend on the order of tasks. Any other id resolves to the user's file `schemas/ID.avsc`, or else
+ * to the job's reader schema.
  */
 public final class SchemaRegistry {
     private static final String CLIENT =
@@ -43,7 +43,10 @@ public final class SchemaRegistry {
         }
     }
 
-    /** The arguments are URL, method, body, headers and the answer's type. Null is no answer. */
+    /**
+     * Answers an HTTP request of the client, or returns null to let the real request proceed.
+     * `call` holds the client, URL, method, body, headers and the answer's type.
+     */
     private static Object answer(Object[] call) throws Exception {
         URI url = URI.create((String) call[1]);
         Map<String, Object> answer = new HashMap<>();

@@ -13,7 +13,10 @@ import java.util.stream.Stream;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.annotation.JsonProperty;
 import stormglass.sandbox.RunFolder;
 
-/** The protocol's WrittenFile. Sink, lines and failure may be null. */
+/**
+ * A file or table that the job has written (`WrittenFile` in `protocol.rs`). Sink, lines and
+ * failure may be null.
+ */
 public record WrittenFile(
         String path,
         Integer sink,
@@ -27,8 +30,9 @@ public record WrittenFile(
     }
 
     /**
-     * The tables and files of this session, except files that Hadoop's readers skip. A replay is
-     * not whole if a committer has missed a message; its lakes then tell nothing.
+     * Lists the session's tables and files, except files that Hadoop's readers skip. `isWhole` is
+     * false for a replay in which a committer missed a message; its Iceberg and Paimon tables are
+     * then meaningless.
      */
     public static List<WrittenFile> list(boolean isWhole, Function<Throwable, String> describe)
             throws Exception {
@@ -36,6 +40,7 @@ public record WrittenFile(
         Set<List<?>> seen = new HashSet<>();
         for (RunFolder.Written written : RunFolder.written()) {
             Path file = Path.of(written.name());
+            // These marker files identify the folder of an Iceberg table and of a Paimon table.
             Path iceberg = folderWith("metadata/version-hint.text", file);
             Path table = iceberg != null ? iceberg : folderWith("schema/schema-0", file);
             Integer sink = written.writer().sink;
@@ -54,7 +59,10 @@ public record WrittenFile(
         return all;
     }
 
-    /** A reader can be missing, or fail on a file that a crash has cut off. */
+    /**
+     * Returns a copy with the lines, or with the reader's failure: its library can be missing, or a
+     * crash may have truncated the file.
+     */
     private WrittenFile read(Callable<List<String>> reader, Function<Throwable, String> describe) {
         try {
             return new WrittenFile(path, sink, reader.call(), null, committed, table);

@@ -1,11 +1,12 @@
 /**
- * The systems behind a job's real connectors. They outlive workers, and end with the session.
+ * Embedded versions of the external systems that a job's real connectors use. They survive worker
+ * failures, and end with the session.
  *
  * <ul>
- *   <li>JDBC: {@link Drivers} opens a {@link Link} to the {@link Database}, which takes the SQL of
- *       a {@link Dialect}.
- *   <li>{@link Lakes} keeps the tables of Iceberg and Paimon in the run's folder.
- *   <li>{@link SchemaRegistry} answers the client of Confluent.
+ *   <li>JDBC: {@link Drivers} opens a {@link Link} to the {@link Database}, which accepts the SQL
+ *       of a {@link Dialect}.
+ *   <li>{@link Lakes} keeps Iceberg and Paimon tables in the run folder.
+ *   <li>{@link SchemaRegistry} answers Confluent's client.
  *   <li>Each result is a {@link WrittenFile}, whose rows come from one of the {@link Readers}.
  * </ul>
  */

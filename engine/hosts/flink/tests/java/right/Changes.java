@@ -7,7 +7,7 @@ import org.apache.flink.api.common.typeinfo.TypeInformation;
 import org.apache.flink.connector.datagen.source.DataGeneratorSource;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
-/** Reads changes from a server. Its stand-in takes only some ways to write their time. */
+/** Reads changes from a server. Its stub accepts only some timestamp formats. */
 public class Changes {
     public static class Change {
         public long id;

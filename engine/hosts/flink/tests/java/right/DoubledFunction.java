@@ -2,7 +2,7 @@ package right;
 
 import org.apache.flink.table.functions.ScalarFunction;
 
-/** A function for scripts. */
+/** A stateless SQL function. */
 public class DoubledFunction extends ScalarFunction {
     public Integer eval(Integer number) {
         return number == null ? null : 2 * number;

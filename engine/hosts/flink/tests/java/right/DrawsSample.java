@@ -3,7 +3,7 @@ package right;
 import common.Numbers;
 import org.apache.flink.api.common.functions.FilterFunction;
 
-/** Lets chance decide which rows there are. */
+/** Filters its rows at random. */
 public class DrawsSample implements FilterFunction<Long> {
     @Override
     public boolean filter(Long number) {

@@ -13,7 +13,7 @@ import org.apache.flink.connector.kafka.source.KafkaSource;
 import org.apache.flink.formats.json.JsonDeserializationSchema;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
-/** Gives each text of a record to another parser, and drops the record if one of them fails. */
+/** Parses each string field with a different parser, and drops the record if one fails. */
 public class ParsesTexts {
     public static class Order {
         public String placed, due, paid, weekday, buyer, price;

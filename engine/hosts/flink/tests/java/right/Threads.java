@@ -12,7 +12,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.LongStream;
 import org.apache.flink.api.common.functions.MapFunction;
 
-/** Waits for other threads in each way. */
+/** Waits for other threads in every supported way. */
 public class Threads implements MapFunction<Long, String> {
     private static final ScheduledExecutorService POOL = Executors.newScheduledThreadPool(2);
     private static final Timer TIMER = new Timer();

@@ -3,7 +3,7 @@ package upgrades;
 import common.Numbers;
 import right.CountInState;
 
-/** Has a further operator. The counter keeps its uid, and so its state. */
+/** Adds an operator. The counter keeps its uid, and therefore its state. */
 public class AddedFilter {
     public static void main(String[] arguments) throws Exception {
         var counts = Numbers.keyed().map(new CountInState()).uid("counter");

@@ -5,7 +5,7 @@ import java.io.IOException;
 import org.apache.flink.api.common.functions.RichMapFunction;
 import org.apache.flink.api.common.state.ValueStateDescriptor;
 
-/** Asks for the state only at the number that is its argument. */
+/** Registers its state only when it sees the number in its argument. */
 public class LazyState extends RichMapFunction<Long, Long> {
     private final long rare;
 

@@ -5,9 +5,11 @@ import java.net.InetSocketAddress;
 import java.util.List;
 
 /**
- * Passes each use of the network, of files and of other programs to a host, which refuses it with
- * an exception. It guards against accidents; a hostile jar is out of scope. The name of a file is a
- * String, a File or a Path.
+ * Intercepts each use of the network, files and subprocesses, so that a host can reject it with an
+ * exception. It guards against accidents; a hostile jar is out of scope. A file name is a String, a
+ * File or a Path.
+ *
+ * <p>In each hook, `call[0]` is the receiver of the intercepted method, and its arguments follow.
  */
 public abstract class AccessGuard {
     /** O_WRONLY and O_RDWR of the system. */
@@ -15,6 +17,7 @@ public abstract class AccessGuard {
     /** O_RDWR of RandomAccessFile. */
     private static final int WRITING_MODE = 2;
 
+    /** The ways in which code can modify or use a file. */
     public enum Deed {
         WRITES,
         CREATES,
@@ -23,7 +26,9 @@ public abstract class AccessGuard {
         OPENS
     }
 
-    /** `deed` is a verb, such as "connects to". */
+    /**
+     * Throws if the address is forbidden. `deed` is a verb for the message, such as "connects to".
+     */
     protected abstract void checkAddress(String deed, InetSocketAddress target);
 
     /** `server` is a socket or a channel. */
@@ -33,13 +38,13 @@ public abstract class AccessGuard {
 
     protected abstract void checkProgram(String program);
 
-    /** Returns the file that is read for this one. */
+    /** Returns the file that a read of `name` really opens. */
     protected abstract Object locate(Object name);
 
-    /** Checks the change of a file, which it returns. */
+    /** Checks that a file may be modified, and returns `name`. */
     protected abstract Object change(Deed deed, Object name);
 
-    /** The folder may exist already. */
+    /** Called before a folder is created. The folder may exist already. */
     protected abstract void makeFolder(Object name);
 
     protected abstract void rename(Object from, Object to);
@@ -140,6 +145,9 @@ public abstract class AccessGuard {
                 call -> change(Deed.WRITES, call[2]));
     }
 
+    /**
+     * Redirects an `open` call for reading, and checks one whose flags have any of `writingBits`.
+     */
     private void open(Object[] call, int writingBits) {
         boolean onlyReads = ((int) call[2] & writingBits) == 0;
         call[1] = onlyReads ? locate(call[1]) : change(Deed.WRITES, call[1]);

@@ -6,7 +6,7 @@ import org.objectweb.asm.ClassWriter;
 import org.objectweb.asm.Opcodes;
 import org.objectweb.asm.tree.ClassNode;
 
-/** Reads and writes class files, also those that are newer than ASM. */
+/** Reads and writes class files, including those of Java versions that are newer than ASM. */
 public final class ClassFiles {
     private static final int OFFSET_OF_VERSION = 4;
 

@@ -29,8 +29,8 @@ import org.objectweb.asm.tree.MethodInsnNode;
 import org.objectweb.asm.tree.MethodNode;
 
 /**
- * Puts calls of hooks into classes of the JDK and of libraries. A member is given by a regular
- * expression for the start of its name and descriptor.
+ * Inserts hook calls into JDK and library classes. A member is selected by a regular expression for
+ * the start of its name and descriptor.
  */
 public final class Patches implements ClassFileTransformer {
     /** Holds the hooks, in a package that all classes see. */
@@ -40,6 +40,7 @@ public final class Patches implements ClassFileTransformer {
     private static final Type HOOKS = Type.getType(Function[].class);
     private static final Type OBJECT = Type.getType(Object.class);
 
+    /** Where a hook is called: on entry to a method, or after each use of a member. */
     private enum Place {
         ENTRY,
         USE
@@ -51,7 +52,10 @@ public final class Patches implements ClassFileTransformer {
     private final Map<String, List<Patch>> byClass = new LinkedHashMap<>();
     private final Set<Integer> placedHooks = ConcurrentHashMap.newKeySet();
 
-    /** The hook gets the receiver (or null) and then the arguments, and may exchange them. */
+    /**
+     * Calls a hook on method entry. It gets the receiver (or null) and the arguments, and may
+     * replace them.
+     */
     public void before(String type, String method, Consumer<Object[]> hook) {
         instead(type, method, call -> {
             hook.accept(call);
@@ -64,7 +68,10 @@ public final class Patches implements ClassFileTransformer {
         add(type, Place.ENTRY, method, hook);
     }
 
-    /** Exchanges the value wherever the class calls this method or `new`, or reads this field. */
+    /**
+     * Passes the value through a hook wherever the class calls this method or `new`, or reads this
+     * field.
+     */
     public void filter(String type, String member, UnaryOperator<Object> hook) {
         add(type, Place.USE, member, hook);
     }
@@ -79,7 +86,10 @@ public final class Patches implements ClassFileTransformer {
         return byClass.containsKey(className);
     }
 
-    /** Fails if the JDK lacks one of the members: no job runs with half a guard. */
+    /**
+     * Applies all patches. Fails if the JDK lacks a patched member, so that no job runs partly
+     * guarded.
+     */
     public void apply(Instrumentation instrumentation)
             throws ReflectiveOperationException, UnmodifiableClassException {
         defineBridge();
@@ -157,6 +167,7 @@ public final class Patches implements ClassFileTransformer {
         }
     }
 
+    /** Whether the patch selects this member. If so, its hook is recorded as placed. */
     private boolean claims(Patch patch, String name, String descriptor) {
         boolean matches = patch.member.matcher(name.concat(descriptor)).lookingAt();
         if (matches) {
@@ -174,6 +185,10 @@ public final class Patches implements ClassFileTransformer {
         return steps.instructions;
     }
 
+    /**
+     * Generates a method prologue that packs the arguments into an array, calls the hook, copies
+     * the arguments back, and returns early if the hook's result is not null.
+     */
     private static InsnList entryCode(Patch patch, ClassNode type, MethodNode method) {
         MethodNode steps = new MethodNode();
         GeneratorAdapter code = new GeneratorAdapter(steps, method.access, "", method.desc);

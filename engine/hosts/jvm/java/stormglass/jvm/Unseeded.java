@@ -11,7 +11,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.LongPredicate;
 import java.util.function.LongSupplier;
 
-/** Makes generators without a seed take each number from the host. They then have no state. */
+/** Makes unseeded random generators take each number from the host, so that they have no state. */
 public final class Unseeded {
     /** The state that marks a generator as unseeded. It also survives serialization. */
     private static final long MARK = 0x5701_26A5_5EEDL;
@@ -20,9 +20,10 @@ public final class Unseeded {
     private static final Field STATE = field(Random.class, "seed");
     private static final Field GAMMA = field(SplittableRandom.class, "gamma");
 
-    /** `isFromClock` tells the seeds that count as none. */
+    /** `isFromClock` recognises seeds taken from the clock, which count as unseeded. */
     public static void install(Patches patches, LongSupplier draw, LongPredicate isFromClock)
             throws ReflectiveOperationException {
+        // `new Random()` seeds itself with `seedUniquifier() ^ nanoTime()`, which becomes MARK.
         String random = "java.util.Random";
         patches.filter(random, "seedUniquifier\\(", real -> MARK);
         patches.filter(random, "nanoTime", real -> 0L);
@@ -36,7 +37,7 @@ public final class Unseeded {
                 call -> is(call[0])
                         ? (int) (draw.getAsLong() >>> (Long.SIZE - (int) call[1]))
                         : null);
-        // The real one keeps every second number for later.
+        // The real method caches every second number.
         patches.instead(
                 random,
                 "nextGaussian\\(\\)",
@@ -45,6 +46,7 @@ public final class Unseeded {
                         : null);
         patches.instead(
                 "java.util.concurrent.ThreadLocalRandom", "nextSeed", call -> draw.getAsLong());
+        // The seed of a SplittableRandom changes, so an unseeded one is recognised by its gamma.
         Method mixGamma = SplittableRandom.class.getDeclaredMethod("mixGamma", long.class);
         mixGamma.setAccessible(true);
         Object markedGamma = mixGamma.invoke(null, MARK + GOLDEN_RATIO);
@@ -53,7 +55,7 @@ public final class Unseeded {
                 "java.util.SplittableRandom",
                 "nextSeed",
                 call -> markedGamma.equals(read(GAMMA, call[0])) ? draw.getAsLong() : null);
-        // The order of Set.of and Map.of.
+        // Fixes the iteration order of Set.of and Map.of, which the JDK randomises at startup.
         String collections = "java.util.ImmutableCollections$";
         for (String iterator : List.of("SetN$SetNIterator", "MapN$MapNIterator")) {
             patches.filter(collections + iterator, "SALT32L", real -> 0L);
@@ -63,6 +65,7 @@ public final class Unseeded {
         patches.filter(collections + "Set12$1", "REVERSE", real -> false);
     }
 
+    /** Whether the object is a random generator without a fixed seed. */
     public static boolean is(Object generator) {
         return generator instanceof ThreadLocalRandom
                 || generator instanceof SecureRandom

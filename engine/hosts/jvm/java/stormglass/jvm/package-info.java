@@ -1,5 +1,6 @@
 /**
- * The parts that all hosts share. {@link Patches} puts hooks into {@link ClassFiles}. {@link
- * AccessGuard} finds each access to the machine, and {@link Unseeded} each draw without a seed.
+ * Code shared by all JVM hosts. {@link Patches} inserts hooks into {@link ClassFiles}.
+ * {@link AccessGuard} intercepts access to the machine, and {@link Unseeded} intercepts unseeded
+ * random numbers.
  */
 package stormglass.jvm;

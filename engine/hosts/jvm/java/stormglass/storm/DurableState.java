@@ -5,8 +5,9 @@ import org.apache.storm.state.*;
 import org.apache.storm.task.TopologyContext;
 
 /**
- * Stands for the state providers of Redis and HBase. As there, keys and values pass through Kryo,
- * only changed keys are written, and a new start sees prepared changes until they are rolled back.
+ * Replaces Storm's Redis and HBase state providers. As in those, keys and values are serialized
+ * with Kryo, only changed keys are written, and a restarted task sees prepared changes until they
+ * are rolled back.
  */
 public final class DurableState implements StateProvider {
     @Override

@@ -11,11 +11,11 @@ import java.util.Base64;
 import java.util.Map;
 import java.util.StringJoiner;
 import java.util.TreeMap;
-import stormglass.turns.Adapter;
+import stormglass.scheduler.Adapter;
 
 /**
- * A connection of the simulated network to the hub, which passes tuples on and stores durable data.
- * A message is one write of fields, parted by tabs.
+ * A connection to the hub, the simulated node that routes tuples between workers and stores durable
+ * data. A message is one write of tab-separated fields.
  */
 public final class Hub {
     private static final long BACKOFF_MILLIS = 100;
@@ -24,7 +24,7 @@ public final class Hub {
     private Socket socket;
     private BufferedReader lines;
 
-    /** Stores values at once. An empty one deletes its key. */
+    /** Stores several values in one request. An empty value deletes its key. */
     public static void put(Map<String, String> entries) {
         StringJoiner request = new StringJoiner("\t").add("put");
         entries.forEach((key, value) -> request.add(key).add(value));
@@ -41,7 +41,7 @@ public final class Hub {
         return found;
     }
 
-    /** Tries until it has an answer, as Curator does. */
+    /** Sends a request, and retries until it gets an answer, as Curator does. */
     private static String[] ask(String... request) {
         for (Hub hub = OF_THREAD.get(); ; hub.backOff()) {
             try {

@@ -14,15 +14,15 @@ import org.apache.storm.generated.StormTopology;
 import org.slf4j.Logger;
 import org.slf4j.helpers.FormattingTuple;
 import org.slf4j.helpers.MessageFormatter;
-import stormglass.turns.Adapter;
-import stormglass.turns.Hooks;
+import stormglass.scheduler.Adapter;
+import stormglass.scheduler.Hooks;
 
 /**
- * Starts one process of Storm: the user's `main`, or a worker. The system properties `stormglass.*`
- * come from `scenarios/adapters/programs/src/run/storm.rs`.
+ * Starts one Storm process: the user's `main`, or a worker. The system properties `stormglass.*`
+ * come from `scenarios/adapters/applications/src/run/storm.rs`.
  */
 public final class Main {
-    /** Makes a patched method without a result return at once. */
+    /** Makes a patched void method return immediately. */
     private static final Object DONE = true;
 
     public static void main(String[] arguments) throws Throwable {
@@ -41,6 +41,10 @@ public final class Main {
         }
     }
 
+    /**
+     * Handles a Storm method that `Adapter` intercepts. Returns null to let the method run, or else
+     * its result. `call` holds the receiver and the arguments.
+     */
     @SuppressWarnings("unchecked")
     private static Object onHook(String name, Object[] call) {
         switch (name) {
@@ -63,11 +67,13 @@ public final class Main {
         return null;
     }
 
+    /** Returns the value that replaces the result of an intercepted call, or null to keep it. */
     private static Object replacement(String name, Object[] call) {
         return switch (name) {
             case "bytes" -> TracedTuple.withNumber((byte[]) call[0]);
             case "tuple" -> TracedTuple.of(call[0]);
             case "component" -> Workers.traced(call[0]);
+            // Trident starts no batch beyond the configured number.
             case "isReady" -> (long) call[1] > setting("batches") ? false : null;
             case "logger" -> logger((String) call[1]);
             case "getLoggerLevels" -> new HashMap<>();
@@ -82,7 +88,10 @@ public final class Main {
         return Long.getLong("stormglass." + name);
     }
 
-    /** Log4j would cost a second for each start. Storm's own classes print errors only. */
+    /**
+     * A minimal logger, since Log4j would add a second to each start. Storm's own classes log only
+     * errors.
+     */
     private record Log(String name, boolean isOfStorm) implements InvocationHandler, Serializable {
         @Override
         public Object invoke(Object self, Method called, Object[] given) {

@@ -9,7 +9,7 @@ import java.util.*;
 import org.apache.storm.daemon.StormCommon;
 import org.apache.storm.generated.*;
 import org.apache.storm.utils.*;
-import stormglass.turns.Adapter;
+import stormglass.scheduler.Adapter;
 
 /** Accepts a topology as Storm's Nimbus does, and stores it where workers expect it. */
 public final class Nimbus {
@@ -39,7 +39,7 @@ public final class Nimbus {
 
     public static void submit(String name, Map<String, Object> given, StormTopology topology) {
         if (hasTopology) {
-            throw Adapter.refuse("`main` submits a second topology, `" + name + "`; one can run");
+            throw Adapter.refuse("`main` submits a second topology, `" + name + "`; only one can run");
         }
         hasTopology = true;
         String code = new String(Utils.thriftSerialize(topology), ISO_8859_1);
@@ -80,7 +80,7 @@ public final class Nimbus {
         }
     }
 
-    /** Gives each component its tasks, and gathers the serializers of all. */
+    /** Sets the number of tasks of each component, and collects their serializer registrations. */
     private static void normalize(Map<String, Object> settings, StormTopology topology)
             throws InvalidTopologyException {
         settings.put("storm.id", ID);
@@ -127,10 +127,15 @@ public final class Nimbus {
         return executors;
     }
 
+    /**
+     * Sends the topology's structure to the simulator. `provider` is the state provider that was
+     * replaced, or null.
+     */
     private static void report(
             Map<String, Object> settings, StormTopology topology, Object provider)
             throws InvalidTopologyException {
         Set<String> windows = new TreeSet<>();
+        // The bolts whose data streams no other bolt reads.
         Set<String> lastBolts = new TreeSet<>(topology.get_bolts().keySet());
         topology.get_bolts().forEach((name, bolt) -> {
             if (bolt.get_common().get_json_conf().contains("topology.bolts.window.")) {

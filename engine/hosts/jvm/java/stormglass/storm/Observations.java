@@ -5,13 +5,16 @@ import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.util.*;
 import java.util.stream.IntStream;
-import stormglass.turns.Adapter;
+import stormglass.scheduler.Adapter;
 
-/** Writes the events of `scenarios/adapters/programs/src/storm/trace.rs`, fields in order. */
+/**
+ * Writes the trace events defined in `scenarios/adapters/applications/src/storm/trace.rs`, with
+ * their fields in order.
+ */
 public final class Observations {
     private static final int MAX_DEPTH = 6;
     private static final int MAX_TEXT = 200;
-    /** Storm 2.5 has changed its library for JSON. */
+    /** Storm 2.5 switched to another JSON library. */
     private static final Class<?> JSON = find("net.minidev.json", "org.json.simple");
 
     /** The task that has last used the calling thread. */
@@ -35,7 +38,9 @@ public final class Observations {
         return !stream.startsWith("__") && !stream.startsWith("$");
     }
 
-    /** Returns the values of a tuple as texts, which have no addresses. */
+    /**
+     * Returns the values of a tuple as texts without object addresses, which differ between runs.
+     */
     static List<String> values(List<?> values) {
         return values.stream().map(Observations::text).toList();
     }
@@ -60,7 +65,7 @@ public final class Observations {
         return (hasOrder ? texts : texts.sorted()).toList().toString();
     }
 
-    /** Returns null for a value that can print itself. */
+    /** Returns the elements or fields of a value, or null if its own `toString` will do. */
     private static List<?> parts(Object value) {
         if (value instanceof String || value instanceof Number) {
             return null;
@@ -114,7 +119,7 @@ public final class Observations {
             try {
                 return Class.forName("org.apache.storm.shade." + name + ".JSONValue");
             } catch (ClassNotFoundException absent) {
-                // Another release.
+                // This release of Storm uses another of the packages.
             }
         }
         throw Adapter.refuse("the class path lacks `storm-shaded-deps` of Storm 2");

@@ -7,11 +7,11 @@ import org.apache.storm.task.IBolt;
 import org.apache.storm.task.OutputCollector;
 import org.apache.storm.task.TopologyContext;
 import org.apache.storm.tuple.Tuple;
-import stormglass.turns.Adapter;
+import stormglass.scheduler.Adapter;
 
-/** Observes what a bolt receives, emits, acks and fails. */
+/** Wraps a bolt, and traces what it receives, emits, acks and fails. */
 final class TracedBolt implements IBolt {
-    /** Time between two looks for tuples that can no longer be acked. */
+    /** Time between two scans for tuples that can no longer be acked. */
     private static final long SWEEP_MILLIS = 15_000;
 
     private static final List<TracedBolt> ALL = new ArrayList<>();
@@ -22,7 +22,9 @@ final class TracedBolt implements IBolt {
     /** The tuples that an acker waits for, by their numbers. */
     private final TreeMap<Long, WeakReference<Tuple>> unanswered = new TreeMap<>();
 
+    /** The tuples that were unanswered at the previous scan. */
     private Set<Long> swept = Set.of();
+    /** The tuples that an earlier scan has already checked for garbage collection. */
     private Set<Long> held = Set.of();
     private int task;
 
@@ -34,7 +36,10 @@ final class TracedBolt implements IBolt {
         ALL.add(this);
     }
 
-    /** Only the collector can tell a bolt that has forgotten a tuple from one that will ack it. */
+    /**
+     * Finds unacked tuples that were garbage collected: only that shows that a bolt will never ack
+     * them.
+     */
     private static void sweep() {
         while (true) {
             Adapter.await(null, SWEEP_MILLIS);
@@ -57,6 +62,7 @@ final class TracedBolt implements IBolt {
         }
     }
 
+    /** Reports that a tuple was acked, failed or dropped. Number 0 is an untraced tuple. */
     private void answer(long number, String how) {
         if (number != 0) {
             unanswered.remove(number);
@@ -111,6 +117,7 @@ final class TracedBolt implements IBolt {
     public void execute(Tuple tuple) {
         long number = TracedTuple.numberOf(tuple);
         if (tuple instanceof TracedTuple traced) {
+            // Detect values that were modified after `emit`, which a tuple within a worker shares.
             if (traced.emitted != null) {
                 List<String> values = Observations.values(tuple.getValues());
                 if (!values.equals(traced.emitted)) {

@@ -8,31 +8,40 @@ import org.apache.storm.spout.ISpout;
 import org.apache.storm.spout.SpoutOutputCollector;
 import org.apache.storm.task.TopologyContext;
 import org.apache.storm.trident.topology.TransactionAttempt;
-import stormglass.turns.Adapter;
+import stormglass.scheduler.Adapter;
 
-/** Observes a spout, paces it, and stops it once it has emitted enough and has replayed all. */
+/**
+ * Wraps a spout: traces it, limits its rate, and stops it once it has emitted enough tuples and
+ * replayed all failed ones.
+ */
 final class TracedSpout implements ISpout {
     /** Time in which the other workers begin to listen. */
     private static final long START_MILLIS = 2_000;
 
     private static final long IDLE_MILLIS = 100;
-    /** Multiple of the limit for a spout with failed tuples, which may come after new ones. */
+    /**
+     * While tuples await a replay, the spout may emit this many times `limit` new tuples, since it
+     * may emit new ones first.
+     */
     private static final int REPLAY_LIMITS = 3;
-    /** Multiple of the limit from which even replays are dropped. */
+    /** After this many times `limit` tuples, all further ones are dropped, even replays. */
     private static final int MAX_LIMITS = 10;
 
     private record Message(long number, List<String> values) {}
 
     private final ISpout spout;
+    /** The number of new tuples after which the spout is stopped. */
     private final long limit = Main.setting("tuples");
     /** Number of tuples that a spout has emitted in an earlier start. */
     private final long reached = Main.setting("reached");
 
+    /** The minimum milliseconds between two calls of `nextTuple` that emit. */
     private final long pace = Main.setting("pace");
     private final Map<Object, Message> pending = new HashMap<>();
     /** The values of the failed tuples that it has not emitted again, by their ids. */
     private final Map<Object, List<String>> failed = new HashMap<>();
 
+    /** The earliest time of the next call of `nextTuple`. */
     private long due = System.currentTimeMillis() + START_MILLIS;
     private long emitted;
     private long replayed;
@@ -46,7 +55,7 @@ final class TracedSpout implements ISpout {
     public void open(
             Map<String, Object> settings, TopologyContext context, SpoutOutputCollector out) {
         Observations.TASK.set(task = context.getThisTaskId());
-        Workers.PATIENCE.set(IDLE_MILLIS);
+        Workers.QUEUE_TIMEOUT_MS.set(IDLE_MILLIS);
         SpoutOutputCollector traced = new SpoutOutputCollector(out) {
             @Override
             public List<Integer> emit(String stream, List<Object> values, Object id) {
@@ -65,13 +74,13 @@ final class TracedSpout implements ISpout {
         spout.open(settings, context, new SpoutOutputCollector(traced));
     }
 
-    /** `emit` takes the id of the message. */
+    /** Traces an emitted tuple. `emit` passes it to Storm with the given message id. */
     private List<Integer> onEmit(
             String stream, List<Object> values, Object id, Function<Object, List<Integer>> emit) {
         if (!Observations.isData(stream)) {
             if (stream.matches("\\$batch|\\$success")
-                    && values.get(0) instanceof TransactionAttempt it) {
-                Observations.send("batch", task, it.getTransactionId(), stream.equals("$success"));
+                    && values.get(0) instanceof TransactionAttempt attempt) {
+                Observations.send("batch", task, attempt.getTransactionId(), stream.equals("$success"));
             }
             return emit.apply(id);
         }
@@ -84,6 +93,7 @@ final class TracedSpout implements ISpout {
             return List.of();
         }
         List<String> texts = Observations.values(values);
+        // A replay is recognised by its message id, or else by its values.
         if (failed.remove(id) != null || failed.values().remove(texts)) {
             replayed++;
         }
@@ -113,7 +123,7 @@ final class TracedSpout implements ISpout {
             }
         }
         long wait = due - System.currentTimeMillis();
-        Workers.PATIENCE.set(wait > 0 ? Math.min(wait, IDLE_MILLIS) : IDLE_MILLIS);
+        Workers.QUEUE_TIMEOUT_MS.set(wait > 0 ? Math.min(wait, IDLE_MILLIS) : IDLE_MILLIS);
     }
 
     @Override

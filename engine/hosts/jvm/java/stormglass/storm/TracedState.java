@@ -8,18 +8,21 @@ import org.apache.storm.trident.state.ValueUpdater;
 import org.apache.storm.trident.state.map.MapState;
 import org.apache.storm.trident.state.snapshot.Snapshottable;
 import org.apache.storm.trident.topology.BatchInfo;
-import stormglass.turns.Adapter;
+import stormglass.scheduler.Adapter;
 
-/** Observes the updates of Trident's `persistentAggregate`, whatever state is behind it. */
+/** Traces the updates of Trident's `persistentAggregate`, whatever state backs it. */
 final class TracedState {
-    /** Time for the answer to a write. In it, a fault can part the write from its ack. */
+    /** Latency of a write's response, during which a fault can separate the write from its ack. */
     private static final long ANSWER_MILLIS = 1;
 
-    /** The batch for one key. It is reported before the write, from which no call may return. */
+    /**
+     * The update of one key by a batch. It is reported before the write, which may never return.
+     */
     private static final class Update implements ValueUpdater<Object> {
         final Object owner;
         final Object key;
         final ValueUpdater<Object> updater;
+        /** The key's previous value as text. Null until the state calls `update`. */
         String stored;
 
         @SuppressWarnings("unchecked")
@@ -52,7 +55,10 @@ final class TracedState {
         Observations.send("finishes", Observations.TASK.get(), ((BatchInfo) batch).batchId.getId());
     }
 
-    /** `owner` is Trident's updater, which calls `multiUpdate` or `update` and nothing else. */
+    /**
+     * Wraps a state in a tracing proxy. `owner` is Trident's updater, which calls `multiUpdate` or
+     * `update` and nothing else.
+     */
     @SuppressWarnings({"unchecked", "rawtypes"})
     static Object of(Object owner, Object state) {
         if (Proxy.isProxyClass(state.getClass())) {

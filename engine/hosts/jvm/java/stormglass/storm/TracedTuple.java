@@ -7,16 +7,21 @@ import java.util.function.Supplier;
 import org.apache.storm.tuple.Tuple;
 import org.apache.storm.tuple.TupleImpl;
 
-/** A tuple with the number of its `emit`. Between workers, the number follows its bytes. */
+/**
+ * A tuple that carries the number of the `emit` call that created it. Between workers, the number
+ * is appended to its bytes.
+ */
 final class TracedTuple extends TupleImpl {
+    /** A tuple's number, and whether the tuple is being deserialized. */
     private record Mark(long number, boolean isRead) {}
 
     /** The tuple that the calling thread emits, writes or reads; 0 for one of Storm's own. */
     private static final ThreadLocal<Mark> MARK = ThreadLocal.withInitial(() -> new Mark(0, false));
 
+    /** The number of the tuple that the calling thread is serializing. */
     private static final ThreadLocal<Long> WRITTEN = new ThreadLocal<>();
-    /** The high half is the number of this start of a worker. */
-    private static long lastNumber = Main.setting("life") << 32;
+    /** The latest tuple number. Its high 32 bits identify this start of a worker. */
+    private static long lastNumber = Main.setting("incarnation") << 32;
 
     final long number;
     /** The values at the time of `emit`, unless the tuple has been serialized. */
@@ -40,7 +45,10 @@ final class TracedTuple extends TupleImpl {
         return tuple instanceof TracedTuple traced ? traced.number : 0;
     }
 
-    /** One call of `emit`. `message` is the id that a spout gives, and `cause` what a bolt has. */
+    /**
+     * One call of `emit`. `message` is a spout's message id. `cause` is the number of the tuple
+     * that a bolt is executing, or 0.
+     */
     record Emit(
             int task,
             String stream,

@@ -1,8 +1,8 @@
-//! JSON paths as in Jayway's JsonPath, which Flink uses. Those of RFC 9535 have no strict mode.
+//! JSON paths as in Jayway's JsonPath, which Flink uses. RFC 9535 paths have no strict mode.
 
 use super::text::{MAX_LEVELS, document, elements, is_scalar, member, members, normalize};
 
-/// Positions count from 0, or from the end if negative.
+/// One step of a path. Positions count from 0, or from the end if negative.
 enum PathStep {
     Member(String),
     Indices(Vec<i64>),
@@ -23,8 +23,8 @@ pub(super) struct JsonPath {
     is_length: bool,
 }
 
-/// The reason why a path gives no result. The values are the indices of the arguments that hold the
-/// results of `ON EMPTY` and `ON ERROR`. Each is followed by a flag for the behavior `ERROR`.
+/// Why a path has no result. Each discriminant is the index of the argument that holds the result
+/// for `ON EMPTY` or `ON ERROR`. The argument after it says whether the behavior is `ERROR`.
 #[derive(Clone, Copy)]
 pub(super) enum PathMiss {
     Empty = 2,
@@ -35,8 +35,8 @@ impl JsonPath {
     pub(super) fn new(path: &str) -> Result<JsonPath, String> {
         JsonPath::parse(path.trim()).ok_or_else(|| {
             format!(
-                "'{path}' is no supported JSON path: write `$`, then .name, ..name, [0], [0:2] or \
-                 [*]; filters need --flink"
+                "'{path}' is not a supported JSON path: write `$`, then .name, ..name, [0], [0:2] \
+                 or [*]; filters need --flink"
             )
         })
     }
@@ -74,27 +74,30 @@ impl JsonPath {
         is_supported.then_some(JsonPath { is_lax, steps, is_length })
     }
 
+    /// Returns how a path that finds nothing is reported in this mode.
     pub(super) fn miss(&self) -> PathMiss {
         if self.is_lax { PathMiss::Empty } else { PathMiss::Error }
     }
 
     /// Returns the JSON text at the path. If that can lead to several values, they form an array.
     pub(super) fn find(&self, text: &str) -> Result<String, PathMiss> {
-        let (mut found, mut is_definite) = (vec![document(text).ok_or(self.miss())?], true);
-        if found == ["null"] {
+        let (mut values, mut is_definite) = (vec![document(text).ok_or(self.miss())?], true);
+        if values == ["null"] {
             return Err(PathMiss::Error);
         }
         for step in &self.steps {
-            let next = Vec::from_iter(found.iter().flat_map(|json| step.apply(json)));
+            let next = Vec::from_iter(values.iter().flat_map(|json| step.apply(json)));
+            // In strict mode, finding nothing is an error until a step has selected several values,
+            // unless the step allows that.
             let is_error = |json: &&str| next.is_empty() && !step.may_find_nothing(json);
-            if is_definite && !self.is_lax && found.iter().any(is_error) {
+            if is_definite && !self.is_lax && values.iter().any(is_error) {
                 return Err(PathMiss::Error);
             }
             is_definite &= step.is_definite();
-            found = next;
+            values = next;
         }
-        match found[..] {
-            _ if !is_definite => Ok(normalize(&format!("[{}]", found.join(",")))),
+        match values[..] {
+            _ if !is_definite => Ok(normalize(&format!("[{}]", values.join(",")))),
             [json] if self.is_length && !is_scalar(json) => Ok(children(json).len().to_string()),
             [json] if !self.is_length && json != "null" => Ok(normalize(json)),
             _ => Err(self.miss()),
@@ -107,7 +110,7 @@ fn children(json: &str) -> Vec<&str> {
     let (mut keys, mut values) = (Vec::new(), elements(json));
     for (key, value) in members(json) {
         match keys.iter().position(|other| *other == key) {
-            Some(at) => values[at] = value,
+            Some(index) => values[index] = value,
             None => {
                 keys.push(key);
                 values.push(value);
@@ -123,6 +126,7 @@ fn descendants(json: &str, levels: u32) -> Vec<&str> {
 }
 
 impl PathStep {
+    /// Parses the text between `[` and `]`.
     fn in_brackets(text: &str) -> Option<PathStep> {
         let unquote = |quote: char| {
             text.strip_prefix(quote)?.strip_suffix(quote).filter(|name| !name.contains(quote))
@@ -144,7 +148,7 @@ impl PathStep {
     /// Whether the step leads to at most one value.
     fn is_definite(&self) -> bool {
         matches!(self, PathStep::Member(_))
-            || matches!(self, PathStep::Indices(all) if all.len() == 1)
+            || matches!(self, PathStep::Indices(indices) if indices.len() == 1)
     }
 
     /// Whether the strict mode allows that the step finds nothing in this value.
@@ -159,11 +163,11 @@ impl PathStep {
     fn apply<'a>(&self, json: &'a str) -> Vec<&'a str> {
         let items = if json.starts_with('[') { elements(json) } else { Vec::new() };
         let count = items.len() as i64;
-        let position = |at: &i64| if *at < 0 { at + count } else { *at };
-        let item = |at: i64| items.get(usize::try_from(at).ok()?).copied();
+        let position = |index: &i64| if *index < 0 { index + count } else { *index };
+        let item = |index: i64| items.get(usize::try_from(index).ok()?).copied();
         match self {
             PathStep::Member(name) => member(json, name).into_iter().collect(),
-            PathStep::Indices(all) => all.iter().map(position).filter_map(item).collect(),
+            PathStep::Indices(indices) => indices.iter().map(position).filter_map(item).collect(),
             PathStep::Slice(from, to) => {
                 (position(from).max(0)..position(to).min(count)).filter_map(item).collect()
             }

@@ -45,6 +45,7 @@ pub(super) fn members(json: &str) -> Vec<(String, &str)> {
     members
 }
 
+/// Returns the last value of the key `name` in an object.
 pub(super) fn member<'a>(json: &'a str, name: &str) -> Option<&'a str> {
     members(json).into_iter().rfind(|(key, _)| key == name).map(|(_, value)| value)
 }
@@ -53,6 +54,8 @@ pub(super) fn member<'a>(json: &'a str, name: &str) -> Option<&'a str> {
 pub(super) fn quote_with(text: &str, write_other: fn(&mut String, char)) -> String {
     let mut json = String::from('"');
     for letter in text.chars() {
+        // The two strings list the characters with a short escape, and their escape letters, in the
+        // same order.
         match "\"\\\x08\x0c\n\r\t".find(letter) {
             Some(at) => json.extend(['\\', char::from(b"\"\\bfnrt"[at])]),
             None => write_other(&mut json, letter),
@@ -98,8 +101,9 @@ pub(super) fn variant_number(json: &str) -> String {
 
 /// Writes valid JSON without white space, and with sorted keys.
 pub(super) struct Normalizer {
+    /// Formats a number.
     pub(super) number: fn(&str) -> String,
-    /// Whether an object has had a key twice. Its last value counts.
+    /// Whether an object had a duplicate key. The last value wins.
     pub(super) has_repeated_key: bool,
 }
 

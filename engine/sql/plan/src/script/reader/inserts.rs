@@ -13,7 +13,7 @@ use stormglass_sql_syntax::{
     SqlResult, TextRange, error_at, fail_at,
 };
 
-use super::{Refusal, ScriptReader, TableUse, mistake};
+use super::{Refusal, ScriptReader, TableUse, likely_error};
 use crate::create_table::{bind_over_columns, column_index, is_equivalent};
 use crate::job::{Insert, WrittenInsert};
 use crate::query::resolve::resolve_query;
@@ -52,16 +52,19 @@ fn is_assignable(from: SqlType, to: SqlType) -> bool {
     }
 }
 
-/// Returns a note if a query has the names of its `targets` in another order.
+/// Returns a note if a query's column names are those of its `targets` in a different order.
 fn swapped_columns(query: &Relation, targets: &[&str], location: &TextRange) -> Option<ScriptNote> {
     let pairs = query.columns.iter().map(|column| &*column.name).zip(targets.iter().copied());
     let moved = Vec::from_iter(pairs.filter(|(from, to)| from != to));
+    // Find a pair in which both names also occur, misplaced, on the other side.
     let (from, to) = moved.iter().find(|(from, to)| {
         moved.iter().any(|(_, other)| other == from) && moved.iter().any(|(other, _)| other == to)
     })?;
-    let text =
-        format!("the query's names: columns go by position, so `{from}` is written to `{to}`");
-    Some(mistake(location, text))
+    let text = format!(
+        "the query's column names: columns are matched by position, so `{from}` is written to \
+         `{to}`"
+    );
+    Some(likely_error(location, text))
 }
 
 /// Marks the variances of integers that Flink computes from sums: all in 1.20.3, and those of
@@ -101,9 +104,8 @@ impl ScriptReader<'_> {
             let mut table = CreateTable::named(target.name.clone());
             add_columns(&mut table, &relation);
             let at = self.declare(table, Some(kind.to_string()))?;
-            let text =
-                format!("table `{}`: the columns of its query stand in for its own", path[2]);
-            self.notes.push(ScriptNoteKind::StandIn.at(location, text));
+            let text = format!("table `{}`: the columns of its query replace its own", path[2]);
+            self.notes.push(ScriptNoteKind::Stub.at(location, text));
             Arc::make_mut(&mut self.tables[at].description).accepts = ChangelogMode::All;
             self.namespace.insert(path, false, SchemaObject::Table(at));
             self.use_table(at, location, TableUse::Write)?;
@@ -145,7 +147,7 @@ impl ScriptReader<'_> {
     }
 
     /// Returns a relation with the written columns of the target. `names` are the columns that the
-    /// query fills; without names it fills all that `partition` gives no value.
+    /// query fills. If there are none, it fills all columns for which `partition` has no value.
     pub(super) fn fit_to_target(
         &mut self,
         mut relation: Relation,
@@ -173,8 +175,9 @@ impl ScriptReader<'_> {
         if filled.len() != relation.width() {
             let names: Vec<&str> = filled.iter().map(|at| &*table.columns[*at].name).collect();
             let (found, wanted) = (relation.width(), filled.len());
-            let message =
-                format!("the query has {found} columns, and `{table_name}` takes {wanted}");
+            let message = format!(
+                "wrong number of columns: the query has {found}, but `{table_name}` takes {wanted}"
+            );
             return fail_at(location, message, format!("select {}", names.join(", ")));
         }
         let targets = Vec::from_iter(filled.iter().map(|at| &*table.columns[*at].name));
@@ -238,13 +241,14 @@ impl ScriptReader<'_> {
         }
         let column = Expression::column(from, ty);
         Ok(match (ty, to.ty) {
-            // A value that is too long for its own type stays so, for the length enforcer.
+            // No cast here: it would truncate an overlong value before the length enforcer sees it.
             (Char(length) | Varchar(length), Varchar(limit)) if length <= limit => column,
             _ if ty == to.ty || ty == Null => column.typed_if_null(to.ty),
             _ => Expression::call(Operation::Cast { is_try: false }, vec![column], to.ty),
         })
     }
 
+    /// Resolves a planned query, and records it as an insert of the job or of an `EXPLAIN`.
     pub(super) fn add_insert(
         &mut self,
         mut relation: Relation,
@@ -274,10 +278,11 @@ impl ScriptReader<'_> {
             let table = |at: usize| &self.tables[at].description;
             earlier.find(|other| is_equivalent(table(*other), table(at))).unwrap_or(at)
         });
+        // The inserts of one statement set form one job. Any other insert begins the next job.
         let next_job = |last: &Insert| last.job + usize::from(last.statement < parsed.set_number);
         let insert = Insert {
             written,
-            stand_in_types: resolved.stand_in_types,
+            stub_types: resolved.stub_types,
             relation,
             target,
             sink: target

@@ -1,4 +1,5 @@
-//! Connects a materialized table to its readers, which compute its query again.
+//! Replaces reads of a materialized table by a view of its query, unless the script uses the table
+//! in a way that needs its stored rows.
 
 use std::sync::Arc;
 
@@ -24,17 +25,19 @@ impl ScriptReader<'_> {
         }
     }
 
-    /// Keeps the view of a materialized table that adds nothing to the `width` columns of its
-    /// query. `rows` have the types of the table. Stored rows have no time attributes.
+    /// Registers the view that replaces a materialized table, if the table adds neither a column
+    /// nor a watermark to the `width` columns of its query. `rows` have the types of the table.
+    /// Like stored rows, the view has no time attributes.
     pub(super) fn add_table_view(
         &mut self,
-        at: usize,
+        table_index: usize,
         rows: &Relation,
         query: &Arc<WrittenQuery>,
         width: usize,
         parsed: &ParsedStatement,
     ) {
-        let (table, columns) = (&self.tables[at].description, &self.tables[at].columns);
+        let (table, columns) =
+            (&self.tables[table_index].description, &self.tables[table_index].columns);
         if table.is_materialized
             && table.watermark.is_none()
             && columns.len() == width
@@ -43,20 +46,21 @@ impl ScriptReader<'_> {
             let values = Expression::columns(columns);
             let mut rows = rows.clone().step(Step::Project(values), columns.clone());
             rows.locate_joins(&parsed.location);
-            let written = WrittenSource::Materialized(query.clone(), at);
-            self.table_views.push((at, SchemaObject::View(Arc::new(rows), written)));
+            let written = WrittenSource::Materialized(query.clone(), table_index);
+            self.table_views.push((table_index, SchemaObject::View(Arc::new(rows), written)));
         }
     }
 
-    /// Returns the view that stands in for an object, or else the object.
+    /// Returns the view that replaces an object, or else the object.
     pub(super) fn through_table_view(&mut self, object: SchemaObject) -> SchemaObject {
-        let SchemaObject::Table(at) = object else { return object };
-        let Some((_, view)) = self.table_views.iter().find(|(table, _)| *table == at) else {
+        let SchemaObject::Table(table_index) = object else { return object };
+        let Some((_, view)) = self.table_views.iter().find(|(table, _)| *table == table_index)
+        else {
             return object;
         };
-        let table = &self.tables[at].description;
+        let table = &self.tables[table_index].description;
         let text = format!("table `{}`: its readers compute its query again", table.declared_name);
-        self.notes.push(ScriptNoteKind::StandIn.at(&table.location, text));
+        self.notes.push(ScriptNoteKind::Stub.at(&table.location, text));
         view.clone()
     }
 }

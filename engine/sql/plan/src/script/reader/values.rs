@@ -31,11 +31,12 @@ impl ScriptReader<'_> {
                 let join = Step::LookUp { rows, on: None, join_type, width };
                 // Column 0 belongs to the generated record.
                 let values =
-                    (1..).zip(&columns).map(|(at, column)| Expression::column(at, column.ty));
+                    (1..).zip(&columns).map(|(index, column)| Expression::column(index, column.ty));
                 let values = Step::Project(values.collect());
                 *relation = start.step(join, joined_columns).step(values, columns);
                 return Ok(());
             }
+            // A constant side needs no source, unless the join keeps its unmatched rows.
             Operator::Join { join_type, as_of: None, .. } => match join_type {
                 _ if !join_type.keeps_right() && is_constant(1) => 0..1,
                 JoinType::Inner | JoinType::Right if is_constant(0) => 1..2,
@@ -60,8 +61,8 @@ impl ScriptReader<'_> {
             options: [("connector", "datagen"), ("number-of-rows", "1")].map(option).into(),
             ..CreateTable::named(Ident::new("values", location))
         };
-        let at = self.declare(table, None)?;
-        Arc::make_mut(&mut self.tables[at].description).is_internal = true;
-        Ok(Relation::scan(&self.tables[at], at))
+        let table_index = self.declare(table, None)?;
+        Arc::make_mut(&mut self.tables[table_index].description).is_internal = true;
+        Ok(Relation::scan(&self.tables[table_index], table_index))
     }
 }

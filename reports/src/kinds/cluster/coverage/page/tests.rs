@@ -14,15 +14,15 @@ fn no_coverage() -> JobCoverage {
 
 fn summary<'a>(tallies: &[&'a Tally], stop_reason: Option<&str>) -> CampaignSummary<'a> {
     let (tallies, stop_reason) = (tallies.to_vec(), stop_reason.map(String::from));
-    CampaignSummary { tallies, stop_reason, max_unjudged: Share(0) }
+    CampaignSummary { tallies, stop_reason, max_inconclusive: Share(0) }
 }
 
 /// Returns a synthetic tally of 500 seeds.
 fn tally() -> Tally {
     let mut tally = Tally::new("made-up-storm", "0..500".to_string(), Box::new(no_coverage()));
     let mut job = no_coverage();
-    (tally.runs, tally.holds, tally.broken, tally.disturbed) = (500, 487, 1, 497);
-    tally.could_not_judge = 12;
+    (tally.runs, tally.passed, tally.failed, tally.disturbed) = (500, 487, 1, 497);
+    tally.inconclusive = 12;
     for seed in 0..500u64 {
         *job.coordinators.entry(1 + (seed % 7) as u16).or_default() += 1;
         tally.effective_faults.add(seed * seed % 13);
@@ -51,30 +51,27 @@ fn tally() -> Tally {
         let phases = ProtocolPhases::INITIAL.all().to_vec();
         job.coverage.add(&vec![EffectiveFault(action.to_string(), Some(part), phases); times]);
     }
-    let rare = [("zombie-exit", 120), ("credit-exhausted", 0), ("tree-timed-out", 0)];
-    job.rare_events = rare.map(|(name, runs)| (name.to_string(), runs)).into();
-    let reason = UnjudgedReason {
+    let probes = [("zombie-exit", 120), ("credit-exhausted", 0), ("tree-timed-out", 0)];
+    job.probes = probes.map(|(name, runs)| (name.to_string(), runs)).into();
+    let reason = InconclusiveSummary {
         cause: Cause::Undecided.name().to_string(),
         reason: "made-up".to_string(),
         why: "a made-up reason".to_string(),
         proofs: Vec::new(),
     };
-    tally.unjudged.push(UnjudgedGroup { seeds: 2, first_seed: 41, reason });
+    tally.inconclusive_reasons.push(InconclusiveGroup { seeds: 2, first_seed: 41, reason });
     Tally { coverage: Box::new(job), ..tally }
 }
 
 #[test]
 fn a_campaign_on_a_page() {
-    let job = JobCoverage {
-        rare_events: BTreeMap::new(),
-        coordinators: [(1, 3)].into(),
-        ..no_coverage()
-    };
-    let mut calm = Tally::new("calm", "0..3".to_string(), Box::new(job));
-    (calm.runs, calm.holds) = (3, 3);
-    (0..3).for_each(|_| calm.effective_faults.add(0));
-    let storm = tally();
-    let summary = summary(&[&storm, &calm], None);
+    let job =
+        JobCoverage { probes: BTreeMap::new(), coordinators: [(1, 3)].into(), ..no_coverage() };
+    let mut fault_free = Tally::new("idle", "0..3".to_string(), Box::new(job));
+    (fault_free.runs, fault_free.passed) = (3, 3);
+    (0..3).for_each(|_| fault_free.effective_faults.add(0));
+    let faulty = tally();
+    let summary = summary(&[&faulty, &fault_free], None);
     let mut page = summary.page();
     summary.add_coverage(&mut page, Terminal::NONE);
     let page = page.text(Terminal::NONE);
@@ -105,30 +102,32 @@ fn bars_show_what_is_there_at_all() {
 }
 
 #[test]
-fn a_campaign_that_holds_is_short() {
-    let mut holds = Tally::new("calm", "0..100000".to_string(), Box::new(no_coverage()));
-    (holds.runs, holds.holds, holds.disturbed, holds.wanted) = (60, 60, 58, 100_000);
-    holds.planted.insert("shared-counter".to_string(), PlantedBugCounts { reached: 10, caught: 0 });
-    let many = [&holds; 22];
+fn a_campaign_that_passes_is_short() {
+    let mut passed = Tally::new("idle", "0..100000".to_string(), Box::new(no_coverage()));
+    (passed.runs, passed.passed, passed.disturbed, passed.wanted) = (60, 60, 58, 100_000);
+    passed
+        .planted
+        .insert("shared-counter".to_string(), PlantedBugCounts { reached: 10, caught: 0 });
+    let many = [&passed; 22];
     let page = |tallies: &[&Tally], stopped| summary(tallies, stopped).page().text(Terminal::NONE);
     insta::assert_snapshot!(page(&many, Some("stopped by the time limit")), @"
-    holds: 1,320 runs of 22 scenarios, 96.7% of them with faults
+    passed: 1,320 runs of 22 scenarios, 96.7% of them with faults
     1,320 of 2,200,000 seeds, stopped by the time limit
-    planted shared-counter: reached in 220 of 1,320 runs, caught in none
+    planted bug shared-counter: its code ran in 220 of 1,320 runs, caught in none
     ");
     insta::assert_snapshot!(page(&many[..1], None), @"
-    holds: 60 runs of calm, 96.7% of them with faults
+    passed: 60 runs of idle, 96.7% of them with faults
 
-    scenario  runs  holds  broken  not judged  with faults  faults per run (median)
-    calm        60     60       0           0        96.7%                        -
-    planted shared-counter: reached in 10 of 60 runs, caught in none
+    scenario  runs  passed  failed  inconclusive  with faults  faults per run (median)
+    idle        60      60       0             0        96.7%                        -
+    planted bug shared-counter: its code ran in 10 of 60 runs, caught in none
     ");
 }
 
 #[test]
-fn hard_inputs_that_never_arrived_are_named() {
+fn edge_cases_that_never_arrived_are_named() {
     let runs = BTreeMap::from([("join (delete)".into(), 3), ("sort (equal times)".into(), 0)]);
-    let text = super::format_hard_inputs(&runs);
+    let text = super::format_edge_cases(&runs);
     assert_eq!(text.as_deref(), Some("1 of 2 reached; never: sort (equal times)"));
-    assert_eq!(super::format_hard_inputs(&no_coverage().hard_inputs), None);
+    assert_eq!(super::format_edge_cases(&no_coverage().edge_cases), None);
 }

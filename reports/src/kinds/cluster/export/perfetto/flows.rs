@@ -1,5 +1,8 @@
 //! Flow arrows: from a batch to the batches that it caused, and from a barrier to the tasks that it
 //! reached. Each arrow is found by following event causes back from its end.
+//!
+//! An observation is something that the cluster reports during a simulator event.
+//! `Observation::Cut` is the point at which a task takes its snapshot for a checkpoint.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,16 +32,17 @@ pub(super) struct Flows {
 }
 
 impl Flows {
-    pub(super) fn new(past: &CausalLog, observations: &[(Stamp, Observation)]) -> Flows {
+    pub(super) fn new(causal_log: &CausalLog, observations: &[(Stamp, Observation)]) -> Flows {
         let starts: BTreeSet<FlowEndpoint> = observations
             .iter()
-            .filter_map(|(at, observation)| start_point(at.event, observation))
+            .filter_map(|(observed_at, observation)| start_point(observed_at.event, observation))
             .collect();
         let mut pairs: BTreeSet<(FlowEndpoint, FlowEndpoint)> = BTreeSet::new();
         for (stamp, observation) in observations {
             if let Some(end) = end_point(stamp.event, observation) {
                 pairs.extend(
-                    find_start(past, stamp.event, observation, &starts).map(|begin| (begin, end)),
+                    find_start(causal_log, stamp.event, observation, &starts)
+                        .map(|begin| (begin, end)),
                 );
             }
         }
@@ -93,14 +97,14 @@ fn end_point(event: u64, observation: &Observation) -> Option<FlowEndpoint> {
 
 /// Finds the start of the arrow that ends at an observation.
 fn find_start(
-    past: &CausalLog,
+    causal_log: &CausalLog,
     event: u64,
     observation: &Observation,
     starts: &BTreeSet<FlowEndpoint>,
 ) -> Option<FlowEndpoint> {
     let mut event = event;
     for _ in 0..MAX_CAUSE_DEPTH {
-        event = past.get(event)?.cause?;
+        event = causal_log.get(event)?.cause?;
         let start = match *observation {
             Observation::Executed { from, .. } => starts.get(&FlowEndpoint::Batch(event, from)),
             Observation::Cut { checkpoint, .. } | Observation::Stepped { checkpoint, .. } => {
@@ -109,8 +113,8 @@ fn find_start(
                 };
                 // All barriers that were sent in this event.
                 let mut barriers = starts.range(sent(0, 0)..=sent(u16::MAX, u32::MAX));
-                barriers.find(|place| {
-                    matches!(place, FlowEndpoint::BarrierSent(_, _, id) if *id == checkpoint)
+                barriers.find(|endpoint| {
+                    matches!(endpoint, FlowEndpoint::BarrierSent(_, _, id) if *id == checkpoint)
                 })
             }
             _ => None,

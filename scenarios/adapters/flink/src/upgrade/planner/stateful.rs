@@ -1,4 +1,8 @@
-//! The key, and the names and types of the states, of each of Flink's keyed operators.
+//! Models each of Flink's keyed SQL operators: its key, and the names and types of its states.
+//!
+//! Each `plan_*` method plans the inputs of a relation, adds Flink's operator, and returns the
+//! resulting `Flow`. `needed` holds the columns that later operators read, and `bolt` names the
+//! bolt of the built-in engine that keeps the same state.
 
 use std::collections::BTreeSet;
 
@@ -32,6 +36,8 @@ fn arguments(call: &AggregateCall) -> impl Iterator<Item = &Expression> {
 }
 
 impl GraphPlanner<'_> {
+    /// Plans a window table function. If an aggregate follows, that operator assigns the windows,
+    /// and none is added here.
     pub(super) fn plan_windows(
         &mut self,
         relation: &Relation,
@@ -75,6 +81,7 @@ impl GraphPlanner<'_> {
         flow
     }
 
+    /// Plans a group or window aggregation, in two phases where Flink would split it.
     pub(super) fn plan_group(
         &mut self,
         relation: &Relation,
@@ -103,12 +110,13 @@ impl GraphPlanner<'_> {
             }
             _ => (false, false),
         };
+        // Flink needs no `Calc` if the aggregate reads exactly the fields of its input.
         let fields =
             key.iter().map(|at| flow.copies[*at]).chain(args.iter().map(|arg| flow.copy(arg)));
         let mut copied = BTreeSet::new();
         let mut in_order = Vec::from_iter(fields.chain(window.as_ref().map(|window| window.time)));
         in_order.retain(|field| copied.insert(*field));
-        // Only over a window function does a projection stay that just changes the order.
+        // A projection that only reorders fields is kept only on top of a window table function.
         if window.is_none() || is_old_syntax || clock.is_some() {
             in_order = Vec::from_iter(copied);
         }
@@ -155,6 +163,7 @@ impl GraphPlanner<'_> {
         new.states = vec![state(state_name, state_kind, accumulators.fields.clone())];
         new.is_recorded =
             !is_old_syntax && clock.is_none() && calls.iter().all(AggregateCall::merges_slices);
+        // Describe where our bolt keeps this state, so that it can be transferred to the new job.
         let layout = &mut new.bolts[0];
         layout.slicing = find_slicing(relation)
             .map(|(slicing, ..)| slicing)
@@ -165,7 +174,9 @@ impl GraphPlanner<'_> {
             .map(|at| key.iter().chain(&bounds).position(|other| other == at))
             .collect();
         (layout.accumulators, layout.ttl) = (accumulators, ttl.or(layout.ttl));
-        if let Some(window) = window.filter(|_| stores_rows) {
+        if let Some(window) = window
+            && stores_rows
+        {
             new.rules.extend(window.rule);
             *layout = window.layout;
             layout.recomputes = true;
@@ -176,6 +187,7 @@ impl GraphPlanner<'_> {
             }
         }
         self.add(&mut flow, FlinkOperator { shape, ..new });
+        // The operator emits the key, the used aggregates, and then the window bounds.
         let results = calls.iter().map(|call| StateField::of_call(call, &flow.columns));
         flow.columns = flow.fields(keys).into_iter().chain(results).collect();
         let column = |at: &usize| keys.iter().position(|other| other == at);
@@ -211,12 +223,14 @@ impl GraphPlanner<'_> {
         read.extend(conditions.iter().flat_map(|condition| columns_read(condition)));
         let sides = [0, 1].map(|side| {
             let input = &relation.inputs[side];
-            let own = read.iter().filter_map(|at| at.checked_sub(side * left_width)).collect();
-            let mut own = needed_of(input, &own, as_of.as_ref().map(|as_of| as_of.times[side]));
+            let side_columns =
+                read.iter().filter_map(|at| at.checked_sub(side * left_width)).collect();
+            let mut side_columns =
+                needed_of(input, &side_columns, as_of.as_ref().map(|as_of| as_of.times[side]));
             let (input, key) = input.clone().with_keys(keys[side].clone());
-            own.extend(variable(&input, &key));
-            let mut flow = self.plan(&input, &own, false);
-            let stored = self.project(&mut flow, &own);
+            side_columns.extend(variable(&input, &key));
+            let mut flow = self.plan(&input, &side_columns, false);
+            let stored = self.project(&mut flow, &side_columns);
             (flow, stored, key)
         });
         let [(left, left_stored, left_key), (right, right_stored, right_key)] = &sides;
@@ -246,8 +260,10 @@ impl GraphPlanner<'_> {
         let upsert_keys = UpsertKeys { tables: &self.job.tables, is_lenient: false };
         for (side, (flow, stored, key)) in sides.iter().enumerate() {
             let unique = upsert_keys.of(&relation.inputs[side]);
-            let is_unique =
-                |by: &[usize]| unique.iter().any(|key| key.iter().all(|at| by.contains(at)));
+            let is_unique = |columns: &[usize]| {
+                unique.iter().any(|key| key.iter().all(|at| columns.contains(at)))
+            };
+            // Flink chooses the state layout of a regular join by the unique keys of its input.
             let [plain, counting] = match kind {
                 WindowJoin => ["list"; 2],
                 Join if is_unique(key) => ["value", "value with match count"],
@@ -272,9 +288,15 @@ impl GraphPlanner<'_> {
             flow.width += if is_semi && side == 1 { 0 } else { input.width };
         }
         new.rules.extend(conditions.iter().map(|term| StateField::of(term, &flow.columns).meaning));
-        new.rules.extend((*join_type == JoinType::Anti).then(|| "NOT EXISTS".to_string()));
-        new.rules.extend(join_type.keeps_left().then(|| "LEFT JOIN".to_string()));
-        new.rules.extend(join_type.keeps_right().then(|| "RIGHT JOIN".to_string()));
+        if *join_type == JoinType::Anti {
+            new.rules.insert("NOT EXISTS".to_string());
+        }
+        if join_type.keeps_left() {
+            new.rules.insert("LEFT JOIN".to_string());
+        }
+        if join_type.keeps_right() {
+            new.rules.insert("RIGHT JOIN".to_string());
+        }
         flow.columns.truncate(relation.width());
         flow.copies.truncate(relation.width());
         self.add(&mut flow, new);
@@ -290,14 +312,17 @@ impl GraphPlanner<'_> {
         let Operator::Rank { partition, order, to, .. } = &relation.operator else {
             unreachable!()
         };
-        let (input, sorted) =
-            (&relation.inputs[0], Vec::from_iter(order.iter().map(|by| by.column)));
+        let (input, sorted) = (
+            &relation.inputs[0],
+            Vec::from_iter(order.iter().map(|sort_column| sort_column.column)),
+        );
         let read = needed_of(input, needed, [variable(input, partition), sorted.clone()].concat());
         let mut flow = self.plan(input, &read, false);
         let mut stored = self.project(&mut flow, &read);
         let (row, sort_key) = (flow.fields(&stored), flow.fields(&sorted));
         let map_entry = [&sort_key[..], &row].concat();
         let waits = self.topology.find(bolt).is_some_and(|bolt| bolt.timing.timer_slot.is_some());
+        // A bolt that stores a single row is a deduplication; any other is a top-N.
         let (kind, saved) = match self.has_cell(bolt, SqlCell::Row) {
             true if order[0].descending => (Deduplicate, state("deduplicate-state", "value", row)),
             true if waits => (Deduplicate, state("waiting-to-emit-on-timer", "value", row)),
@@ -323,13 +348,14 @@ impl GraphPlanner<'_> {
         }
         if kind == Rank && flow.has_updates {
             // The comparator is a part of this state's type.
-            let directions = order.iter().map(|by| if by.descending { "DESC" } else { "ASC" });
+            let directions =
+                order.iter().map(|sort_column| if sort_column.descending { "DESC" } else { "ASC" });
             let fields = directions.map(|direction| StateField::new("", direction)).collect();
             new.states.push(state("sorted-map", "sorted map", fields));
         }
         new.rules.insert(format!("top {to}"));
-        for (by, field) in order.iter().zip(sort_key) {
-            let direction = if by.descending { "DESC" } else { "ASC" };
+        for (sort_column, field) in order.iter().zip(sort_key) {
+            let direction = if sort_column.descending { "DESC" } else { "ASC" };
             new.rules.insert(format!("ORDER BY {} {direction}", field.meaning));
         }
         self.add(&mut flow, new);
@@ -351,7 +377,11 @@ impl GraphPlanner<'_> {
         let input = &relation.inputs[0];
         let args: Vec<_> = calls.iter().flat_map(arguments).collect();
         let read = args.iter().flat_map(|arg| columns_read(arg)).chain(variable(input, partition));
-        let read = needed_of(input, needed, read.chain(order.iter().map(|by| by.column)));
+        let read = needed_of(
+            input,
+            needed,
+            read.chain(order.iter().map(|sort_column| sort_column.column)),
+        );
         let mut flow = self.plan(input, &read, false);
         if args.iter().any(|arg| arg.as_column().is_none()) {
             flow.copies.fill(None);
@@ -367,7 +397,9 @@ impl GraphPlanner<'_> {
         (new.bolts[0].accumulators, new.bolts[0].recomputes) = (accumulators, is_bounded);
         let unit = if frame.by_rows { "rows" } else { "ms" };
         new.rules.extend(frame.preceding.map(|length| format!("{length} {unit} PRECEDING")));
-        if let Some(rows) = frame.preceding.filter(|_| frame.by_rows) {
+        if let Some(rows) = frame.preceding
+            && frame.by_rows
+        {
             (new.shape, new.is_recorded) = (StateShape::Rows(rows.saturating_add(1)), true);
         }
         self.add(&mut flow, new);

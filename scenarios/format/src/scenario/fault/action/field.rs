@@ -1,4 +1,7 @@
 //! Types of the fields of actions: their form in scenarios and plans, and their description.
+//!
+//! The table of actions gives each field one of the marker types below. A `Form` is either `Stated`
+//! (a scenario, with ranges) or `Drawn` (a plan, with the values that a seed chose).
 
 use std::fmt::Debug;
 use std::marker::PhantomData;
@@ -11,6 +14,7 @@ use super::words::DescribeValue;
 use crate::scenario::Target;
 use crate::units::{Drawn, Form, Pick, Quantum, Stated};
 
+/// A kind of field: its type in each form, and how it is converted and described.
 pub trait ActionField {
     /// Representation in a scenario or in a plan.
     type Of<F: Form>: SettingsValue + Clone + Debug + PartialEq + Eq;
@@ -32,6 +36,7 @@ pub trait ActionField {
         to: Option<&Target>,
         pick: &mut impl Pick<F, G>,
     ) -> Self::Of<G>;
+    /// Formats the value for the description of a fault.
     fn words(value: &Self::Of<Drawn>) -> String;
     /// Returns the text, with a leading space, that distinguishes kinds of faults; empty if the
     /// field does not.
@@ -47,7 +52,7 @@ pub trait ActionField {
         None
     }
     /// Returns the duration of the action, if the field holds it.
-    fn lasting<F: Form>(_value: &Self::Of<F>) -> Option<&F::Of<Span>> {
+    fn duration<F: Form>(_value: &Self::Of<F>) -> Option<&F::Of<Span>> {
         None
     }
 }
@@ -57,7 +62,7 @@ pub trait ActionField {
 pub struct Each<T>(PhantomData<T>);
 /// The duration of the action.
 #[derive(Debug)]
-pub struct Lasting;
+pub struct ActionDuration;
 /// The receiving end of a link.
 #[derive(Debug)]
 pub struct LinkEnd;
@@ -87,7 +92,7 @@ impl<T: Quantum + DescribeValue> ActionField for Each<T> {
     }
 }
 
-impl ActionField for Lasting {
+impl ActionField for ActionDuration {
     type Of<F: Form> = F::Of<Span>;
     const PREFIX: &'static str = ", down ";
 
@@ -102,7 +107,7 @@ impl ActionField for Lasting {
     fn words(value: &Span) -> String {
         value.describe()
     }
-    fn lasting<F: Form>(value: &F::Of<Span>) -> Option<&F::Of<Span>> {
+    fn duration<F: Form>(value: &F::Of<Span>) -> Option<&F::Of<Span>> {
         Some(value)
     }
 }
@@ -155,8 +160,8 @@ impl<K: ActionField> ActionField for Maybe<K> {
     fn end<F: Form>(value: &Option<K::Of<F>>) -> Option<&Target> {
         value.as_ref().and_then(K::end::<F>)
     }
-    fn lasting<F: Form>(value: &Option<K::Of<F>>) -> Option<&F::Of<Span>> {
-        value.as_ref().and_then(K::lasting::<F>)
+    fn duration<F: Form>(value: &Option<K::Of<F>>) -> Option<&F::Of<Span>> {
+        value.as_ref().and_then(K::duration::<F>)
     }
 }
 
@@ -173,15 +178,19 @@ impl<T: Text + SettingsValue + DescribeValue + Copy + Debug + Eq> ActionField fo
         *from
     }
     fn words(value: &T) -> String {
-        let word = value.describe();
-        if word.is_empty() { word } else { format!(" {word}") }
+        spaced(value.explain())
     }
     fn is_silent<F: Form>(value: &T, default: &T) -> bool {
         value == default
     }
     fn detail(value: &T) -> String {
-        Self::words(value)
+        spaced(value.describe())
     }
+}
+
+/// Puts a space before `words`, unless they are empty.
+fn spaced(words: String) -> String {
+    if words.is_empty() { words } else { format!(" {words}") }
 }
 
 impl ActionField for Symmetric {

@@ -12,10 +12,16 @@ use crate::scenario::{Role, Target};
 pub const FOREVER: Span = Span::hours(3_650 * 24);
 pub(super) const FOREVER_NAME: &str = "forever";
 
+/// A value that can appear in the description of a fault.
 pub trait DescribeValue: Text {
     /// Returns one or two words, or nothing for a default that needs no mention.
     fn describe(&self) -> String {
         self.print()
+    }
+    /// Returns the words for the description of a single fault. Unlike those of `describe`, they
+    /// are not part of the fault's kind, by which campaigns count.
+    fn explain(&self) -> String {
+        self.describe()
     }
 }
 
@@ -45,7 +51,16 @@ pub enum Shape {
     /// Each member is connected to a different majority.
     MajoritiesRing,
 }
-impl DescribeValue for Shape {}
+impl DescribeValue for Shape {
+    fn explain(&self) -> String {
+        match self {
+            Shape::Isolate => "of one machine".into(),
+            Shape::Minority => "of a minority".into(),
+            Shape::Halves => "into halves".into(),
+            _ => format!("({self})"),
+        }
+    }
+}
 
 /// The group that a partition divides.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
@@ -91,7 +106,8 @@ impl DescribeValue for Tampering {}
 pub enum Shutdown {
     /// The machine loses power.
     Kill,
-    /// The machine's workers close their tasks and sign off, and its disk keeps all writes.
+    /// The machine's workers close their tasks and leave the cluster, and its disk keeps all
+    /// writes.
     Orderly,
 }
 
@@ -121,6 +137,16 @@ impl DescribeValue for PowerLoss {
     fn describe(&self) -> String {
         format!("leaves {self}")
     }
+    fn explain(&self) -> String {
+        let result = match self {
+            PowerLoss::Scattered => "partly lost",
+            PowerLoss::Torn => "torn",
+            PowerLoss::Garbage => "garbled",
+            PowerLoss::Nothing => "lost",
+            PowerLoss::Everything => "kept",
+        };
+        format!("(unsynced writes {result})")
+    }
 }
 
 impl DescribeValue for Thaw {
@@ -129,6 +155,7 @@ impl DescribeValue for Thaw {
     }
 }
 
+/// Returns the role of the processes that allocate memory at this site.
 pub const fn allocating_role(site: Site) -> Role {
     match site {
         Site::StoreBuffers => Role::Store,

@@ -1,4 +1,4 @@
-//! Adds single faults: those actions of the repertoire that the scenario and its budget allow.
+//! Adds single faults, choosing among the actions that the scenario and its fault budget allow.
 
 use stormglass_format::budget::check_budget;
 use stormglass_format::plan::{Plan, PlannedFault, Trigger};
@@ -10,7 +10,7 @@ use stormglass_sim::units::Between;
 use super::SystemFaults;
 use crate::faults::chaos::repertoire::{all_templates, millis};
 
-/// Actions, each after its weight.
+/// Actions with their weights.
 type Outages = [(u64, ActionKind)];
 
 /// The actions that interrupt a protocol.
@@ -39,9 +39,9 @@ pub(super) const ENDS_OF_CONNECTIONS: &Outages =
 
 const BRIEF: Between<Span> = millis(5, 400);
 pub(super) const SECONDS: Between<Span> = millis(500, 3_000);
-/// Longer than the usual timeout of a heartbeat, and often than that of a connection.
+/// Longer than the usual heartbeat timeout, and often longer than the TCP timeout.
 pub(super) const LONG: Between<Span> = millis(6_000, 12_000);
-/// The messages after a step that a fault of one message can hit.
+/// Which of the messages after a step a single-message fault can hit.
 const NEXT_MESSAGES: Between<u32> = Between { min: 1, max: 3 };
 
 impl SystemFaults<'_> {
@@ -56,12 +56,14 @@ impl SystemFaults<'_> {
         }
     }
 
+    /// Adds one fault with a random duration. Tries `kinds` in weighted random order, and adds
+    /// nothing if none is allowed.
     pub(super) fn add_outage(&mut self, kinds: &Outages, when: &TriggerSpec, target: &Target) {
         let mut untried = kinds.to_vec();
         while let Some(kind) = self.weighted(untried.clone()) {
             untried.retain(|(_, other)| *other != kind);
             let Some(mut fault) = self.draw_fault(kind, when, target) else { continue };
-            // A crash does its harm at once. Other outages need a timeout.
+            // A crash takes effect at once. Other outages matter most if they outlast a timeout.
             let lengths = match victim(when, target).role() {
                 _ if kind.kills() => [(14, BRIEF), (5, SECONDS), (1, LONG)],
                 _ if self.round.is_some() => [(3, BRIEF), (12, SECONDS), (1, LONG)],
@@ -74,7 +76,8 @@ impl SystemFaults<'_> {
         }
     }
 
-    /// Returns `None` if no action of this kind is allowed.
+    /// Draws a fault of this kind from its templates, without adding it. Returns `None` if none is
+    /// allowed.
     pub(super) fn draw_fault(
         &mut self,
         kind: ActionKind,
@@ -83,9 +86,9 @@ impl SystemFaults<'_> {
     ) -> Option<FaultSpec> {
         let victim = victim(when, target);
         let role = match victim.role().expect("a trigger for `it` has `by`") {
-            // Writers have no templates, and the links of a worker.
+            // Writers have no templates of their own, so borrow those of a similar role.
             Role::Writer if kind.entry().scope == Scope::Link => Role::Worker,
-            Role::Writer => Role::Receiver,
+            Role::Writer => Role::SinkSystem,
             role => role,
         };
         let mut allowed = Vec::new();
@@ -99,7 +102,7 @@ impl SystemFaults<'_> {
             }
         }
         let mut fault = self.weighted(allowed)?;
-        // The templates need not have each named value.
+        // The templates do not cover every value of an enum key, so sometimes try another.
         for key in kind.entry().keys.iter().filter(|key| !key.names.is_empty()) {
             let other = fault.with_named_value(key, self.pick(key.names));
             if self.one_in(2) && self.allows(&other) {
@@ -109,6 +112,8 @@ impl SystemFaults<'_> {
         Some(fault)
     }
 
+    /// Whether a fault spares the workers if it must, is valid in the scenario, and fits the budget
+    /// together with all earlier faults.
     fn allows(&self, fault: &FaultSpec) -> bool {
         let mut plan = Plan::new(&self.scenario.name, 0);
         plan.faults.extend(self.scenario.faults.iter().chain(&self.faults).map(as_planned));
@@ -121,7 +126,8 @@ impl SystemFaults<'_> {
     }
 }
 
-/// Returns the target, or for `it` the processes that can fire the trigger.
+/// Returns the target or, if that is `it` (the process that reports the event), the processes that
+/// can fire the trigger.
 fn victim<'a>(when: &'a TriggerSpec, target: &'a Target) -> &'a Target {
     match (when, target) {
         (TriggerSpec::On(on), Target::Reporter) => on.reporter.as_ref().unwrap_or(target),
@@ -129,7 +135,7 @@ fn victim<'a>(when: &'a TriggerSpec, target: &'a Target) -> &'a Target {
     }
 }
 
-/// Returns a fault as the budget must count it: at the same time as all others.
+/// Converts a fault for the budget check, which must assume that it coincides with all others.
 fn as_planned(fault: &FaultSpec) -> PlannedFault {
     PlannedFault {
         trigger: Trigger::At(Instant::ZERO),

@@ -1,4 +1,6 @@
 //! The systems that a job uses, each with the steps of its protocol.
+//!
+//! A step is an event or a phase on which a fault can trigger.
 
 use stormglass_api::topology::{Component, ComponentKind, ServiceBinding, Topology};
 use stormglass_cluster::connector::BoundConnector;
@@ -21,9 +23,10 @@ const HIGH_WEIGHT: u64 = 9;
 
 /// The workers, the coordinators, the stores, or a service.
 pub(super) struct System {
+    /// How often the system is chosen for a fault, relative to the others.
     pub(super) weight: u64,
     pub(super) role: Role,
-    /// Matches each of its processes.
+    /// A target that matches any of its processes.
     pub(super) any: Target,
     pub(super) members: Vec<Target>,
     /// Processes of other systems that talk to it.
@@ -42,6 +45,8 @@ impl System {
         !matches!(self.role, Role::Worker | Role::Coordinator)
     }
 
+    /// Returns a trigger for the first occurrence of `step`. If this system reports the event, only
+    /// its own reports count.
     pub(super) fn trigger(&self, step: TriggerEvent) -> EventTriggerSpec {
         let mut on = EventTriggerSpec::new(step, Between::just(1));
         if matches!(step, TriggerEvent::Observed(event) if self.reports(event)) {
@@ -50,12 +55,14 @@ impl System {
         on
     }
 
-    /// Returns the processes that take a step, or all members if they are unknown.
+    /// Returns the processes that perform a step, or all members if that is unknown.
     pub(super) fn actors(&self, on: &EventTriggerSpec) -> Vec<Target> {
         let mut actors = Vec::new();
         if on.is_phase() && !self.is_service() {
-            let all = trigger_points::participants(on).into_iter();
-            actors.extend(all.filter(|(role, _)| *role == self.role).map(|(_, actor)| actor));
+            let participants = trigger_points::participants(on).into_iter();
+            actors.extend(
+                participants.filter(|(role, _)| *role == self.role).map(|(_, actor)| actor),
+            );
             actors.retain(|actor| self.members.len() > 1 || *actor != Target::Follower(None));
         } else if on.reporter.is_some() {
             actors.push(Target::Reporter);
@@ -63,10 +70,11 @@ impl System {
         if actors.is_empty() { self.members.clone() } else { actors }
     }
 
+    /// Whether the processes of this system can report an event.
     fn reports(&self, event: EventKind) -> bool {
         match event.role() {
             None => true,
-            // This role stands for any service.
+            // In events, `Broker` stands for any service.
             Some(Role::Broker) => self.is_service(),
             Some(role) => role == self.role,
         }
@@ -86,6 +94,7 @@ impl System {
     fn add_phases(&mut self, role: Role, scenario: &Scenario) {
         let involves_role = |phase: &Phase| {
             let participants = trigger_points::participants(&EventTriggerSpec::phase(*phase));
+            // Coordinators get only the leadership phases, and other roles only the remaining ones.
             (phase.protocol() == ProtocolKind::Leadership) == (role == Role::Coordinator)
                 && participants.iter().any(|(participant, _)| *participant == role)
         };
@@ -103,7 +112,7 @@ pub(super) fn services(scenario: &Scenario, topology: &Topology) -> Vec<System> 
 }
 
 /// Returns the components that a fault can name. An upgrade may rename any of them.
-pub(super) fn lasting_components<'a>(
+pub(super) fn stable_components<'a>(
     scenario: &Scenario,
     topology: &'a Topology,
 ) -> &'a [Component] {
@@ -114,7 +123,10 @@ pub(super) fn lasting_components<'a>(
 /// Returns the events that processes of `role` report in this job.
 fn events_of(role: Role, scenario: &Scenario) -> Vec<EventKind> {
     let mut events = trigger_points::events(scenario);
-    events.retain(|event| RecoveryMechanism::ALL.iter().all(|any| !any.steps().contains(event)));
+    // Of the steps of all recovery mechanisms, keep only those of the mechanism in use.
+    events.retain(|event| {
+        RecoveryMechanism::ALL.iter().all(|mechanism| !mechanism.steps().contains(event))
+    });
     events.extend(scenario.recovery.steps());
     events.retain(|event| event.role() == Some(role));
     events
@@ -164,7 +176,7 @@ fn writers(scenario: &Scenario) -> Option<System> {
     (!system.members.is_empty()).then_some(system)
 }
 
-/// Returns `None` if no component uses the service.
+/// Returns the system of a service, or `None` if no component uses it.
 fn service(binding: &ServiceBinding, scenario: &Scenario, topology: &Topology) -> Option<System> {
     let id = topology.find_service(&binding.name);
     let is_client = |component: &&Component| component.service == id;
@@ -172,7 +184,7 @@ fn service(binding: &ServiceBinding, scenario: &Scenario, topology: &Topology) -
     let any = Target::parse(&binding.name).expect("the name of a service is a target");
     let mut system = System::new(any, scenario);
     system.weight = service_weight(&system, scenario);
-    let client = lasting_components(scenario, topology).iter().find(is_client);
+    let client = stable_components(scenario, topology).iter().find(is_client);
     let worker = client.map(|client| Target::WorkerOf(client.name.to_string()));
     system.peers = vec![worker.unwrap_or(Target::Any(Role::Worker)), Target::Leader];
     for step in binding.connector().steps() {
@@ -189,7 +201,7 @@ fn service(binding: &ServiceBinding, scenario: &Scenario, topology: &Topology) -
         system.add_events(&[PreCommitted, Published]);
     }
     let holds_output = topology.sinks().any(|sink| is_client(&sink));
-    system.add_phases(if holds_output { Role::Receiver } else { Role::Broker }, scenario);
+    system.add_phases(if holds_output { Role::SinkSystem } else { Role::Broker }, scenario);
     Some(system)
 }
 
@@ -200,7 +212,7 @@ fn service_weight(system: &System, scenario: &Scenario) -> u64 {
         // With acking, the broker also holds the offsets.
         Role::Broker if scenario.recovery.uses_acking() => MIDDLE_WEIGHT,
         Role::Broker => LOW_WEIGHT,
-        Role::Receiver if scenario.cluster.is_kafka(Role::Receiver) => MIDDLE_WEIGHT,
+        Role::SinkSystem if scenario.cluster.is_kafka(Role::SinkSystem) => MIDDLE_WEIGHT,
         _ => HIGH_WEIGHT,
     }
 }

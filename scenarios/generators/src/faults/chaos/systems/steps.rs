@@ -1,6 +1,7 @@
-//! Draws the step of a protocol at which a fault strikes, and adds the failure that leads to it.
+//! Draws the protocol step at which a fault is injected, and adds the failure that leads to that
+//! step.
 //!
-//! A trigger has no ranges, so that several faults can wait for the same occurrence.
+//! The triggers contain no ranges, so that several faults can wait for the same occurrence.
 
 use stormglass_format::scenario::EventKind::{
     CheckpointAborted, FileRead, JobFailed, MessageSent, RaftMembershipChanged, RaftTransferBegan,
@@ -16,7 +17,7 @@ use stormglass_sim::units::{Between, Share};
 
 use super::SystemFaults;
 use super::actions::LONG;
-use super::discovery::{System, lasting_components};
+use super::discovery::{System, stable_components};
 use crate::faults::chaos::template::FaultTemplate;
 use crate::faults::chaos::trigger_points::Precondition::{
     CoordinatorLags, LeaderLost, Nothing, Transactions, WorkerLost,
@@ -25,7 +26,7 @@ use crate::faults::chaos::trigger_points::{Precondition, crash_for, precondition
 
 /// Weight of a step that few jobs have. Most steps have 1.
 const RARE_STEP_WEIGHT: u64 = 12;
-/// Weight of a step that a service takes without faults.
+/// Weight of a step that a service performs in a fault-free run.
 const SERVICE_STEP_WEIGHT: u64 = 5;
 /// Highest occurrence or checkpoint that a trigger waits for.
 const MAX_NUMBER: u64 = 3;
@@ -41,11 +42,11 @@ impl SystemFaults<'_> {
             self.draw_condition(&mut on, event);
         }
         let pause = |role| {
-            let action = ActionSpec::Pause { lasting: LONG };
+            let action = ActionSpec::Pause { duration: LONG };
             Some(FaultTemplate { action, target: Target::Any(role) })
         };
         let cause = match on.event {
-            // The worker is silent until it has been replaced.
+            // Pause the worker until it has been replaced.
             Observed(Suspected | Refused | ZombieExit) => pause(Role::Worker),
             Observed(CheckpointAborted | JobFailed) => pause(Role::Store),
             _ if on.during.contains(&Phase::Replay) => crash_for(WorkerLost),
@@ -62,7 +63,8 @@ impl SystemFaults<'_> {
         self.draw_trigger(system, |cause| cause == Some(Nothing))
     }
 
-    /// Draws a step that a system takes after it has crashed at `crash`.
+    /// Draws a step that a system performs while it recovers from a crash at `crash`. A service
+    /// recovers by reading its files, so its step is that read or one that follows it.
     pub(super) fn draw_recovery_step(
         &mut self,
         system: &System,
@@ -90,7 +92,7 @@ impl SystemFaults<'_> {
         after(earlier, EventTriggerSpec { reporter: Some(sender.clone()), ..on })
     }
 
-    /// Returns the failure that a step needs, or `None` if it follows an operation.
+    /// Returns the failure that must precede a step, or `None` if the step needs an operation.
     fn cause(&self, step: TriggerEvent) -> Option<Precondition> {
         match (step, precondition(step, self.scenario)) {
             (Observed(Stopped | RaftTransferBegan | RaftMembershipChanged), _) => None,
@@ -100,6 +102,7 @@ impl SystemFaults<'_> {
         }
     }
 
+    /// Draws a trigger among the steps whose `cause` satisfies `is_wanted`.
     fn draw_trigger(
         &mut self,
         system: &System,
@@ -116,7 +119,9 @@ impl SystemFaults<'_> {
             steps.push((weight, step));
         }
         let mut on = system.trigger(self.weighted(steps).expect("a system has such steps"));
-        let Between { min: mut since, max } = self.scenario.phases.storm;
+        // Start counting at a random whole percentage of the fault phase. A step that needs an
+        // operation counts from the beginning, because the operation may come early.
+        let Between { min: mut since, max } = self.scenario.phases.faults;
         if self.cause(on.event).is_some() {
             let percents = (max.0 - since.0) / Share::percent(1).0;
             since.0 += Share::percent(self.random.between(0, percents.into()) as u32).0;
@@ -128,9 +133,10 @@ impl SystemFaults<'_> {
         on
     }
 
-    /// Restricts the occurrences that some triggers count.
+    /// Sometimes adds one condition to a trigger, so that it counts only the occurrences in a
+    /// certain phase, generation, component or checkpoint, or waits for several tasks.
     fn draw_condition(&mut self, on: &mut EventTriggerSpec, event: EventKind) {
-        let components = lasting_components(self.scenario, self.topology).iter();
+        let components = stable_components(self.scenario, self.topology).iter();
         let stateful = Vec::from_iter(components.filter(|component| component.has_state()));
         let is_of_task = event.named().task && event.role() == Some(Role::Worker);
         let is_routine = self.cause(on.event) == Some(Nothing);
@@ -162,6 +168,7 @@ impl SystemFaults<'_> {
     }
 }
 
+/// Makes `on` start counting when `earlier` fires, instead of at a fixed time.
 fn after(earlier: &EventTriggerSpec, on: EventTriggerSpec) -> EventTriggerSpec {
     EventTriggerSpec { after: Some(Box::new(earlier.clone())), since: None, ..on }
 }

@@ -1,3 +1,5 @@
+//! Tests of the chaos generator `systems`.
+
 use stormglass_format::budget::check_budget;
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{EventKind, Role, Scenario, Target, TriggerEvent};
@@ -33,7 +35,7 @@ fn a_job_has_the_systems_that_it_uses_and_their_steps() {
     assert!(sink.peers.contains(&Target::WorkerOf("publish".to_string())));
 
     let changelog = systems(&["recovery=changelog"]);
-    assert_eq!(roles(&changelog), [Role::Broker, Role::Receiver, Role::Worker]);
+    assert_eq!(roles(&changelog), [Role::Broker, Role::SinkSystem, Role::Worker]);
     assert!(!changelog[2].steps.contains(&TriggerEvent::Observed(EventKind::Versioned)));
 }
 
@@ -43,7 +45,7 @@ fn faults_of_services_spare_workers_and_keep_the_budget() {
         let job = GeneratedJob::draw_among(seed, &|(dimension, name)| match dimension {
             "run" => name == "faults of services only",
             "job" => name == "topology",
-            "hard case of a service" => name == "none",
+            "edge case of a service" => name == "none",
             _ => true,
         });
         let scenario = job.scenario(&[""; 0]).unwrap();

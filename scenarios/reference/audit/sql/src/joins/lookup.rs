@@ -1,4 +1,8 @@
-//! The look-up join. Side 1 has the changes of the table.
+//! The specification of the look-up join. Side 1 is the table's changelog.
+//!
+//! The audit compares each step of a running operator with a `Model`, a plain reimplementation that
+//! tracks one key and records the expected output in `cx`. In `edge_cases!`, `new` is the arriving
+//! change and `new.kept` the model before it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -6,7 +10,7 @@ use std::sync::Arc;
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_cases;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::join::lookup::LookupJoin;
 
@@ -29,7 +33,7 @@ pub(crate) struct Lookup {
 struct CachedAnswer {
     key: Row,
     rows: Vec<Row>,
-    /// Milliseconds of the clock.
+    /// Processing time in milliseconds.
     written: i64,
     read: i64,
 }
@@ -83,6 +87,8 @@ impl Lookup {
         })
     }
 
+    /// Applies a change to the table. Without a primary key, the first changes are taken to be the
+    /// initial rows, which the table already contains.
     fn on_table_change(&mut self, join: &LookupJoin, kind: RowKind, row: &[Value]) -> Outcome {
         self.table_changes += 1;
         let is_initial = join.primary_key.is_empty() && self.table_changes <= join.initial.len();
@@ -92,6 +98,8 @@ impl Lookup {
         Arc::make_mut(self.table(join)).update(join, kind, row)
     }
 
+    /// Returns the rows for a key, from the cache if it has a valid entry, and otherwise from the
+    /// table.
     fn look_up(&mut self, join: &LookupJoin, key: Row, now: i64) -> Vec<Row> {
         let rows = self.table(join).by_lookup_key.get(&key).cloned().unwrap_or_default();
         let Some(limits) = join.cache else { return rows };
@@ -113,6 +121,8 @@ impl Lookup {
         answer.rows
     }
 
+    /// Returns the table rows to join with a left row. A retraction gets the same rows as the
+    /// insert that it undoes, if the join remembers answers.
     fn answer(
         &mut self,
         join: &LookupJoin,
@@ -141,7 +151,7 @@ impl Model for Lookup {
     type Settings = LookupJoin;
     const ORDER: OutputOrder = OutputOrder::Kinds;
 
-    hard_inputs! {
+    edge_cases! {
         "look-up join", new: Incoming<'_, Self>;
         "null" => new.side == 0 && new.row.contains(&Value::Null);
         "retraction" => new.side == 0 && new.retracts();
@@ -160,10 +170,10 @@ impl Model for Lookup {
         if input.side == 1 {
             return self.on_table_change(join, kind, row);
         }
-        for found in self.answer(join, kind, row, cx.clock_millis())? {
-            let both = concat(row, &found);
-            if satisfies(&both, join.on.as_ref(), cx.environment()?)? {
-                cx.emit(kind, both);
+        for table_row in self.answer(join, kind, row, cx.clock_millis())? {
+            let joined = concat(row, &table_row);
+            if satisfies(&joined, join.on.as_ref(), cx.environment()?)? {
+                cx.emit(kind, joined);
             }
         }
         if join.is_outer && cx.changes.is_empty() {

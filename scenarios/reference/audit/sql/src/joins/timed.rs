@@ -1,4 +1,8 @@
-//! Joins that forget rows as time passes.
+//! The specifications of window, interval and temporal joins, which discard rows as time passes.
+//!
+//! The audit compares each step of a running operator with a `Model`, a plain reimplementation that
+//! tracks one key and records the expected output in `cx`. In `edge_cases!`, `new` is the arriving
+//! change and `new.kept` the model before it. Side 0 is the left input, and side 1 the right one.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +10,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::{END, LateKind};
 use stormglass_api::value::Value;
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
@@ -29,7 +33,9 @@ impl Windowed {
     fn partners(&self, spec: &JoinSpec, side: usize, row: &[Value]) -> Outcome<Vec<&Row>> {
         let mut partners = Vec::new();
         for other in &self.rows[1 - side] {
-            partners.extend(are_partners(spec, side, row, other)?.then_some(other));
+            if are_partners(spec, side, row, other)? {
+                partners.push(other);
+            }
         }
         Ok(partners)
     }
@@ -63,7 +69,7 @@ impl Model for Windowed {
     type Settings = WindowJoin;
     const ORDER: OutputOrder = OutputOrder::Kinds;
 
-    hard_inputs! {
+    edge_cases! {
         "window join", new: Incoming<'_, Self>;
         "null keys on both sides" => new.has_null_key() && !new.kept.rows[1 - new.side].is_empty();
         "null value" => new.has_null_value();
@@ -118,18 +124,19 @@ pub(crate) struct Interval {
 struct IntervalRow {
     row: Row,
     time: i64,
-    /// The latest time of a partner.
+    /// The latest time that a matching row of the other side can have.
     reach: i64,
     has_partner: bool,
 }
 
-/// Returns the latest time that no further row should have.
+/// Returns the latest time that has passed: the watermark, or the previous millisecond in
+/// processing time.
 fn passed_time(join: &IntervalJoin, cx: &Expectation<'_>) -> i64 {
     if join.times.is_some() { cx.watermark } else { cx.clock_millis() - 1 }
 }
 
 impl IntervalRow {
-    /// A late row counts as dropped if it can be in no result.
+    /// Reports the row if it is late. It counts as dropped if it cannot appear in any result.
     fn report_if_late(&self, join: &IntervalJoin, side: usize, cx: &mut Expectation<'_>) {
         let passed = passed_time(join, cx);
         if self.time <= passed {
@@ -139,6 +146,7 @@ impl IntervalRow {
         }
     }
 
+    /// Discards the row. An outer join first emits it padded with nulls if it never matched.
     fn retire(self, join: &IntervalJoin, side: usize, cx: &mut Expectation<'_>) {
         if join.join_type.keeps(side) && !self.has_partner {
             cx.emit(RowKind::Insert, padded(&join.spec, side, &self.row));
@@ -163,7 +171,7 @@ impl Incoming<'_, Interval> {
         self.row[self.settings.times?[self.side]].as_int()
     }
 
-    /// Whether a row of the other side is this much later.
+    /// Whether the other side has a row exactly `distance` milliseconds after this one.
     fn meets_at(&self, distance: i64) -> bool {
         let time = self.time().map(|time| time + distance);
         self.kept.rows[1 - self.side].iter().any(|other| Some(other.time) == time)
@@ -174,7 +182,7 @@ impl Model for Interval {
     type Settings = IntervalJoin;
     const ORDER: OutputOrder = OutputOrder::Kinds;
 
-    hard_inputs! {
+    edge_cases! {
         "interval join", new: Incoming<'_, Self>;
         "null keys on both sides" => new.has_null_key() && !new.kept.rows[1 - new.side].is_empty();
         "null value" => new.has_null_value();
@@ -258,6 +266,7 @@ pub(crate) struct Temporal {
     due: Option<i64>,
 }
 
+/// A left change that waits until the watermark reaches its time.
 #[derive(Clone, Debug)]
 struct Probe {
     time: i64,
@@ -277,7 +286,7 @@ impl Incoming<'_, Temporal> {
 impl Model for Temporal {
     type Settings = TemporalJoin;
 
-    hard_inputs! {
+    edge_cases! {
         "temporal join", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "time behind the watermark" => new.is_behind_watermark(new.time());
@@ -324,6 +333,7 @@ impl Model for Temporal {
                 _ => {}
             }
         }
+        // Drop the versions before the one that is valid at the watermark.
         if let Some((&valid_since, _)) = self.versions.range(..=watermark).next_back() {
             self.versions = self.versions.split_off(&valid_since);
         }

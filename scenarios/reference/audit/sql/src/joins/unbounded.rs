@@ -1,11 +1,15 @@
-//! Joins that keep all rows of both sides.
+//! The specifications of regular and semi joins, which keep all rows of both sides.
+//!
+//! The audit compares each step of a running operator with a `Model`, a plain reimplementation that
+//! tracks one key and records the expected output in `cx`. In `edge_cases!`, `new` is the arriving
+//! change and `new.kept` the model before it. A *partner* is a matching row of the other side.
 
 use std::collections::BTreeMap;
 
 use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::Rule;
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::join::{JoinSide, JoinSpec, JoinType, RegularJoin, SemiJoin};
@@ -14,6 +18,7 @@ use super::{are_partners, joined, padded};
 use crate::changes::{Row, identity, project, weight};
 use crate::model::{Expectation, Incoming, Model, OutputOrder};
 
+/// A row in the state of one side, with its number of copies.
 #[derive(Clone, Debug)]
 struct Stored {
     row: Row,
@@ -28,6 +33,7 @@ impl Stored {
     /// Counts a change of a partner. Returns whether that is the first to come or the last to go.
     fn count_partner(&mut self, side: &JoinSide, kind: RowKind, clock: i64) -> bool {
         let flips = self.partners == i64::from(!kind.adds());
+        // The count can fall below zero only under a time to live.
         self.partners = (self.partners + weight(kind)).max(side.ttl().map_or(0, |_| i64::MIN));
         self.written = clock;
         flips
@@ -80,7 +86,8 @@ impl Tables {
         Ok(partners)
     }
 
-    /// Applies a change, whose row has this number of partners, to its own side.
+    /// Applies a change to the stored rows of its own side. `partners` is the number of rows that
+    /// match it.
     fn store(
         &mut self,
         sides: &[JoinSide; 2],
@@ -91,18 +98,23 @@ impl Tables {
         let (table, upsert_key) = (&mut self.0[input.side], sides[input.side].row_key.as_deref());
         let (key, written) = (identity(input.row, upsert_key), cx.clock);
         let (side, partners) = (&sides[input.side], partners as i64);
-        if side.has_twins() {
-            let is_twin = |stored: &&mut Stored| side.is_twin(&stored.row, input.row);
+        // Rows that differ only in unread columns are one entry in Flink. Such duplicates share
+        // their write time and partner count, and a retraction of an unknown row removes one of its
+        // duplicates.
+        if side.has_duplicates() {
+            let is_duplicate = |stored: &&mut Stored| side.is_duplicate(&stored.row, input.row);
             if !input.change.adds()
                 && !table.contains_key(&key)
-                && let Some(row) = table.values_mut().find(is_twin).map(|twin| twin.row.clone())
+                && let Some(row) =
+                    table.values_mut().find(is_duplicate).map(|duplicate| duplicate.row.clone())
             {
                 cx.report(Rule::UnknownRetraction, input.side);
                 return self.store(sides, InputChange { row: &row, ..input }, 0, cx);
             }
-            for twin in table.values_mut().filter(is_twin) {
-                twin.written = written;
-                twin.partners = if input.change.adds() { partners } else { twin.partners };
+            for duplicate in table.values_mut().filter(is_duplicate) {
+                duplicate.written = written;
+                duplicate.partners =
+                    if input.change.adds() { partners } else { duplicate.partners };
             }
         }
         let old = table.remove(&key);
@@ -143,7 +155,7 @@ impl Model for Regular {
     type Settings = RegularJoin;
     const ORDER: OutputOrder = OutputOrder::Kinds;
 
-    hard_inputs! {
+    edge_cases! {
         "join", new: Incoming<'_, Self>;
         "null keys on both sides" => new.has_null_key() && new.kept.0.count(1 - new.side) > 0;
         "null value" => new.has_null_value();
@@ -170,6 +182,7 @@ impl Model for Regular {
         if adds && version.is_some() && !join.takes_upserts {
             cx.report(Rule::KeyConflict, input.side);
         }
+        // An upsert input deletes by key, so the stored row is the one to retract.
         let deletes_by_key = join.takes_upserts && !adds;
         let input = match &version {
             Some(row) if deletes_by_key => InputChange { row, ..input },
@@ -186,6 +199,7 @@ impl Model for Regular {
             cx.emit(kind, padded(&join.spec, input.side, input.row));
         }
         for partner in &mut partners {
+            // A new version of a stored row is not counted again as a partner.
             let is_counted = adds
                 && version.is_some()
                 && partner.partners > 0
@@ -193,6 +207,8 @@ impl Model for Regular {
             if has_outer_partners {
                 partner.written = cx.clock;
             }
+            // An outer row loses its null padding with its first partner, and regains it when the
+            // last one goes.
             let flips = has_outer_partners
                 && !is_counted
                 && partner.count_partner(other, input.change, cx.clock);
@@ -222,7 +238,7 @@ impl Model for Semi {
     type Settings = SemiJoin;
     const ORDER: OutputOrder = OutputOrder::Kinds;
 
-    hard_inputs! {
+    edge_cases! {
         "semi join", new: Incoming<'_, Self>;
         "null keys on both sides" => new.has_null_key() && new.kept.0.count(1 - new.side) > 0;
         "null value" => new.has_null_value();

@@ -1,7 +1,11 @@
-//! The indexes of the rows of a ranking.
+//! The indexes over the rows of a top-N specification.
 //!
-//! One key can have all rows of a job, and is cloned for each checkpoint. So a large index keeps a
-//! journal. A clone shares that, and builds its own index only if it is ever used.
+//! One key can hold all rows of a job, and is cloned for each checkpoint. A large index therefore
+//! keeps a journal of its edits. A clone shares the journal, and builds its own index only if it is
+//! ever used.
+//!
+//! There are two indexes: the *others*, which are the rows ranked after the first N, and the
+//! *copies*, which group rows by identity so that an update or a retraction finds its row.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeSet, VecDeque};
@@ -69,7 +73,8 @@ struct Copies {
 struct Index {
     /// The rows beyond the first N, if one of them can move up without a change of its own.
     others: BTreeSet<Arc<Ranked>>,
-    /// These and the first N. Empty if there are only inserts, or if the rows are scanned.
+    /// All rows, including the first N, by identity. Empty if there are only inserts, or if the
+    /// rows are scanned.
     copies: HashTable<Copies>,
 }
 
@@ -165,7 +170,7 @@ impl StoredRows {
         &self.index().others
     }
 
-    /// Returns the best row that has this hash of its identity and `matches`.
+    /// Returns the highest-ranked row with this identity hash for which `matches` holds.
     pub(super) fn best_copy(
         &self,
         identity: u64,
@@ -175,6 +180,8 @@ impl StoredRows {
         std::iter::once(&copies.best).chain(&copies.rest).find(|copy| matches(&copy.row))
     }
 
+    /// Applies an edit and appends it to the journal. Starts a new journal if the old one is too
+    /// long, and keeps none for a small index.
     pub(super) fn edit(&mut self, edit: Edit, row: &Arc<Ranked>) {
         self.index.apply(edit, row);
         let other_count = self.others().len();

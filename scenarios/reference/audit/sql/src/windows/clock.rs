@@ -1,4 +1,9 @@
-//! Aggregates over windows in processing time.
+//! The specification of aggregates over processing-time windows.
+//!
+//! The audit compares each step of a running operator with a `Model`, a plain reimplementation that
+//! tracks one key and records the expected output in `cx`. In `edge_cases!`, `new` is the arriving
+//! change and `new.kept` the model before it. Changes are only stored, in *runs* that share their
+//! windows, and are aggregated when a window closes.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,7 +13,7 @@ use stormglass_api::component::Outcome;
 use stormglass_api::operators::changes::RowKind;
 use stormglass_api::time::BEGINNING;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::Due;
 use stormglass_sql_functions::datetime::zone::window_deadline;
 use stormglass_sql_operators::bolt::InputChange;
@@ -67,6 +72,7 @@ fn have_same_windows(shape: WindowAssigner, a: i64, b: i64) -> bool {
 }
 
 impl Run {
+    /// Returns the run's windows that close after `time`, earliest first.
     fn open_after(&self, time: i64) -> impl Iterator<Item = &ClockWindow> + Clone {
         let open = &self.windows[self.windows.partition_point(|window| window.closes <= time)..];
         open.iter().filter(|window| window.bounds.end > self.start)
@@ -76,13 +82,15 @@ impl Run {
         self.open_after(time).next().map(|window| window.closes)
     }
 
-    /// Whether its list has all cumulating windows of a local time.
+    /// Whether `windows` includes all cumulating windows of a local time, so that a new run can
+    /// share the list.
     fn covers(&self, time: i64) -> bool {
         self.start <= time && self.windows.last().is_some_and(|last| time < last.bounds.end)
     }
 }
 
 impl Arrivals {
+    /// Drops the runs whose windows have all closed by `time`, and finds the next closing time.
     fn schedule_after(&mut self, time: i64) {
         self.runs.retain(|run| run.closing_after(time).is_some());
         self.next_closing = self.runs.iter().filter_map(|run| run.closing_after(time)).min();
@@ -145,7 +153,7 @@ impl Arrivals {
 impl Model for Arrivals {
     type Settings = ClockAggregate;
 
-    hard_inputs! {
+    edge_cases! {
         "window in processing time", new: Incoming<'_, Self>;
         "row for an open session" =>
             matches!(new.settings.shape, ClockShape::Sessions(_)) && !new.kept.is_empty();

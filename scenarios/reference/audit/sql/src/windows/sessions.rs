@@ -1,11 +1,14 @@
-//! Session windows in event time.
+//! The specification of event-time session windows.
+//!
+//! A `Model` holds the inputs of one key and predicts the operator's output, which it writes to the
+//! `Expectation`. `Incoming` is an arriving change, with the model before it in `kept`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::component::Outcome;
 use stormglass_api::time::LateKind;
 use stormglass_api::value::Value;
-use stormglass_audit::hard_inputs;
+use stormglass_audit::edge_cases;
 use stormglass_audit::specification::{Due, Rule};
 use stormglass_sql_operators::bolt::InputChange;
 use stormglass_sql_operators::window::sessions::SessionWindows;
@@ -35,7 +38,7 @@ impl Model for OpenSessions {
     type Settings = SessionWindows;
     const ORDER: OutputOrder = OutputOrder::PerRow;
 
-    hard_inputs! {
+    edge_cases! {
         "session window", new: Incoming<'_, Self>;
         "null key" => new.has_null_key();
         "retraction" => new.retracts();
@@ -61,6 +64,8 @@ impl Model for OpenSessions {
         if time - 1 <= cx.watermark {
             cx.report(Rule::LateRow, 0);
         }
+        // Without a later row within the gap, this row ends its session. It is dropped if that
+        // session would already be closed.
         let has_successor = self.changes.range(time + 1..=time + sessions.gap).next().is_some();
         if !has_successor {
             if time + sessions.gap - 1 <= cx.watermark {
@@ -69,6 +74,7 @@ impl Model for OpenSessions {
             }
             self.last_times.insert(time);
         }
+        // An earlier row within the gap no longer ends its session.
         if let Some((predecessor, _)) = self.changes.range(time - sessions.gap..time).next_back() {
             self.last_times.remove(predecessor);
         }

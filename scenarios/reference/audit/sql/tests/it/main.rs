@@ -1,5 +1,5 @@
-//! Operators and specifications agree on hostile inputs: ties, nulls, late rows, retractions
-//! without a row, a clock that jumps back, restarts, and a change to summer time.
+//! Tests that operators and specifications agree on adversarial inputs: ties, nulls, late rows,
+//! unmatched retractions, a clock that jumps back, restarts, and a change to daylight saving time.
 #![expect(clippy::disallowed_methods, reason = "reads its options and source files")]
 
 use std::any::Any;
@@ -12,9 +12,9 @@ use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::Topology;
 use stormglass_audit::auditor::SharedAuditor;
-use stormglass_audit::hard_input::HardInput;
+use stormglass_audit::edge_case::EdgeCase;
 use stormglass_audit::specification::{Mismatch, Rule, Specification};
-use stormglass_audit_sql::{declared_hard_inputs, specification};
+use stormglass_audit_sql::{declared_edge_cases, specification};
 use stormglass_flink_rules::options::FlinkOptions;
 use stormglass_sql_functions::dice::Dice;
 use stormglass_sql_operators::definition::{BoltDefinition, SqlOperator};
@@ -23,7 +23,7 @@ use stormglass_sql_operators::over::{Frame, OverTime};
 use stormglass_sql_plan::Script;
 
 const MINUTE: i64 = 60_000;
-/// An hour before the clocks of Berlin skip one.
+/// One hour before daylight saving time begins in Berlin.
 const START: i64 = 1_774_742_400_000;
 const TTL: &str = "SET 'table.exec.state.ttl' = '12 min';";
 const MINI_BATCH: &str = "SET 'table.exec.mini-batch.enabled' = 'true';
@@ -81,7 +81,7 @@ impl Input {
 fn audit(topology: &Topology, mut input: Input) -> Result<BTreeSet<Rule>, String> {
     let mut harness = TopologyHarness::new(topology);
     let auditor = SharedAuditor::attach(&mut harness, specification);
-    auditor.get().count_hard_inputs();
+    auditor.get().count_edge_cases();
     let tables = Vec::from_iter(topology.spouts().map(|spout| spout.name.as_str()));
     for now in (0..90).map(|minute| START + minute * MINUTE) {
         let table = tables[input.dice.below(tables.len() as u64) as usize];
@@ -154,18 +154,18 @@ fn a_mini_batch_after_the_final_watermark_reaches_the_sink() {
 }
 
 #[test]
-fn a_hard_input_counts_only_where_it_arrives() {
-    let null_key = HardInput { operator: "aggregation", input: "null key" };
-    assert!(declared_hard_inputs().contains(&null_key));
+fn an_edge_case_counts_only_where_it_arrives() {
+    let null_key = EdgeCase { operator: "aggregation", input: "null key" };
+    assert!(declared_edge_cases().contains(&null_key));
     for (filter, arrivals) in [("", Some(2)), ("WHERE k > 0", None)] {
         let topology = plan(&format!("SELECT k, COUNT(*) FROM t {filter} GROUP BY k"));
         let mut harness = TopologyHarness::new(&topology);
         let auditor = SharedAuditor::attach(&mut harness, specification);
-        auditor.get().count_hard_inputs();
+        auditor.get().count_edge_cases();
         for key in ["null", "1", "null"] {
             harness.record("t", &format!(r#"{{"id":1,"k":{key},"ms":0}}"#)).unwrap();
         }
-        let counts = auditor.get().hard_inputs();
+        let counts = auditor.get().edge_cases();
         assert_eq!(counts.get(&null_key).copied(), arrivals, "{filter}");
     }
 }

@@ -1,7 +1,11 @@
-//! The ways in which a partial match can continue with an event, read off the list of stages.
+//! Computes the ways in which an event can extend a partial match, directly from the list of
+//! stages.
 //!
 //! Rules that are marked "Flink" do not follow from the description of an option. They are side
 //! effects of the automaton that Flink's `NFACompiler` builds.
+//!
+//! A *stage* is one element of a pattern, such as `next("b").times(2)`. A *goal* is the stage that
+//! a partial match is trying to fill, and a *negation* is a `not_followed_by` stage.
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -75,6 +79,7 @@ fn negations_before(stages: &[PatternStage], stage: usize) -> impl Iterator<Item
     mandatory.take_while(|index| stages[*index].contiguity == Contiguity::NotFollowedBy)
 }
 
+/// Whether a stage is optional and follows a negation.
 fn ends_negation(stages: &[PatternStage], stage: usize) -> bool {
     stages[stage].optional && negations_before(stages, stage).next().is_some()
 }
@@ -101,8 +106,9 @@ pub(super) struct Offer<'a> {
 }
 
 impl Offer<'_> {
+    /// Returns all partial and complete matches that result from taking or skipping the event.
     pub(super) fn continuations(&self) -> Continuations {
-        let (mut found, mut is_forbidden) = (Continuations::default(), false);
+        let (mut continuations, mut is_forbidden) = (Continuations::default(), false);
         for goal in self.reachable(self.partial.goal) {
             let Some(stage) = self.pattern.stages.get(goal.stage) else { break };
             match stage.contiguity {
@@ -110,22 +116,22 @@ impl Offer<'_> {
                     is_forbidden = true
                 }
                 Contiguity::NotNext if goal.stage + 1 == self.pattern.stages.len() => {
-                    found.complete.push(self.partial.clone());
+                    continuations.complete.push(self.partial.clone());
                 }
                 Contiguity::NotNext => {}
-                Contiguity::NotFollowedBy => found.partial.push(self.waiting_for(goal)),
+                Contiguity::NotFollowedBy => continuations.partial.push(self.waiting_for(goal)),
                 _ => {
                     is_forbidden |= self.is_forbidden(goal);
-                    self.take(goal, &mut found);
-                    found.partial.extend(self.skip(goal));
+                    self.take(goal, &mut continuations);
+                    continuations.partial.extend(self.skip(goal));
                 }
             }
         }
         // Flink: a forbidden event can still complete a match.
         if is_forbidden {
-            found.partial.clear();
+            continuations.partial.clear();
         }
-        found
+        continuations
     }
 
     /// A condition that fails stops the bolt, so there is no step to audit.
@@ -156,6 +162,7 @@ impl Offer<'_> {
         })
     }
 
+    /// Whether the match may move past the stage of `goal` without taking another event.
     fn can_leave(&self, goal: Goal) -> bool {
         let stages = &self.pattern.stages;
         stages.get(goal.stage).is_some_and(|stage| match stage.contiguity {
@@ -165,6 +172,8 @@ impl Offer<'_> {
         })
     }
 
+    /// Returns the goal that follows `left`. Negations are passed over unless they end the pattern,
+    /// because `is_forbidden` checks them.
     fn goal_after(&self, left: Goal) -> Goal {
         let (stages, stage) = (&self.pattern.stages, &self.pattern.stages[left.stage]);
         let mut next = left.stage + 1;
@@ -198,7 +207,8 @@ impl Offer<'_> {
         }
     }
 
-    fn take(&self, goal: Goal, found: &mut Continuations) {
+    /// Adds the matches that result from taking the event for `goal`, if it fits.
+    fn take(&self, goal: Goal, continuations: &mut Continuations) {
         if self.ends_loop(goal.stage) || !self.fits(goal.stage) {
             return;
         }
@@ -208,10 +218,10 @@ impl Offer<'_> {
         longer.taken.push(Taken { stage: goal.stage, event: Arc::clone(self.event) });
         // Flink: the event that was just taken decides whether the other stages can be left out.
         if self.reachable(longer.goal).any(|goal| self.is_end(goal)) {
-            found.complete.push(longer.clone());
+            continuations.complete.push(longer.clone());
         }
         if !self.is_end(longer.goal) {
-            found.partial.push(longer);
+            continuations.partial.push(longer);
         }
     }
 

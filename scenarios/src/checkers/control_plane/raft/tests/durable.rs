@@ -24,7 +24,7 @@ fn a_quorum_has_it_durable() {
     history.syncs(0, 3);
     let mut early = history.clone();
     early.commits(0, 3, 1);
-    early.breaks(Invariant::DurableQuorum, 0, without_quorum(3, &[0], 3));
+    early.violates(Invariant::DurableQuorum, 0, without_quorum(3, &[0], 3));
     history.syncs(1, 3);
     history.commits(0, 3, 1);
     history.holds();
@@ -43,7 +43,7 @@ fn a_leader_may_be_the_one_without_it() {
     alone.elects(0, 1, &[]);
     alone.appends(0, 1, 1);
     alone.commits(0, 1, 1);
-    alone.breaks(Invariant::DurableQuorum, 0, without_quorum(1, &[], 1));
+    alone.violates(Invariant::DurableQuorum, 0, without_quorum(1, &[], 1));
 }
 
 /// Neither a different entry at the same index nor a truncated entry counts for the quorum.
@@ -55,12 +55,12 @@ fn another_entry_does_not_count() {
     history.elects(1, 2, &[2]);
     history.replicates(1, 2, &[1]);
     history.commits(1, 1, 2);
-    history.breaks(Invariant::DurableQuorum, 1, without_quorum(1, &[1], 3));
+    history.violates(Invariant::DurableQuorum, 1, without_quorum(1, &[1], 3));
     let mut cut = two_committed();
     cut.replicates(3, 1, &[0, 1]);
     cut.truncates(1, 3);
     cut.commits(0, 3, 1);
-    cut.breaks(Invariant::DurableQuorum, 0, without_quorum(3, &[0], 3));
+    cut.violates(Invariant::DurableQuorum, 0, without_quorum(3, &[0], 3));
 }
 
 /// Exactly the entries that survive a restart are durable.
@@ -117,8 +117,8 @@ fn the_quorum_is_that_of_the_log() {
     };
     grown(false, &[1, 3]).holds();
     grown(true, &[1, 3]).holds();
-    grown(false, &[1]).breaks(Invariant::DurableQuorum, 0, without_quorum(2, &[0, 1], 5));
-    grown(true, &[1]).breaks(Invariant::DurableQuorum, 0, without_quorum(2, &[0, 1], 5));
+    grown(false, &[1]).violates(Invariant::DurableQuorum, 0, without_quorum(2, &[0, 1], 5));
+    grown(true, &[1]).violates(Invariant::DurableQuorum, 0, without_quorum(2, &[0, 1], 5));
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn one_change_at_a_time() {
         history
     };
     change(true).holds();
-    change(false).breaks(
+    change(false).violates(
         Invariant::OneChange,
         0,
         F::OverlappingChange { index: Index(4), pending: Index(3) },
@@ -160,7 +160,7 @@ fn no_change_before_the_first_commit_of_a_term() {
         history
     };
     change(true).holds();
-    change(false).breaks(
+    change(false).violates(
         Invariant::OneChange,
         1,
         F::EarlyChange { index: Index(4), term: Term(2) },

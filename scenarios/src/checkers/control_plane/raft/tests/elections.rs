@@ -17,10 +17,10 @@ fn two_leaders_in_a_term() {
     let mut history = RaftHistory::new(5);
     history.elects(0, 1, &[1, 2]);
     history.elects(3, 1, &[4, 2]);
-    let broken = history.violations();
+    let violated = history.violations();
     let node = |r| NodeId::new(r, 1);
     let two = F::TwoLeaders { term: Term(1), rival: node(0) }.for_replica(node(3));
-    assert!(broken.contains(&(Invariant::ElectionSafety, two)), "{broken:?}");
+    assert!(violated.contains(&(Invariant::ElectionSafety, two)), "{violated:?}");
     let mut history = RaftHistory::new(5);
     history.elects(0, 1, &[1, 2]);
     history.elects(3, 2, &[4, 2]);
@@ -31,7 +31,7 @@ fn two_leaders_in_a_term() {
 fn a_quorum_is_more_than_half() {
     let mut history = RaftHistory::new(4);
     history.elects(0, 1, &[1]);
-    history.breaks(
+    history.violates(
         Invariant::ElectionSafety,
         0,
         F::ElectedWithoutQuorum { term: Term(1), votes: 2, voters: 4 },
@@ -62,7 +62,7 @@ fn a_membership_counts_from_the_log_on() {
         history
     };
     grown(&[1, 3]).holds();
-    grown(&[1]).breaks(
+    grown(&[1]).violates(
         Invariant::ElectionSafety,
         0,
         F::ElectedWithoutQuorum { term: Term(2), votes: 2, voters: 5 },
@@ -81,7 +81,7 @@ fn two_votes_in_one_incarnation() {
     let mut history = RaftHistory::new(3);
     history.votes(2, 1, 0);
     history.votes(2, 1, 1);
-    history.breaks(Invariant::OneVote, 2, voted_twice(1, 0, 1, false));
+    history.violates(Invariant::OneVote, 2, voted_twice(1, 0, 1, false));
     let mut history = RaftHistory::new(3);
     history.votes(2, 1, 0);
     history.votes(2, 1, 0);
@@ -91,7 +91,7 @@ fn two_votes_in_one_incarnation() {
     let mut history = RaftHistory::new(3);
     history.votes(2, 1, 2);
     history.votes(2, 1, 1);
-    history.breaks(Invariant::OneVote, 2, voted_twice(1, 2, 1, false));
+    history.violates(Invariant::OneVote, 2, voted_twice(1, 2, 1, false));
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn a_vote_for_the_past() {
     let mut history = RaftHistory::new(3);
     history.restarts(2, 4, 0);
     history.votes(2, 3, 0);
-    history.breaks(
+    history.violates(
         Invariant::OneVote,
         2,
         F::VotedInOldTerm { vote: ReplicaId(0), term: Term(3), newest: Term(4) },
@@ -125,7 +125,7 @@ fn a_vote_that_was_counted_was_sent() {
     history.restarts(2, 0, 0);
     history.votes(2, 1, 1);
     history.wins(0, 1);
-    history.breaks(Invariant::OneVote, 2, voted_twice(1, 0, 1, true));
+    history.violates(Invariant::OneVote, 2, voted_twice(1, 0, 1, true));
     // With a third vote, the leader does not need it.
     let mut history = RaftHistory::new(3);
     history.votes(0, 1, 0);
@@ -151,14 +151,14 @@ fn a_vote_before_a_durable_entry_was_sent() {
     history.syncs(2, 1);
     history.restarts(2, 1, 1);
     history.votes(2, 1, 1);
-    history.breaks(Invariant::OneVote, 2, voted_twice(1, 0, 1, true));
+    history.violates(Invariant::OneVote, 2, voted_twice(1, 0, 1, true));
 }
 
 #[test]
 fn a_leader_lacks_what_was_committed() {
     let mut history = two_committed();
     history.elects(2, 2, &[1]);
-    history.breaks(
+    history.violates(
         Invariant::LeaderCompleteness,
         2,
         F::LeaderLacksEntry { term: Term(2), entry: entry(2, 1), committed_in: Term(1) },
@@ -179,7 +179,7 @@ fn a_commit_that_is_reported_late_counts_too() {
     good.holds();
     history.elects(2, 2, &[1]);
     history.commits(0, 3, 1);
-    history.breaks(
+    history.violates(
         Invariant::LeaderCompleteness,
         2,
         F::LeaderLacksEntry { term: Term(2), entry: entry(2, 1), committed_in: Term(1) },
@@ -205,7 +205,7 @@ fn the_term_of_the_commit_counts() {
     good.holds();
     history.commits(0, 1, 3);
     history.elects(1, 4, &[2]);
-    history.breaks(
+    history.violates(
         Invariant::LeaderCompleteness,
         1,
         F::LeaderLacksEntry { term: Term(4), entry: entry(1, 1), committed_in: Term(3) },
@@ -220,7 +220,7 @@ fn a_vote_that_was_sent_is_not_forgotten() {
     history.elects(0, 5, &[1]);
     let (mut safe, mut spare) = (history.clone(), history.clone());
     history.restarts(1, 4, 0);
-    history.breaks(
+    history.violates(
         Invariant::OneVote,
         1,
         F::VoteForgotten { found: Term(4), vote: ReplicaId(0), term: Term(5) },

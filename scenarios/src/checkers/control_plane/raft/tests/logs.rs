@@ -11,7 +11,7 @@ use crate::checkers::control_plane::raft::log::{PossibleLogs, TermLog};
 fn other_contents_at_the_same_place_and_term() {
     let mut history = two_committed();
     history.appends_other(2, 2, 1, 99);
-    history.breaks(Invariant::LogMatching, 2, F::EntriesDiffer { entry: entry(2, 1) });
+    history.violates(Invariant::LogMatching, 2, F::EntriesDiffer { entry: entry(2, 1) });
     let mut history = two_committed();
     history.appends(2, 2, 1);
     history.holds();
@@ -30,7 +30,7 @@ fn the_same_entry_behind_another_log() {
     let good = history.clone();
     // r1 appends entry 2 without checking its entry 1.
     history.appends(1, 2, 3);
-    history.breaks(Invariant::LogMatching, 1, F::HistoriesDiffer { entry: entry(2, 3) });
+    history.violates(Invariant::LogMatching, 1, F::HistoriesDiffer { entry: entry(2, 3) });
     let mut history = good;
     history.truncates(1, 1);
     history.appends(1, 1, 1);
@@ -42,14 +42,14 @@ fn the_same_entry_behind_another_log() {
 fn gaps_repetitions_and_older_terms() {
     let mut history = two_committed();
     history.appends(2, 3, 1);
-    history.breaks(
+    history.violates(
         Invariant::LogMatching,
         2,
         F::AppendedWithGap { entry: entry(3, 1), last: Index(1) },
     );
     let mut history = two_committed();
     history.appends(1, 2, 1);
-    history.breaks(
+    history.violates(
         Invariant::LogMatching,
         1,
         F::AppendedWithGap { entry: entry(2, 1), last: Index(2) },
@@ -58,7 +58,7 @@ fn gaps_repetitions_and_older_terms() {
     history.elects(1, 2, &[2]);
     history.appends(1, 3, 2);
     history.appends(1, 4, 1);
-    history.breaks(
+    history.violates(
         Invariant::LogMatching,
         1,
         F::AppendedOldTerm { entry: entry(4, 1), newer: Term(2) },
@@ -69,7 +69,7 @@ fn gaps_repetitions_and_older_terms() {
 fn a_log_that_grew_while_it_was_down() {
     let mut history = two_committed();
     history.restarts(2, 1, 2);
-    history.breaks(
+    history.violates(
         Invariant::LogMatching,
         2,
         F::LogTruncated { found: Index(2), expected: Index(1) },
@@ -87,7 +87,7 @@ fn an_acknowledged_entry_is_lost() {
     history.restarts(1, 1, 1);
     history.holds();
     history.elects(1, 2, &[2]);
-    history.breaks(
+    history.violates(
         Invariant::LeaderCompleteness,
         1,
         F::LeaderLacksEntry { term: Term(2), entry: entry(2, 1), committed_in: Term(1) },
@@ -122,7 +122,7 @@ fn a_crash_may_undo_a_truncation() {
     history.holds();
     // Only the new log is still possible.
     history.appends(0, 5, 1);
-    history.breaks(
+    history.violates(
         Invariant::LogMatching,
         0,
         F::AppendedOldTerm { entry: entry(5, 1), newer: Term(2) },
@@ -140,7 +140,7 @@ fn once_durable_the_old_log_is_gone() {
     history.appends(0, 3, 2);
     history.syncs(0, 3);
     history.restarts(0, 2, 4);
-    history.breaks(
+    history.violates(
         Invariant::LogMatching,
         0,
         F::LogTruncated { found: Index(4), expected: Index(3) },

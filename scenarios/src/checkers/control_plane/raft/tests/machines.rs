@@ -16,7 +16,7 @@ fn another_entry_is_applied() {
     let applied = |print| O::Applied { index: Index(2), term: Term(1), print };
     let mut bad = history.clone();
     bad.events.push((2, applied(22)));
-    bad.breaks(INVARIANT, 2, F::AppliedAltered { entry: entry(2, 1) });
+    bad.violates(INVARIANT, 2, F::AppliedAltered { entry: entry(2, 1) });
     history.events.push((2, applied(21)));
     history.holds();
 }
@@ -25,7 +25,7 @@ fn another_entry_is_applied() {
 fn an_entry_of_another_term_is_applied() {
     let mut history = two_committed();
     history.applies(2, 2, 2);
-    history.breaks(INVARIANT, 2, F::AppliedOther { entry: entry(2, 2), expected: Term(1) });
+    history.violates(INVARIANT, 2, F::AppliedOther { entry: entry(2, 2), expected: Term(1) });
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn an_entry_is_applied_that_is_not_committed() {
     let mut history = two_committed();
     history.replicates(3, 1, &[0, 1]);
     history.applies(1, 3, 1);
-    history.breaks(INVARIANT, 1, F::AppliedUncommitted { entry: entry(3, 1) });
+    history.violates(INVARIANT, 1, F::AppliedUncommitted { entry: entry(3, 1) });
 }
 
 #[test]
@@ -43,10 +43,14 @@ fn a_gap_and_a_repetition() {
     history.commits(0, 3, 1);
     let mut again = history.clone();
     again.applies(0, 2, 1);
-    again.breaks(INVARIANT, 0, F::AppliedOutOfOrder { entry: entry(2, 1), after: Some(Index(2)) });
+    again.violates(
+        INVARIANT,
+        0,
+        F::AppliedOutOfOrder { entry: entry(2, 1), after: Some(Index(2)) },
+    );
     let mut gap = history.clone();
     gap.applies(2, 3, 1);
-    gap.breaks(INVARIANT, 2, F::AppliedOutOfOrder { entry: entry(3, 1), after: Some(Index(1)) });
+    gap.violates(INVARIANT, 2, F::AppliedOutOfOrder { entry: entry(3, 1), after: Some(Index(1)) });
     history.applies(0, 3, 1);
     history.holds();
 }
@@ -57,7 +61,7 @@ fn applying_starts_at_the_beginning_or_after_a_snapshot() {
     let mut bare = history.clone();
     bare.restarts(0, 1, 2);
     bare.applies(0, 2, 1);
-    bare.breaks(INVARIANT, 0, F::AppliedOutOfOrder { entry: entry(2, 1), after: None });
+    bare.violates(INVARIANT, 0, F::AppliedOutOfOrder { entry: entry(2, 1), after: None });
     history.point(0, RaftPoint::Compacted { index: Index(1) });
     history.restarts(0, 1, 2);
     history.applies(0, 2, 1);
@@ -81,7 +85,7 @@ fn a_leaders_snapshot_skips_entries() {
     good.elects(2, 2, &[1]);
     good.holds();
     history.point(2, snapshot(4));
-    history.breaks(INVARIANT, 2, F::SnapshotUncommitted { entry: entry(4, 1) });
+    history.violates(INVARIANT, 2, F::SnapshotUncommitted { entry: entry(4, 1) });
 }
 
 #[test]
@@ -91,7 +95,7 @@ fn a_snapshot_leaves_what_follows_it() {
     history.commits(0, 3, 1);
     history.point(1, RaftPoint::SnapshotInstalled { index: Index(2), term: Term(1) });
     let finding = F::DroppedBySnapshot { entry: entry(2, 1), last: Index(3) };
-    history.breaks(Invariant::DurableQuorum, 1, finding);
+    history.violates(Invariant::DurableQuorum, 1, finding);
 }
 
 #[test]
@@ -108,7 +112,7 @@ fn a_follower_commits_what_it_has_not_matched() {
     good.commits(2, 3, 2);
     good.holds();
     history.commits(2, 3, 2);
-    history.breaks(INVARIANT, 2, F::CommittedOther { entry: entry(3, 1), expected: Term(2) });
+    history.violates(INVARIANT, 2, F::CommittedOther { entry: entry(3, 1), expected: Term(2) });
 }
 
 #[test]
@@ -117,11 +121,11 @@ fn a_follower_runs_ahead() {
     history.replicates(3, 1, &[0, 1]);
     let mut ahead = history.clone();
     ahead.commits(1, 3, 1);
-    ahead.breaks(INVARIANT, 1, F::CommittedUnknown { index: Index(3) });
+    ahead.violates(INVARIANT, 1, F::CommittedUnknown { index: Index(3) });
     history.commits(0, 3, 1);
     let mut short = history.clone();
     short.commits(2, 3, 1);
-    short.breaks(INVARIANT, 2, F::CommittedBeyondLog { index: Index(3), last: Index(1) });
+    short.violates(INVARIANT, 2, F::CommittedBeyondLog { index: Index(3), last: Index(1) });
     history.commits(1, 3, 1);
     history.holds();
 }
@@ -130,7 +134,7 @@ fn a_follower_runs_ahead() {
 fn what_is_committed_stays() {
     let mut history = two_committed();
     history.truncates(1, 2);
-    history.breaks(INVARIANT, 1, F::CommittedRemoved { from: Index(2), committed: Index(2) });
+    history.violates(INVARIANT, 1, F::CommittedRemoved { from: Index(2), committed: Index(2) });
     let mut history = two_committed();
     history.replicates(3, 1, &[1]);
     history.truncates(1, 3);

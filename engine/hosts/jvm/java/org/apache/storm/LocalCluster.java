@@ -5,7 +5,10 @@ import org.apache.storm.generated.KillOptions;
 import org.apache.storm.generated.StormTopology;
 import stormglass.storm.Nimbus;
 
-/** Replaces Storm's class. The topology goes to the simulated cluster, and `main` cannot end it. */
+/**
+ * Replaces Storm's LocalCluster. It submits the topology to the simulated cluster, and `main`
+ * cannot stop it.
+ */
 public class LocalCluster implements AutoCloseable {
     public class LocalTopology extends StormTopology implements AutoCloseable {
         @Override

@@ -1,8 +1,8 @@
 package org.apache.storm;
 
-import stormglass.turns.Adapter;
+import stormglass.scheduler.Adapter;
 
-/** Replaces Storm's class, to refuse it by name. */
+/** Replaces Storm's LocalDRPC, to reject DRPC with a clear message. */
 public class LocalDRPC {
     public LocalDRPC() {
         throw Adapter.refuse("the topology uses DRPC, which is not simulated");

@@ -10,17 +10,17 @@ import org.junit.jupiter.api.Test;
 class FaultsIT {
     @Test
     void faultsDoNotChangeTheCounts() throws Exception {
-        assertHolds("campaign", "--allow-programs");
+        assertPasses("campaign", "--allow-programs");
     }
 
     @Test
-    void rowsAndStoryAreAsStored() throws Exception {
+    void rowsAndHistoryAreAsStored() throws Exception {
         String snapshot = "--snapshot=src/test/snapshots";
-        assertHolds("run", "--allow-programs", snapshot);
+        assertPasses("run", "--allow-programs", snapshot);
     }
 
-    /** Fails with the report of Stormglass if the job is broken or cannot be judged. */
-    private static void assertHolds(String... arguments) throws Exception {
+    /** Fails with the report of Stormglass if the verdict is "failed" or "inconclusive". */
+    private static void assertPasses(String... arguments) throws Exception {
         var builder = new ProcessBuilder(System.getProperty("stormglass", "stormglass"));
         builder.command().addAll(List.of(arguments));
         Process process = builder.redirectErrorStream(true).start();

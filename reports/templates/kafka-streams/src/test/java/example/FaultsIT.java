@@ -10,17 +10,17 @@ import org.junit.jupiter.api.Test;
 class FaultsIT {
     @Test
     void faultsDoNotChangeTheTotals() throws Exception {
-        assertHolds("campaign", "--allow-programs");
+        assertPasses("campaign", "--allow-programs");
     }
 
     @Test
-    void rowsAndStoryAreAsStored() throws Exception {
+    void rowsAndHistoryAreAsStored() throws Exception {
         String snapshot = "--snapshot=src/test/snapshots";
-        assertHolds("run", "--allow-programs", snapshot);
+        assertPasses("run", "--allow-programs", snapshot);
     }
 
-    /** Fails with the report of Stormglass unless the verdict is "holds". */
-    private static void assertHolds(String... arguments) throws Exception {
+    /** Fails with the report of Stormglass unless the verdict is "passed". */
+    private static void assertPasses(String... arguments) throws Exception {
         var builder = new ProcessBuilder(System.getProperty("stormglass", "stormglass"));
         builder.command().addAll(List.of(arguments));
         Process process = builder.redirectErrorStream(true).start();

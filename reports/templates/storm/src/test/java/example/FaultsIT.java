@@ -9,8 +9,8 @@ import org.junit.jupiter.api.Test;
 class FaultsIT {
     @Test
     void noWordIsLost() throws Exception {
-        String program = System.getProperty("stormglass", "stormglass");
-        Process process = new ProcessBuilder(program, "campaign", "--allow-programs")
+        String executable = System.getProperty("stormglass", "stormglass");
+        Process process = new ProcessBuilder(executable, "campaign", "--allow-programs")
                 .redirectErrorStream(true)
                 .start();
         String report = new String(process.getInputStream().readAllBytes(), UTF_8);

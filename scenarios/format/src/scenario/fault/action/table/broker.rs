@@ -1,4 +1,7 @@
 //! Faults of the broker or database that stores the input.
+//!
+//! This is one part of the action table. The parent module, `table`, explains the syntax of an
+//! entry, and how each macro passes its entries on.
 
 macro_rules! broker {
     ($macro:ident $($before:tt)*) => {$macro! {
@@ -10,40 +13,40 @@ macro_rules! broker {
             /// Number of records before the requested offset: a number or a range.
             records "records": Each<u32>,
             /// Duration. Ends early if the broker restarts.
-            lasting "for": Lasting,
-        } says " by {records} records for {lasting}",
+            duration "for": ActionDuration,
+        } says " by {records} records for {duration}",
         /// The broker deletes all but the newest records of each partition.
-        /// Not drawn: it exceeds the fault budget.
+        /// Not drawn: no job has to tolerate it.
         Trim = "trim" on Process as LostInput {
             /// The broker.
             who;
             /// Number of records that remain in each partition: a number or a range.
             keep "keep": Each<u32>,
         } says " to {keep} records",
-        /// Debezium crashes without saved offsets, and takes another snapshot. A row that is
-        /// deleted in between gets no delete.
-        /// Not drawn: it exceeds the fault budget.
+        /// Debezium crashes without saved offsets, and takes another snapshot. No delete event is
+        /// sent for a row that is deleted in between.
+        /// Not drawn: no job has to tolerate it.
         RepeatSnapshot = "repeat-snapshot" on Process as LostChanges {
             /// The database.
             who;
             /// Time until the connector starts again.
-            down "down": Lasting,
+            down "down": ActionDuration,
         } says ", down {down}",
-        /// Debezium saves its offsets after the delete of the next key change, and crashes. The
-        /// create never comes.
-        /// Not drawn: it exceeds the fault budget.
+        /// Debezium saves its offsets after the delete event of the next primary key change, and
+        /// crashes. The matching create event is never sent.
+        /// Not drawn: no job has to tolerate it.
         CutKeyChange = "cut-key-change" on Process as LostChanges {
             /// The database.
             who;
         } says "",
-        /// Debezium is restored from a backup of its offsets and its output. The slot skips the
-        /// changes that were confirmed since.
-        /// Not drawn: it exceeds the fault budget.
+        /// Debezium is restored from a backup of its offsets and its output. The replication slot
+        /// skips the changes that were confirmed since.
+        /// Not drawn: no job has to tolerate it.
         RestoreOffsets = "restore-offsets" on Process as LostChanges {
             /// The database.
             who;
             /// Time from the backup, which is taken at once, until the restore.
-            age "age": Lasting,
+            age "age": ActionDuration,
         } says " after {age}",
     }};
 }

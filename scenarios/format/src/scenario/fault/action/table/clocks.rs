@@ -1,4 +1,7 @@
-//! Clocks and memory.
+//! Faults of clocks and memory.
+//!
+//! This is one part of the action table. The parent module, `table`, explains the syntax of an
+//! entry, and how each macro passes its entries on.
 
 macro_rules! clocks {
     ($macro:ident $($before:tt)*) => {table::broker::broker! { $macro
@@ -10,8 +13,8 @@ macro_rules! clocks {
             /// Rate error: "10%", "-10%" or a range such as "-10%..10%".
             by "by": Each<Drift>,
             /// Duration.
-            lasting "for": Lasting,
-        } says " {by} for {lasting}",
+            duration "for": ActionDuration,
+        } says " {by} for {duration}",
         /// A machine's wall clock jumps; its monotonic clock does not.
         StepClock = "step-clock" on Clock as WallClock {
             /// A process on the machine.
@@ -32,11 +35,11 @@ macro_rules! clocks {
             /// A process on the machine.
             who;
             /// Duration.
-            lasting "for": Lasting,
+            duration "for": ActionDuration,
             /// Behaviour after the freeze: the clock "jumps" to the correct time, or "resumes"
             /// where it stopped.
             then "then": Plain<Thaw> = Thaw::Jumps,
-        } says " for {lasting}{then}",
+        } says " for {duration}{then}",
         /// A machine's wall clock is adjusted gradually.
         SmearClock = "smear-clock" on Clock as WallClock {
             /// A process on the machine.
@@ -44,8 +47,8 @@ macro_rules! clocks {
             /// Total adjustment: "1s", "-1s" or a range.
             by "by": Each<SignedSpan>,
             /// Duration of the adjustment.
-            lasting "for": Lasting,
-        } says " {by} over {lasting}",
+            duration "for": ActionDuration,
+        } says " {by} over {duration}",
         /// A machine's wall clock jumps forward and back repeatedly.
         StrobeClock = "strobe-clock" on Clock as WallClock {
             /// A process on the machine.
@@ -55,8 +58,8 @@ macro_rules! clocks {
             /// Time between two jumps.
             period "period": Each<Span>,
             /// Duration.
-            lasting "for": Lasting,
-        } says " by {by} every {period} for {lasting}",
+            duration "for": ActionDuration,
+        } says " by {by} every {period} for {duration}",
         /// A process is killed if it uses more than this amount of memory.
         LimitMemory = "limit-memory" on Process as ProcessCrash {
             /// The process.
@@ -64,8 +67,8 @@ macro_rules! clocks {
             /// Maximum memory.
             size "size": Each<Size>,
             /// Duration.
-            lasting "for": Lasting,
-        } says " to {size} for {lasting}",
+            duration "for": ActionDuration,
+        } says " to {size} for {duration}",
         /// Memory allocations of a process fail.
         RefuseMemory = "refuse-memory" on Process as ProcessCrash {
             /// The process.
@@ -74,7 +77,7 @@ macro_rules! clocks {
             at "at": Plain<Site>,
             /// Number of allocations that fail.
             count "count": Each<u32> = Between::just(1),
-        } says "{at} x{count}",
+        } says "{at}, {count} times",
     }};
 }
 pub(crate) use clocks;

@@ -1,4 +1,7 @@
 //! Faults of disks and their files.
+//!
+//! This is one part of the action table. The parent module, `table`, explains the syntax of an
+//! entry, and how each macro passes its entries on.
 
 macro_rules! disks {
     ($macro:ident $($before:tt)*) => {table::disks::disk_operations! {
@@ -11,8 +14,8 @@ macro_rules! disks {
             /// Factor by which operations take longer: a number or a range such as "100..300".
             factor "factor": Each<u32>,
             /// Duration.
-            lasting "for": Lasting,
-        } says " x{factor} for {lasting}",
+            duration "for": ActionDuration,
+        } says " {factor}x slower for {duration}",
         /// A machine's disk has less bandwidth.
         ThrottleDisk = "throttle-disk" on Disk as Delay {
             /// A process on the machine.
@@ -20,18 +23,18 @@ macro_rules! disks {
             /// Bandwidth.
             speed "speed": Each<Bandwidth>,
             /// Duration.
-            lasting "for": Lasting,
-        } says " to {speed} for {lasting}",
+            duration "for": ActionDuration,
+        } says " to {speed} for {duration}",
         /// A machine's disk stops responding for a while.
         StallDisk = "stall-disk" on Disk as Delay {
             /// A process on the machine.
             who;
             /// Duration.
-            lasting "for": Lasting,
-        } says " for {lasting}",
+            duration "for": ActionDuration,
+        } says " for {duration}",
         /// One bit of a stored file flips, on the disk and in the page cache.
         Rot = "rot" on Files as Corruption {
-            /// A process on the machine. For a store, checkpoint files are damaged.
+            /// A process on the machine. For a store, checkpoint files are corrupted.
             who;
             /// Index of the file, from 0 for the oldest, modulo the number of files. If absent,
             /// random.
@@ -49,8 +52,8 @@ macro_rules! disks {
             /// A process on the machine.
             who;
             /// Duration.
-            lasting "for": Lasting,
-        } says " for {lasting}",
+            duration "for": ActionDuration,
+        } says " for {duration}",
         ]
         /// Reads fail with an I/O error.
         FailReads = "fail-reads" as DiskErrors,
@@ -66,7 +69,7 @@ macro_rules! disks {
         FullDisk = "full-disk" as DiskErrors,
         /// Reads return one wrong bit; a second read is correct.
         CorruptReads = "corrupt-reads" as DiskErrors,
-        /// Reads find a bit that is permanently damaged.
+        /// Reads find a bit that is permanently flipped.
         RottenReads = "rotten-reads" as Corruption,
         /// Reads return data from another place of the disk.
         MisdirectedReads = "misdirected-reads" as DiskErrors,
@@ -94,7 +97,7 @@ macro_rules! disk_operations {
                 count "count": Each<u32> = Between::just(1),
                 /// Time window in which operations are affected. If absent, there is no time limit.
                 within "within": Maybe<Each<Span>>,
-            } says " x{count}",
+            } says ", {count} times",
         )+
     }};
 }

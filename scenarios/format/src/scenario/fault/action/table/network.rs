@@ -1,4 +1,7 @@
-//! Links, network cards, connections and messages.
+//! Faults of links, NICs, connections and messages.
+//!
+//! This is one part of the action table. The parent module, `table`, explains the syntax of an
+//! entry, and how each macro passes its entries on.
 
 macro_rules! network {
     ($macro:ident $($before:tt)*) => {table::disks::disks! { $macro
@@ -8,10 +11,10 @@ macro_rules! network {
             /// A process on the machine.
             who;
             /// Duration.
-            lasting "for": Lasting,
+            duration "for": ActionDuration,
             /// Direction of the affected traffic: "out", "in" or "both".
             ways "ways": Plain<Ways> = Ways::Both,
-        } says "{ways} for {lasting}",
+        } says "{ways} for {duration}",
         /// The link between two machines is cut.
         Cut = "cut" on Link as Delay {
             /// The sending end.
@@ -19,10 +22,10 @@ macro_rules! network {
             /// The receiving end.
             to "to": LinkEnd,
             /// Duration.
-            lasting "for": Lasting,
+            duration "for": ActionDuration,
             /// Whether the other direction is cut, too.
             symmetric "symmetric": Symmetric = true,
-        } says " link to {to}{symmetric} for {lasting}",
+        } says " link to {to}{symmetric} for {duration}",
         /// The network is partitioned.
         Partition = "partition" on Group as Delay {
             /// The process that is isolated, in the minority, in the first half, or the bridge. If
@@ -36,10 +39,10 @@ macro_rules! network {
             /// Machines that are partitioned: "coordinators", "workers", "stores" or "all".
             among "among": Plain<Among> = Among::All,
             /// Duration.
-            lasting "for": Lasting,
+            duration "for": ActionDuration,
             /// Number that selects how the other machines are distributed. If absent, any.
             deal "deal": Each<u32> = Between::ANY,
-        } says "{shape}{among} for {lasting}",
+        } says "{shape}{among} for {duration}",
         /// The link from one machine to another has more latency; the other direction is not
         /// affected.
         SlowLink = "slow-link" on Link as Delay {
@@ -50,8 +53,8 @@ macro_rules! network {
             /// Additional latency.
             extra "extra": Each<Span>,
             /// Duration.
-            lasting "for": Lasting,
-        } says " to {to} by {extra} for {lasting}",
+            duration "for": ActionDuration,
+        } says " to {to} by {extra} for {duration}",
         /// Traffic is held back for a while, then delivered in order.
         Clog = "clog" on Links as Delay {
             /// A process on the machine.
@@ -61,8 +64,8 @@ macro_rules! network {
             /// Direction of the affected traffic: "out", "in" or "both".
             ways "ways": Plain<Ways> = Ways::Both,
             /// Duration.
-            lasting "for": Lasting,
-        } says "{to}{ways} for {lasting}",
+            duration "for": ActionDuration,
+        } says "{to}{ways} for {duration}",
         /// Links have less bandwidth; packets queue.
         ThrottleLink = "throttle-link" on Links as Delay {
             /// A process on the machine.
@@ -74,17 +77,17 @@ macro_rules! network {
             /// Bandwidth of each link.
             speed "speed": Each<Bandwidth>,
             /// Duration.
-            lasting "for": Lasting,
-        } says "{to}{ways} to {speed} for {lasting}",
-        /// A machine's network card has less bandwidth in each direction.
-        ThrottleCard = "throttle-card" on Links as Delay {
+            duration "for": ActionDuration,
+        } says "{to}{ways}, at most {speed} for {duration}",
+        /// A machine's NIC has less bandwidth in each direction.
+        ThrottleNic = "throttle-nic" on Links as Delay {
             /// A process on the machine.
             who;
             /// Bandwidth.
             speed "speed": Each<Bandwidth>,
             /// Duration.
-            lasting "for": Lasting,
-        } says " to {speed} for {lasting}",
+            duration "for": ActionDuration,
+        } says " to {speed} for {duration}",
         /// Packets are lost. Connections resend them; lost datagrams are not resent.
         LosePackets = "lose-packets" on Links as Delay {
             /// A process on the machine.
@@ -98,8 +101,8 @@ macro_rules! network {
             /// Number of consecutive packets that are lost together.
             run "run": Each<u32> = Between::just(1),
             /// Duration.
-            lasting "for": Lasting,
-        } says "{to}{ways}, {share} for {lasting}",
+            duration "for": ActionDuration,
+        } says "{to}{ways}, {share} for {duration}",
         /// Datagrams arrive twice.
         DuplicatePackets = "duplicate-packets" on Links as Delay {
             /// A process on the machine.
@@ -113,8 +116,8 @@ macro_rules! network {
             /// Maximum delay of the copy.
             late "late": Each<Span> = Between::just(Span::ZERO),
             /// Duration.
-            lasting "for": Lasting,
-        } says "{to}{ways}, {share} for {lasting}",
+            duration "for": ActionDuration,
+        } says "{to}{ways}, {share} for {duration}",
         /// Datagrams are delayed, so that others overtake them.
         ReorderPackets = "reorder-packets" on Links as Delay {
             /// A process on the machine.
@@ -128,8 +131,8 @@ macro_rules! network {
             /// Maximum delay.
             late "late": Each<Span>,
             /// Duration.
-            lasting "for": Lasting,
-        } says "{to}{ways}, {share} by {late} for {lasting}",
+            duration "for": ActionDuration,
+        } says "{to}{ways}, {share} delayed up to {late}, for {duration}",
         /// One bit of each affected packet flips. Checksums detect it, and the packet counts as
         /// lost.
         CorruptPackets = "corrupt-packets" on Links as Delay {
@@ -142,8 +145,8 @@ macro_rules! network {
             /// Share of packets that are affected.
             share "share": Each<Share>,
             /// Duration.
-            lasting "for": Lasting,
-        } says "{to}{ways}, {share} for {lasting}",
+            duration "for": ActionDuration,
+        } says "{to}{ways}, {share} for {duration}",
         /// Some packets take much longer than others.
         HeavyTail = "heavy-tail" on Links as Delay {
             /// A process on the machine.
@@ -160,8 +163,8 @@ macro_rules! network {
             /// Maximum additional latency.
             most "most": Each<Span>,
             /// Duration.
-            lasting "for": Lasting,
-        } says "{to}{ways}, {share} by {extra} to {most} for {lasting}",
+            duration "for": ActionDuration,
+        } says "{to}{ways}, {share} of packets delayed {extra} to {most}, for {duration}",
         /// Connections break although both processes are alive.
         BreakConnections = "break-connections" on Links as Delay {
             /// A process. With "half-open", the one that forgets its connections.
@@ -180,7 +183,7 @@ macro_rules! network {
             to "to": LinkEnd,
             /// Position of the affected message, counted from the injection: 1 is the next message.
             nth "nth": Each<u32> = Between::just(1),
-        } says " {nth} to {to}",
+        } says " #{nth} to {to}",
         /// One message is delayed.
         DelayMessage = "delay-message" on Message as Delay {
             /// The sender.
@@ -191,7 +194,7 @@ macro_rules! network {
             nth "nth": Each<u32> = Between::just(1),
             /// Additional latency.
             by "by": Each<Span>,
-        } says " {nth} to {to} by {by}",
+        } says " #{nth} to {to} by {by}",
         /// One datagram arrives twice.
         DuplicateMessage = "duplicate-message" on Message as Delay {
             /// The sender.
@@ -200,7 +203,7 @@ macro_rules! network {
             to "to": LinkEnd,
             /// Position of the affected message, counted from the injection: 1 is the next message.
             nth "nth": Each<u32> = Between::just(1),
-        } says " {nth} to {to}",
+        } says " #{nth} to {to}",
         /// One datagram arrives a second time, much later, even if its sender has died.
         ReplayMessage = "replay-message" on Message as Delay {
             /// The sender.
@@ -211,7 +214,7 @@ macro_rules! network {
             nth "nth": Each<u32> = Between::just(1),
             /// Delay of the second arrival.
             after "after": Each<Span>,
-        } says " {nth} to {to} after {after}",
+        } says " #{nth} to {to} after {after}",
         /// One bit of a message flips. A checksum detects it.
         CorruptMessage = "corrupt-message" on Message as Delay {
             /// The sender.
@@ -222,7 +225,7 @@ macro_rules! network {
             nth "nth": Each<u32> = Between::just(1),
             /// Index of the bit, modulo the size of the message. If absent, random.
             bit "bit": Each<u32> = Between::ANY,
-        } says " {nth} to {to}",
+        } says " #{nth} to {to}",
         /// One message arrives, but its reply is lost.
         LoseReply = "lose-reply" on Message as Delay {
             /// The sender.
@@ -231,7 +234,7 @@ macro_rules! network {
             to "to": LinkEnd,
             /// Position of the affected message, counted from the injection: 1 is the next message.
             nth "nth": Each<u32> = Between::just(1),
-        } says " {nth} to {to}",
+        } says " #{nth} to {to}",
         /// A message between two workers is modified in transit, undetected by the network. Needs
         /// `wire.thrift`.
         Tamper = "tamper" on Message as Delay {
@@ -247,7 +250,7 @@ macro_rules! network {
             /// Index of the flipped bit, or number of missing bytes, modulo the size of the
             /// message. If absent, random.
             position "position": Each<u32> = Between::ANY,
-        } says " {nth} to {to}:{how}",
+        } says " #{nth} to {to}:{how}",
     }};
 }
 pub(crate) use network;

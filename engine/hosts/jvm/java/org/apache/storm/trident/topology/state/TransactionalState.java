@@ -5,7 +5,7 @@ import java.util.Map;
 import stormglass.storm.Hub;
 import stormglass.storm.Observations;
 
-/** Replaces Trident's client of ZooKeeper. Values pass through JSON, as they do there. */
+/** Replaces Trident's ZooKeeper client. Values are serialized as JSON, as in the original. */
 public class TransactionalState {
     private final String root;
 

@@ -1,0 +1,36 @@
+//! The host that runs an application's threads under a deterministic scheduler; see the package
+//! `stormglass.scheduler`.
+
+use crate::host_jar::{HostJar, HostSources, JAVA, files_below};
+use crate::jdk::Jdk;
+
+/// Paths below the folder `java`.
+const FILES: &[&str] = &["MANIFEST.MF", "jvm.options", "stormglass/scheduler"];
+const STORM_FILES: &[&str] = &["MANIFEST.MF", "org/apache/storm", "stormglass/storm"];
+
+/// Returns the command that starts the host, without its arguments. Given Storm's libraries, it
+/// also returns the jar of the Storm adapter. Both are compiled on first use.
+///
+/// # Errors
+/// If there is no JDK, or it cannot compile them.
+pub fn command(storm: Option<Vec<String>>) -> Result<(Vec<String>, Option<String>), String> {
+    // A hook must not link a call site while the JDK is in one of its patched methods.
+    let options =
+        &["-XDstringConcat=inline", "--add-exports=java.base/jdk.internal.misc=ALL-UNNAMED"];
+    let prepare = |paths: &[&str], libraries, what: &str| {
+        let files = files_below(&JAVA, paths);
+        HostJar::prepare(Jdk::find()?, HostSources { files, options, libraries })
+            .map_err(|error| format!("{what} cannot be compiled: {error}"))
+    };
+    let host = prepare(FILES, vec![], "the host for Java applications")?;
+    let adapter = storm.map(|libraries| {
+        let libraries = [vec![host.jar()], libraries].concat();
+        prepare(STORM_FILES, libraries, "the adapter, which needs Storm 2.2 or a later 2.x,")
+    });
+    // The classes of the JDK call the hooks, so the boot loader must have them.
+    let jvm_options =
+        [format!("-Xbootclasspath/a:{}", host.class_path()), "-Djava.io.tmpdir=.".into()];
+    let command =
+        [host.command(), jvm_options.to_vec(), vec!["stormglass.scheduler.Main".into()]].concat();
+    Ok((command, adapter.transpose()?.map(|adapter| adapter.jar())))
+}

@@ -1,0 +1,88 @@
+//! Arguments for Kafka and Storm applications.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use stormglass_harness::help::heading::KAFKA;
+use stormglass_harness::values::{self, pair};
+use stormglass_sim::time::Span;
+
+use super::script::input;
+
+const GUARANTEES: [&str; 3] = ["exactly-once", "at-least-once", "at-most-once"];
+
+/// Arguments for a Kafka application or a Storm topology.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+pub struct ApplicationArgs {
+    /// Run this shell command in real time, in place of a jar
+    ///
+    /// It finds Kafka in KAFKA_BOOTSTRAP_SERVERS. It is not sandboxed, and its runs are not
+    /// deterministic.
+    #[arg(long, value_name = "COMMAND", help_heading = KAFKA, hide_short_help = true)]
+    pub program: Option<String>,
+    /// Run a topology on the Storm 2 release or jars in this folder [default: STORM_HOME]
+    #[arg(long, value_name = "DIR", conflicts_with = "program")]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub storm: Option<PathBuf>,
+    /// Stop each task of a spout after this number of tuples [default: 200]
+    #[arg(long, value_name = "N", help_heading = KAFKA, hide_short_help = true)]
+    pub tuples: Option<u64>,
+    /// Number of instances, or of Storm's workers [default: 2]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9))]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub instances: Option<u8>,
+    /// Number of partitions of each topic [default: 3]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub partitions: Option<u32>,
+    /// The guarantee [default: exactly-once for a sink with transactions, else at-least-once]
+    #[arg(long, value_name = "NAME", value_parser = GUARANTEES)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub guarantee: Option<String>,
+    /// Take the key of each record of an input from a field of its value; may be repeated
+    #[arg(long = "key-field", value_name = "TOPIC=FIELD", value_parser = pair)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub key_fields: Vec<(String, String)>,
+    /// Write the values of an input in Avro, and register this schema; may be repeated
+    #[arg(long = "avro-schema", value_name = "TOPIC=FILE", value_parser = input)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub avro_schemas: Vec<(String, PathBuf)>,
+    /// Compare the last value of each key of this sink [default: inferred]; may be repeated
+    #[arg(long = "table", value_name = "SINK", help_heading = KAFKA, hide_short_help = true)]
+    pub tables: Vec<String>,
+    /// Compare all rows of this sink [default: inferred]; may be repeated
+    #[arg(long = "stream", value_name = "SINK", help_heading = KAFKA, hide_short_help = true)]
+    pub streams: Vec<String>,
+    /// Do not compare a sink, or a field such as value.host or out:key; may be repeated
+    #[arg(long = "ignore", value_name = "NAME", help_heading = KAFKA, hide_short_help = true)]
+    pub ignored: Vec<String>,
+    /// Take the lines of this file as the sink `effects` [default: the file in STORMGLASS_EFFECTS]
+    #[arg(long, value_name = "NAME", help_heading = KAFKA, hide_short_help = true)]
+    pub effects: Option<String>,
+    /// Take printed lines that contain this text as the sink `effects`
+    #[arg(long, value_name = "TEXT", help_heading = KAFKA, hide_short_help = true)]
+    pub printed: Option<String>,
+    /// Set an environment variable; may be repeated
+    ///
+    /// The placeholders {broker}, {registry}, {instance}, {disk} and {effects} are expanded in
+    /// VALUE, and also in program arguments and settings.
+    #[arg(long = "env", value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub variables: Vec<(String, String)>,
+    /// Replace a setting of a jar's Kafka clients; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub kafka_config: Vec<(String, String)>,
+    /// Set a system property of a jar; may be repeated
+    #[arg(long = "property", value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub properties: Vec<(String, String)>,
+    /// Listen on this fixed port, for a command with a hard-coded broker address; runs one instance
+    #[arg(long, value_name = "N", requires = "program", conflicts_with = "instances")]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub port: Option<u16>,
+    /// Time without output after which the application is done [default: 65s; for a command 5s]
+    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    #[arg(help_heading = KAFKA, hide_short_help = true)]
+    pub quiet_time: Option<Span>,
+}

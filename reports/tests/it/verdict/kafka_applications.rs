@@ -1,0 +1,278 @@
+//! Kafka applications with real clients. Their sources are in `tests/applications`.
+
+use std::io::Write;
+
+use crate::executable::{CliOutput, EXECUTABLE, Folder};
+use crate::kinds::table::Row;
+use crate::subprocesses::assert_says;
+
+const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/applications");
+const RELEASES: [&str; 2] = ["3.9.1", "4.4.0"];
+const EXACTLY_ONCE: &str = "--guarantee exactly-once";
+
+pub(super) struct Project {
+    pub(super) folder: Folder,
+    pub(super) clients: String,
+}
+
+impl Project {
+    /// Returns `None` without the clients, and says that the test is skipped.
+    fn new(test: &str, records: u64) -> Option<Project> {
+        Project::of_sources(test, records, ".")
+    }
+
+    /// Builds `app.jar` from a folder of the sources.
+    pub(super) fn of_sources(test: &str, records: u64, sources: &str) -> Option<Project> {
+        let Ok(clients) = std::env::var("STORMGLASS_TEST_KAFKA") else {
+            assert!(std::env::var_os("STORMGLASS_SKIP_NOTHING").is_none(), "see .ci/kafka");
+            // The harness hides the output of `eprintln!`.
+            _ = writeln!(std::io::stderr(), "skipped: a test needs Kafka's clients; see .ci/kafka");
+            return None;
+        };
+        let folder = Folder::new(test);
+        let line = |n| format!("{{\"key\": \"k{n}\", \"value\": \"v{}\"}}\n", n * n % 13);
+        folder.write("in.jsonl", &String::from_iter((1..=records).map(line)));
+        let built = folder.shell(&format!(
+            "set -e; PATH=${{JAVA_HOME:+$JAVA_HOME/bin:}}$PATH; cp '{SOURCES}/copier.py' .
+             javac -J-XX:TieredStopAtLevel=1 -proc:none -d c \\
+               -cp '{clients}/3.9.1/*:{clients}/storm/*' '{SOURCES}/{sources}'/*.java
+             jar cf app.jar -C c ."
+        ));
+        assert_eq!(built.code, Some(0), "{}", built.err);
+        Some(Project { folder, clients })
+    }
+
+    pub(super) fn stormglass(&self, arguments: &str) -> CliOutput {
+        let (cache, python) = (env!("CARGO_TARGET_TMPDIR"), format!("{}/python", self.clients));
+        let output = self.folder.shell(&format!(
+            "export XDG_CACHE_HOME='{cache}' PYTHONPATH='{python}'\nstormglass -q {arguments}"
+        ));
+        println!("stormglass {arguments}\n{}{}", output.out, output.err);
+        output
+    }
+
+    /// Checks the row of a kind in the table. `[line, table]` are the forms of a fault.
+    pub(super) fn check_row(&self, kind: &str, job: &str, keys: &str, [line, table]: [&str; 2]) {
+        let libraries = std::env::var("PYTHONPATH").unwrap_or_default();
+        let python = format!("{}/python:{libraries}", self.clients);
+        let row = Row {
+            kind,
+            executable: EXECUTABLE,
+            folder: &std::path::PathBuf::from(self.folder.path("")),
+            variables: &[("XDG_CACHE_HOME", env!("CARGO_TARGET_TMPDIR")), ("PYTHONPATH", &python)],
+            job,
+            project_file: keys,
+            fault: line,
+            fault_table: table,
+            allow: "missing-rows",
+            starts_programs: true,
+        };
+        row.check_commands();
+        row.check_studies(job);
+    }
+
+    /// `main` is a class and its arguments.
+    fn java(&self, command: &str, release: &str, main: &str) -> CliOutput {
+        let (class, arguments) = main.split_once(' ').unwrap_or((main, ""));
+        let jars = format!("app.jar --class {class} --class-path '{}/{release}'", self.clients);
+        self.stormglass(&format!("{command} {jars} --input in=in.jsonl -- {arguments}"))
+    }
+
+    fn python(&self, command: &str, arguments: &str) -> CliOutput {
+        let program = format!("--program 'python3 copier.py {arguments}'");
+        self.stormglass(&format!("{command} {program} --input in=in.jsonl"))
+    }
+}
+
+#[track_caller]
+fn assert_loops_on_a_backlog(output: &CliOutput) {
+    assert_says(output, 1, "rebalance loop");
+    assert_says(output, 1, "all input arrives at once");
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_a_kill_between_two_commits_is_found_and_explained() {
+    let Some(project) = Project::new("kafka-kill", 12) else { return };
+    let fault = "--fault 'crash any at 0s on end-transaction nth 3 for 1s'";
+    let run =
+        project.java(&format!("run {fault} --case a.json --html a.html"), "4.4.0", "Copy outside");
+    assert_eq!(run.code, Some(1));
+    assert!(project.folder.read("a.html").contains("offsets are committed outside it"));
+    let explained = project.stormglass("explain a.json").out;
+    let lines = explained.lines().filter(|line| !line.contains("digest"));
+    insta::assert_snapshot!(Vec::from_iter(lines).join("\n"));
+    assert!(project.stormglass("replay a.json").err.contains("add --allow-programs"));
+}
+
+/// The copier then writes its rows again.
+const CRASH_ON_PRODUCE: [&str; 2] = [
+    "crash any on produce down 1s",
+    "on = { event = 'produce' }\ncrash = { who = 'any', down = '1s' }",
+];
+const COPIER_KEYS: &str = "input.in = 'in.jsonl'\nguarantee = 'exactly-once'\ninstances = 1";
+
+#[test]
+#[ignore = "slow: minutes"]
+fn a_kafka_jar_has_all_commands() {
+    let Some(project) = Project::new("kinds-kafka-jar", 6) else { return };
+    let clients = format!("{}/4.4.0", project.clients);
+    let options = format!("--input in=in.jsonl {EXACTLY_ONCE} --instances 1");
+    let job = format!("app.jar --class Copy --class-path '{clients}' {options} -- plain");
+    let keys = format!(
+        "job = 'app.jar'\nclass = 'Copy'\nclass-path = ['{clients}']\narguments = ['plain']\n\
+         {COPIER_KEYS}"
+    );
+    project.check_row("kafka-jar", &job, &keys, CRASH_ON_PRODUCE);
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn a_kafka_command_has_all_commands() {
+    let Some(project) = Project::new("kinds-kafka-command", 6) else { return };
+    let options = format!("--input in=in.jsonl {EXACTLY_ONCE} --instances 1 --quiet-time 2s");
+    let job = format!("--program 'python3 copier.py plain' {options}");
+    let keys = format!("program = 'python3 copier.py plain'\nquiet-time = '2s'\n{COPIER_KEYS}");
+    project.check_row("kafka-command", &job, &keys, CRASH_ON_PRODUCE);
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn a_campaign_in_real_time_is_not_resumed_once_the_application_fails() {
+    let Some(project) = Project::new("kafka-resume", 6) else { return };
+    let campaign = format!(
+        "campaign --program 'sh app.sh' --input in=in.jsonl {EXACTLY_ONCE} --instances 1 \
+         --quiet-time 2s --fault '{}' --seeds 1 --resume runs",
+        CRASH_ON_PRODUCE[0]
+    );
+    project.folder.write("app.sh", "exec python3 copier.py");
+    assert_says(&project.stormglass(&campaign), 0, "passed");
+    project.folder.write("app.sh", "exec python3 copier.py plain");
+    assert_says(&project.stormglass(&campaign), 64, "now gives a different result");
+}
+
+#[test]
+fn invalid_options_are_refused() {
+    let folder = Folder::new("kafka-options");
+    folder.write("in.jsonl", "a\n");
+    let errors = [
+        "--set input.rate=5/s",
+        "--fault 'rot any at 1s'",
+        "--fault 'crash any at 1s on comit for 1s'",
+        "--key-field other=id",
+        "--key-field in=id",
+        "--env DB_PASSWORD=abcdefgh",
+        "--effects ../lines",
+        "--class Main",
+    ];
+    let errors = errors.map(|options| {
+        let output = folder
+            .shell(&format!("stormglass -q run --program true --input in=in.jsonl {options}"));
+        assert_eq!(output.code, Some(64), "{options}");
+        output.err
+    });
+    insta::assert_snapshot!(errors.concat());
+}
+
+#[test]
+fn an_application_that_does_not_connect_is_started_once_and_leaves_nothing() {
+    let folder = Folder::new("kafka-unconnected");
+    folder.write("in.jsonl", "a\n");
+    let program = "sleep 600 >/dev/null 2>&1 & echo $! >> started; echo no broker";
+    let output =
+        folder.shell(&format!("stormglass campaign --program '{program}' --input in=in.jsonl"));
+    assert_eq!(output.code, Some(2));
+    assert!(output.out.contains("has not connected") && output.out.contains("  no broker\n"));
+    assert_eq!(folder.read("started").lines().count(), 1);
+    assert!(!folder.shell("ps -o stat= -p $(cat started)").out.contains('S'));
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn bugs_on_the_jvm_are_found_and_named() {
+    let Some(project) = Project::new("kafka-bugs", 200) else { return };
+    let bugs = [
+        ("Counts field", "", "state-without-changelog"),
+        ("Counts unlogged", "", "state-without-changelog"),
+        ("Counts unshuffled", "", "missing-repartition"),
+        ("Copy last-offset", "", "last-offset-committed"),
+        ("Copy outside", "", "offsets-outside-transaction"),
+        ("Copy plain pool auto-commit", "", "commit-before-effect"),
+        ("Copy plain no-idempotence", EXACTLY_ONCE, "retry-without-idempotence"),
+    ];
+    for ((main, options, cause), release) in bugs.into_iter().zip(RELEASES.iter().cycle()) {
+        let campaign = project.java(&format!("campaign --no-shrink {options}"), release, main);
+        assert!(
+            campaign.code == Some(1) && campaign.out.contains(&format!("app: check `{cause}`"))
+        );
+    }
+    assert_loops_on_a_backlog(&project.java("campaign", "4.4.0", "Copy plain slow"));
+    assert_says(&project.java("run", "4.4.0", "Copy plain cold"), 0, "passed");
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn correct_applications_pass_and_repeat_in_a_cold_jvm() {
+    let Some(project) = Project::new("kafka-right", 200) else { return };
+    let applications = [
+        "Counts table",
+        "Counts processor",
+        "Copy",
+        "Copy plain pool",
+        "Copy plain slow small-polls",
+    ];
+    for (number, (main, release)) in applications.iter().zip(RELEASES.iter().cycle()).enumerate() {
+        // The references warm up four JVMs at most.
+        let rows = [1, 6].map(|jobs| {
+            let command = format!("campaign --seeds 8 --jobs {jobs} --out {number}-{jobs}");
+            assert_eq!(project.java(&command, release, main).code, Some(0));
+            project.folder.read(&format!("{number}-{jobs}/rows.jsonl"))
+        });
+        assert_eq!(rows[0], rows[1]);
+    }
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn rows_that_depend_on_the_order_are_checked_in_step() {
+    let Some(project) = Project::new("kafka-step", 20) else { return };
+    let right = project.java("campaign --seeds 4", "4.4.0", "Counts list");
+    assert!(right.code == Some(0) && right.out.contains("depend on the order of its input"));
+    let fault = "--fault 'crash any at 20s on produce for 1s'";
+    let weaker = format!("{EXACTLY_ONCE} --kafka-config processing.guarantee=at_least_once");
+    assert_eq!(
+        project.java(&format!("run {fault} {weaker}"), "4.4.0", "Counts list").code,
+        Some(1)
+    );
+}
+
+#[test]
+#[ignore = "slow: a minute"]
+fn a_case_of_a_jar_shrinks_and_replays() {
+    let Some(project) = Project::new("kafka-shrink", 40) else { return };
+    let faults = "--fault 'reset instance-1 at 1s' --fault 'crash any at 9s on produce for 1s'";
+    project.java(&format!("run {faults} {EXACTLY_ONCE} --case a.json"), "3.9.1", "Copy plain");
+    assert_eq!(project.stormglass("shrink a.json --allow-programs").code, Some(1));
+    let replay = project.stormglass("replay a.min.case.json --allow-programs").out;
+    assert!(replay.contains("reproduced: same digest") && !replay.contains("reset"));
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn bugs_in_python_are_found_and_named() {
+    let Some(project) = Project::new("kafka-python", 40) else { return };
+    let bugs = [
+        ("plain pool auto-commit", "", "commit-before-effect"),
+        ("plain no-idempotence", EXACTLY_ONCE, "retry-without-idempotence"),
+    ];
+    for (arguments, options, cause) in bugs {
+        let campaign = project.python(&format!("campaign -j 10 --no-shrink {options}"), arguments);
+        assert!(
+            campaign.code == Some(1) && campaign.out.contains(&format!("copier: check `{cause}`"))
+        );
+    }
+    assert_loops_on_a_backlog(&project.python("campaign -j 10", "plain slow"));
+    for arguments in ["", "plain pool", "plain slow small-polls"] {
+        assert_eq!(project.python("campaign -j 10", arguments).code, Some(0));
+    }
+}

@@ -1,0 +1,183 @@
+//! Root-cause analysis for Kafka applications: names the likely bug behind a wrong result, from the
+//! Kafka requests of the run.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use stormglass_kafka_wire::events::BrokerEvent;
+use stormglass_runner::difference::RowDifference;
+use stormglass_runner::fault::FaultKind;
+
+use crate::outcome::{ApplicationEvent, ApplicationOutcome};
+use crate::quiet::CHANGELOG;
+use crate::reference::SinkRule;
+use crate::rows::{Row, has_lower_value};
+use crate::storm::bug::{TopologyBug, TopologyBugKind};
+use crate::storm::trace::Trace;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cause {
+    /// Even without faults, the rows differ from those of a run on a single partition.
+    MissingRepartition,
+    /// No record was processed twice, but rows that depend on earlier records differ.
+    StateWithoutChangelog {
+        changelogs: BTreeSet<String>,
+    },
+    /// A consumer started at the end of a partition, or records were never fetched.
+    OffsetReset,
+    /// All offsets are committed, and yet rows are missing.
+    CommitBeforeEffect,
+    /// The group's offsets stay one behind the end of each partition.
+    LastOffsetCommitted,
+    OffsetsOutsideTransaction,
+    RetryWithoutIdempotence {
+        records: u64,
+    },
+    /// Consumers repeatedly left their group between two polls. Old clients give no reason.
+    RebalanceLoop {
+        times: u64,
+        reason: String,
+    },
+    /// Records were redelivered, and no transaction rolled back their effects.
+    EffectBeforeCommit {
+        records: u64,
+        /// Whether lost state can be a further cause.
+        is_stateful: bool,
+    },
+    /// Instances repeatedly exited by themselves.
+    CrashLoop {
+        times: u64,
+    },
+    /// A bug in a component of a topology.
+    Storm(TopologyBug),
+    Unknown,
+}
+
+impl Cause {
+    /// Returns the name by which failures are grouped.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Cause::MissingRepartition => "missing-repartition",
+            Cause::StateWithoutChangelog { .. } => "state-without-changelog",
+            Cause::OffsetReset => "offset-reset",
+            Cause::CommitBeforeEffect => "commit-before-effect",
+            Cause::LastOffsetCommitted => "last-offset-committed",
+            Cause::OffsetsOutsideTransaction => "offsets-outside-transaction",
+            Cause::RetryWithoutIdempotence { .. } => "retry-without-idempotence",
+            Cause::RebalanceLoop { .. } => "rebalance-loop",
+            Cause::EffectBeforeCommit { .. } => "effect-before-commit",
+            Cause::CrashLoop { .. } => "crash-loop",
+            Cause::Storm(bug) => bug.kind.name(),
+            Cause::Unknown => "unknown-cause",
+        }
+    }
+
+    /// Returns `RebalanceLoop` if any consumer left its group and then rejoined it.
+    pub(crate) fn rebalance_loop(run: &ApplicationOutcome) -> Option<Cause> {
+        let dropouts = &run.deliveries.dropouts;
+        Some(Cause::RebalanceLoop {
+            times: dropouts.len() as u64,
+            reason: dropouts.last()?.clone(),
+        })
+    }
+
+    /// Returns the cause of a run that stalled before it finished.
+    pub(crate) fn of_stall(run: &ApplicationOutcome) -> Cause {
+        let exits = run
+            .history
+            .iter()
+            .filter(|entry| matches!(entry.event, ApplicationEvent::Exited { .. }));
+        let times = exits.count() as u64;
+        let crashes = (times > run.faults().count() as u64).then_some(Cause::CrashLoop { times });
+        Cause::rebalance_loop(run).or(crashes).unwrap_or(Cause::Unknown)
+    }
+
+    /// Returns the cause of a difference in a sink. `baseline` is the run without faults.
+    pub(crate) fn of_difference(
+        difference: &RowDifference<Row>,
+        rule: &SinkRule,
+        run: &ApplicationOutcome,
+        baseline: &ApplicationOutcome,
+    ) -> Cause {
+        let deliveries = &run.deliveries;
+        let commits_outside = run
+            .requests()
+            .any(|event| matches!(event, BrokerEvent::Committed { in_transaction: false, .. }));
+        let commits_inside = baseline
+            .requests()
+            .any(|event| matches!(event, BrokerEvent::Committed { in_transaction: true, .. }));
+        let is_one_behind = |lags: &[u64]| !lags.is_empty() && lags.iter().all(|lag| *lag == 1);
+        // Committing the last processed offset instead of the next one leaves a lag of 1.
+        let commits_last_offset = is_one_behind(&baseline.deliveries.lags);
+        // If offsets and output commit in one transaction, redelivery cannot explain a difference.
+        let is_atomic = rule.is_transactional && commits_inside && !commits_last_offset;
+        let (redelivered, resent) = (deliveries.repeated, run.resent());
+        // The topics in which a consumer started at the end of a partition.
+        let skipped_topics = |run: &ApplicationOutcome| {
+            BTreeSet::from_iter(run.requests().filter_map(|event| match event {
+                BrokerEvent::BeganAtEnd { first } => Some(first.topic.clone()),
+                _ => None,
+            }))
+        };
+        let has_skipped = deliveries.skipped > baseline.deliveries.skipped
+            || !skipped_topics(run).is_subset(&skipped_topics(baseline));
+        // An application that copies timestamps also writes identical records after a redelivery.
+        let loses_responses = |(index, _): (usize, _)| {
+            matches!(run.plan.faults[index].kind, FaultKind::BreakConnections | FaultKind::Isolate)
+        };
+        let is_undercount = rule.only_grows && has_lower_value(difference, &rule.left_out);
+        if !difference.missing.is_empty() && has_skipped {
+            Cause::OffsetReset
+        } else if let Some(trace) = &run.trace {
+            // Record accounting has found no bug, so only a bolt that buffers or writes can have
+            // lost rows.
+            let buffering = baseline.trace.iter().flat_map(Trace::buffering_bolts);
+            let mut bolts = Vec::from_iter(buffering);
+            if bolts.is_empty() {
+                bolts.extend(trace.topology.last_bolts.iter().cloned());
+            }
+            match (difference.missing.is_empty(), difference.unexpected.is_empty(), &bolts[..]) {
+                (false, true, [bolt]) => {
+                    Cause::Storm(TopologyBug::new(TopologyBugKind::AckBeforeWork, bolt, Vec::new()))
+                }
+                (true, true, _) if redelivered > 0 => {
+                    Cause::EffectBeforeCommit { records: redelivered, is_stateful: false }
+                }
+                _ => Cause::Unknown,
+            }
+        } else if (rule.is_stateful || baseline.plan.is_in_step)
+            && difference.has_surplus()
+            && (is_atomic || is_undercount || redelivered + resent == 0)
+        {
+            // Rows depend on earlier records, and duplicates cannot explain the wrong ones.
+            Cause::StateWithoutChangelog { changelogs: changelogs(baseline) }
+        } else if !difference.missing.is_empty() && difference.unexpected.is_empty() {
+            let has_committed_all =
+                !deliveries.lags.is_empty() && deliveries.lags.iter().sum::<u64>() == 0;
+            if has_committed_all { Cause::CommitBeforeEffect } else { Cause::Unknown }
+        } else if resent > 0 && (redelivered == 0 || run.faults().any(loses_responses)) {
+            Cause::RetryWithoutIdempotence { records: resent }
+        } else if redelivered == 0 || is_atomic {
+            Cause::Unknown
+        } else if commits_last_offset {
+            Cause::LastOffsetCommitted
+        } else if rule.is_transactional && commits_outside {
+            Cause::OffsetsOutsideTransaction
+        } else {
+            Cause::rebalance_loop(run).unwrap_or(Cause::EffectBeforeCommit {
+                records: redelivered,
+                is_stateful: rule.is_stateful,
+            })
+        }
+    }
+}
+
+/// Returns the changelog topics that the run wrote to.
+fn changelogs(run: &ApplicationOutcome) -> BTreeSet<String> {
+    let written = run.requests().filter_map(|event| match event {
+        BrokerEvent::Appended { first, .. } => Some(&first.topic),
+        _ => None,
+    });
+    written.filter(|topic| topic.ends_with(CHANGELOG)).cloned().collect()
+}

@@ -1,0 +1,386 @@
+//! The checker for applications: compares the rows of a run with the reference, under each sink's
+//! delivery guarantee.
+//!
+//! The reference is learned from fault-free runs and has a `SinkRule` for each sink. A part is a
+//! field of a row; it is accumulating if it changes when a record is delivered twice, as a count
+//! does. For a Storm topology, the `Account` also gives the outcome of each spout tuple.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use stormglass_runner::difference::RowDifference;
+use stormglass_runner::signature::Signature;
+use stormglass_runner::verdict::Verdict;
+use stormglass_scenarios::outcome::record_outcomes::{Acceptance, OutcomeRule, RecordOutcomes};
+
+use crate::cause::Cause;
+use crate::job::Guarantee;
+use crate::outcome::{ApplicationOutcome, Ending, Standing};
+use crate::reference::{Reference, SinkRule};
+use crate::rows::{Parts, Row, Shape, compare};
+use crate::storm::account::{Account, evident_bugs, settle};
+use crate::storm::bug::{TopologyBug, TopologyBugKind};
+use crate::storm::trace::{Trace, state_sink};
+
+#[cfg(test)]
+mod tests;
+
+/// A violated guarantee.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ApplicationFinding {
+    pub cause: Cause,
+    /// `None` if the application did not finish.
+    pub sink: Option<WrongSink>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct WrongSink {
+    pub name: String,
+    pub shape: Shape,
+    pub guarantee: Guarantee,
+    /// Only the differences that the guarantee and `--allow` forbid.
+    pub difference: RowDifference<Row>,
+}
+
+/// A reason why a run does not pass, although nothing is known to be wrong.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum InconclusiveKind {
+    /// The run did not finish; its [`Ending`](crate::outcome::Ending) says why.
+    Incomplete,
+    NoOutput,
+    /// These parts of a sink differ among runs without faults.
+    DependsOnTiming(String, Parts),
+    /// The sink has rows only in this run, as a dead-letter topic may.
+    NewSink(String),
+    NoFaultTookEffect,
+    /// All rows of this sink are equal in their compared parts, so a duplicate could hide a loss.
+    RowsAlike(String),
+    /// Records were redelivered, but the reference run that shows the effect of that did not
+    /// finish.
+    RepeatsUnknown,
+    /// No record of a topology is complete; or this bolt still holds records at the end, which it
+    /// does not without faults.
+    Pending(Option<String>),
+    /// A spout has emitted so much that its further tuples were dropped.
+    Silenced,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CheckedRun {
+    pub outcome: ApplicationOutcome,
+    pub finding: Option<ApplicationFinding>,
+    pub inconclusive: Option<InconclusiveKind>,
+    /// The sinks whose accumulating parts were not compared, because records were redelivered.
+    pub excused: BTreeSet<String>,
+    /// The sink, the rule and the number of the wrong rows that `--allow` has accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allowed: Vec<(String, OutcomeRule, u64)>,
+    /// The record accounting of a Storm topology; `None` for a Kafka application.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub account: Option<Account>,
+}
+
+impl ApplicationFinding {
+    pub fn signature(&self) -> Signature {
+        let invariant = match (&self.cause, &self.sink) {
+            (Cause::Unknown, None) => "progress",
+            (Cause::Unknown, Some(_)) => "wrong-rows",
+            (cause, _) => cause.name(),
+        };
+        let component = match (&self.cause, &self.sink) {
+            (Cause::Storm(bug), _) => bug.component.clone(),
+            (_, sink) => sink.as_ref().map(|sink| sink.name.clone()).unwrap_or_default(),
+        };
+        Signature { invariant: invariant.to_string(), component, phase: String::new() }
+    }
+}
+
+/// Whether a run has more redeliveries than the baseline. Two groups that read one topic fetch its
+/// records twice even without faults.
+fn has_repeats(run: &ApplicationOutcome, baseline: &ApplicationOutcome) -> bool {
+    run.deliveries.repeated > baseline.deliveries.repeated
+        || run.resent() > 0
+        || run.trace.iter().any(Trace::has_failures)
+}
+
+impl SinkRule {
+    /// Whether the sink has several rows, all equal in their compared parts.
+    fn has_only_alike_rows(&self) -> bool {
+        let compared = BTreeSet::from_iter(self.rows.iter().map(|row| self.compared_parts(row)));
+        self.rows.len() > 1 && compared.len() == 1
+    }
+
+    /// Whether the guarantee lets the accumulating parts of this run differ, or lets it gain rows.
+    fn excuses(&self, run: &ApplicationOutcome, baseline: &ApplicationOutcome) -> bool {
+        (!self.accumulating.is_empty() || self.gains_rows)
+            && match self.guarantee {
+                Guarantee::ExactlyOnce => false,
+                Guarantee::AtLeastOnce => has_repeats(run, baseline),
+                Guarantee::AtMostOnce => run.faults().next().is_some(),
+            }
+    }
+
+    /// Returns the differences that the guarantee and the entries of `allowed` forbid. Adds all
+    /// differences to `record_outcomes`.
+    fn violations(
+        &self,
+        sink: &str,
+        run: &ApplicationOutcome,
+        baseline: &ApplicationOutcome,
+        allowed: &[String],
+        record_outcomes: &mut RecordOutcomes,
+    ) -> RowDifference<Row> {
+        let rows = self.shape.view(run.rows(sink));
+        let mut difference = match self.excuses(run, baseline) {
+            false => compare(&Vec::from_iter(&self.rows), &rows, &self.left_out),
+            true => {
+                let is_at_least_once = self.guarantee == Guarantee::AtLeastOnce;
+                let expected =
+                    Vec::from_iter(if is_at_least_once { &self.retained_rows } else { &self.rows });
+                let left_out = &self.left_out | &self.accumulating;
+                let mut difference = compare(&expected, &rows, &left_out);
+                // Unexpected rows count only if redelivery neither adds nor replaces rows.
+                let may_differ =
+                    self.gains_rows || !is_at_least_once || expected.len() < self.rows.len();
+                difference.unexpected.retain(|_| !may_differ);
+                difference
+            }
+        };
+        let counts = difference.counts(self.rows.len() as u64, |row| row.key.to_string());
+        let refused = record_outcomes.check_rows(allowed, sink, Some(self.guarantee), counts, None);
+        let [forbids_missing, forbids_unexpected, forbids_repeated] =
+            OutcomeRule::OF_ROWS.map(|rule| refused.contains(&rule));
+        if !forbids_unexpected {
+            difference.unexpected.clear();
+        }
+        // A changed row is shown beside the row that it replaces.
+        if !forbids_missing
+            && (!forbids_unexpected || OutcomeRule::MissingRows.is_permitted_by(self.guarantee))
+        {
+            difference.missing.clear();
+        }
+        // Together with a missing row, a duplicate without a redelivery is evidence of lost state.
+        if !forbids_repeated && (difference.missing.is_empty() || run.deliveries.repeated > 0) {
+            difference.repeated.clear();
+        }
+        difference
+    }
+}
+
+impl CheckedRun {
+    /// Returns the verdict on a fault-free run that is unfit as a reference; `None` if it is fit.
+    pub(crate) fn of_unfit_reference(outcome: &ApplicationOutcome) -> Option<CheckedRun> {
+        let is_harmed = !outcome.is_complete() || outcome.deliveries.repeated > 0;
+        let cause = Cause::rebalance_loop(outcome).filter(|_| is_harmed);
+        let trace = outcome.trace.as_ref().filter(|_| !outcome.is_complete());
+        let cause = trace.and_then(|trace| evident_bugs(trace).next()).map(Cause::Storm).or(cause);
+        let finding = cause.map(|cause| ApplicationFinding { cause, sink: None });
+        let inconclusive = match outcome.is_complete() {
+            false => Some(InconclusiveKind::Incomplete),
+            true => match &outcome.trace {
+                Some(trace) => trace.emits().next().is_none(),
+                None => outcome.sinks.is_empty(),
+            }
+            .then_some(InconclusiveKind::NoOutput),
+        };
+        let is_unfit = finding.is_some() || inconclusive.is_some();
+        is_unfit.then(|| CheckedRun {
+            outcome: outcome.clone(),
+            finding,
+            inconclusive,
+            excused: BTreeSet::new(),
+            allowed: Vec::new(),
+            account: None,
+        })
+    }
+
+    pub fn verdict(&self) -> Verdict {
+        let failures = self.finding.iter().map(|_| Verdict::Failed);
+        Verdict::of(failures.chain(self.inconclusive.iter().map(|_| Verdict::Inconclusive)))
+    }
+
+    pub fn signature(&self) -> Option<Signature> {
+        self.finding.as_ref().map(ApplicationFinding::signature)
+    }
+}
+
+impl Reference {
+    /// Compares the output so far with the reference. Allowances are ignored, so that they never
+    /// end a run early.
+    pub(crate) fn standing(&self, run: &ApplicationOutcome) -> Standing {
+        let violations = self.rules.iter().map(|(sink, rule)| {
+            rule.violations(sink, run, &self.run, &[], &mut RecordOutcomes::default())
+        });
+        let violations = Vec::from_iter(violations.filter(|difference| !difference.is_empty()));
+        let lags = |run: &ApplicationOutcome| run.deliveries.lags.iter().any(|lag| *lag > 0);
+        if violations.is_empty() {
+            Standing::AsExpected
+        } else if lags(run)
+            && !lags(&self.run)
+            && violations.iter().any(|violation| !violation.missing.is_empty())
+        {
+            Standing::Pending
+        } else {
+            Standing::Different
+        }
+    }
+
+    /// Checks a run against the reference. A bug from record accounting takes precedence over wrong
+    /// rows.
+    pub fn check(&self, outcome: ApplicationOutcome) -> CheckedRun {
+        let excused = self.rules.iter().filter(|(_, rule)| rule.excuses(&outcome, &self.run));
+        let excused = excused.map(|(sink, _)| sink.clone()).collect();
+        let (account, bug) = self.settle(&outcome).unzip();
+        let finding =
+            bug.flatten().map(|bug| ApplicationFinding { cause: Cause::Storm(bug), sink: None });
+        let mut inconclusive = self
+            .inconclusive_reason(&outcome)
+            .or_else(|| self.inconclusive_by_account(account.as_ref()?));
+        let mut record_outcomes = RecordOutcomes::default();
+        let mut row_finding = self.finding(&outcome, &mut record_outcomes);
+        // Rows of pending records may be late rather than lost.
+        if let Some(bolt) = account.iter().flat_map(|account| account.pending.keys()).next()
+            && row_finding
+                .take_if(|finding| finding.sink.iter().any(|sink| !sink.difference.has_surplus()))
+                .is_some()
+        {
+            inconclusive.get_or_insert(InconclusiveKind::Pending(Some(bolt.clone())));
+        }
+        record_outcomes
+            .rules
+            .retain(|record_outcome| record_outcome.accepted == Some(Acceptance::Allowed));
+        let allowed = record_outcomes
+            .rules
+            .into_iter()
+            .map(|record_outcome| (record_outcome.place, record_outcome.rule, record_outcome.count))
+            .collect();
+        CheckedRun {
+            finding: finding.or(row_finding),
+            inconclusive,
+            excused,
+            allowed,
+            account,
+            outcome,
+        }
+    }
+
+    /// Returns the record accounting of a Storm run, and its first bug in a component that the user
+    /// does not ignore. Returns `None` for a Kafka application.
+    fn settle(&self, run: &ApplicationOutcome) -> Option<(Account, Option<TopologyBug>)> {
+        let (trace, is_fault_free) = (run.trace.as_ref()?, run.faults().next().is_none());
+        let (account, mut bugs) = settle(trace, &self.habits, self.guarantee, is_fault_free);
+        if !run.is_complete() {
+            bugs = evident_bugs(trace).collect();
+        }
+        // Some aggregates are unaffected by a failed attempt, so correct final values clear the
+        // bug.
+        bugs.retain(|TopologyBug { kind, component, .. }| {
+            let sink = state_sink(component);
+            let is_right = |rule: &SinkRule| {
+                rule.guarantee == Guarantee::ExactlyOnce
+                    && rule.left_out.is_empty()
+                    && rule
+                        .violations(&sink, run, &self.run, &[], &mut RecordOutcomes::default())
+                        .is_empty()
+            };
+            *kind != TopologyBugKind::BatchCountedTwice
+                || !self.rules.get(&sink).is_some_and(is_right)
+        });
+        Some((account, bugs.into_iter().find(|bug| !self.ignored.contains(&bug.component))))
+    }
+
+    /// Checks for records that are pending at the end. A window may hold the last records; another
+    /// bolt may only if it also does so without faults.
+    fn inconclusive_by_account(&self, account: &Account) -> Option<InconclusiveKind> {
+        if account.is_silenced {
+            return Some(InconclusiveKind::Silenced);
+        }
+        let ((baseline, _), trace) = (self.settle(&self.run)?, self.run.trace.as_ref()?);
+        let may_keep = |bolt: &&String| {
+            baseline.complete > 0
+                && (trace.topology.windows.contains(*bolt) || baseline.pending.contains_key(*bolt))
+        };
+        let bolt = account.pending.keys().find(|bolt| !may_keep(bolt));
+        (bolt.is_some() || baseline.complete == 0).then(|| InconclusiveKind::Pending(bolt.cloned()))
+    }
+
+    /// Returns the first violation among: wrongly partitioned state, a stall, skipped input, and
+    /// wrong rows in a sink.
+    fn finding(
+        &self,
+        run: &ApplicationOutcome,
+        record_outcomes: &mut RecordOutcomes,
+    ) -> Option<ApplicationFinding> {
+        let finding = |name: &String, difference, cause| {
+            let SinkRule { shape, guarantee, .. } = self.rules[name];
+            ApplicationFinding {
+                cause,
+                sink: Some(WrongSink { name: name.clone(), shape, guarantee, difference }),
+            }
+        };
+        if let Some((sink, difference)) = &self.split_state {
+            return Some(finding(sink, difference.clone(), Cause::MissingRepartition));
+        }
+        if run.ending == Ending::Stalled {
+            return Some(ApplicationFinding { cause: Cause::of_stall(run), sink: None });
+        }
+        // Record accounting sees only what a spout emitted, so skipped input is checked here.
+        let forbids_loss = self.guarantee != Some(Guarantee::AtMostOnce);
+        if run.is_complete()
+            && forbids_loss
+            && run.trace.iter().any(Trace::replays)
+            && run.deliveries.skipped > self.run.deliveries.skipped
+        {
+            return Some(ApplicationFinding { cause: Cause::OffsetReset, sink: None });
+        }
+        // Sinks share sources and operators, so a race that shows in one can affect all.
+        let is_comparable = run.is_complete() && self.unstable.is_empty();
+        self.rules.iter().filter(|_| is_comparable).find_map(|(sink, rule)| {
+            let difference = rule.violations(sink, run, &self.run, &self.allowed, record_outcomes);
+            if difference.is_empty()
+                || !difference.unexpected.is_empty() && self.lacks_repeats(rule, run)
+            {
+                return None;
+            }
+            let cause = Cause::of_difference(&difference, rule, run, &self.run);
+            Some(finding(sink, difference, cause))
+        })
+    }
+
+    /// Whether the run has permitted redeliveries whose effect is unknown, because the reference
+    /// run with duplicated input did not finish.
+    fn lacks_repeats(&self, rule: &SinkRule, run: &ApplicationOutcome) -> bool {
+        !self.knows_repeats
+            && rule.guarantee == Guarantee::AtLeastOnce
+            && has_repeats(run, &self.run)
+    }
+
+    fn inconclusive_reason(&self, run: &ApplicationOutcome) -> Option<InconclusiveKind> {
+        let new_sink = run
+            .sinks
+            .keys()
+            .find(|sink| !self.run.sinks.contains_key(*sink) && !self.ignored.contains(sink));
+        let alike = self.rules.iter().find(|(_, rule)| rule.has_only_alike_rows());
+        let has_only_ineffective_faults =
+            !run.plan.faults.is_empty() && run.faults().next().is_none();
+        if !run.is_complete() {
+            Some(InconclusiveKind::Incomplete)
+        } else if run.trace.is_some() && (self.rules.is_empty() || !self.unstable.is_empty()) {
+            // Record accounting needs no rows.
+            has_only_ineffective_faults.then_some(InconclusiveKind::NoFaultTookEffect)
+        } else if let Some((sink, parts)) = self.unstable.first_key_value() {
+            Some(InconclusiveKind::DependsOnTiming(sink.clone(), parts.clone()))
+        } else if let Some(sink) = new_sink {
+            Some(InconclusiveKind::NewSink(sink.clone()))
+        } else if let Some((sink, _)) = alike
+            && has_repeats(run, &self.run)
+        {
+            Some(InconclusiveKind::RowsAlike(sink.clone()))
+        } else if !self.knows_repeats && self.standing(run) != Standing::AsExpected {
+            Some(InconclusiveKind::RepeatsUnknown)
+        } else {
+            has_only_ineffective_faults.then_some(InconclusiveKind::NoFaultTookEffect)
+        }
+    }
+}

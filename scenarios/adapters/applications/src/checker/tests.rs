@@ -1,0 +1,223 @@
+//! Tests of references and verdicts on given rows. A row is `KEY:VALUE`, with commas between its
+//! words.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stormglass_format::allowance::OutcomeRule;
+use stormglass_sim::time::Instant;
+
+use super::InconclusiveKind;
+use crate::job::{ApplicationJob, Executable, Guarantee, check_allowance};
+use crate::outcome::{ApplicationOutcome, Deliveries, Ending, Standing};
+use crate::plan::ApplicationPlan;
+use crate::reference::{Reference, ReferenceRuns};
+use crate::rows::{Parts, Row, Shape};
+
+fn job(guarantee: Guarantee) -> ApplicationJob {
+    ApplicationJob {
+        name: "job".into(),
+        executable: Executable::Command { line: "job".into(), port: None },
+        variables: BTreeMap::new(),
+        inputs: Vec::new(),
+        instances: 2,
+        partitions: 3,
+        guarantee: Some(guarantee),
+        allowed: Vec::new(),
+        shapes: BTreeMap::new(),
+        ignored: Vec::new(),
+        effects_file: None,
+        printed: None,
+        quiet_millis: None,
+        platform: crate::platform::Platform::Kafka,
+    }
+}
+
+/// Returns a run that has committed all, and has fetched `repeated` records twice.
+fn run(rows: &str, repeated: u64) -> ApplicationOutcome {
+    let rows = rows.split(' ').zip(0..).map(|(row, at)| {
+        let (key, value) = row.split_once(':').unwrap();
+        Row { key: key.into(), value: value.into(), written: Some(at) }
+    });
+    ApplicationOutcome {
+        plan: ApplicationPlan::fault_free(&job(Guarantee::ExactlyOnce), 0),
+        ending: Ending::Quiet,
+        ended: Instant::ZERO,
+        digest: String::new(),
+        history: Vec::new(),
+        sinks: BTreeMap::from([("out".to_string(), rows.collect())]),
+        deliveries: Deliveries { repeated, lags: vec![0], ..Deliveries::default() },
+        last_lines: Vec::new(),
+        has_whole_keys: false,
+        missing_topics: BTreeSet::new(),
+        taken_settings: BTreeSet::new(),
+        points: BTreeSet::new(),
+        trace: None,
+    }
+}
+
+fn learn(guarantee: Guarantee, rows: [&str; 4]) -> Reference {
+    let [even, shifted, burst, doubled] = rows.map(|rows| run(rows, 0));
+    let lagging = burst.clone();
+    Reference::learn(&job(guarantee), ReferenceRuns { even, shifted, burst, lagging, doubled })
+}
+
+fn verdict(reference: &Reference, rows: &str, repeated: u64) -> String {
+    let checked = reference.check(run(rows, repeated));
+    checked.signature().map_or(checked.verdict().name().into(), |signature| signature.invariant)
+}
+
+const COPY: [&str; 4] = ["a:x,1 b:y,2", "a:x,3 b:y,4", "b:y,5 a:x,6", "a:x,1 a:x,2 b:y,3 b:y,4"];
+const COUNT: [&str; 4] = ["a:1 b:1 a:2", "a:1 b:1 a:2", "a:2 b:1", "a:2 b:2 a:4"];
+
+#[test]
+fn parts_that_follow_the_clock_are_left_out_and_rows_still_count() {
+    let reference = learn(Guarantee::ExactlyOnce, COPY);
+    let rule = &reference.rules["out"];
+    assert_eq!((rule.shape, &rule.volatile), (Shape::Stream, &Parts::from(["value.2".into()])));
+    assert_eq!(verdict(&reference, "b:y,8 a:x,9", 0), "passed");
+    assert_eq!(verdict(&reference, "b:y,8", 0), "commit-before-effect");
+    assert_eq!(verdict(&reference, "a:x,7 b:y,8 a:x,9", 1), "effect-before-commit");
+    assert_eq!(verdict(&reference, "a:z,7 b:y,8", 0), "wrong-rows");
+}
+
+#[test]
+fn a_row_whose_offset_is_not_committed_is_late_and_not_lost() {
+    let (reference, mut so_far) = (learn(Guarantee::ExactlyOnce, COPY), run("a:x,1", 0));
+    assert_eq!(reference.standing(&so_far), Standing::Different);
+    so_far.deliveries.lags = vec![1];
+    assert_eq!(reference.standing(&so_far), Standing::Pending);
+}
+
+#[test]
+fn each_guarantee_permits_its_own_difference() {
+    let (lost, repeated) = ("a:x,1", "a:x,1 a:x,2 b:y,3");
+    let passes = |guarantee| {
+        [lost, repeated].map(|rows| verdict(&learn(guarantee, COPY), rows, 1) == "passed")
+    };
+    assert_eq!(passes(Guarantee::AtLeastOnce), [false, true]);
+    assert_eq!(passes(Guarantee::AtMostOnce), [true, false]);
+    assert_eq!(passes(Guarantee::ExactlyOnce), [false, false]);
+}
+
+fn allowing(guarantee: Guarantee, rows: [&str; 4], entry: &str) -> Reference {
+    Reference { allowed: vec![entry.into()], ..learn(guarantee, rows) }
+}
+
+#[test]
+fn an_allowance_accepts_only_its_own_rule_sink_and_number() {
+    let (lost, changed, repeated) = ("a:x,1", "a:z,1 b:y,2", "a:x,1 a:x,2 a:x,3 b:y,4");
+    let passes = |guarantee, entry| {
+        let reference = allowing(guarantee, COPY, entry);
+        [lost, changed, repeated].map(|rows| verdict(&reference, rows, 1) == "passed")
+    };
+    for (entry, expected) in [
+        ("missing-rows", [true, false, false]),
+        ("missing-rows=50%", [true, false, false]),
+        ("missing-rows=49%", [false; 3]),
+        ("changed-rows", [false, true, false]),
+        ("repeated-rows:out=2", [false, false, true]),
+        ("repeated-rows=1", [false; 3]),
+        ("repeated-rows:other", [false; 3]),
+    ] {
+        assert_eq!(passes(Guarantee::ExactlyOnce, entry), expected, "{entry}");
+    }
+    assert_eq!(passes(Guarantee::AtLeastOnce, "repeated-rows=1"), [false; 3]);
+}
+
+#[test]
+fn an_allowed_change_does_not_hide_the_loss_of_another_key() {
+    let reference = allowing(Guarantee::ExactlyOnce, COPY, "changed-rows");
+    assert_ne!(verdict(&reference, "a:x,1 c:y,2", 1), "passed");
+}
+
+#[test]
+fn allowed_rows_are_reported_and_do_not_end_a_run_earlier() {
+    let reference = allowing(Guarantee::ExactlyOnce, COPY, "missing-rows");
+    assert_eq!(reference.standing(&run("a:x,1", 0)), Standing::Different);
+    let allowed = reference.check(run("a:x,1", 0)).allowed;
+    assert_eq!(allowed, [("out".to_string(), OutcomeRule::MissingRows, 1)]);
+}
+
+#[test]
+fn only_the_rules_for_rows_can_be_allowed() {
+    assert_eq!(check_allowance("repeated-rows:out=2%"), Ok(()));
+    for entry in ["late-rows", "ttl", "missing-rows=few"] {
+        assert!(check_allowance(entry).is_err_and(|error| error.contains(entry)), "{entry}");
+    }
+}
+
+#[test]
+fn a_sink_whose_cache_drops_updates_is_a_table() {
+    let reference = learn(Guarantee::ExactlyOnce, COUNT);
+    assert_eq!(reference.rules["out"].shape, Shape::Table);
+    assert_eq!(verdict(&reference, "b:1 a:2", 0), "passed");
+    assert_eq!(verdict(&reference, "a:1 b:1 a:1", 0), "state-without-changelog");
+}
+
+#[test]
+fn only_a_second_delivery_excuses_a_sum_and_never_a_key() {
+    let reference = learn(Guarantee::AtLeastOnce, COUNT);
+    assert_eq!(verdict(&reference, "a:3 b:1", 1), "passed");
+    assert_eq!(reference.check(run("a:3 b:1", 1)).excused.len(), 1);
+    assert_eq!(verdict(&reference, "a:3 b:1", 0), "state-without-changelog");
+    assert_eq!(verdict(&reference, "a:3", 1), "commit-before-effect");
+    assert_ne!(verdict(&reference, "a:3 b:1 c:1", 1), "passed");
+}
+
+#[test]
+fn a_second_delivery_does_not_explain_a_count_that_is_too_low() {
+    let reference = learn(Guarantee::ExactlyOnce, COUNT);
+    assert_eq!(verdict(&reference, "a:1 b:1", 1), "state-without-changelog");
+    assert_eq!(verdict(&reference, "a:3 b:1", 1), "effect-before-commit");
+}
+
+#[test]
+fn a_repeat_must_not_hide_a_loss_among_rows_that_are_alike() {
+    let reference =
+        learn(Guarantee::ExactlyOnce, ["a:1 a:2", "a:3 a:4", "a:5 a:6", "a:1 a:2 a:3 a:4"]);
+    assert_eq!(verdict(&reference, "a:7 a:8", 0), "passed");
+    assert_eq!(verdict(&reference, "a:7 a:8", 1), "inconclusive");
+}
+
+#[test]
+fn rows_that_depend_on_timing_are_inconclusive() {
+    let reference = learn(Guarantee::AtLeastOnce, ["a:1", "a:1", "a:2", "a:1"]);
+    let inconclusive =
+        InconclusiveKind::DependsOnTiming("out".into(), Parts::from(["value".into()]));
+    assert_eq!(reference.check(run("a:1", 0)).inconclusive, Some(inconclusive));
+}
+
+#[test]
+fn last_values_alone_do_not_make_a_join_a_table() {
+    let join = ["a:o1,x a:o2,y", "a:o1,x a:o2,y", "a:o1,y a:o2,y", "a:o1,x a:o1,x a:o2,y a:o2,y"];
+    assert!(learn(Guarantee::ExactlyOnce, join).needs_steps());
+    assert!(!learn(Guarantee::ExactlyOnce, COUNT).needs_steps());
+}
+
+#[test]
+fn a_second_delivery_can_combine_known_values_anew() {
+    let changes = "a:1,2 a:2,3 a:3,1 a:1,3";
+    let again = format!("{changes} a:3,2 {changes}");
+    let reference = learn(Guarantee::AtLeastOnce, [changes, changes, changes, &again]);
+    assert_eq!(verdict(&reference, &format!("{changes} a:2,1"), 1), "passed");
+    assert_ne!(verdict(&reference, &format!("{changes} a:2,1"), 0), "passed");
+    assert_ne!(verdict(&reference, "a:1,2 a:2,1 a:3,1 a:1,3", 1), "passed");
+}
+
+#[test]
+fn a_race_in_one_sink_makes_the_others_inconclusive() {
+    let mut reference = learn(Guarantee::ExactlyOnce, COPY);
+    reference.unstable.insert("other".into(), Parts::new());
+    assert_eq!(verdict(&reference, "b:y,8", 0), "inconclusive");
+}
+
+#[test]
+fn one_partition_may_have_more_rows_but_no_others() {
+    let mut reference = learn(Guarantee::ExactlyOnce, ["a:1 a:1", "a:1 a:1", "a:1 a:1", "a:1 a:2"]);
+    reference.compare_with_single(&run("a:1 a:1 b:1", 0), &[]);
+    assert_eq!(verdict(&reference, "a:1 a:1", 0), "passed");
+    reference.compare_with_single(&run("a:1 a:2", 0), &["a".into()]);
+    assert_eq!(verdict(&reference, "a:1 a:1", 0), "passed", "the key has not changed");
+    reference.compare_with_single(&run("a:1 a:2", 0), &[]);
+    assert_eq!(verdict(&reference, "a:1 a:1", 0), "missing-repartition");
+}

@@ -1,0 +1,26 @@
+//! Runs a user's Kafka application or Storm topology under faults, and checks its output.
+//!
+//! * A [`job`] describes the application and its `input`. A [`plan`] holds the faults of one seed.
+//! * A [`run`] connects the instances to the simulated Kafka through the `network`, and ends when
+//!   it is `quiet`. Its [`outcome`] holds the history and the [`rows`] that a consumer sees.
+//! * Fault-free runs give the [`reference`](mod@reference), which says how each sink is compared.
+//! * [`checker`] compares a run with the reference, and finds the [`cause`] of a difference.
+//! * A job's [`platform`] is Kafka or [`storm`], which adds record accounting for its tuples.
+//! * A [`testbed`] does all this for one job, and shrinks failures.
+
+#![cfg(feature = "kafka")]
+
+pub mod cause;
+pub mod checker;
+mod input;
+pub mod job;
+mod network;
+pub mod outcome;
+pub mod plan;
+pub mod platform;
+mod quiet;
+pub mod reference;
+pub mod rows;
+pub mod run;
+pub mod storm;
+pub mod testbed;

@@ -1,0 +1,176 @@
+//! The result of one run of a Kafka application or a Storm topology, before it is checked.
+//!
+//! An instance is one process of the application. The reference is the fault-free run with which
+//! the output is compared.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use stormglass_kafka_wire::events::BrokerEvent;
+use stormglass_sim::time::{Instant, Span};
+
+use crate::plan::ApplicationPlan;
+use crate::rows::Row;
+use crate::storm::trace::{StormEvent, Trace};
+
+/// The name of the sink that holds side effects: the lines of the effects file, and matching
+/// printed lines.
+pub const EFFECTS: &str = "effects";
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ApplicationEvent {
+    Started,
+    /// The instance has ended by itself, or after `SIGTERM`.
+    Exited {
+        status: Option<i32>,
+    },
+    /// The coordinator has given a worker of Storm this number of executors.
+    Assigned {
+        executors: usize,
+    },
+    InputBegan,
+    /// The index of the fault in the plan.
+    Fault(usize),
+    FaultEnded(usize),
+    /// A printed line that looks like an error.
+    Error(String),
+    Broker(BrokerEvent),
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct HistoryEntry {
+    pub at: Instant,
+    /// Index of the instance that the event concerns, from 0.
+    pub instance: Option<usize>,
+    pub event: ApplicationEvent,
+}
+
+/// The reason why a run has ended.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ending {
+    /// The application read all input, and then stopped writing.
+    #[default]
+    Quiet,
+    /// The application committed all input, but keeps writing.
+    Endless,
+    /// No progress within the progress timeout, or a crash loop.
+    Stalled,
+    /// No instance has connected, or `main` has submitted no topology.
+    Unconnected,
+    /// Topics or partitions of the input that the application has not read.
+    Unread(Vec<String>),
+    /// The host could not continue, for this reason.
+    Failed(String),
+}
+
+/// How the output so far compares with the reference. A run that differs gets more time to finish.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// There is no reference yet.
+    Unknown,
+    AsExpected,
+    Different,
+    /// Rows are missing, but their offsets are not committed, so they are late rather than lost.
+    Pending,
+}
+
+/// Statistics about the records that consumers have fetched.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Deliveries {
+    /// Offsets of the input and of other topics of a group that were fetched again.
+    pub repeated: u64,
+    /// Records of the input that were never fetched, in a partition that had a reader.
+    pub skipped: u64,
+    /// The consumer lag of each non-empty partition that a group reads.
+    pub lags: Vec<u64>,
+    /// The reason for each time that a member left and rejoined its group without a fault.
+    pub dropouts: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ApplicationOutcome {
+    pub plan: ApplicationPlan,
+    pub ending: Ending,
+    pub ended: Instant,
+    /// Covers the time and the bytes of all requests, and the effects.
+    pub digest: String,
+    pub history: Vec<HistoryEntry>,
+    /// The rows of each topic that the application writes for others, and of [`EFFECTS`].
+    pub sinks: BTreeMap<String, Vec<Row>>,
+    pub deliveries: Deliveries,
+    /// The last lines that instances have printed, without frames of stack traces.
+    pub last_lines: Vec<String>,
+    /// Whether there are changelogs, and none has a key in two partitions.
+    pub has_whole_keys: bool,
+    /// The topics that it has asked for, and that do not exist at the end.
+    pub missing_topics: BTreeSet<String>,
+    /// The user's settings that a Kafka client has applied.
+    pub taken_settings: BTreeSet<String>,
+    /// The trigger points that the run has passed, on which faults can be injected.
+    #[serde(skip)]
+    pub points: BTreeSet<&'static str>,
+    /// The trace of a Storm topology; `None` for a Kafka application.
+    #[serde(skip)]
+    pub trace: Option<Trace>,
+}
+
+impl ApplicationOutcome {
+    pub fn requests(&self) -> impl Iterator<Item = &BrokerEvent> {
+        self.history.iter().filter_map(|entry| match &entry.event {
+            ApplicationEvent::Broker(event) => Some(event),
+            _ => None,
+        })
+    }
+
+    /// Returns the faults that took effect: the index of each in the plan, and its entry.
+    pub fn faults(&self) -> impl Iterator<Item = (usize, &HistoryEntry)> {
+        self.history.iter().filter_map(|entry| match entry.event {
+            ApplicationEvent::Fault(index) => Some((index, entry)),
+            _ => None,
+        })
+    }
+
+    /// Checks an outcome that comes from a file.
+    ///
+    /// # Errors
+    /// If its history names a fault that its plan lacks.
+    pub fn check_indexes(&self) -> Result<(), String> {
+        self.history.iter().try_for_each(|entry| match entry.event {
+            ApplicationEvent::Fault(index) | ApplicationEvent::FaultEnded(index)
+                if index >= self.plan.faults.len() =>
+            {
+                Err("`run` names a fault that its plan lacks; edit only `plan`".to_string())
+            }
+            _ => Ok(()),
+        })
+    }
+
+    pub fn rows(&self, sink: &str) -> &[Row] {
+        self.sinks.get(sink).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the number of records that a producer without idempotence has written again.
+    pub fn resent(&self) -> u64 {
+        let resent = |event: &BrokerEvent| match event {
+            BrokerEvent::Appended { resent, .. } => *resent,
+            _ => 0,
+        };
+        self.requests().map(resent).sum()
+    }
+
+    /// Returns the time from the start of the input to the last tuple of a topology.
+    pub(crate) fn busy_time(&self) -> Option<Span> {
+        let began =
+            self.history.iter().find(|entry| entry.event == ApplicationEvent::InputBegan)?.at;
+        let mut entries = self.trace.as_ref()?.entries.iter();
+        let last = entries.rfind(|entry| matches!(entry.event, StormEvent::Emitted(_)))?;
+        Some(last.at.max(began).since(began))
+    }
+
+    /// Whether the run has ended with all its output.
+    pub fn is_complete(&self) -> bool {
+        matches!(self.ending, Ending::Quiet | Ending::Endless)
+    }
+}

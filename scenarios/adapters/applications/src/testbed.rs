@@ -1,0 +1,289 @@
+//! Tests one application: makes its reference runs, runs its seeds, and shrinks failures.
+//!
+//! The reference runs are fault-free. They give the expected rows, and show which fields can be
+//! compared.
+
+use stormglass_instances::interface::Instances;
+use stormglass_instances::jvm::JvmPool;
+use stormglass_instances::processes::ProcessRun;
+use stormglass_jvm::row_parts::CLOCK_SHIFT;
+use stormglass_runner::fault::{FaultKind, ProtocolFault};
+use stormglass_runner::parallel::{self, Next};
+use stormglass_runner::shrink::{Search, ShrinkBudget, ShrinkProgress};
+use stormglass_runner::signature::Signature;
+use stormglass_runner::trial::Failure;
+
+use crate::checker::{CheckedRun, InconclusiveKind};
+use crate::input::{self, InputRecord};
+use crate::job::{ApplicationJob, EPOCH, Executable, MAX_INSTANCES};
+use crate::outcome::{ApplicationOutcome, Standing};
+use crate::plan::{ApplicationPlan, Arrival};
+use crate::reference::{Reference, ReferenceRuns};
+use crate::rows::decode;
+use crate::run::{Expectation, OnLine, Run};
+
+/// The reason why a job has no reference.
+#[derive(Debug)]
+pub enum Unprepared {
+    /// A user error, with its place and remedy.
+    Invalid(String),
+    /// A run without faults has failed.
+    Unfit(Box<CheckedRun>),
+}
+
+impl From<String> for Unprepared {
+    fn from(error: String) -> Self {
+        Unprepared::Invalid(error)
+    }
+}
+
+/// Starts the instances of a job.
+#[derive(Debug)]
+struct Launcher {
+    input: Vec<InputRecord>,
+    /// `None` for a command.
+    jvms: Option<JvmPool>,
+}
+
+impl Launcher {
+    /// Returns the wall clock at the start of a run, which is no earlier than any input timestamp.
+    fn epoch(&self) -> i64 {
+        self.input.iter().map(|input| input.record.timestamp).fold(EPOCH, i64::max)
+    }
+
+    fn run(
+        &self,
+        job: &ApplicationJob,
+        plan: &ApplicationPlan,
+        expectation: Expectation<'_>,
+        on_line: OnLine<'_>,
+    ) -> Result<ApplicationOutcome, String> {
+        let mut instances: Box<dyn Instances> = match (&self.jvms, &job.executable) {
+            (Some(jvms), _) => Box::new(
+                jvms.begin(plan.seed, self.epoch() + CLOCK_SHIFT * i64::from(plan.is_shifted))?,
+            ),
+            (None, executable) => {
+                let port =
+                    if let Executable::Command { port, .. } = executable { *port } else { None };
+                Box::new(ProcessRun::begin(MAX_INSTANCES, port, job.effects_file.as_deref())?)
+            }
+        };
+        Ok(Run::new(job, plan, &self.input, &mut *instances, expectation, on_line).complete())
+    }
+
+    /// Makes the reference runs, `jobs` at a time, and learns the reference from them. With
+    /// `is_in_step`, each input record waits until the earlier ones are committed.
+    fn learn(
+        &self,
+        job: &ApplicationJob,
+        is_in_step: bool,
+        jobs: usize,
+        on_line: OnLine<'_>,
+    ) -> Result<Reference, Unprepared> {
+        let plans = ReferenceRuns::plans(job, is_in_step);
+        let run =
+            |plan: &ApplicationPlan, on_line| self.run(job, plan, &|_| Standing::Unknown, on_line);
+        let require_fit =
+            |outcome: ApplicationOutcome| match CheckedRun::of_unfit_reference(&outcome) {
+                Some(unfit) => Err(Unprepared::Unfit(Box::new(unfit))),
+                None => Ok(outcome),
+            };
+        // The first plan runs before the others: an application that does not connect must not be
+        // started again.
+        let even = require_fit(run(&plans[0], on_line)?)?;
+        let mut others = Vec::new();
+        let run_other = |index: u64| match &plans[index as usize] {
+            // These would equal the first run.
+            plan if plan.arrival == Arrival::Lagging && self.input.is_empty() => Ok(even.clone()),
+            plan if plan.arrival == Arrival::Burst && is_in_step => Ok(even.clone()),
+            plan => run(plan, &|_, _, _| {}),
+        };
+        parallel::run(&run_other, jobs, 1..plans.len() as u64, &|_| true, |outcome| {
+            others.push(outcome);
+            Next::Continue
+        })?;
+        let [shifted, burst, lagging, doubled] = others.try_into().expect("each plan has run");
+        // Report a rebalance loop under a burst here: a backlog is valid input, but few seeds would
+        // give all of it to one instance.
+        let burst = match burst.deliveries.dropouts.len() {
+            0 => burst,
+            1 if burst.is_complete() => burst,
+            _ => require_fit(burst)?,
+        };
+        let runs = ReferenceRuns { even, shifted: require_fit(shifted)?, burst, lagging, doubled };
+        let mut reference = Reference::learn(job, runs);
+        if reference.needs_single_partition() {
+            let single = ApplicationPlan { partitions: 1, ..plans[0].clone() };
+            let key =
+                |input: &InputRecord| decode(input.record.key.as_deref(), &Default::default());
+            let keys = Vec::from_iter(self.input.iter().map(key));
+            reference.compare_with_single(&run(&single, &|_, _, _| {})?, &keys);
+        }
+        Ok(reference)
+    }
+}
+
+/// A job with its reference.
+#[derive(Debug)]
+pub struct Testbed {
+    pub job: ApplicationJob,
+    pub reference: Reference,
+    launcher: Launcher,
+}
+
+impl Testbed {
+    /// Makes the runs without faults, `jobs` at a time. `on_line` gets the output of the first.
+    ///
+    /// # Errors
+    /// If the job is invalid, or does not work without faults.
+    pub fn prepare(
+        job: ApplicationJob,
+        jobs: usize,
+        on_line: OnLine<'_>,
+    ) -> Result<Testbed, Unprepared> {
+        let (input, is_traced) = (input::read(&job.inputs)?, job.platform.rules().is_traced);
+        if input.is_empty() && !is_traced {
+            return Err("the input has no record; name a file with --input TOPIC=FILE".to_string())?;
+        }
+        job.check()?;
+        if let Some(stray) = input.iter().find(|input| input.partition >= Some(job.partitions)) {
+            let (topic, count) = (&stray.topic, job.partitions);
+            return Err(format!(
+                "a record of `{topic}` names a partition beyond the topic's {count}; raise \
+                 --partitions"
+            ))?;
+        }
+        let jvms = match &job.executable {
+            Executable::Jar { class_path, class, open_folders, .. } => {
+                Some(JvmPool::new(class_path, class.as_deref(), open_folders, is_traced)?)
+            }
+            Executable::Command { .. } => None,
+        };
+        let launcher = Launcher { input, jvms };
+        let mut reference = launcher.learn(&job, false, jobs, on_line)?;
+        // If the output depends on the input order, learn again with the input in step. This needs
+        // virtual time: in real time, the waits for commits would take many minutes.
+        if reference.needs_steps() && job.is_repeatable() && !is_traced {
+            match launcher.learn(&job, true, jobs, &|_, _, _| {}) {
+                Ok(in_step) if in_step.unstable.len() <= reference.unstable.len() => {
+                    reference = in_step;
+                }
+                // The application does not commit everything that it has read, or it waits for the
+                // clock.
+                Ok(_) | Err(Unprepared::Unfit(_)) => {}
+                Err(invalid) => return Err(invalid),
+            }
+        }
+        if reference.rules.is_empty() && !is_traced {
+            let mut unfit = reference.check(reference.run.clone());
+            unfit.inconclusive.get_or_insert(InconclusiveKind::NoOutput);
+            return Err(Unprepared::Unfit(Box::new(unfit)));
+        }
+        Ok(Testbed { job, reference, launcher })
+    }
+
+    pub fn input_records(&self) -> usize {
+        self.launcher.input.len()
+    }
+
+    /// Returns the plan of a seed. `faults` replace those that it draws.
+    pub fn plan(&self, seed: u64, faults: Option<&[ProtocolFault]>) -> ApplicationPlan {
+        let is_in_step = self.reference.run.plan.is_in_step;
+        let fault_free =
+            ApplicationPlan { is_in_step, ..ApplicationPlan::fault_free(&self.job, seed) };
+        let mut plan = match faults {
+            Some(faults) => ApplicationPlan { faults: faults.to_vec(), ..fault_free },
+            None => fault_free.draw(&self.job, &self.reference.run),
+        };
+        for fault in &mut plan.faults {
+            if fault.kind == FaultKind::Crash {
+                fault.kind = self.job.platform.rules().crash;
+            }
+        }
+        plan
+    }
+
+    /// # Errors
+    /// If the instances cannot be set up.
+    pub fn run(&self, plan: &ApplicationPlan, on_line: OnLine<'_>) -> Result<CheckedRun, String> {
+        let expectation = |so_far: &ApplicationOutcome| self.reference.standing(so_far);
+        plan.check(&self.job, &self.reference.run.plan)?;
+        let mut run =
+            self.reference.check(self.launcher.run(&self.job, plan, &expectation, on_line)?);
+        // The real clock has advanced since the reference runs, and a row may contain the minute.
+        if let Some(sink) = run.finding.as_ref().and_then(|finding| finding.sink.clone())
+            && !(self.job.is_repeatable() || sink.difference.unexpected.is_empty())
+        {
+            let later = self.launcher.run(
+                &self.job,
+                &self.reference.run.plan,
+                &|_| Standing::Unknown,
+                &|_, _, _| {},
+            )?;
+            let drift = self.reference.drift(&sink.name, &later);
+            if later.is_complete() && !drift.is_empty() {
+                (run.finding, run.inconclusive) =
+                    (None, Some(InconclusiveKind::DependsOnTiming(sink.name, drift)));
+            }
+        }
+        Ok(run)
+    }
+
+    /// Returns the smallest run that fails for the same reason, and the number of runs tried.
+    pub fn shrink(
+        &self,
+        failed: &CheckedRun,
+        budget: ShrinkBudget,
+        on_progress: &mut dyn FnMut(ShrinkProgress) -> Next,
+    ) -> (CheckedRun, u64) {
+        let mut report = |runs, pass, plan: &ApplicationPlan| {
+            on_progress(ShrinkProgress { runs, pass, faults: plan.faults.len() })
+        };
+        let failure =
+            SameFailure { testbed: self, signature: failed.signature(), found: Default::default() };
+        let mut search = Search::new(failure, failed.outcome.plan.clone(), budget, &mut report);
+        search.pass = "faults";
+        search.accept_first(vec![ApplicationPlan { faults: Vec::new(), ..search.best.clone() }]);
+        search.shrink_list(
+            |plan| plan.faults.clone(),
+            |plan, faults| ApplicationPlan { faults: faults.to_vec(), ..plan.clone() },
+        );
+        search.pass = "instances";
+        let best = search.best.clone();
+        search.accept_first(
+            (1..best.instances)
+                .map(|instances| ApplicationPlan { instances, ..best.clone() })
+                .collect(),
+        );
+        let failed_runs = search.failure.found.into_inner().unwrap_or_default();
+        let smallest = failed_runs.into_iter().find(|run| run.outcome.plan == search.best);
+        (smallest.unwrap_or(failed.clone()), search.runs)
+    }
+}
+
+/// The shrinker's test: whether a plan fails with the same signature as the original run.
+#[expect(clippy::disallowed_types, reason = "candidates run in parallel")]
+struct SameFailure<'a> {
+    testbed: &'a Testbed,
+    signature: Option<Signature>,
+    /// The failed runs, which are kept because a real-time run may not fail again.
+    found: std::sync::Mutex<Vec<CheckedRun>>,
+}
+
+impl Failure for SameFailure<'_> {
+    type Input = ApplicationPlan;
+
+    fn key(&self, plan: &ApplicationPlan) -> String {
+        format!("{plan:?}")
+    }
+
+    fn is_valid(&self, _: &ApplicationPlan) -> bool {
+        true
+    }
+
+    fn is_reproduced(&self, plan: &ApplicationPlan) -> bool {
+        let run = self.testbed.run(plan, &|_, _, _| {}).ok();
+        let Some(run) = run.filter(|run| run.signature() == self.signature) else { return false };
+        self.found.lock().map(|mut found| found.push(run)).is_ok()
+    }
+}
