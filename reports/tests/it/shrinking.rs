@@ -162,7 +162,7 @@ fn records_are_removed_from_anywhere_in_the_input() {
     folder.write("rows.csv", &format!("t,a,b\n{left}r,7,y\n"));
     folder.write("job.toml", LATE_PARTNER);
     folder.shell("stormglass run job.toml --bug lonely-row-kept --case it.case.json");
-    assert_contains(&folder.run(&["shrink", "it.case.json"]).out, &["301 records to 2,"]);
+    assert_contains(&folder.run(&["shrink", "it.case.json"]).out, &["301 records to 2;"]);
     let explained = folder.run(&["explain", "it.min.case.json"]);
     assert_contains(&explained.out, &["arrives: l,7,x", "arrives: r,7,y"]);
     let beyond = folder.run(&["run", "job.toml", "--set", "input.keep=[8, '300..302']"]);
@@ -184,5 +184,5 @@ fn records_are_removed_from_the_topic_of_another_job() {
     folder.write("up.toml", writer);
     folder.write("job.toml", reader);
     folder.shell("stormglass run job.toml --bug retraction-ignored --case it.case.json");
-    assert_contains(&folder.run(&["shrink", "it.case.json"]).out, &["60 records to 2,"]);
+    assert_contains(&folder.run(&["shrink", "it.case.json"]).out, &["60 records to 2;"]);
 }
