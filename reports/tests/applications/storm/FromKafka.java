@@ -140,7 +140,8 @@ public class FromKafka {
                         try (Scanner file = new Scanner(Path.of("count-" + key.get(0)))) {
                             String[] fields = file.next().split(",");
                             Long[] numbers = Arrays.stream(fields)
-                                    .map(number -> number.equals("null") ? null : Long.valueOf(number))
+                                    .map(number ->
+                                            number.equals("null") ? null : Long.valueOf(number))
                                     .toArray(Long[]::new);
                             return (Object)
                                     switch (numbers.length) {

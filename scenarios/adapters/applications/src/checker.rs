@@ -46,7 +46,7 @@ pub struct WrongSink {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum InconclusiveKind {
-    /// The run did not finish; its [`Ending`](crate::outcome::Ending) says why.
+    /// The run did not finish; its [`Ending`] says why.
     Incomplete,
     NoOutput,
     /// These parts of a sink differ among runs without faults.

@@ -30,6 +30,7 @@ final class AwaitedFunction extends AbstractRichFunction
         implements AsyncFunction<Object, Object>, CheckpointedFunction, CheckpointListener {
     /** Bounds of the real time for which a call waits for its result. */
     private static final long SHORTEST_WAIT_MS = 1_000;
+
     private static final long LONGEST_WAIT_MS = 5_000;
     /** Upper bound of the virtual time until a result is delivered. */
     private static final long LONGEST_DELAY_MS = 50;

@@ -43,7 +43,8 @@ final class JsonSchema extends AbstractDeserializationSchema<Object> {
         try {
             return type instanceof StringSerializer ? text : convert(mapper().readTree(text), type);
         } catch (IOException | RuntimeException cause) {
-            // While the simulator tries sample inputs on a watched job, an exception makes it try the next format.
+            // While the simulator tries sample inputs on a watched job, an exception makes it try
+            // the next format.
             throw Sandbox.fail(
                     Sandbox.job().isWatched() ? Failure.Kind.EXCEPTION : Failure.Kind.UNSUPPORTED,
                     "the line `" + Texts.brief(text) + "` must be JSON with the fields of the "

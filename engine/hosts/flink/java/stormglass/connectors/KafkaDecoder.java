@@ -29,7 +29,8 @@ final class KafkaDecoder implements Decoder {
     @Override
     public void open() throws Exception {
         deserialize = Reflection.interfaceMethod(schema, "deserialize", 2);
-        // Find ConsumerRecord's full constructor. Its parameter 4 is the timestamp type, 9 the headers, and 10 the leader epoch.
+        // Find ConsumerRecord's full constructor. Its parameter 4 is the timestamp type, 9 the
+        // headers, and 10 the leader epoch.
         newRecord = Stream.of(deserialize.getParameterTypes()[0].getConstructors())
                 .filter(candidate -> candidate.getParameterCount() == PARAMETERS_OF_FULL_RECORD)
                 .filter(candidate -> candidate.getParameterTypes()[10] == Optional.class)

@@ -166,7 +166,8 @@ final class SourceNode {
         }
         isStub = source.getClass().getClassLoader() != Source.class.getClassLoader();
         boolean isTruncated = end == Recording.End.FULL;
-        // A source that hit the record limit counts as endless if it is declared unbounded, or is a SourceFunction from outside Flink.
+        // A source that hit the record limit counts as endless if it is declared unbounded, or is a
+        // SourceFunction from outside Flink.
         isEndless = isTruncated && (isEndless || isStub && source instanceof Function);
         // A source can run inside its task if it ends by itself and is deterministic.
         boolean isLive = isStub

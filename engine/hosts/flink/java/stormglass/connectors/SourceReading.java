@@ -106,7 +106,8 @@ final class SourceReading {
                 : source.restoreEnumerator(
                         context, read(source.getEnumeratorCheckpointSerializer(), base));
         enumerator.start();
-        // Bring the enumerator to its state at the failure: replay its messages against a stub reader, and then report that reader as failed.
+        // Bring the enumerator to its state at the failure: replay its messages against a stub
+        // reader, and then report that reader as failed.
         if (position != null && !position.messages().isEmpty()) {
             reader = Reflection.stub(SourceReader.class, (method, arguments) -> null);
             for (byte[] message : position.messages()) {

@@ -24,6 +24,7 @@ final class Tape implements Decoder {
 
     /** Index of this source's recording in `RECORDINGS`. */
     final int number;
+
     private final TypeSerializer<Object> type;
     private transient List<String> open;
 

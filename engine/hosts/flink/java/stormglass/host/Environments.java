@@ -63,7 +63,8 @@ final class Environments {
         Map<String, Object> parts = new HashMap<>();
         addIdentity(parts, setup);
         addServices(parts, setup);
-        // `parts` maps the name of each getter to its result. A setter stores the result of its getter.
+        // `parts` maps the name of each getter to its result. A setter stores the result of its
+        // getter.
         return Reflection.stub(Environment.class, (method, arguments) -> switch (method) {
             case "getAllWriters" -> writers;
             case "getWriter" -> writers[(int) arguments[0]];

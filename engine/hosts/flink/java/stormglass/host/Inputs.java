@@ -77,6 +77,7 @@ final class Inputs {
         final List<Channel> channels;
         /** The channels that have not delivered the end of their data yet. */
         final Set<Channel> open;
+
         final StreamElementSerializer<Object> serializer;
         final StatusWatermarkValve valve;
         final DataOutput<?> afterValve;

@@ -53,6 +53,7 @@ final class Job {
     private final Map<IntermediateDataSetID, Edge> edges = new HashMap<>();
     /** The static fields that `main` has changed, as `Class.field`. */
     private final List<String> setInMain;
+
     final List<String> notes;
     private final List<String> assumptions;
     private final Long checkpointInterval;

@@ -108,7 +108,8 @@ final class Match {
         } catch (IllegalStateException refusal) {
             for (Chain.Node node : job.chains.get(place.chain()).nodes()) {
                 oldNames(node)
-                        .forEach(name -> note(node, name, RestoreStatus.INCOMPATIBLE, refusal.getMessage()));
+                        .forEach(name ->
+                                note(node, name, RestoreStatus.INCOMPATIBLE, refusal.getMessage()));
             }
             return;
         }
@@ -141,7 +142,11 @@ final class Match {
             if (old.isEmpty() || Failures.from(thrown).kind != Failure.Kind.EXCEPTION) {
                 throw thrown;
             }
-            note(node, String.join(" or ", old), RestoreStatus.INCOMPATIBLE, Failures.rootCause(thrown));
+            note(
+                    node,
+                    String.join(" or ", old),
+                    RestoreStatus.INCOMPATIBLE,
+                    Failures.rootCause(thrown));
             return;
         }
         stage.states().contents().forEach((name, values) -> contents.computeIfAbsent(
@@ -155,7 +160,8 @@ final class Match {
                 noteUnasked(node, name, mayAskLater(stage, name));
             }
         }
-        asked.forEach(name -> note(node, name, RestoreStatus.NEW, "the savepoint does not have it"));
+        asked.forEach(
+                name -> note(node, name, RestoreStatus.NEW, "the savepoint does not have it"));
     }
 
     /**
@@ -175,7 +181,11 @@ final class Match {
                 .anyMatch(snapshot -> snapshot.parts().get(node.id()).asked().contains(name))) {
             note(node, name, RestoreStatus.KEPT, "the new operator registered it while running");
         } else if (mayAskLater) {
-            note(node, name, RestoreStatus.UNKNOWN, "the new operator may register it, but has not so far");
+            note(
+                    node,
+                    name,
+                    RestoreStatus.UNKNOWN,
+                    "the new operator may register it, but has not so far");
         } else {
             note(node, name, RestoreStatus.UNUSED, "the new operator never registers it");
         }

@@ -38,6 +38,7 @@ final class Outlet {
     private final Effects effects;
     /** Holds the element that Flink is writing, in its unserialized form. */
     private SerializationDelegate<StreamElement> current;
+
     private Consumer<Object> tap;
     private boolean isWithinSink;
 
@@ -65,7 +66,8 @@ final class Outlet {
         if (edge.isPointwise()) {
             RescalePartitioner<?> roundRobin = new RescalePartitioner<>();
             roundRobin.setup(receivers.length);
-            Reflection.write(Reflection.read(output, "recordWriter"), "channelSelector", roundRobin);
+            Reflection.write(
+                    Reflection.read(output, "recordWriter"), "channelSelector", roundRobin);
         }
     }
 

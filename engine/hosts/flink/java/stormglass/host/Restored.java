@@ -211,7 +211,8 @@ record Restored(
                 .flatMap(List::stream)
                 .map(OperatorStateHandle::getDelegateStateHandle)
                 .toList();
-        own.sort(Comparator.comparingInt(stateHandle -> files.indexOf(stateHandle.getDelegateStateHandle())));
+        own.sort(Comparator.comparingInt(
+                stateHandle -> files.indexOf(stateHandle.getDelegateStateHandle())));
         return new StateObjectCollection<>(own);
     }
 

@@ -54,7 +54,9 @@ final class Scheduler extends TaskMailboxImpl {
 
     /** Returns the time of the next timer, including the timeouts of the task's threads. */
     long nextTimer() {
-        return Math.min(timers.isEmpty() ? ThreadScheduler.NEVER : timers.first().due, ThreadScheduler.nextWake());
+        return Math.min(
+                timers.isEmpty() ? ThreadScheduler.NEVER : timers.first().due,
+                ThreadScheduler.nextWake());
     }
 
     void cancelTimers(Operator owner) {

@@ -185,7 +185,8 @@ final class Session {
         if (newest.isEmpty()) {
             RunFolder.restoreFilesOfLoad();
         }
-        // A task that starts after its successor is superseded at once. Otherwise it supersedes the newest attempt so far.
+        // A task that starts after its successor is superseded at once. Otherwise it supersedes the
+        // newest attempt so far.
         Task superseded = call.path("is_superseded").asBoolean()
                 ? task
                 : newest.put(List.of(slot.chain, slot.subtask), task);

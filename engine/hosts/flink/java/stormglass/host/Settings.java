@@ -63,7 +63,8 @@ final class Settings {
         }
         String backend = graph.getJobConfiguration().get(StateBackendOptions.STATE_BACKEND);
         if (!backend.matches("(?i)hashmap|jobmanager|filesystem|.*rocksdb.*")) {
-            conditions.add("you replace the state backend `" + backend + "`, which was not tested, with hashmap or rocksdb");
+            conditions.add("you replace the state backend `" + backend
+                    + "`, which was not tested, with hashmap or rocksdb");
         }
         return conditions;
     }

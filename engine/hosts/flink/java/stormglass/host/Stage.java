@@ -91,7 +91,9 @@ final class Stage {
         index = task.setup.chain().indexOf(id);
         effects = task.effects;
         operator = wrapper.getStreamOperator();
-        var own = job.connectors.sinks.stream().filter(candidate -> candidate.node() == id).findAny();
+        var own = job.connectors.sinks.stream()
+                .filter(candidate -> candidate.node() == id)
+                .findAny();
         sink = own.filter(candidate -> candidate.rows() != null).orElse(null);
         if (operator instanceof Stub.Writer writer) {
             writer.attach(own.orElseThrow().index(), row -> effects.row(index, row));
@@ -246,7 +248,8 @@ final class Stage {
                 Sandbox.influencesOnWorker().forEach(identity::used);
             }
         }
-        // A stepped session (see SessionMode) keeps Flink's own timer order: it has no shadow run, and is compared with recordings row by row.
+        // A stepped session (see SessionMode) keeps Flink's own timer order: it has no shadow run,
+        // and is compared with recordings row by row.
         if (!Sandbox.isStepped()) {
             orderTimers();
         }

@@ -71,8 +71,9 @@ final class States {
     /** Returns the keys and values of each heap state as JSON, by state name. */
     Map<String, List<String>> contents() {
         Map<String, List<String>> all = new TreeMap<>();
-        forEachValue((name, value, serializer) -> all.computeIfAbsent(name, absent -> new ArrayList<>())
-                .add(Texts.show(Texts.decoded(value, serializer))));
+        forEachValue(
+                (name, value, serializer) -> all.computeIfAbsent(name, absent -> new ArrayList<>())
+                        .add(Texts.show(Texts.decoded(value, serializer))));
         return all;
     }
 

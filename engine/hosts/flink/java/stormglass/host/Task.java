@@ -222,7 +222,8 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
             at.run(() -> parts.put(at.node.id(), at.snapshot(checkpoint)));
         }
         Snapshot snapshot = new Snapshot(setup, checkpoint, Sandbox.now(), parts, progress.copy());
-        // Report the snapshot's size, the shortest state TTL, and the time until the next keyed processing-time timer.
+        // Report the snapshot's size, the shortest state TTL, and the time until the next keyed
+        // processing-time timer.
         effects.put("size", snapshot.size());
         effects.put(
                 "ttl",
@@ -259,7 +260,8 @@ final class Task extends StreamTask<Object, StreamOperator<Object>> {
         // Run mails and the job's threads until neither has work left at the current time.
         do {
             scheduler.runMails();
-        } while (ThreadScheduler.runUntil(progress.hasEnded ? ThreadScheduler.AT_ONCE : Sandbox.now()));
+        } while (ThreadScheduler.runUntil(
+                progress.hasEnded ? ThreadScheduler.AT_ONCE : Sandbox.now()));
         long timer = scheduler.nextTimer();
         effects.put("timer", progress.hasEnded || timer == ThreadScheduler.NEVER ? null : timer);
         long late = stages.stream().mapToLong(Stage::takeLateRecords).sum();

@@ -83,7 +83,9 @@ final class Field {
         }
         // The JSON node of every library wraps one of the types above.
         return Reflection.values(value)
-                .filter(wrapped -> wrapped instanceof Map || wrapped instanceof List || wrapped instanceof String)
+                .filter(wrapped -> wrapped instanceof Map
+                        || wrapped instanceof List
+                        || wrapped instanceof String)
                 .findFirst()
                 .map(Field::ofJson)
                 .orElse(null);

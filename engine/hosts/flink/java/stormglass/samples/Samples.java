@@ -107,7 +107,8 @@ public final class Samples {
                 addAvro(Reflection.read(part, "reader"));
             }
         }
-        // Keep only plausible record types. A function's own class is named only to create its logger.
+        // Keep only plausible record types. A function's own class is named only to create its
+        // logger.
         classes.removeIf(type -> type.isEnum()
                 || Reflection.instanceFields(type).isEmpty()
                 || parts.stream().anyMatch(type::isInstance));

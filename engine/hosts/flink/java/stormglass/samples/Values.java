@@ -78,6 +78,7 @@ public record Values(
     /** Matches the plain names of ids that identify a record, and so must not repeat. */
     private static final Predicate<String> UNIQUE =
             Pattern.compile("(event|transaction|txn?|message|request|uu)?id").asMatchPredicate();
+
     private static final Pattern SEPARATOR = Pattern.compile("[^A-Za-z0-9]");
     /** The SQL timestamp pattern. With it, numeric timestamps are in seconds. */
     static final String OF_SQL = "yyyy-MM-dd HH:mm:ss";
@@ -162,7 +163,8 @@ public record Values(
         if (variant == Variant.FIRST || variant == Variant.PROBE && row == 0) {
             return choices.get(0);
         }
-        // Each field makes its own random choice, because a filter may require one constant and reject another.
+        // Each field makes its own random choice, because a filter may require one constant and
+        // reject another.
         int draw = new SplittableRandom(plain(name).hashCode() + row).nextInt(choices.size());
         return variant == Variant.PLAIN ? guess : choices.get(draw);
     }
@@ -184,7 +186,8 @@ public record Values(
      */
     private int id(String name) {
         int key = row % KEYS;
-        // The last two keys are replaced every KEY_LIFETIME records. Even and odd sources each lead for one of them.
+        // The last two keys are replaced every KEY_LIFETIME records. Even and odd sources each lead
+        // for one of them.
         boolean changes = source >= 0 && key >= KEYS - 2;
         int place = row + (changes && key % 2 == source % 2 ? LEAD : 0);
         return 1
@@ -223,7 +226,8 @@ public record Values(
         if (type instanceof RowType columns) {
             Map<String, Object> all = new LinkedHashMap<>();
             columns.getFields()
-                    .forEach(column -> all.put(column.getName(), of(column.getName(), column.getType())));
+                    .forEach(column ->
+                            all.put(column.getName(), of(column.getName(), column.getType())));
             return all;
         }
         return type instanceof ArrayType array

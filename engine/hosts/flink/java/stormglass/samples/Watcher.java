@@ -28,6 +28,7 @@ public final class Watcher {
     /** Matches the JSON tree classes of common libraries, and the JDK's maps. */
     private static final String NODES = "(?i).*/(json(node|object|array|element|primitive)"
             + "|(object|array)node)|java/util/\\w*Map";
+
     private static final String OBJECT = "Ljava/lang/Object;";
 
     private final MethodInsnNode call;

@@ -140,7 +140,8 @@ final class Bytecode implements ClassFileTransformer {
                 call.owner = clock;
             } else if (step instanceof MethodInsnNode call
                     && NOW.equals(call.owner + "." + call.name + call.desc)) {
-                // Rewrite `Instant.now()` in place: record constructors call it often, and the JDK patch would walk the stack each time.
+                // Rewrite `Instant.now()` in place: record constructors call it often, and the JDK
+                // patch would walk the stack each time.
                 method.instructions.insertBefore(
                         call,
                         new MethodInsnNode(

@@ -75,7 +75,8 @@ public final class Keys {
         int hash = sample(key).hashCode();
         for (List<String> place : List.copyOf(suspects.keySet())) {
             Object part = suspects.remove(place);
-            // The next sample creates the removed part anew. An enum constant cannot be recreated, so its hash is changed instead.
+            // The next sample creates the removed part anew. An enum constant cannot be recreated,
+            // so its hash is changed instead.
             Randomness.disturbedEnum = part;
             if (sample(key).hashCode() != hash) {
                 String subject = place.isEmpty()

@@ -171,7 +171,8 @@ public final class Reflection {
     /** Calls the interface method that accepts these arguments, and throws its own exception. */
     public static Object callInterface(Object owner, String name, Object... arguments)
             throws Exception {
-        return invoke(interfaceMethod(owner, name, method -> takes(method, arguments)), owner, arguments);
+        return invoke(
+                interfaceMethod(owner, name, method -> takes(method, arguments)), owner, arguments);
     }
 
     /**
@@ -183,7 +184,8 @@ public final class Reflection {
         Class<?> type = target instanceof Class<?> own ? own : target.getClass();
         Executable[] all = name.equals("new") ? type.getConstructors() : type.getMethods();
         Executable found = Stream.of(all)
-                .filter(candidate -> candidate instanceof Constructor || candidate.getName().equals(name))
+                .filter(candidate ->
+                        candidate instanceof Constructor || candidate.getName().equals(name))
                 .filter(candidate -> takes(candidate, arguments))
                 .findFirst()
                 .orElseThrow(() -> lacks(target, name));
@@ -241,7 +243,8 @@ public final class Reflection {
     }
 
     public static Object unwrap(Object value) {
-        return value instanceof Proxy && Proxy.getInvocationHandler(value) instanceof Wrapper wrapper
+        return value instanceof Proxy
+                        && Proxy.getInvocationHandler(value) instanceof Wrapper wrapper
                 ? wrapper.target
                 : value;
     }

@@ -31,6 +31,7 @@ public final class RunFolder {
     private static final Path ROOT = Path.of("").toAbsolutePath();
     /** The folder for the host's and Flink's own temporary files. Access to it is not checked or recorded. */
     static final Path HOST = ROOT.resolve(".host");
+
     private static final Path NULL_DEVICE = Path.of("/dev/null");
 
     /** What the session has written or deleted, each with the last operator that did so. */

@@ -27,6 +27,7 @@ import stormglass.jvm.Patches;
 public final class Sandbox {
     /** The virtual time at which each Load starts, in milliseconds since 1970. */
     private static final long TIME_OF_LOAD = 1_700_000_000_000L;
+
     private static final StackWalker STACK = StackWalker.getInstance(
             Set.of(
                     StackWalker.Option.RETAIN_CLASS_REFERENCE,

@@ -43,6 +43,7 @@ public final class ThreadScheduler {
 
         /** The virtual time at which its wait times out: AT_ONCE if it is runnable, NEVER without a timeout. */
         volatile long wakeAt = AT_ONCE;
+
         volatile boolean hasPermit;
 
         /** Makes the thread runnable. A pool thread then works for the operator that woke it. */
@@ -54,7 +55,8 @@ public final class ThreadScheduler {
 
     static void install(Patches patches) {
         String locks = "java.util.concurrent.locks.LockSupport";
-        // `call` holds the receiver and the arguments. An `instead` hook that returns null lets the original method run.
+        // `call` holds the receiver and the arguments. An `instead` hook that returns null lets the
+        // original method run.
         patches.instead(locks, "park\\(", call -> park(NEVER));
         patches.instead(locks, "parkNanos", call -> park((long) call[call.length - 1]));
         patches.before(locks, "unpark", call -> find(call[1]).ifPresent(other -> {
@@ -114,9 +116,11 @@ public final class ThreadScheduler {
         int switches = 0;
         for (; nextWake() <= time; switches++) {
             long first = nextWake();
-            var ready =
-                    ALL.stream().filter(candidate -> mayRun(candidate) && candidate.wakeAt == first).toList();
-            run(ready.get(new SplittableRandom(Sandbox.callSeed() + switches).nextInt(ready.size())));
+            var ready = ALL.stream()
+                    .filter(candidate -> mayRun(candidate) && candidate.wakeAt == first)
+                    .toList();
+            run(ready.get(
+                    new SplittableRandom(Sandbox.callSeed() + switches).nextInt(ready.size())));
         }
         return switches > 0;
     }
@@ -145,7 +149,8 @@ public final class ThreadScheduler {
             } while (Sandbox.now() < until && !Thread.currentThread().isInterrupted());
             return true;
         }
-        // While the driver sleeps, run the runnable threads, or else those whose timeouts have expired.
+        // While the driver sleeps, run the runnable threads, or else those whose timeouts have
+        // expired.
         if (isDriver() && !runUntil(AT_ONCE) && nextWake() <= Time.ofThread() && !holdsMonitor()) {
             runUntil(Time.ofThread());
         }
@@ -180,7 +185,9 @@ public final class ThreadScheduler {
     }
 
     private static void signal(Object monitor) {
-        ALL.stream().filter(scheduled -> scheduled.monitor == monitor).forEach(ScheduledThread::wake);
+        ALL.stream()
+                .filter(scheduled -> scheduled.monitor == monitor)
+                .forEach(ScheduledThread::wake);
     }
 
     /** Simulates `LockSupport.park`. Returns null if the caller must park for real, and otherwise an arbitrary object. */
@@ -253,7 +260,8 @@ public final class ThreadScheduler {
             scheduled.thread.start();
         }
         waitIn(monitorOfDriver, 0, () -> running != null);
-        // If the thread is exiting, wait until it is really dead. Otherwise `isAlive` would be a race.
+        // If the thread is exiting, wait until it is really dead. Otherwise `isAlive` would be a
+        // race.
         waitIn(scheduled.thread, 0, () -> !ALL.contains(scheduled) && scheduled.thread.isAlive());
         Sandbox.switchTo(previous);
     }
@@ -295,7 +303,8 @@ public final class ThreadScheduler {
 
     /** Whether a thread can be scheduled: the caller does not block its monitor, and it is runnable or belongs to the running task. */
     private static boolean mayRun(ScheduledThread scheduled) {
-        boolean isLockedOut = scheduled.monitor != monitorOfDriver && Thread.holdsLock(scheduled.monitor);
+        boolean isLockedOut =
+                scheduled.monitor != monitorOfDriver && Thread.holdsLock(scheduled.monitor);
         return !isLockedOut
                 && (scheduled.wakeAt == AT_ONCE
                         || attemptOf(scheduled.owner) == attemptOf(Sandbox.operator()));

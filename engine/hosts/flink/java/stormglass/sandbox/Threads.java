@@ -120,7 +120,8 @@ final class Threads {
 
     private static void refuse(String deed) {
         if (areScheduledFor(Sandbox.caller())) {
-            throw Guard.forbid(deed, "such threads cannot be scheduled", "use a ThreadPoolExecutor");
+            throw Guard.forbid(
+                    deed, "such threads cannot be scheduled", "use a ThreadPoolExecutor");
         }
     }
 

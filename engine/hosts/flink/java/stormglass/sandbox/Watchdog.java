@@ -10,6 +10,7 @@ import stormglass.sandbox.Sandbox.Request;
 public final class Watchdog {
     /** Loading a job may take this many times the timeout of other requests. */
     private static final int LOAD_FACTOR = 4;
+
     private static final long TICK_MS = 100;
     /** A shorter timeout for a job that catches the guard's exception and retries. */
     private static final long TIMEOUT_IF_FORBIDDEN_MS = 3_000;

@@ -239,7 +239,8 @@ final class Definitions {
         if (isNew) {
             tables.declare(name, options);
         }
-        // A Hudi table can name its key in an option. Turn that into a primary key, unless it has one.
+        // A Hudi table can name its key in an option. Turn that into a primary key, unless it has
+        // one.
         if (options.containsKey(KEY_OF_HUDI)
                 && !table.isTemporary()
                 && catalogs.getTableOrError(name)

@@ -38,6 +38,7 @@ public final class Lookup extends LookupFunction {
     private final RowDecoder decoder;
     /** The columns that the join looks up by. */
     private final int[] columns;
+
     private final int[] primaryKey;
     /** Null without a partial cache. Flink would share it among the workers of this JVM. */
     private final LookupCache cache;

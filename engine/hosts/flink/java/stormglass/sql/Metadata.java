@@ -28,6 +28,7 @@ record Metadata(DataType type, String formatKey, Reader reader) implements Seria
             "source.schema",
             "table_name",
             "source.table");
+
     private static final Metadata TIMESTAMP = of(
             DataTypes.TIMESTAMP_LTZ(3).notNull(),
             record -> TimestampData.fromEpochMillis(record.timestamp()));

@@ -36,6 +36,7 @@ final class RowDecoder implements Decoder {
     private final FilePartitions partitions;
     /** The indexes of the physical columns that a file's line, the key and the value hold. */
     private final int[] inLine;
+
     private final int[] inKey;
     private final int[] inValue;
     private final int physicalColumns;
@@ -44,6 +45,7 @@ final class RowDecoder implements Decoder {
     private final ScanRange range;
     /** Whether the value starts with an extra field for the row kind, such as `+I`. */
     private final boolean hasKind;
+
     private final boolean hasTombstones;
 
     RowDecoder(

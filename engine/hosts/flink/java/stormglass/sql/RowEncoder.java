@@ -43,11 +43,13 @@ final class RowEncoder implements Serializable {
     private final RowData.FieldGetter[] fields;
     /** The indexes of the physical columns that the key and the value hold. */
     private final int[] inKey;
+
     private final int[] inValue;
     private final int physicalColumns;
     private final ZoneId zoneOfTimestamp;
     /** Whether the value starts with an extra field for the row kind, such as `+I`. */
     private final boolean hasKind;
+
     private final boolean hasTombstones;
 
     RowEncoder(Table table, List<String> metadata, DynamicTableSink.Context context) {

@@ -56,6 +56,7 @@ final class Tables implements Module, DynamicTableSourceFactory, DynamicTableSin
     private final List<Entry> entries = new ArrayList<>();
     /** The names to give the tables in order of declaration, from an earlier planning pass. */
     private final List<String> givenNames;
+
     private final boolean hasRealConnectors;
 
     Tables(List<String> givenNames, boolean hasRealConnectors) {

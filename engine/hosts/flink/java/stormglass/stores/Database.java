@@ -254,7 +254,9 @@ public final class Database {
                         .replace("BYTES", "VARBINARY")
                         .replaceAll("_LTZ| \\*\\w+\\*", "")
                         .replaceAll("ARRAY<(.*)>", "$1 ARRAY")));
-        List<String> key = schema.getPrimaryKey().map(primaryKey -> primaryKey.getColumns()).orElse(List.of());
+        List<String> key = schema.getPrimaryKey()
+                .map(primaryKey -> primaryKey.getColumns())
+                .orElse(List.of());
         if (!key.isEmpty()) {
             columns.add("PRIMARY KEY (\"" + String.join("\", \"", key) + "\")");
         }

@@ -99,7 +99,8 @@ final class Link {
                         : result;
             } catch (SQLException error) {
                 isAborted |= executes && abortsAtError && !session.getAutoCommit();
-                // An error that stems from a feature that H2 lacks is reported as unsupported, not as the job's own.
+                // An error that stems from a feature that H2 lacks is reported as unsupported, not
+                // as the job's own.
                 String gap = isOfOldAttempt() ? null : Dialect.gap(error, sql);
                 throw gap == null ? error : Dialect.refuse(gap);
             }

@@ -135,7 +135,9 @@ public final class Agent {
         patches.filter(
                 "java.util.concurrent.Executors$DefaultThreadFactory",
                 "poolNumber",
-                real -> Scheduler.current() == null ? real : Scheduler.current().instance.poolNumber);
+                real -> Scheduler.current() == null
+                        ? real
+                        : Scheduler.current().instance.poolNumber);
         // The garbage collector is not scheduled deterministically, so it is hidden.
         instead(
                 patches,
@@ -168,7 +170,8 @@ public final class Agent {
 
     /** Whether the JDK is starting a thread for itself, such as its cleaner. Such a thread outlives an instance, and is not scheduled. */
     private static boolean isStartedForJdk() {
-        // Packages that only start a thread on behalf of their caller. The first frame outside them decides.
+        // Packages that only start a thread on behalf of their caller. The first frame outside them
+        // decides.
         String goBetweens =
                 "(stormglass(?!\\.storm)|java\\.util|java\\.lang(?!\\.ref\\.)|jdk\\.internal\\.vm)";
         StackWalker stack = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE);

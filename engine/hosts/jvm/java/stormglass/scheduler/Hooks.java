@@ -18,6 +18,7 @@ import java.util.concurrent.locks.LockSupport;
 public final class Hooks {
     /** What a thread waits for while another holds the monitor that it needs. */
     static final Object MONITOR = new Object();
+
     private static final Object PARK = new Object();
     /** A thread that reads the clock this often without a wait is taken to spin on it. */
     private static final int SPIN_READINGS = 1_000;
@@ -112,7 +113,8 @@ public final class Hooks {
     }
 
     public static void unpark(Object unsafe, Object thread) {
-        ScheduledThread other = Scheduler.current() == null ? null : Scheduler.find((Thread) thread);
+        ScheduledThread other =
+                Scheduler.current() == null ? null : Scheduler.find((Thread) thread);
         if (other == null) {
             Scheduler.UNSAFE.unpark(thread);
             return;
@@ -268,7 +270,8 @@ public final class Hooks {
         }
         String name = object.getClass().getName();
         int number = repeatable() == null ? 0 : IDENTITIES.merge(name, 1, Integer::sum);
-        // Multiplying by the golden ratio spreads consecutive numbers. The shift keeps the hash non-negative.
+        // Multiplying by the golden ratio spreads consecutive numbers. The shift keeps the hash
+        // non-negative.
         return (number + 1) * 0x9E37_79B9 >>> 1;
     }
 

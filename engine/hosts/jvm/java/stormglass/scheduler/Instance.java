@@ -98,7 +98,8 @@ final class Instance {
 
     /** Like a JVM, an instance ends with its last non-daemon thread. */
     void onThreadEnd(ScheduledThread ended) {
-        if (!Scheduler.any(other -> other != ended && other.instance == this && !other.thread.isDaemon())) {
+        if (!Scheduler.any(
+                other -> other != ended && other.instance == this && !other.thread.isDaemon())) {
             shutDown(statusOfMain);
         }
     }

@@ -149,7 +149,8 @@ final class Rewriter implements ClassFileTransformer {
     /** Starts each exception handler with a hook that keeps unwinding a killed thread, so that no `catch` or `finally` runs, as after `kill -9`. */
     private static void skipHandlersWhenDead(MethodNode method) {
         InsnList all = method.instructions;
-        // javac lets some handlers cover their own start, where the throwing hook would loop forever. Cut those ranges short.
+        // javac lets some handlers cover their own start, where the throwing hook would loop
+        // forever. Cut those ranges short.
         for (TryCatchBlockNode block : method.tryCatchBlocks) {
             int handler = all.indexOf(block.handler);
             if (all.indexOf(block.start) <= handler && handler < all.indexOf(block.end)) {
@@ -173,7 +174,8 @@ final class Rewriter implements ClassFileTransformer {
     /** Replaces the `synchronized` modifier of a method with calls of the lock hooks. */
     private static void unsynchronize(ClassNode type, MethodNode method) {
         method.access &= ~ACC_SYNCHRONIZED;
-        // Class files before Java 5 cannot load a class constant, so they lock the class name instead.
+        // Class files before Java 5 cannot load a class constant, so they lock the class name
+        // instead.
         Object ofClass = (type.version & 0xffff) < V1_5 ? type.name : Type.getObjectType(type.name);
         Supplier<AbstractInsnNode> monitor =
                 () -> (method.access & ACC_STATIC) != 0 ? new LdcInsnNode(ofClass) : self();

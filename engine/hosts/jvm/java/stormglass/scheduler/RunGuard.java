@@ -48,7 +48,8 @@ final class RunGuard extends AccessGuard {
     }
 
     private static Error forbid(String deed, String rule) {
-        return Events.fail("the application " + deed + place(Thread.currentThread()) + ", but " + rule);
+        return Events.fail(
+                "the application " + deed + place(Thread.currentThread()) + ", but " + rule);
     }
 
     @Override
@@ -69,7 +70,8 @@ final class RunGuard extends AccessGuard {
     @Override
     protected void checkProgram(String program) {
         if (Scheduler.current() != null) {
-            throw forbid("starts `" + program + "`", "subprocesses are not simulated: use --program");
+            throw forbid(
+                    "starts `" + program + "`", "subprocesses are not simulated: use --program");
         }
     }
 

@@ -19,6 +19,7 @@ final class ScheduledThread {
 
     /** The permit of `LockSupport.park` and `unpark`. */
     boolean hasPermit;
+
     boolean isInterrupted;
     /** Number of times that it has read the clock since it last waited. */
     int readings;

@@ -78,7 +78,9 @@ final class Scheduler {
     }
 
     static void wakeAll(Instance instance) {
-        THREADS.stream().filter(candidate -> candidate.instance == instance).forEach(candidate -> candidate.wakeAt = 0);
+        THREADS.stream()
+                .filter(candidate -> candidate.instance == instance)
+                .forEach(candidate -> candidate.wakeAt = 0);
     }
 
     /** Wakes the threads that wait for this object. */
@@ -184,7 +186,8 @@ final class Scheduler {
         }
         Object released = chosen.released;
         if (released != null) {
-            // The chosen thread is in a real `wait`. Set `running` inside the monitor, so that it cannot take the monitor first and then wait for this thread to end.
+            // The chosen thread is in a real `wait`. Set `running` inside the monitor, so that it
+            // cannot take the monitor first and then wait for this thread to end.
             synchronized (released) {
                 running = chosen;
                 released.notifyAll();

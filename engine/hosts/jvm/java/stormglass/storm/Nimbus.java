@@ -39,7 +39,8 @@ public final class Nimbus {
 
     public static void submit(String name, Map<String, Object> given, StormTopology topology) {
         if (hasTopology) {
-            throw Adapter.refuse("`main` submits a second topology, `" + name + "`; only one can run");
+            throw Adapter.refuse(
+                    "`main` submits a second topology, `" + name + "`; only one can run");
         }
         hasTopology = true;
         String code = new String(Utils.thriftSerialize(topology), ISO_8859_1);

@@ -26,6 +26,7 @@ final class TracedBolt implements IBolt {
     private Set<Long> swept = Set.of();
     /** The tuples that an earlier scan has already checked for garbage collection. */
     private Set<Long> held = Set.of();
+
     private int task;
 
     TracedBolt(IBolt bolt) {

@@ -37,12 +37,14 @@ final class TracedSpout implements ISpout {
 
     /** The minimum milliseconds between two calls of `nextTuple` that emit. */
     private final long pace = Main.setting("pace");
+
     private final Map<Object, Message> pending = new HashMap<>();
     /** The values of the failed tuples that it has not emitted again, by their ids. */
     private final Map<Object, List<String>> failed = new HashMap<>();
 
     /** The earliest time of the next call of `nextTuple`. */
     private long due = System.currentTimeMillis() + START_MILLIS;
+
     private long emitted;
     private long replayed;
     private int task;
@@ -80,7 +82,8 @@ final class TracedSpout implements ISpout {
         if (!Observations.isData(stream)) {
             if (stream.matches("\\$batch|\\$success")
                     && values.get(0) instanceof TransactionAttempt attempt) {
-                Observations.send("batch", task, attempt.getTransactionId(), stream.equals("$success"));
+                Observations.send(
+                        "batch", task, attempt.getTransactionId(), stream.equals("$success"));
             }
             return emit.apply(id);
         }

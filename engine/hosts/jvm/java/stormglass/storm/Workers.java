@@ -79,7 +79,10 @@ public final class Workers {
     private record HubTransport(Hub hub) implements IContext, IConnection {
         @Override
         public IConnection bind(
-                String topologyId, int port, IConnectionCallback callback, Supplier<Object> greeting) {
+                String topologyId,
+                int port,
+                IConnectionCallback callback,
+                Supplier<Object> greeting) {
             new Thread(() -> receive(hub, callback), "receiver").start();
             return this;
         }
@@ -117,6 +120,7 @@ public final class Workers {
         public void sendBackPressureStatus(BackPressureStatus status) {}
 
         @Override
+        @SuppressWarnings("deprecation") // Storm requires it, although it is deprecated.
         public void prepare(Map<String, Object> settings) {}
 
         @Override
@@ -182,7 +186,9 @@ public final class Workers {
     public static final class ClusterState implements StateStorageFactory {
         @Override
         public IStateStorage mkStore(
-                Map<String, Object> settings, Map<String, Object> auth, ClusterStateContext context) {
+                Map<String, Object> settings,
+                Map<String, Object> auth,
+                ClusterStateContext context) {
             StormBase base = new StormBase(Nimbus.ID, TopologyStatus.ACTIVE, 1);
             base.set_component_debug(Map.of());
             byte[] activeTopology = Utils.serialize(base);
