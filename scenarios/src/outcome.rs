@@ -98,7 +98,7 @@ pub struct RunOutcome {
     pub ended: Instant,
     /// Size and duration of the input.
     pub input: InputFacts,
-    /// What became of the input records: processed, filtered, pending, lost, altered or duplicated.
+    /// The outcome of each record: processed, filtered, pending, lost, altered or duplicated.
     pub record_outcomes: record_outcomes::RecordOutcomes,
     /// The parts of the job that were not tested.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -133,7 +133,7 @@ pub struct RunOutcome {
     /// The quiet time that was skipped instead of simulated.
     #[serde(skip_serializing_if = "QuietFacts::is_empty")]
     pub quiet: QuietFacts,
-    /// How the tasks spent their time.
+    /// The time of the tasks, by activity.
     pub time: TimeAccount,
     /// Failed self-checks of the simulator, each with the time in nanoseconds at which it first
     /// failed.
@@ -228,7 +228,7 @@ pub struct TopicFacts {
     /// The parts of the upstream job that were not tested.
     #[serde(skip)]
     pub assumptions: Vec<Assumed>,
-    /// What became of the upstream job's input records.
+    /// The outcomes of the upstream job's input records.
     #[serde(skip)]
     pub record_outcomes: record_outcomes::RecordOutcomes,
     /// The recorded messages of the upstream job's subprocesses.

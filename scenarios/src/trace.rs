@@ -106,7 +106,7 @@ pub struct TraceEntry {
     pub at: Instant,
     /// The process in which it happened.
     pub node: NodeId,
-    /// What happened.
+    /// The traced event.
     pub event: TraceEvent,
 }
 

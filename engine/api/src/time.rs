@@ -225,7 +225,7 @@ impl Decode for LateKind {
 pub struct LateTuple {
     /// Name of the bolt.
     pub bolt: smol_str::SmolStr,
-    /// What happened to the tuple.
+    /// The treatment of the late tuple.
     pub kind: LateKind,
     /// Event time of the tuple, or the last millisecond of its window.
     pub time: i64,

@@ -268,7 +268,7 @@ pub struct Component {
 /// Binds a spout to its `SourceReader`. By default, a spout reads a topic of the broker.
 #[derive(Clone, Debug, Default)]
 pub struct SourceBinding {
-    /// How the service delivers records.
+    /// The way in which the service delivers records.
     pub kind: SourceKind,
     /// Whether the tasks are notified of completed checkpoints.
     pub awaits_checkpoints: bool,

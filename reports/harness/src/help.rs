@@ -66,7 +66,7 @@ pub struct CommandHelp {
 
 /// An example invocation in the help.
 pub struct CommandExample {
-    /// What the example does; shown as a shell comment above it.
+    /// The purpose of the example; shown as a shell comment above it.
     pub purpose: &'static str,
     /// The text after the name of the binary, quoted for a shell.
     pub arguments: &'static str,

@@ -32,9 +32,9 @@ pub struct Diagnostic {
     pub source: String,
     /// Position in the source; `None` if the error concerns the source as a whole.
     pub location: Option<Box<SourceLocation>>,
-    /// What is wrong, in one sentence.
+    /// The problem, in one sentence.
     pub message: String,
-    /// How to fix it, printed after `help:`.
+    /// The fix, printed after `help:`.
     pub help: Option<String>,
     /// Further errors in the same source.
     pub others: Vec<Diagnostic>,

@@ -68,7 +68,7 @@ impl Serialize for TaskTime {
     }
 }
 
-/// How the tasks of one component spent their time.
+/// The time of one component's tasks, by activity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ComponentTime {
     /// Name of the component.

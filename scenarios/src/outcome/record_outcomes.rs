@@ -10,7 +10,7 @@ use stormglass_format::scenario::Guarantee;
 use stormglass_runner::difference::AnomalyCounts;
 use stormglass_sim::units::Names;
 
-/// What became of a run's input records.
+/// The outcomes of a run's input records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct RecordOutcomes {
     /// The totals; `None` before the last deployment, or if a restart has skipped records.

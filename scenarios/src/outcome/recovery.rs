@@ -17,7 +17,7 @@ use super::{instant, span};
 pub struct RestartFacts {
     /// The generation that the restart started.
     pub generation: u32,
-    /// Why the job restarted.
+    /// The cause of the restart.
     #[serde(flatten)]
     pub reason: RestartReason,
     /// The number of the fault that caused it, if one did.
@@ -62,7 +62,7 @@ impl RestartFacts {
     }
 }
 
-/// Why a job restarted.
+/// The cause of a job's restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestartReason {
     /// The named worker was suspected to have failed, for this reason.

@@ -13,7 +13,7 @@ use super::RunOutcome;
 pub struct UpgradeFacts {
     /// How the old job was stopped.
     pub stop: StopMode,
-    /// What the new job starts from.
+    /// The state from which the new job starts.
     pub from: StartFrom,
     /// Whether the new job keeps the old job's id.
     pub job_id: JobIdentity,
@@ -58,7 +58,7 @@ pub struct UpgradedState {
     pub component: String,
     /// Name of the state; `offsets` for a spout, and `outputs` for a sink.
     pub state: String,
-    /// What the upgrade did to the state.
+    /// The effect of the upgrade on the state.
     pub effect: UpgradeEffect,
     /// Details; empty for a state that is kept.
     pub reason: String,

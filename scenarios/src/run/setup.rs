@@ -49,7 +49,7 @@ pub struct Setup {
     pub topic: Option<TopicFacts>,
     /// The job that publishes the input during the run.
     pub upstream: Option<Arc<Upstream>>,
-    /// What is reported about the job that publishes the input.
+    /// The notes about the job that publishes the input.
     pub upstream_notes: UpstreamNotes,
     /// Seed and faults.
     pub plan: Plan,

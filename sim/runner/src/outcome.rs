@@ -78,7 +78,7 @@ pub struct CheckCounts {
     pub declared: BTreeMap<String, u64>,
 }
 
-/// What a planned fault did in a run.
+/// The effect of a planned fault in a run.
 #[derive(Clone, Debug, Default)]
 pub struct FaultEffect {
     /// Time of the injection; `None` if the fault was not injected.
@@ -111,7 +111,7 @@ pub struct CheckFailure {
     pub process: Option<usize>,
     /// Number of the simulator's event.
     pub event: u64,
-    /// What went wrong.
+    /// The evidence of the failure.
     pub evidence: FailureEvidence,
 }
 

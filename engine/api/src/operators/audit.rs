@@ -55,7 +55,7 @@ pub struct AuditEvent {
     pub watermark: i64,
     /// The wall clock of the machine, in nanoseconds.
     pub clock: i64,
-    /// What happened.
+    /// The kind of event.
     pub kind: AuditEventKind,
 }
 
@@ -68,7 +68,7 @@ pub enum AuditEventKind {
     Read {
         /// Partition and offset of the record.
         root: Root,
-        /// What the spout and its chained operators emitted and read.
+        /// The emissions and reads of the spout and its chained operators.
         effects: Effects,
     },
     /// All timers up to `until` have fired, in the calls before this event.
@@ -149,7 +149,7 @@ pub struct Call {
     pub restored: Option<u64>,
     /// Summary of the key's state after the call.
     pub state: KeyFacts,
-    /// What the bolt emitted and read during the call.
+    /// The emissions and reads of the bolt during the call.
     pub effects: Effects,
 }
 

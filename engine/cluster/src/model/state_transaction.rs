@@ -32,7 +32,7 @@ pub enum TransactionPhase {
 pub struct TxState {
     /// The latest transaction.
     pub txid: Txid,
-    /// How far that transaction has progressed.
+    /// The phase of that transaction.
     pub phase: TransactionPhase,
 }
 

@@ -18,7 +18,7 @@ pub struct Entry {
     pub index: Index,
     /// Term of the leader that created the entry.
     pub term: Term,
-    /// What the entry contains.
+    /// The contents of the entry.
     pub body: EntryBody,
 }
 

@@ -135,7 +135,7 @@ pub struct AbortedCheckpoint {
     pub generation: Generation,
     /// Client that waits for this savepoint, if any.
     pub requester: Option<ClientRequestId>,
-    /// Why it was aborted.
+    /// The reason for the abort.
     pub reason: AbortReason,
     /// Whether the job must fail over: too many checkpoints have failed, or the sources have
     /// stopped for this savepoint.

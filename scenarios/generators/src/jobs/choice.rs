@@ -28,7 +28,7 @@ pub fn hash(first: u64, second: u64) -> u64 {
 pub struct Offer<'a> {
     /// Name of the dimension, such as `recovery`.
     pub dimension: &'a str,
-    /// Where the candidates come from.
+    /// The origin of the candidates.
     pub kind: OfferKind,
     /// Identifies this choice: a hash of the seed, the dimension, and the number of earlier choices
     /// in that dimension.

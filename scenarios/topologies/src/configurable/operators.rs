@@ -33,7 +33,7 @@ use super::shapes::{CHANGES, KEYS, NUMBERS, ROWS, TABLE_ROWS, any_key, field};
 use super::windows::{AGGREGATE, COUNTS, EVICTOR, GAP, LATENESS, OFFSET, SIZE, SLIDE, TRIGGER};
 use super::{Columns, KEY, SECOND, Vertex};
 
-/// What the job generator knows about an operator.
+/// The properties of an operator that the job generator needs.
 pub struct BoltKind {
     /// The value of `kind` that selects the operator.
     pub name: &'static str,

@@ -35,7 +35,7 @@ pub(super) struct OperatorAt {
     pub(super) index: usize,
 }
 
-/// What one operator emitted and used in a replay, over all of its tasks.
+/// The outputs and inputs of one operator in a replay, over all of its tasks.
 #[derive(Debug, Default)]
 pub(super) struct OperatorTrace {
     pub(super) outputs: Vec<OperatorOutput>,

@@ -45,7 +45,7 @@ pub(super) fn can_wait(due: Option<i64>, watermark: Option<i64>) -> bool {
     watermark.is_some_and(|reached| due.is_none_or(|due| due > reached))
 }
 
-/// What all parts of one evaluation share: the tables, their input, and facts about the run.
+/// The shared context of one evaluation: the tables, their input, and facts about the run.
 pub(super) struct Database<'a> {
     pub(super) tables: &'a [Table],
     pub(super) inputs: Inputs<'a>,

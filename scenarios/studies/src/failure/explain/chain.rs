@@ -46,7 +46,7 @@ pub struct ChainLink {
     pub at: Instant,
     /// Process at which the event happened, if any.
     pub node: Option<NodeId>,
-    /// What happened.
+    /// The event at this link of the chain.
     pub event: ChainEvent,
     /// Indices in the chain of the links that directly precede this one. Transitively implied
     /// predecessors are omitted.

@@ -23,7 +23,7 @@ const HIGH_WEIGHT: u64 = 9;
 
 /// The workers, the coordinators, the stores, or a service.
 pub(super) struct System {
-    /// How often the system is chosen for a fault, relative to the others.
+    /// The weight of the system as a target of faults, relative to the others.
     pub(super) weight: u64,
     pub(super) role: Role,
     /// A target that matches any of its processes.
