@@ -178,9 +178,10 @@ impl Report<'_> {
     }
 
     /// Returns the index of the violation in the headline: the first one that is about lost,
-    /// duplicated or wrong results, or else the first one.
+    /// duplicated or wrong results that the leading one can affect, or else the leading one.
     fn headline_violation(&self) -> usize {
-        let index = self.outcome.violations().iter().position(|violation| {
+        let violations = self.outcome.violations();
+        let index = violations.iter().position(|violation| {
             matches!(
                 violation.invariant(),
                 Invariant::NoLoss
@@ -188,7 +189,7 @@ impl Report<'_> {
                     | Invariant::OutputEqualsOracle
                     | Invariant::ExpectedRows
                     | Invariant::SameRows
-            )
+            ) && violations[0].may_affect(&violation.subject, self.topology)
         });
         index.unwrap_or(0)
     }

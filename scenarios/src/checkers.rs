@@ -244,7 +244,7 @@ impl Checkers {
             failed_tuples: Vec::new(),
             sometimes: BTreeMap::new(),
             injected: FaultEffects { clock_ppm: run.clock_ppm, ..FaultEffects::default() },
-            findings: Findings::default(),
+            findings: Findings::new(Arc::clone(&run.dataflow.topology)),
             defers_commits: false,
             unfinished: None,
             input_excuse: None,
@@ -569,7 +569,7 @@ impl Checkers {
         self.common.poison_input.fatal_error().is_some()
     }
 
-    /// Returns the first violation of each invariant, in the order of discovery.
+    /// Returns the violations, in the order of discovery.
     pub(crate) fn violations(&self) -> &[Violation] {
         self.findings.violations()
     }

@@ -427,8 +427,11 @@ impl Run {
     fn is_over(&self) -> bool {
         let observer = self.observer();
         let mut observers = observer.submitted.iter().chain([observer]);
-        let fail_fast = self.first.cluster.setup.fail_fast;
-        fail_fast && observers.any(|observer| !observer.checkers.violations().is_empty())
+        let Setup { fail_fast, leading, .. } = &*self.first.cluster.setup;
+        let ends_run = |violation: &Violation| {
+            leading.as_ref().is_none_or(|leading| violation.signature() == *leading)
+        };
+        *fail_fast && observers.any(|observer| observer.checkers.violations().iter().any(ends_run))
             || self.first.cluster.setup.old_run().is_some_and(|old| !old.facts.has_started)
             || self.has_lost_input()
             || self.submitted.are_over() && self.first.is_over()
@@ -476,8 +479,8 @@ impl Run {
         (if panicked.is_some() { self.conclude(panicked) } else { self.finish() }, tables)
     }
 
-    /// Returns the first violation, and ends the run soon after it. A full run may panic later, and
-    /// would list that panic first.
+    /// Returns the first violation, or that of [`Setup::leading`], and ends the run soon after it. A
+    /// full run may panic later, and would list that panic first.
     pub fn first_violation(mut self) -> Option<Violation> {
         Arc::make_mut(&mut self.first.cluster.setup).fail_fast = true;
         self.finish().violations().first().cloned()
@@ -527,6 +530,10 @@ impl Run {
             repetition::check(origin, &mut outcome);
         }
         outcome.decide();
+        let Setup { leading, topology, .. } = &*self.first.cluster.setup;
+        if let Some(signature) = leading {
+            outcome.lead_with(signature, topology);
+        }
         outcome
     }
 

@@ -317,7 +317,7 @@ fn shared_answers_equal_those_of_separate_subprocesses() {
             folder.write(path, &format!("{import}{split}"));
             let line = "cd words && stormglass campaign in-memory.yaml --seeds 4 -j2 --no-shrink";
             let output = folder.shell(line);
-            assert_says(&output, 1, "invariant `same-rows` violated by `count");
+            assert_says(&output, 1, "check `same-rows` failed at `count");
             // A case has the digest and all answers.
             let cases = folder.shell("cat words/stormglass-runs/*.case.json").out;
             assert!(cases.contains("digest"));

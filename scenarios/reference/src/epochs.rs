@@ -22,15 +22,17 @@
 //!   The steps of its built-in operators are audited (`operator-equals-specification`).
 //!
 //! Code that reads the clock or random numbers has no result to compare in another order. After the
-//! first illegal order or cut, the oracle disables itself, because it cannot know which state to
-//! expect.
+//! first violation in a re-execution, the oracle disables itself, because it cannot know which
+//! results to expect. It still checks the spouts and bolts that the violation cannot affect.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
 use serde::Serialize;
-use stormglass_api::ids::{CheckpointId, Generation, KeyGroup, Partition, Root, TaskId};
+use stormglass_api::ids::{
+    CheckpointId, ComponentId, Generation, KeyGroup, Partition, Root, TaskId,
+};
 use stormglass_api::log::{InputLog, PartitionLog};
 use stormglass_api::state::cell::CellKind;
 use stormglass_api::time::{BEGINNING, END, TimeDomain};
@@ -101,8 +103,11 @@ pub struct Oracle {
     /// Evaluation of each epoch by partition, while its records are still parsed. Only for a large
     /// query without state; other jobs are evaluated at the end.
     by_partition: Option<Box<ReorderedEvaluator>>,
-    /// Whether the oracle has stopped evaluating and only tracks spout offsets.
+    /// Whether the oracle has stopped expecting results, and adopts the reported spout offsets.
     pub is_disabled: bool,
+    /// The components whose re-execution has failed, those downstream of them, and then all sinks.
+    /// If there are any, a disabled oracle still evaluates the others.
+    abandoned: BTreeSet<ComponentId>,
     /// Whether the job has started from the state of a different job.
     pub is_upgraded: bool,
     /// Set after a start from the state of a different or drained job.
@@ -151,6 +156,7 @@ impl Oracle {
                 .then(|| Box::new(ReorderedEvaluator::new(&dataflow))),
             by_partition: None,
             is_disabled: false,
+            abandoned: BTreeSet::new(),
             is_upgraded: false,
             reference_start: None,
             is_cut_at_stop: false,
@@ -396,6 +402,7 @@ impl Oracle {
     /// Stops evaluating, because the expected state is no longer known.
     pub fn disable(&mut self) {
         self.is_disabled = true;
+        self.abandoned.clear();
     }
 
     /// Stops evaluating, and frees the rows that only a verdict needs. Processing-time timers are
@@ -418,22 +425,19 @@ impl Oracle {
         findings: &mut Findings,
     ) {
         let at = findings.now;
+        if !self.is_disabled || !self.abandoned.is_empty() {
+            let expected = findings.expected.as_deref_mut();
+            let expected = expected.filter(|steps| steps.has_room() && !self.is_disabled);
+            for violation in self.evaluate(checkpoint, history, at, expected) {
+                findings.raise(violation);
+            }
+            self.compare_operator_state(checkpoint, history, findings);
+            self.compare_keyed_state(checkpoint, history, findings);
+            self.explain_state(checkpoint, findings);
+        }
         if self.is_disabled {
             self.adopt_offsets(checkpoint, history);
-            return;
-        }
-        let expected = findings.expected.as_deref_mut().filter(|steps| steps.has_room());
-        if let Err(violation) = self.evaluate(checkpoint, history, at, expected) {
-            findings.raise(*violation);
-            self.explain_state(checkpoint, findings);
-            self.is_disabled = true;
-            self.adopt_offsets(checkpoint, history);
-            return;
-        }
-        self.compare_operator_state(checkpoint, history, findings);
-        self.compare_keyed_state(checkpoint, history, findings);
-        self.explain_state(checkpoint, findings);
-        if let Some(pass) = &mut self.by_partition {
+        } else if let Some(pass) = &mut self.by_partition {
             let covered = |at: usize| self.positions.iter().filter_map(|next| next.get(at)).min();
             pass.run_until(&self.log, &|at| covered(at).copied().unwrap_or(0));
         }
@@ -470,7 +474,8 @@ impl Oracle {
     ) {
         let dataflow = &self.dataflow;
         for (component, state) in dataflow.topology.components().iter().zip(&mut self.states) {
-            let Some(table) = state.table.as_mut().map(Arc::make_mut) else { continue };
+            let table = state.table.as_mut().filter(|_| !self.abandoned.contains(&component.id));
+            let Some(table) = table.map(Arc::make_mut) else { continue };
             let subject = || dataflow.subject_of(component.id);
             // The groups that no task has reported yet, and the number of keys in them.
             let mut missing = vec![true; usize::from(table.group_count())];
@@ -531,6 +536,9 @@ impl Oracle {
     ) {
         let tasks = (1..).map(TaskId).zip(self.states.iter().flat_map(|state| &state.tasks));
         for (task, cells) in tasks.filter(|(_, cells)| !cells.is_empty()) {
+            if self.abandoned.contains(&self.dataflow.topology.component_of(task).id) {
+                continue;
+            }
             let expected = row_fingerprint(cells);
             let mut events = history
                 .task(task)

@@ -4,6 +4,8 @@
 //! is *refused* if the scenario does not allow it. A run is *vacuous* if none of its planned faults
 //! took effect.
 
+use stormglass_api::topology::Topology;
+use stormglass_runner::signature::Signature;
 use stormglass_sim::sorted::ColdSort;
 use stormglass_verdict::finding::{Finding, FindingTopology, Invariant, Violation};
 
@@ -189,6 +191,29 @@ impl RunOutcome {
     /// Returns the violations, with causes before their symptoms.
     pub fn violations(&self) -> &[Violation] {
         &self.findings.violations
+    }
+
+    /// Returns the distinct failures of the run: the first violation, and each further one that
+    /// those before it in this list do not explain. `topology` is that of the run's setup.
+    pub fn signatures(&self, topology: &Topology) -> Vec<(Signature, &Violation)> {
+        let mut distinct: Vec<(Signature, &Violation)> = Vec::new();
+        for violation in self.violations() {
+            if !distinct.iter().any(|(_, earlier)| earlier.explains(violation, topology)) {
+                distinct.push((violation.signature(), violation));
+            }
+        }
+        distinct
+    }
+
+    /// Moves the violation with one of [`RunOutcome::signatures`] to the front, so that reports,
+    /// cases and shrinking are about it. Does nothing for another signature. Afterwards the list
+    /// lacks the failures that the new first violation could explain.
+    pub fn lead_with(&mut self, signature: &Signature, topology: &Topology) {
+        let is_distinct = self.signatures(topology).iter().any(|(known, _)| known == signature);
+        if is_distinct {
+            let violations = &mut self.findings.violations;
+            violations.cold_sort_by_key(|violation| violation.signature() != *signature);
+        }
     }
 
     /// Returns the main reason if the run is inconclusive.

@@ -88,7 +88,7 @@ pub(super) fn outcome(
     outcome.findings.violations = violations;
     add_inconclusive_reasons(cluster, exceeded, &mut outcome.findings);
     check_load(run, &mut outcome);
-    check_rows(run, &mut outcome);
+    sink_rows::check_expected_rows(cluster, progress, &mut outcome);
     // A run in which no planned fault took effect has not tested what it was meant to.
     if outcome.is_vacuous() {
         outcome.findings.mark_inconclusive(Cause::Vacuous, Why::NeverDisturbed);
@@ -344,15 +344,6 @@ fn check_load(run: &TopologyRun, outcome: &mut RunOutcome) {
         let job = Name(topology.name().to_string());
         outcome.warnings.push(Warning::FallsBehind { job, most, arrive });
     }
-}
-
-/// Checks the rows of the sinks, unless an earlier finding would explain a difference.
-fn check_rows(run: &TopologyRun, outcome: &mut RunOutcome) {
-    if !outcome.findings.is_empty() {
-        return sink_rows::add_skipped_row_checks(&run.cluster, outcome);
-    }
-    let violations = sink_rows::check_expected_rows(&run.cluster, &run.progress, outcome);
-    outcome.findings.violations.extend(violations.unwrap_or_default());
 }
 
 /// Checks all thresholds if the run passes or is overloaded. If it is inconclusive for another

@@ -172,6 +172,7 @@ impl Setup {
             focus: Default::default(),
             expected: Arc::default(),
             fail_fast: false,
+            leading: None,
             savepoint: None,
             upgrade,
             host: host.cloned(),

@@ -20,6 +20,7 @@ use stormglass_format::scenario::{
 };
 use stormglass_inputs::records;
 use stormglass_inputs::rows::ExpectedRows;
+use stormglass_runner::signature::Signature;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::checks::Warning;
@@ -64,6 +65,8 @@ pub struct Setup {
     /// Whether the run ends soon after the first violation. The final checks still run, and may
     /// find other violations.
     pub fail_fast: bool,
+    /// The failure to list first if the run has several. `fail_fast` then ignores the others.
+    pub leading: Option<Signature>,
     /// Within a run: the state from which the current deployment has started, if any.
     pub savepoint: Option<Arc<Savepoint>>,
     /// With the operation `upgrade`: all deployments. `topology` is that of the last, or within a

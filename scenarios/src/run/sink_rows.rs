@@ -129,28 +129,26 @@ fn clock_range(cluster: &SimulatedCluster) -> Option<ClockRange> {
     (!moves_clock(&cluster.setup) && cluster.role == JobRole::First).then_some(range)
 }
 
-/// Lists the checks of expected rows as skipped if the verdict was decided before them.
-pub(super) fn add_skipped_row_checks(cluster: &SimulatedCluster, outcome: &mut RunOutcome) {
-    if outcome.checks.iter().all(|result| result.check != CheckKind::ExpectedRows) {
-        let skipped = CheckFacts::new(CheckKind::ExpectedRows, Err(Skipped::AlreadyDecided));
-        outcome.checks.extend(
-            cluster.setup.expected.iter().map(|rows| skipped.clone().with_subject(&rows.sink)),
-        );
-    }
-}
-
-/// Compares the sinks' tables with the expected rows. Called only if all other invariants hold.
+/// Compares each sink's table with its expected rows, unless an earlier finding would explain a
+/// difference there.
 pub(super) fn check_expected_rows(
     cluster: &SimulatedCluster,
     progress: &Progress,
     outcome: &mut RunOutcome,
-) -> Option<Vec<Violation>> {
-    let mut violations = Vec::new();
+) {
     for expected in cluster.setup.expected.iter() {
-        let result = row_difference(cluster, progress, expected, outcome).map(|difference| {
-            let (sink, file) = (Name(expected.sink.clone()), Name(expected.file.clone()));
-            violations.extend(difference.map(|difference| Violation {
-                subject: Subject::Component(sink.clone()),
+        let (sink, file) = (Name(expected.sink.clone()), Name(expected.file.clone()));
+        let subject = Subject::Component(sink.clone());
+        let affects = |earlier: &Violation| earlier.may_affect(&subject, &cluster.setup.topology);
+        let is_decided = !outcome.findings.inconclusive_reasons.is_empty()
+            || outcome.violations().iter().any(affects);
+        let compared = match is_decided {
+            true => Err(Skipped::AlreadyDecided),
+            false => row_difference(cluster, progress, expected, outcome),
+        };
+        let result = compared.map(|difference| {
+            outcome.findings.violations.extend(difference.map(|difference| Violation {
+                subject,
                 finding: Finding::RowsDiffer { sink, file, difference },
                 at: outcome.ended,
                 events: Vec::new(),
@@ -160,7 +158,6 @@ pub(super) fn check_expected_rows(
             .checks
             .push(CheckFacts::new(CheckKind::ExpectedRows, result).with_subject(&expected.sink));
     }
-    Some(violations).filter(|violations_found| !violations_found.is_empty())
 }
 
 /// Returns the difference between a sink's table and the expected one, unless the guarantee

@@ -29,6 +29,7 @@ mod cluster;
 mod facts;
 mod invariant;
 mod raft;
+mod signature;
 
 pub use cluster::ClusterFinding;
 pub use facts::{

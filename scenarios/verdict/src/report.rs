@@ -4,6 +4,7 @@
 //! witnesses as its evidence.
 
 use std::ops::Deref;
+use std::sync::Arc;
 
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::Guarantee;
@@ -14,13 +15,15 @@ use crate::expectations::Expectations;
 use crate::finding::{Finding, Subject, Violation, Witness};
 use crate::pending::Pending;
 
-/// The first violation of each invariant, in the order of discovery.
+/// The violations of a run, in the order of discovery.
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
     /// Whether a checksum of the results differs, so that the full tables are needed to describe
     /// the violation.
     pub needs_tables: bool,
     violations: Vec<Violation>,
+    /// The job that is checked. Without it, only the first violation of each invariant is kept.
+    topology: Option<Arc<Topology>>,
     /// Set in a traced run.
     pub expected: Option<Box<Expectations>>,
     /// The checks that ran and the checks that were skipped. Filled at the end of the run.
@@ -30,17 +33,24 @@ pub struct Findings {
 }
 
 impl Findings {
+    /// Creates the findings of a job that has not run yet.
+    pub fn new(topology: Arc<Topology>) -> Findings {
+        Findings { topology: Some(topology), ..Findings::default() }
+    }
     /// Advances the time to an observation and wraps it for the checkers.
     #[inline]
     pub fn begin_event(&mut self, witness: Witness) -> CheckedEvent<'_> {
         self.now = witness.at;
         CheckedEvent { witness, findings: self }
     }
-    /// Records the violation unless its invariant is already violated.
+    /// Records the violation, unless an earlier one of the same invariant explains it.
     #[cold]
     pub fn raise(&mut self, violation: Violation) {
-        let same_invariant = |known: &Violation| known.invariant() == violation.invariant();
-        if !self.violations.iter().any(same_invariant) {
+        let explains = |known: &Violation| {
+            known.invariant() == violation.invariant()
+                && self.topology.as_ref().is_none_or(|job| known.explains(&violation, job))
+        };
+        if !self.violations.iter().any(explains) {
             self.violations.push(violation);
         }
     }
@@ -82,7 +92,7 @@ impl Findings {
         });
         self.raise(loss);
     }
-    /// Returns the first violation of each invariant, in the order of discovery.
+    /// Returns the violations, in the order of discovery.
     pub fn violations(&self) -> &[Violation] {
         &self.violations
     }

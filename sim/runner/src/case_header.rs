@@ -6,6 +6,8 @@
 
 use serde_json::{Map, Value};
 
+use crate::signature::Signature;
+
 /// Version of the format that this build reads and writes.
 const VERSION: u64 = 1;
 /// Name and version of Stormglass, as files record them.
@@ -22,8 +24,10 @@ pub struct CaseHeader {
     pub digest: String,
     /// Name of the verdict.
     pub verdict: String,
-    /// The invariant that was violated first, if any.
+    /// The invariant of the failure that the case is about, if any.
     pub invariant: Option<String>,
+    /// The component of that failure's signature; `None` if it is empty, and in older cases.
+    pub component: Option<String>,
 }
 
 impl CaseHeader {
@@ -36,14 +40,31 @@ impl CaseHeader {
             digest,
             verdict,
             invariant,
+            component: None,
         }
+    }
+
+    /// Returns the header with the invariant and the component of a failure.
+    #[must_use]
+    pub fn with_signature(mut self, signature: Option<Signature>) -> CaseHeader {
+        if let Some(Signature { invariant, component }) = signature {
+            self.invariant = Some(invariant);
+            self.component = Some(component).filter(|component| !component.is_empty());
+        }
+        self
+    }
+
+    /// Returns the signature of the recorded failure; `None` if the header names no component.
+    pub fn signature(&self) -> Option<Signature> {
+        Some(Signature { invariant: self.invariant.clone()?, component: self.component.clone()? })
     }
 
     /// Returns the text of a case file. `input` is an indented JSON object with at least one key.
     pub fn to_json(&self, input: &str) -> String {
-        let CaseHeader { kind, program, digest, verdict, invariant } = self;
+        let CaseHeader { kind, program, digest, verdict, invariant, component } = self;
         let keys = [("kind", kind), ("program", program), ("digest", digest), ("verdict", verdict)];
         let keys = keys.into_iter().chain(invariant.iter().map(|name| ("invariant", name)));
+        let keys = keys.chain(component.iter().map(|name| ("component", name)));
         let lines: String =
             keys.map(|(key, text)| format!("\n  \"{key}\": {},", Value::from(&**text))).collect();
         let after_brace = &input.trim_end()[1..];
@@ -76,9 +97,9 @@ impl CaseHeader {
                 .map_err(|error| format!("`{key}`: {error}"))
         };
         let kind = optional("kind")?.unwrap_or(older_kind.unwrap_or("scenario").into());
-        let invariant = optional("invariant")?;
+        let (invariant, component) = (optional("invariant")?, optional("component")?);
         let mut text = |key| optional(key)?.ok_or(format!("`{key}` is missing"));
         let (program, digest, verdict) = (text("program")?, text("digest")?, text("verdict")?);
-        Ok((CaseHeader { kind, program, digest, verdict, invariant }, keys))
+        Ok((CaseHeader { kind, program, digest, verdict, invariant, component }, keys))
     }
 }

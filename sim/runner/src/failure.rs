@@ -55,8 +55,14 @@ impl Failure for SameReason<'_> {
                     )
                 })
         };
+        // Two panics in one file can have the same message, as those of `unwrap` do.
+        let panic_location = |outcome: &ProtocolOutcome| match &outcome.failure.as_ref()?.evidence {
+            FailureEvidence::Panic { location, .. } => Some(location.clone()),
+            _ => None,
+        };
         self.runner.run(case).is_ok_and(|outcome| {
             outcome.signature() == self.failed.signature()
+                && panic_location(&outcome) == panic_location(self.failed)
                 && never_works(&outcome) == never_works(self.failed)
         })
     }

@@ -10,7 +10,7 @@ use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::case::ProtocolCase;
-use crate::signature::Signature;
+use crate::signature::{Signature, without_values};
 use crate::trace::Journal;
 use crate::verdict::Verdict;
 
@@ -163,13 +163,17 @@ pub struct ShownOperation {
 }
 
 impl CheckFailure {
-    /// Returns the key by which this failure is grouped. Panics are distinguished by their
-    /// location. The signature's `phase` of the run is left empty.
+    /// Returns the key by which this failure is grouped. Panics are distinguished by their file
+    /// name and message, because lines and folders change between builds.
     pub fn signature(&self) -> Signature {
         let component = match &self.evidence {
-            FailureEvidence::Panic { location, .. } => location.clone(),
+            FailureEvidence::Panic { location, message } => {
+                let file = location.rsplit(['/', '\\']).next().unwrap_or_default();
+                let file = file.split(':').next().unwrap_or_default();
+                format!("{file} ({})", without_values(message))
+            }
             _ => String::new(),
         };
-        Signature { invariant: self.check.to_string(), component, phase: String::new() }
+        Signature { invariant: self.check.to_string(), component }
     }
 }

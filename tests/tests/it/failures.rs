@@ -8,3 +8,4 @@ mod planted_bugs;
 pub(crate) mod regressions;
 mod shared_counter;
 pub(crate) mod shrinking;
+mod signatures;

@@ -85,7 +85,6 @@ impl RunRow {
 pub(super) struct SignatureKeys {
     invariant: String,
     component: String,
-    phase: String,
 }
 
 /// Deserializes the job-specific counters. Serde also passes the keys of the violation, because
@@ -93,6 +92,6 @@ pub(super) struct SignatureKeys {
 #[cfg(feature = "cli")]
 fn own_keys<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Map<String, Value>, D::Error> {
     let mut keys: Map<String, Value> = serde::Deserialize::deserialize(from)?;
-    keys.retain(|key, _| !["invariant", "component", "phase", "sentence"].contains(&key.as_str()));
+    keys.retain(|key, _| !["invariant", "component", "sentence"].contains(&key.as_str()));
     Ok(keys)
 }

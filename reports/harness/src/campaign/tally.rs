@@ -1,7 +1,7 @@
 //! Aggregates the runs of one job in a campaign: counts per verdict, failures grouped by signature,
 //! warnings and coverage.
 //!
-//! A signature is the invariant, component and phase of a run's first violation. Coverage is what
+//! A signature is the invariant and component of a run's first violation. Coverage is what
 //! the runs exercised; each job kind counts its own.
 
 use std::collections::BTreeMap;

@@ -32,9 +32,8 @@ pub(super) fn to_json(protocol: &str, outcome: &ProtocolOutcome) -> String {
 }
 
 pub(super) fn header(outcome: &ProtocolOutcome) -> CaseHeader {
-    let check = outcome.failure.as_ref().map(|failure| failure.check);
-    let header = CaseHeader::new(KIND, outcome.digest.to_string(), outcome.verdict().name(), check);
-    CaseHeader { program: BUILD.clone(), ..header }
+    let header = CaseHeader::new(KIND, outcome.digest.to_string(), outcome.verdict().name(), None);
+    CaseHeader { program: BUILD.clone(), ..header.with_signature(outcome.signature()) }
 }
 
 /// Parses a case file. Written by hand, because a derive macro would make the first build of a test

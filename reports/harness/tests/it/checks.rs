@@ -21,6 +21,15 @@ fn a_panic_names_seed_process_and_instant() {
 }
 
 #[test]
+fn the_signature_of_a_panic_has_no_line_and_no_number() {
+    let harness = nodes(|_| {}, |host| panic!("node {} is too bad", host.index()));
+    assert_fails(
+        || harness.assert_violates("linearizable", 0..2),
+        &["check `no-panic` failed at `checks.rs (node N is too bad)`"],
+    );
+}
+
+#[test]
 fn a_campaign_that_tests_nothing_does_not_pass() {
     struct Idle;
     impl Handler<u64> for Idle {}

@@ -189,7 +189,13 @@ impl ApplicationCase {
         if self.application.options.is_given("logs") {
             note!("seed {}:", plan.seed);
         }
-        Ok(testbed.run(&plan, self.application.on_line())?)
+        let mut run = testbed.run(&plan, self.application.on_line())?;
+        if let Origin::File(_, recorded) = &self.origin
+            && let Some(signature) = recorded.signature()
+        {
+            run.lead_with(&signature);
+        }
+        Ok(run)
     }
 }
 
@@ -259,14 +265,8 @@ impl ApplicationRun {
 impl Run for ApplicationRun {
     fn header(&self) -> CaseHeader {
         let (Application { kind, job, .. }, run) = (&*self.application, &self.run);
-        let invariant = run.signature().map(|signature| signature.invariant);
-        let header = CaseHeader::new(
-            kind.name(),
-            digest(job, run),
-            run.verdict().name(),
-            invariant.as_deref(),
-        );
-        CaseHeader { program: BUILD.clone(), ..header }
+        let header = CaseHeader::new(kind.name(), digest(job, run), run.verdict().name(), None);
+        CaseHeader { program: BUILD.clone(), ..header.with_signature(run.signature()) }
     }
 
     fn seed(&self) -> Option<u64> {

@@ -225,7 +225,7 @@ impl<'a> ApplicationReport<'a> {
     }
 
     pub(super) fn details(&self) -> Map<String, Value> {
-        let CheckedRun { outcome, finding, inconclusive, excused, allowed, account } = self.run;
+        let CheckedRun { outcome, finding, inconclusive, excused, allowed, account, .. } = self.run;
         keys_of(json!({
             "repeatable": self.job.is_repeatable(),
             "digest": outcome.digest,

@@ -69,7 +69,11 @@ pub enum InconclusiveKind {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckedRun {
     pub outcome: ApplicationOutcome,
+    /// The failure that reports, cases and shrinking are about.
     pub finding: Option<ApplicationFinding>,
+    /// The failures of other sinks and components.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_findings: Vec<ApplicationFinding>,
     pub inconclusive: Option<InconclusiveKind>,
     /// The sinks whose accumulating parts were not compared, because records were redelivered.
     pub excused: BTreeSet<String>,
@@ -92,7 +96,7 @@ impl ApplicationFinding {
             (Cause::Storm(bug), _) => bug.component.clone(),
             (_, sink) => sink.as_ref().map(|sink| sink.name.clone()).unwrap_or_default(),
         };
-        Signature { invariant: invariant.to_string(), component, phase: String::new() }
+        Signature { invariant: invariant.to_string(), component }
     }
 }
 
@@ -188,6 +192,7 @@ impl CheckedRun {
         is_unfit.then(|| CheckedRun {
             outcome: outcome.clone(),
             finding,
+            other_findings: Vec::new(),
             inconclusive,
             excused: BTreeSet::new(),
             allowed: Vec::new(),
@@ -200,8 +205,34 @@ impl CheckedRun {
         Verdict::of(failures.chain(self.inconclusive.iter().map(|_| Verdict::Inconclusive)))
     }
 
+    /// Returns the signature of the leading failure.
     pub fn signature(&self) -> Option<Signature> {
         self.finding.as_ref().map(ApplicationFinding::signature)
+    }
+
+    /// Returns the distinct failures of the run, the leading one first.
+    pub fn signatures(&self) -> Vec<(Signature, &ApplicationFinding)> {
+        let findings = self.finding.iter().chain(&self.other_findings);
+        findings.map(|finding| (finding.signature(), finding)).collect()
+    }
+
+    /// Makes the failure with this signature the leading one, if the run has it.
+    pub fn lead_with(&mut self, signature: &Signature) {
+        let mut others = self.other_findings.iter_mut();
+        let wanted = others.find(|other| other.signature() == *signature);
+        if let Some((leading, wanted)) = self.finding.as_mut().zip(wanted) {
+            std::mem::swap(leading, wanted);
+        }
+    }
+
+    /// Adds a failure, unless an earlier one is at the same sink or component.
+    pub(crate) fn add(&mut self, finding: ApplicationFinding) {
+        let place = finding.signature().component;
+        if self.finding.is_none() {
+            self.finding = Some(finding);
+        } else if self.signatures().iter().all(|(known, _)| known.component != place) {
+            self.other_findings.push(finding);
+        }
     }
 }
 
@@ -226,26 +257,29 @@ impl Reference {
         }
     }
 
-    /// Checks a run against the reference. A bug from record accounting takes precedence over wrong
-    /// rows.
+    /// Checks a run against the reference. The bugs from record accounting take the place of wrong
+    /// rows, because it is unknown which bolt writes to which sink.
     pub fn check(&self, outcome: ApplicationOutcome) -> CheckedRun {
         let excused = self.rules.iter().filter(|(_, rule)| rule.excuses(&outcome, &self.run));
         let excused = excused.map(|(sink, _)| sink.clone()).collect();
-        let (account, bug) = self.settle(&outcome).unzip();
-        let finding =
-            bug.flatten().map(|bug| ApplicationFinding { cause: Cause::Storm(bug), sink: None });
+        let (account, bugs) = self.settle(&outcome).unzip();
         let mut inconclusive = self
             .inconclusive_reason(&outcome)
             .or_else(|| self.inconclusive_by_account(account.as_ref()?));
         let mut record_outcomes = RecordOutcomes::default();
-        let mut row_finding = self.finding(&outcome, &mut record_outcomes);
+        let mut findings = self.findings(&outcome, &mut record_outcomes);
         // Rows of pending records may be late rather than lost.
-        if let Some(bolt) = account.iter().flat_map(|account| account.pending.keys()).next()
-            && row_finding
-                .take_if(|finding| finding.sink.iter().any(|sink| !sink.difference.has_surplus()))
-                .is_some()
-        {
-            inconclusive.get_or_insert(InconclusiveKind::Pending(Some(bolt.clone())));
+        if let Some(bolt) = account.iter().flat_map(|account| account.pending.keys()).next() {
+            let found = findings.len();
+            findings
+                .retain(|finding| finding.sink.iter().all(|sink| sink.difference.has_surplus()));
+            if findings.len() < found {
+                inconclusive.get_or_insert(InconclusiveKind::Pending(Some(bolt.clone())));
+            }
+        }
+        if let Some(bugs) = bugs.filter(|bugs| !bugs.is_empty()) {
+            let finding = |bug| ApplicationFinding { cause: Cause::Storm(bug), sink: None };
+            findings = bugs.into_iter().map(finding).collect();
         }
         record_outcomes
             .rules
@@ -255,19 +289,23 @@ impl Reference {
             .into_iter()
             .map(|record_outcome| (record_outcome.place, record_outcome.rule, record_outcome.count))
             .collect();
-        CheckedRun {
-            finding: finding.or(row_finding),
+        let (finding, other_findings) = Default::default();
+        let mut run = CheckedRun {
+            outcome,
+            finding,
+            other_findings,
             inconclusive,
             excused,
             allowed,
             account,
-            outcome,
-        }
+        };
+        findings.into_iter().for_each(|finding| run.add(finding));
+        run
     }
 
-    /// Returns the record accounting of a Storm run, and its first bug in a component that the user
+    /// Returns the record accounting of a Storm run, and its bugs in the components that the user
     /// does not ignore. Returns `None` for a Kafka application.
-    fn settle(&self, run: &ApplicationOutcome) -> Option<(Account, Option<TopologyBug>)> {
+    fn settle(&self, run: &ApplicationOutcome) -> Option<(Account, Vec<TopologyBug>)> {
         let (trace, is_fault_free) = (run.trace.as_ref()?, run.faults().next().is_none());
         let (account, mut bugs) = settle(trace, &self.habits, self.guarantee, is_fault_free);
         if !run.is_complete() {
@@ -287,7 +325,8 @@ impl Reference {
             *kind != TopologyBugKind::BatchCountedTwice
                 || !self.rules.get(&sink).is_some_and(is_right)
         });
-        Some((account, bugs.into_iter().find(|bug| !self.ignored.contains(&bug.component))))
+        bugs.retain(|bug| !self.ignored.contains(&bug.component));
+        Some((account, bugs))
     }
 
     /// Checks for records that are pending at the end. A window may hold the last records; another
@@ -305,13 +344,13 @@ impl Reference {
         (bolt.is_some() || baseline.complete == 0).then(|| InconclusiveKind::Pending(bolt.cloned()))
     }
 
-    /// Returns the first violation among: wrongly partitioned state, a stall, skipped input, and
-    /// wrong rows in a sink.
-    fn finding(
+    /// Returns the sinks with wrongly partitioned state, followed by a stall, or else skipped input,
+    /// or else each sink with wrong rows.
+    fn findings(
         &self,
         run: &ApplicationOutcome,
         record_outcomes: &mut RecordOutcomes,
-    ) -> Option<ApplicationFinding> {
+    ) -> Vec<ApplicationFinding> {
         let finding = |name: &String, difference, cause| {
             let SinkRule { shape, guarantee, .. } = self.rules[name];
             ApplicationFinding {
@@ -319,11 +358,11 @@ impl Reference {
                 sink: Some(WrongSink { name: name.clone(), shape, guarantee, difference }),
             }
         };
-        if let Some((sink, difference)) = &self.split_state {
-            return Some(finding(sink, difference.clone(), Cause::MissingRepartition));
-        }
+        let split = (self.split_state.iter())
+            .map(|(sink, difference)| finding(sink, difference.clone(), Cause::MissingRepartition));
+        let of_all_sinks = |cause| [ApplicationFinding { cause, sink: None }];
         if run.ending == Ending::Stalled {
-            return Some(ApplicationFinding { cause: Cause::of_stall(run), sink: None });
+            return split.chain(of_all_sinks(Cause::of_stall(run))).collect();
         }
         // Record accounting sees only what a spout emitted, so skipped input is checked here.
         let forbids_loss = self.guarantee != Some(Guarantee::AtMostOnce);
@@ -332,11 +371,11 @@ impl Reference {
             && run.trace.iter().any(Trace::replays)
             && run.deliveries.skipped > self.run.deliveries.skipped
         {
-            return Some(ApplicationFinding { cause: Cause::OffsetReset, sink: None });
+            return split.chain(of_all_sinks(Cause::OffsetReset)).collect();
         }
         // Sinks share sources and operators, so a race that shows in one can affect all.
         let is_comparable = run.is_complete() && self.unstable.is_empty();
-        self.rules.iter().filter(|_| is_comparable).find_map(|(sink, rule)| {
+        let wrong = self.rules.iter().filter(|_| is_comparable).filter_map(|(sink, rule)| {
             let difference = rule.violations(sink, run, &self.run, &self.allowed, record_outcomes);
             if difference.is_empty()
                 || !difference.unexpected.is_empty() && self.lacks_repeats(rule, run)
@@ -345,7 +384,8 @@ impl Reference {
             }
             let cause = Cause::of_difference(&difference, rule, run, &self.run);
             Some(finding(sink, difference, cause))
-        })
+        });
+        split.chain(wrong).collect()
     }
 
     /// Whether the run has permitted redeliveries whose effect is unknown, because the reference

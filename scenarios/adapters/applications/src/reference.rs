@@ -89,8 +89,8 @@ pub struct Reference {
     pub(crate) allowed: Vec<String>,
     /// Whether the run with repeated records has ended, so that their effect is known.
     pub(crate) knows_repeats: bool,
-    /// A sink whose rows differ from those of the single-partition run.
-    pub split_state: Option<(String, RowDifference<Row>)>,
+    /// The sinks whose rows differ from those of the single-partition run.
+    pub split_state: Vec<(String, RowDifference<Row>)>,
     pub(crate) habits: Habits,
     /// The user's guarantee.
     pub(crate) guarantee: Option<Guarantee>,
@@ -149,7 +149,7 @@ impl Reference {
             ignored,
             allowed: job.allowed.clone(),
             knows_repeats,
-            split_state: None,
+            split_state: Vec::new(),
             habits,
             guarantee,
         }
@@ -182,13 +182,14 @@ impl Reference {
         input_keys: &[Value],
     ) {
         let rules = self.rules.iter().filter(|(_, rule)| rule.is_stateful && is_clean(single));
-        self.split_state = rules.into_iter().find_map(|(sink, rule)| {
+        let split = rules.filter_map(|(sink, rule)| {
             let (expected, actual) =
                 (rule.shape.view(single.rows(sink)), Vec::from_iter(&rule.rows));
             let difference = compare(&expected, &actual, &rule.left_out);
             let is_split = difference.surplus().any(|row| !input_keys.contains(&row.key));
             is_split.then(|| (sink.clone(), difference))
         });
+        self.split_state = split.collect();
     }
 
     /// Returns the parts of a sink in which a later run without faults differs from the first.

@@ -13,7 +13,7 @@ use stormglass_runner::shrink::{Search, ShrinkBudget, ShrinkProgress};
 use stormglass_runner::signature::Signature;
 use stormglass_runner::trial::Failure;
 
-use crate::checker::{CheckedRun, InconclusiveKind};
+use crate::checker::{CheckedRun, InconclusiveKind, WrongSink};
 use crate::input::{self, InputRecord};
 use crate::job::{ApplicationJob, EPOCH, Executable, MAX_INSTANCES};
 use crate::outcome::{ApplicationOutcome, Standing};
@@ -211,8 +211,9 @@ impl Testbed {
         let mut run =
             self.reference.check(self.launcher.run(&self.job, plan, &expectation, on_line)?);
         // The real clock has advanced since the reference runs, and a row may contain the minute.
-        if let Some(sink) = run.finding.as_ref().and_then(|finding| finding.sink.clone())
-            && !(self.job.is_repeatable() || sink.difference.unexpected.is_empty())
+        let may_drift = |sink: &WrongSink| !sink.difference.unexpected.is_empty();
+        if !self.job.is_repeatable()
+            && run.signatures().iter().any(|(_, finding)| finding.sink.iter().any(may_drift))
         {
             let later = self.launcher.run(
                 &self.job,
@@ -220,10 +221,16 @@ impl Testbed {
                 &|_| Standing::Unknown,
                 &|_, _, _| {},
             )?;
-            let drift = self.reference.drift(&sink.name, &later);
-            if later.is_complete() && !drift.is_empty() {
-                (run.finding, run.inconclusive) =
-                    (None, Some(InconclusiveKind::DependsOnTiming(sink.name, drift)));
+            let others = std::mem::take(&mut run.other_findings);
+            for finding in run.finding.take().into_iter().chain(others) {
+                let sink = finding.sink.as_ref().filter(|sink| may_drift(sink));
+                match sink.map(|sink| (sink.name.clone(), self.reference.drift(&sink.name, &later)))
+                {
+                    Some((sink, drift)) if later.is_complete() && !drift.is_empty() => {
+                        run.inconclusive = Some(InconclusiveKind::DependsOnTiming(sink, drift));
+                    }
+                    _ => run.add(finding),
+                }
             }
         }
         Ok(run)
@@ -282,8 +289,11 @@ impl Failure for SameFailure<'_> {
     }
 
     fn is_reproduced(&self, plan: &ApplicationPlan) -> bool {
-        let run = self.testbed.run(plan, &|_, _, _| {}).ok();
-        let Some(run) = run.filter(|run| run.signature() == self.signature) else { return false };
-        self.found.lock().map(|mut found| found.push(run)).is_ok()
+        let Ok(mut run) = self.testbed.run(plan, &|_, _, _| {}) else { return false };
+        if let Some(signature) = &self.signature {
+            run.lead_with(signature);
+        }
+        run.signature() == self.signature
+            && self.found.lock().map(|mut found| found.push(run)).is_ok()
     }
 }

@@ -183,16 +183,17 @@ impl Oracle {
         self.scratch = Scratch::default();
     }
 
-    /// Re-executes the epoch that ends with `checkpoint`, and returns the first violation. If
-    /// `expected` is given, the steps that each task should have taken are added to it.
+    /// Re-executes the epoch that ends with `checkpoint`, and returns the first violation of each
+    /// component that it abandons. If `expected` is given, the steps that each task should have
+    /// taken up to the first violation are added to it.
     pub(crate) fn evaluate(
         &mut self,
         checkpoint: CheckpointId,
         history: &History,
         at: Instant,
         mut expected: Option<&mut Expectations>,
-    ) -> CheckResult<()> {
-        let dataflow = Arc::clone(&self.dataflow);
+    ) -> Vec<Violation> {
+        let (dataflow, mut violations) = (Arc::clone(&self.dataflow), Vec::new());
         let mut scratch = std::mem::take(&mut self.scratch);
         scratch.reset(&dataflow);
         self.restore_in_flight(&mut scratch);
@@ -200,6 +201,9 @@ impl Oracle {
         let is_idle_epoch = self.in_flight.is_empty() && history.was_idle(checkpoint);
         let is_bolt = |component: &Component| matches!(component.kind, ComponentKind::Bolt(_));
         for component in dataflow.topology.in_order() {
+            if self.is_disabled && self.abandons(component) {
+                continue;
+            }
             if is_idle_epoch && is_bolt(component) {
                 if let Some(expected) = &mut expected {
                     component
@@ -245,13 +249,18 @@ impl Oracle {
                 if needs_snapshot && let Some(steps) = &mut expected {
                     self.trace_snapshot(task, checkpoint, steps);
                 }
-                result?;
+                if let Err(violation) = result {
+                    violations.push(*violation);
+                    self.abandoned.insert(component.id);
+                    (self.is_disabled, expected) = (true, None);
+                    break;
+                }
             }
         }
         if !is_idle_epoch {
             // To verify that the state is commutative, a second evaluator executes the same spout
             // tuples in reverse order.
-            if let Some(reversed) = &mut self.reversed {
+            if let Some(reversed) = self.reversed.as_mut().filter(|_| !self.is_disabled) {
                 reversed.run_emitted(&scratch.arenas, |component, inbox| {
                     scratch.add_from_spouts(&dataflow, component, inbox);
                 });
@@ -260,7 +269,16 @@ impl Oracle {
             scratch.reset(&dataflow);
         }
         self.scratch = scratch;
-        Ok(())
+        violations
+    }
+
+    /// Whether a disabled oracle skips a component. If so, it also skips the component's readers.
+    fn abandons(&mut self, component: &Component) -> bool {
+        let mut inputs = component.inputs.iter();
+        if component.is_sink() || inputs.any(|input| self.abandoned.contains(&input.from)) {
+            self.abandoned.insert(component.id);
+        }
+        self.abandoned.contains(&component.id)
     }
 
     /// Reports the state that a task must have saved, if it has any.

@@ -79,8 +79,9 @@ impl Oracle {
         if scratch.channels.iter().all(|channel| channel.next == channel.sent.len()) {
             return;
         }
-        let Oracle { dataflow, in_flight: carried, .. } = self;
-        for component in dataflow.topology.components() {
+        let Oracle { dataflow, in_flight: carried, abandoned, .. } = self;
+        let components = dataflow.topology.components().iter();
+        for component in components.filter(|component| !abandoned.contains(&component.id)) {
             for (index, _) in (0..).zip(component.tasks()) {
                 for from in senders(&dataflow.topology, component) {
                     let Some(channel_index) = dataflow.channel(from, component, index) else {

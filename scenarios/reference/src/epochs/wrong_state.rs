@@ -25,12 +25,11 @@ impl Oracle {
     /// Explains a violation that this checkpoint has revealed, if the run is traced.
     pub(super) fn explain_state(&self, checkpoint: CheckpointId, findings: &mut Findings) {
         let Some(mut expected) = findings.expected.take() else { return };
-        if let Some(violation) = findings.violations().last()
-            && violation.at == findings.now
-            && expected.wrong_state.is_none()
-        {
-            expected.wrong_state =
-                expected.saved.iter().find_map(|saved| self.wrong_state(violation, saved));
+        for violation in findings.violations() {
+            if violation.at == findings.now && expected.wrong_state.is_none() {
+                expected.wrong_state =
+                    expected.saved.iter().find_map(|saved| self.wrong_state(violation, saved));
+            }
         }
         expected.saved.retain(|saved| saved.checkpoint > checkpoint);
         findings.expected = Some(expected);

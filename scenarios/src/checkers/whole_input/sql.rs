@@ -32,7 +32,7 @@ use stormglass_reference_sql::schedule::BoltRule;
 use stormglass_reference_sql::table_input::ReadOrder;
 use stormglass_runner::difference::{AnomalyCounts, subtract};
 use stormglass_verdict::checks::{CheckFacts, CheckKind, Skipped};
-use stormglass_verdict::finding::{Finding, UserText, WrongRows};
+use stormglass_verdict::finding::{Finding, Subject, UserText, WrongRows};
 use stormglass_verdict::report::Findings;
 
 use super::finished_run::{FinishedRun, abstained, keep_difference};
@@ -592,7 +592,11 @@ impl<'a> SqlCheck<'a> {
         let result = check.map_err(abstained).map(|PlanCheck { deviations, wrong_step }| {
             let defect = deviations.iter().find(|deviation| deviation.is_unexplained());
             let finding = match (wrong_step, defect) {
-                (Some(step), _) => Finding::ControlStepDiffers { step: UserText(step) },
+                // The control run covers the whole job, so the step may not lead to this sink.
+                (Some(step), _) => {
+                    let finding = Finding::ControlStepDiffers { step: UserText(step) };
+                    return findings.report(Subject::Cluster, finding, []);
+                }
                 (None, Some(defect)) => {
                     let (rows, example) = (defect.count, WrongRows::new(&defect.rows));
                     self.of_flink(sink, "the batch result, in a second run without faults", defect)

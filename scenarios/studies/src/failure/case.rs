@@ -23,6 +23,7 @@ use stormglass_sim::settings::{
 use stormglass_topologies::Registry;
 
 use crate::failure::shrink::Shrinkage;
+use crate::failure::signature::signature;
 use crate::planted_bugs;
 
 #[cfg(test)]
@@ -99,10 +100,10 @@ impl Case {
         })
     }
 
-    /// Returns the header that records the digest, verdict and first violated invariant of a run.
+    /// Returns the header that records the digest, verdict and leading failure of a run.
     pub fn header_of(outcome: &RunOutcome) -> CaseHeader {
-        let invariant = outcome.violations().first().map(|violation| violation.invariant().name());
-        CaseHeader::new("scenario", outcome.digest.to_string(), outcome.verdict.name(), invariant)
+        CaseHeader::new("scenario", outcome.digest.to_string(), outcome.verdict.name(), None)
+            .with_signature(signature(outcome))
     }
 
     /// Returns the setup that replays the case, with each fault at its recorded time.
@@ -115,6 +116,7 @@ impl Case {
         let mut setup = Setup::with_plan(&scenario, registry, loader, self.plan.clone())?;
         self.check_input(&setup)?;
         setup.bugs = planted_bugs::find_engine_bugs(&self.bugs)?;
+        setup.leading = self.header.signature();
         Ok(setup)
     }
 

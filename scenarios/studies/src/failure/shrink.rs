@@ -6,17 +6,20 @@
 //! *candidate* is a reduced version of the case that is yet to be tested.
 //!
 //! A failing case is reduced step by step. A step is accepted if *the same component violates the
-//! same invariant*. Faults are reduced first: by delta debugging and, if many remain, by dropping
-//! each in several forks of the run. Then come buggify points, operations and planted bugs; then
-//! records, machines, tasks and settings. Finally, triggers are simplified and durations and times
-//! are rounded. The passes repeat until none makes progress. Then they repeat with one more, which
-//! removes records from anywhere in the input.
+//! same invariant*, and no earlier violation explains that. A run that fails only because of a fault
+//! outside the fault model has no violation, so no step can lead to one.
+//!
+//! Faults are reduced first: by delta debugging and, if many remain, by dropping each in several
+//! forks of the run. Then come buggify points, operations and planted bugs; then records, machines,
+//! tasks and settings. Finally, triggers are simplified and durations and times are rounded. The
+//! passes repeat until none makes progress. Then they repeat with one more, which removes records
+//! from anywhere in the input.
 //!
 //! If the case has a planted bug and passes without it, each candidate must also pass without it.
 //! This rejects failures with another cause, such as a cluster that is too small for its faults.
 //!
 //! Candidates inject faults by their triggers, because removing one fault renumbers the
-//! observations that fired the others. A candidate runs only up to its first violation.
+//! observations that fired the others. A candidate runs only until it shows the failure.
 //!
 //! Shrinking is deterministic: the same case and budget give the same result for any number of
 //! parallel jobs.
@@ -171,7 +174,7 @@ pub fn shrink(
     shrinker.finish(before, earlier_runs)
 }
 
-/// Replays the case and checks that it still fails.
+/// Replays the case and checks that it still has the recorded failure.
 fn reproduce(
     case: &Case,
     registry: &Registry,
@@ -185,12 +188,16 @@ fn reproduce(
     };
     let scenario = Arc::new(case.scenario()?);
     let outcome = case.setup(registry, loader)?.run();
-    if outcome.violations().is_empty() {
+    let is_recorded = |found: Signature| {
+        found.invariant == *invariant
+            && case.header.component.as_ref().is_none_or(|recorded| *recorded == found.component)
+    };
+    if !signature(&outcome).is_some_and(is_recorded) {
         let message = format!(
             "the case violated `{invariant}` when it was recorded by {}, and now the verdict is \
              `{}`",
             case.header.program,
-            outcome.verdict.name()
+            outcome.summary()
         );
         return no_failure(message, "`stormglass replay` shows what is different");
     }
@@ -255,6 +262,7 @@ impl CandidateRunner<'_> {
         let mut setup =
             Setup::with_plan(&scenario, self.registry, self.loader, candidate.plan.clone())?;
         setup.bugs.clone_from(&candidate.bugs);
+        setup.leading = Some(self.reason.signature.clone());
         Ok(setup)
     }
 
@@ -266,10 +274,8 @@ impl CandidateRunner<'_> {
 
     fn first_violation(&self, setup: Setup) -> Option<Violation> {
         // A plan that does not fit a smaller cluster may make the run panic.
-        let violation = catch_unwind(AssertUnwindSafe(|| match self.reason.invariant {
-            Invariant::NoPanic => setup.run().violations().first().cloned(),
-            _ => Run::new(setup.recording(|record| record.trusts_subprocesses = true))
-                .first_violation(),
+        let violation = catch_unwind(AssertUnwindSafe(|| {
+            Run::new(setup.recording(|record| record.trusts_subprocesses = true)).first_violation()
         }));
         violation.ok().flatten()
     }
@@ -388,8 +394,9 @@ impl<'a> Shrinker<'a> {
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let outcome = setup.run();
         // Candidates skip the check that subprocesses are deterministic, so this run can still end
-        // without a failure.
-        let signature = signature(&outcome).ok_or_else(|| {
+        // without the failure.
+        let wanted = &self.search.failure.reason.signature;
+        let signature = signature(&outcome).filter(|found| found == wanted).ok_or_else(|| {
             let message = format!("the shrunk run does not fail again: {}", outcome.summary());
             Diagnostic::new("", message).help("use the case as it is")
         })?;

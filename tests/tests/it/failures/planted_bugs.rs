@@ -1,5 +1,8 @@
 //! The checkers catch each planted bug.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use stormglass_api::planted::PlantedBug;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -8,7 +11,7 @@ use stormglass_sim::time::Span;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::planted_bugs::{self, Bug};
 use stormglass_tests::pins::{Pins, harmful_bugs};
-use stormglass_tests::runs::{map_in_parallel, scenario, setup};
+use stormglass_tests::runs::{map_in_parallel, scenario, setup, short};
 use stormglass_tests::self_test::{BugSearch, Catch, SEEDS, first_violated, setup_with_bug};
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
@@ -53,6 +56,54 @@ fn assert_replays(bug: &Bug, Catch { seed, invariant }: Catch) {
     let again = read.setup(&Registry::default(), &catalog::file).unwrap().run();
     assert_eq!(again.digest.to_string(), case.header.digest, "{bug:?}");
     assert_eq!(first_violated(&again), Some(invariant), "{bug:?}");
+}
+
+/// Bugs in ten areas: sinks, sources, state, workers, Raft, acking, checkpoints, queues, timers and
+/// clients.
+const SIGNATURE_BUGS: [&str; 10] = [
+    "visible-before-complete",
+    "restore-one-too-far",
+    "operator-state-lost",
+    "stale-tasks-kept",
+    "raft-vote-not-synced",
+    "ack-on-prepare",
+    "unknown-outcome-deleted",
+    "held-records-dropped",
+    "timer-too-late",
+    "retry-applied-twice",
+];
+
+/// Returns the number of runs that have each signature.
+fn count_signatures(bug: &Bug, seeds: Range<u64>) -> BTreeMap<String, u64> {
+    let shortened = if bug.scenario == "flight-delays" { short(bug.scenario) } else { &[] };
+    let scenario = scenario(bug.scenario, &[bug.settings, shortened].concat());
+    let ids = map_in_parallel(&Vec::from_iter(seeds), |seed| {
+        let planted = Setup { bugs: vec![bug.planted], ..setup(&scenario, *seed) };
+        let outcome = planted.clone().run();
+        let signatures = outcome.signatures(&planted.topology);
+        Vec::from_iter(signatures.iter().map(|(signature, _)| signature.id()))
+    });
+    let mut counts = BTreeMap::new();
+    for id in ids.concat() {
+        *counts.entry(id).or_default() += 1;
+    }
+    counts
+}
+
+/// Prints the table with `--no-capture`.
+#[test]
+#[ignore = "slow: many seeds"]
+fn a_planted_bug_has_the_same_signatures_in_other_seeds() {
+    let mut unstable = Vec::new();
+    for name in SIGNATURE_BUGS {
+        let bug = planted_bugs::find(name).unwrap();
+        let [first, second] = [0..200, 200..400].map(|seeds| count_signatures(bug, seeds));
+        println!("{name}\n  seeds 0..200    {first:?}\n  seeds 200..400  {second:?}");
+        if first.is_empty() || !first.keys().eq(second.keys()) {
+            unstable.push(name);
+        }
+    }
+    assert!(unstable.is_empty(), "{unstable:?}");
 }
 
 #[test]

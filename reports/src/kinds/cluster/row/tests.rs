@@ -47,7 +47,7 @@ fn a_row_is_read_as_it_was_written() {
 }
 
 #[test]
-fn a_signature_has_invariant_component_and_phase() {
+fn a_signature_has_invariant_and_component() {
     let (setup, mut outcome) = failed_run();
     let signature = |outcome: &RunOutcome| {
         run_row(outcome, &setup.scenario, &setup.topology).failure().unwrap().clone()
@@ -56,20 +56,4 @@ fn a_signature_has_invariant_component_and_phase() {
     assert_eq!((first.invariant.as_str(), first.component.as_str()), ("legal-order", "flights"));
     outcome.findings.violations[0].subject = Subject::Role(Role::Worker);
     assert_eq!(signature(&outcome).component, "worker");
-
-    let began = outcome.restarts[0].began;
-    let last = outcome.faults.iter().filter(|f| f.took_effect).filter_map(|f| f.at).max().unwrap();
-    outcome.restarts.truncate(1);
-    let end = outcome.restarts[0].end();
-    let after = stormglass_sim::time::Span::secs(1_000);
-    let phases = [
-        (stormglass_sim::time::Instant::ZERO, "warm-up"),
-        (began, "detection"),
-        (end, "faults"),
-        (last + after, "recovery"),
-    ];
-    for (at, phase) in phases {
-        outcome.findings.violations[0].at = at;
-        assert_eq!(signature(&outcome).phase, phase);
-    }
 }

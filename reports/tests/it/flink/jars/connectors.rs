@@ -97,11 +97,7 @@ fn a_survey_finds_the_id_that_a_table_has_as_its_key() {
     let sample = project.folder.read("jdbc-samples/payments.records.jsonl");
     assert!(sample.matches(r#""accountId":1,"#).count() > 1, "{sample}");
     let campaign = format!("{CAMPAIGN} --seeds 50 --max-fail 1 jdbc.toml --allow-programs");
-    assert_names(
-        &project.stormglass(&campaign),
-        1,
-        &["Writer` in the restore phase", "use an upsert"],
-    );
+    assert_names(&project.stormglass(&campaign), 1, &["Writer`", "use an upsert"]);
     let replay = project.stormglass("replay $(find . -name '*.case.json') --allow-programs");
     assert_says(&replay, 1, "same digest");
 }

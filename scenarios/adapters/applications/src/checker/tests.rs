@@ -221,3 +221,25 @@ fn one_partition_may_have_more_rows_but_no_others() {
     reference.compare_with_single(&run("a:1 a:2", 0), &[]);
     assert_eq!(verdict(&reference, "a:1 a:1", 0), "missing-repartition");
 }
+
+#[test]
+fn each_wrong_sink_has_a_signature_that_can_lead() {
+    let with_audit = |rows: &str, audited: &str| {
+        let mut both = run(rows, 0);
+        both.sinks.insert("audit".into(), run(audited, 0).sinks["out"].clone());
+        both
+    };
+    let [even, shifted, burst, doubled] = COPY.map(|rows| with_audit(rows, rows));
+    let runs = ReferenceRuns { even, shifted, lagging: burst.clone(), burst, doubled };
+    let reference = Reference::learn(&job(Guarantee::ExactlyOnce), runs);
+    let ids = |checked: &super::CheckedRun| {
+        Vec::from_iter(checked.signatures().iter().map(|(signature, _)| signature.id()))
+    };
+    let [audit, out] = ["commit-before-effect at audit", "commit-before-effect at out"];
+    assert_eq!(ids(&reference.check(with_audit("a:x,1", COPY[0]))), [out]);
+    let mut checked = reference.check(with_audit("a:x,1", "b:y,2"));
+    assert_eq!(ids(&checked), [audit, out]);
+    let second = checked.signatures().remove(1).0;
+    checked.lead_with(&second);
+    assert_eq!(ids(&checked), [out, audit]);
+}
