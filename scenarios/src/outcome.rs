@@ -347,6 +347,8 @@ named! {
         for state or output that grows faster than the input, or raise `limits.memory`",
     /// The run did not finish, and could not have finished.
     Unfinished { what: UnfinishedRun },
+    /// The run has this finding, but not without these faults, which nothing has to tolerate.
+    OutsideModel { finding: Box<Finding>, faults: Vec<OutsideFault> },
     /// User code has an error that no restart can get past.
     CodeFails { failure: Box<CodeFailure> },
     /// A second subprocess gives different replies from the first.
@@ -370,13 +372,26 @@ named! {
         "{reason}",
 }
 
+/// A fault that took effect, and that the fault budget calls out of scope.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutsideFault {
+    /// Number of the fault in the plan, from 1.
+    pub number: usize,
+    /// Name of its action.
+    pub action: &'static str,
+    /// Name of the process that it hit.
+    pub target: Name,
+    /// The budget's reason why nothing is guaranteed.
+    pub reason: String,
+}
+
 /// Category of reasons why a run is inconclusive.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a cause", plural = "causes")]
 pub enum Cause {
     /// Faults were planned, but none took effect.
     Vacuous,
-    /// Faults permanently destroyed more than the fault budget allows.
+    /// Faults permanently destroyed more than the fault budget allows, or are out of its scope.
     OutOfBudget,
     /// The checkers could not reach a decision.
     Undecided,

@@ -30,7 +30,7 @@ use cluster::{JobRole, ProcessFile, SimulatedCluster};
 use inspect::quiet::{self, QuietPeriod};
 use inspect::repetition;
 use limits::Limits;
-use reference_runs::baseline;
+use reference_runs::{baseline, fault_model};
 use stormglass_api::ids::TaskId;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::topics_between_jobs::PublishedTopic;
@@ -131,6 +131,7 @@ impl Run {
             || expires
             || setup.scenario.reference_runs
             || setup.upstream.is_some()
+            || setup.has_faults()
             || repetition::is_checked(&setup))
         .then(|| Arc::new(setup.clone()));
         let needs_baseline = setup.needs_recovery_time();
@@ -479,8 +480,8 @@ impl Run {
         (if panicked.is_some() { self.conclude(panicked) } else { self.finish() }, tables)
     }
 
-    /// Returns the first violation, or that of [`Setup::leading`], and ends the run soon after it. A
-    /// full run may panic later, and would list that panic first.
+    /// Returns the first violation, or that of [`Setup::leading`], and ends the run soon after it.
+    /// A full run may panic later, and would list that panic first.
     pub fn first_violation(mut self) -> Option<Violation> {
         Arc::make_mut(&mut self.first.cluster.setup).fail_fast = true;
         self.finish().violations().first().cloned()
@@ -527,6 +528,9 @@ impl Run {
             outcome.checks.push(CheckFacts::new(CheckKind::ReferenceRun, Ok(())));
         }
         if let Some(origin) = &self.origin {
+            // Deciding turns refused record outcomes into violations.
+            outcome.decide();
+            fault_model::check(origin, &mut outcome);
             repetition::check(origin, &mut outcome);
         }
         outcome.decide();

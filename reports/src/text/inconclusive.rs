@@ -12,7 +12,7 @@ use stormglass_cluster::observation::{AbortReason, Suspicion};
 use stormglass_format::budget::{DestroyedCopy, LossProof, quorum};
 use stormglass_scenarios::outcome::assumptions::Assumed;
 use stormglass_scenarios::outcome::{
-    CodeFailure, InconclusiveReason, Overload, RunOutcome, Verdict, Why,
+    CodeFailure, InconclusiveReason, OutsideFault, Overload, RunOutcome, Verdict, Why,
 };
 use stormglass_sim::fault::DataLossKind;
 use stormglass_verdict::checks::{Skipped, Warning};
@@ -67,6 +67,17 @@ impl Names<'_> {
         }
         if let Why::Unfinished { what } = why {
             return self.unfinished_run(what);
+        }
+        if let Why::OutsideModel { finding, faults } = why {
+            let faults = faults.iter().map(|OutsideFault { number, action, target, reason }| {
+                format!("fault {number} ({action} on {target}), which is out of scope: {reason}")
+            });
+            return format!(
+                "invariant `{}` is violated only with {}; {}",
+                finding.invariant(),
+                Vec::from_iter(faults).join("; and with "),
+                self.finding(finding)
+            );
         }
         if let Why::JobFailed { failures, strategy, last } = why {
             return format!(

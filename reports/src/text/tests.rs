@@ -12,7 +12,9 @@ use stormglass_cluster::raft::{Index, ReplicaId, Term};
 use stormglass_format::budget::{DestroyedCopy, LossProof, Name};
 use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::{CodeFailure, Overload, Shortfall, TopicFacts, Why};
+use stormglass_scenarios::outcome::{
+    CodeFailure, OutsideFault, Overload, Shortfall, TopicFacts, Why,
+};
 use stormglass_sim::fault::DataLossKind;
 use stormglass_sim::machine::Device;
 use stormglass_sim::node::NodeId;
@@ -656,6 +658,15 @@ fn every_reason_has_its_sentence() {
         aborted(AbortReason::Declined),
         restarted(Suspicion::DeployTimeout),
         restarted(Suspicion::TaskFailed),
+        Why::OutsideModel {
+            finding: Box::new(F::DroppedUnasked),
+            faults: vec![OutsideFault {
+                number: 2,
+                action: "trim",
+                target: Name("broker".into()),
+                reason: "input files are never deleted".into(),
+            }],
+        },
         CodeFailure {
             record: Some((root, UserText("%&!".into()))),
             ..CodeFailure::new(component, error.clone())

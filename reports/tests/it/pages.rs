@@ -106,9 +106,7 @@ fn what_is_gone_for_good() {
             ];
             let output =
                 folder.run(&[&run[..], &["--set", "input.words.count=5000", "-v"]].concat());
-            // The job that has lost outputs still finishes, so the run is not inconclusive.
-            let code = if name == "sink-system" { 1 } else { 2 };
-            assert_eq!((output.code, output.err.as_str()), (Some(code), ""), "{}", output.out);
+            assert_eq!((output.code, output.err.as_str()), (Some(2), ""), "{}", output.out);
             assert_plain_layout(&output.out);
             output.out[..output
                 .out
@@ -120,6 +118,28 @@ fn what_is_gone_for_good() {
         },
     );
     insta::assert_snapshot!(pages.join("\n\n"));
+}
+
+#[test]
+fn a_follower_that_gets_a_new_disk_is_outside_the_fault_model() {
+    let folder = Folder::new("new-disk");
+    let rows = (0..200).map(|id| format!("{id},a{},{}\n", id % 20, id * 7 - 500));
+    folder.write("pay.csv", &format!("id,account,cents\n{}", String::from_iter(rows)));
+    folder.write(
+        "pay.toml",
+        r#"name = "pay"
+        input = { rate = "20/s", partitions = 2, csv = { file = "pay.csv" } }
+        cluster = { workers = 3, coordinators = 3 }
+        fault = [{ at = "40%", wipe-and-rejoin = { who = "follower", down = "1s" } }]
+        topology.name = "pay"
+        topology.sql = """
+        CREATE TABLE pay (id INT, account STRING, cents BIGINT);
+        SELECT account, SUM(cents) AS balance, COUNT(*) AS n FROM pay GROUP BY account
+        """"#,
+    );
+    let output = folder.run(&["run", "pay.toml"]);
+    let words = "`one-vote` is violated only with fault 1 (wipe-and-rejoin on coordinator-";
+    crate::subprocesses::assert_says(&output, 2, words);
 }
 
 #[test]

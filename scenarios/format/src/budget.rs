@@ -5,9 +5,10 @@
 //! ([`Harm`](crate::scenario::Harm)), and [`cell`] returns the guarantee of each service under that
 //! effect. Both are exhaustive, so a new kind of fault or a new service needs an entry.
 //!
-//! The budget can excuse missing progress, but never a violated safety invariant. Data loss is
-//! excused only with a proof that every copy was destroyed. Generators of fault plans stay within
-//! the budget ([`check_budget`]).
+//! A fault that may stop a service excuses missing progress, with a proof that every copy was
+//! destroyed, but never a violated safety invariant. A fault that is out of scope excuses the
+//! violations that do not occur without it. Generators of fault plans stay within the budget
+//! ([`check_budget`]).
 
 mod admits;
 mod proof;

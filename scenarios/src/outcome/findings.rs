@@ -188,6 +188,12 @@ impl RunOutcome {
                 .all(|reason| reason.cause == Cause::Vacuous)
     }
 
+    /// Whether the run is inconclusive because only faults outside the fault model made it fail.
+    pub fn is_outside_model(&self) -> bool {
+        self.inconclusive_reason()
+            .is_some_and(|reason| matches!(reason.why, Why::OutsideModel { .. }))
+    }
+
     /// Returns the violations, with causes before their symptoms.
     pub fn violations(&self) -> &[Violation] {
         &self.findings.violations

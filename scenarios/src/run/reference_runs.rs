@@ -6,9 +6,9 @@
 //! the oracles evaluate them.
 //!
 //! The other additional runs here are expected to differ, and measure the effect of one cause: the
-//! `baseline` and its `branches` have no faults, the trial of `overload` has faster machines, and
-//! [`results_without_expiry`] disables state TTL. The preliminary runs of `aim` find the times of
-//! operations.
+//! `baseline` and its `branches` have no faults, the run of `fault_model` has none that are out of
+//! scope, the trial of `overload` has faster machines, and [`results_without_expiry`] disables
+//! state TTL. The preliminary runs of `aim` find the times of operations.
 //!
 //! A branch is a copy of a run that continues with other faults. A skip jumps over a stretch of
 //! virtual time in which the job is idle.
@@ -29,6 +29,7 @@ use crate::outcome::{LoadFacts, RunOutcome, Verdict};
 mod aim;
 pub(super) mod baseline;
 pub(super) mod branches;
+pub(super) mod fault_model;
 mod overload;
 mod shortfall;
 
@@ -227,7 +228,7 @@ impl Run {
             return Some(Finding::SampleDiffers { seed });
         }
         let is_repeated = sampled.is_some_and(|outcome| outcome.digest == whole.digest);
-        (!is_repeated && whole.violations().is_empty())
+        (!is_repeated && whole.violations().is_empty() && !whole.is_outside_model())
             .then_some(Finding::RehearsalDiffers { seed })
     }
 }

@@ -344,8 +344,8 @@ impl Reference {
         (bolt.is_some() || baseline.complete == 0).then(|| InconclusiveKind::Pending(bolt.cloned()))
     }
 
-    /// Returns the sinks with wrongly partitioned state, followed by a stall, or else skipped input,
-    /// or else each sink with wrong rows.
+    /// Returns the sinks with wrongly partitioned state, followed by a stall, or else skipped
+    /// input, or else each sink with wrong rows.
     fn findings(
         &self,
         run: &ApplicationOutcome,

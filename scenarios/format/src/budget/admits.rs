@@ -49,13 +49,15 @@ pub fn check_budget(
 ) -> Result<(), BudgetExceeded> {
     let harm = candidate.action.kind().harm();
     for &role in target_roles(candidate) {
-        if scenario.loses_input(candidate.action.kind(), role) {
-            let reason = "the input is stored on that disk".to_string();
-            return Err(BudgetExceeded { harm, role, guarantee: BudgetGuarantee::MayStop, reason });
-        }
         let has_replicas = has_enough_replicas(scenario, plan, candidate, role);
         let BudgetCell { guarantee, reason } =
             cell(harm, Service::for_role(role, scenario), has_replicas);
+        if guarantee != BudgetGuarantee::Outside
+            && scenario.loses_input(candidate.action.kind(), role)
+        {
+            let reason = "the input is stored on that disk".to_string();
+            return Err(BudgetExceeded { harm, role, guarantee: BudgetGuarantee::MayStop, reason });
+        }
         if guarantee != BudgetGuarantee::Survives {
             return Err(BudgetExceeded { harm, role, guarantee, reason: reason.to_string() });
         }

@@ -6,8 +6,8 @@
 //! *candidate* is a reduced version of the case that is yet to be tested.
 //!
 //! A failing case is reduced step by step. A step is accepted if *the same component violates the
-//! same invariant*, and no earlier violation explains that. A run that fails only because of a fault
-//! outside the fault model has no violation, so no step can lead to one.
+//! same invariant*, and no earlier violation explains that. A run that fails only because of a
+//! fault outside the fault model has no violation, so no step can lead to one.
 //!
 //! Faults are reduced first: by delta debugging and, if many remain, by dropping each in several
 //! forks of the run. Then come buggify points, operations and planted bugs; then records, machines,
@@ -269,7 +269,8 @@ impl CandidateRunner<'_> {
     fn passes_without_bugs(&self, candidate: &Candidate) -> bool {
         let clean = Candidate { bugs: Vec::new(), ..candidate.clone() };
         // Without the bug, possibly no fault takes effect. Such a vacuous run counts as passing.
-        self.run(&clean).is_some_and(|outcome| outcome.passes_or_is_vacuous())
+        self.run(&clean)
+            .is_some_and(|outcome| outcome.passes_or_is_vacuous() || outcome.is_outside_model())
     }
 
     fn first_violation(&self, setup: Setup) -> Option<Violation> {

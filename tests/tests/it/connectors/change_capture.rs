@@ -112,9 +112,9 @@ fn each_loss_is_named() {
             let setup = setup(&[&faults], STATEMENTS).unwrap();
             assert_eq!(Plan::from_json(&setup.plan.to_json(), "").as_ref(), Ok(&setup.plan));
             let outcome = setup.run();
-            let found = format!("{:?}", outcome.violations());
+            let found = format!("{:?}", outcome.inconclusive_reason());
             assert!(found.contains(row) && found.contains(cause), "{faults}: {found}");
-            assert_eq!(outcome.violations().len(), 1, "{faults}: {found}");
+            assert!(outcome.is_outside_model(), "{faults}: {found}");
             assert!(outcome.faults[0].took_effect, "{faults}");
         }
     }

@@ -195,7 +195,7 @@ fn the_log_of_a_service_is_proved_to_be_gone() {
             crash = { who = 'out', down = '1s' } },
     ]";
     let outcome = run("{ kind = 'postgres' }", &[faults], &[], 1);
-    assert_eq!(outcome.verdict.name(), "hazard", "{:?}", outcome.findings);
+    assert!(outcome.is_outside_model(), "{:?}", outcome.findings);
     let loss = outcome.record_outcomes.harms().next().expect("outputs are lost");
     let [LossProof::Outputs { log }] = &loss.proofs[..] else { panic!("{loss:?}") };
     assert_eq!((log.file.0.as_str(), log.fault), ("out/transactions.log", Some(1)));

@@ -1,5 +1,6 @@
 //! Runs whose faults exceed the fault budget. Such a run stalls or loses exactly the destroyed
-//! data, reports that, and gives a proof.
+//! data, reports that, and gives a proof. A violation that needs a fault outside the model makes it
+//! inconclusive.
 
 use std::sync::Arc;
 
@@ -14,6 +15,11 @@ use stormglass_scenarios::outcome::{Cause, InconclusiveReason, RunOutcome, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::fault::DataLossKind;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_studies::campaign::Next;
+use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::shrink::{ShrinkBudget, shrink};
+use stormglass_studies::failure::signature::signature;
+use stormglass_studies::planted_bugs::find_engine_bug;
 use stormglass_tests::runs::assert_passes;
 use stormglass_topologies::Registry;
 use stormglass_verdict::finding::Invariant;
@@ -60,6 +66,14 @@ fn out_of_budget(outcome: &RunOutcome) -> &InconclusiveReason {
     let reason = outcome.inconclusive_reason().unwrap_or_else(|| panic!("{:#?}", outcome.findings));
     assert_eq!(reason.cause, Cause::OutOfBudget, "{reason:?}");
     reason
+}
+
+/// Returns the invariant that only faults outside the model have violated, and their numbers.
+fn excused(outcome: &RunOutcome) -> (Invariant, Vec<usize>) {
+    let Why::OutsideModel { finding, faults } = &out_of_budget(outcome).why else {
+        panic!("{:#?}", outcome.findings)
+    };
+    (finding.invariant(), faults.iter().map(|fault| fault.number).collect())
 }
 
 fn crash_for(millis: u64) -> PlannedAction {
@@ -127,7 +141,7 @@ fn the_sink_systems_log_is_proved_to_be_gone() {
     };
     let wipe = at_completion(PlannedAction::Wipe {});
     let outcome = run(&scenario(""), &[wipe, at_completion(crash_for(500))]);
-    assert_eq!(outcome.verdict.name(), "hazard");
+    assert_eq!(excused(&outcome), (Invariant::Hazard, vec![1]));
     let proofs = &outcome.record_outcomes.rules[0].proofs;
     let [LossProof::Outputs { log }] = &proofs[..] else { panic!("{proofs:?}") };
     assert_eq!((log.who.0.as_str(), log.fault), ("sink-system", Some(1)));
@@ -148,4 +162,71 @@ fn what_is_wrong_stays_wrong_beyond_the_budget() {
         outcome.violations().iter().map(|violation| violation.invariant()).collect();
     assert_eq!(invariants.first(), Some(&Invariant::VisibleOnlyWhenComplete), "{invariants:?}");
     assert!(!invariants.contains(&Invariant::Progress), "{invariants:?}");
+}
+
+/// Returns a run of three coordinators with these faults and planted bugs.
+fn with_three_coordinators(faults: &str, bugs: &[&str]) -> Setup {
+    let scenario = scenario(&format!("cluster.coordinators = 3\nfault = [{faults}]"));
+    let bugs = bugs.iter().map(|name| find_engine_bug(name).unwrap()).collect();
+    Setup { bugs, ..stormglass_tests::runs::setup(&scenario, 0) }
+}
+
+const NEW_DISK: &str = "{ at = '3s', wipe-and-rejoin = { who = 'follower', down = '1s' } }";
+const CRASH: &str = "{ at = '6s', crash = { who = 'worker-of:words' } }";
+
+#[test]
+fn a_violation_that_needs_a_fault_outside_the_model_names_that_fault() {
+    let wipe = "{ at = '3s', wipe.who = 'coordinator-2' }, \
+                { at = '3s', crash = { who = 'coordinator-2', down = '1s' } }";
+    let on_trigger = "{ on = { event = 'checkpoint-completed', nth = 2 }, \
+                      wipe-and-rejoin = { who = 'leader', down = '1s' } }";
+    for (faults, numbers) in [
+        (NEW_DISK, vec![1]),
+        (&format!("{CRASH}, {NEW_DISK}"), vec![2]),
+        (&format!("{NEW_DISK}, {}", NEW_DISK.replace("3s", "7s")), vec![1, 2]),
+        (wipe, vec![1]),
+        (on_trigger, vec![1]),
+    ] {
+        let setup = with_three_coordinators(faults, &[]);
+        let outcome = setup.clone().run();
+        let (invariant, named) = excused(&outcome);
+        assert_eq!(named, numbers, "{faults}: {invariant}");
+        let replayed = Setup { plan: outcome.plan.clone(), ..setup }.run();
+        assert_eq!(replayed.findings, outcome.findings, "{faults}");
+    }
+}
+
+#[test]
+fn a_fault_outside_the_model_excuses_no_bug_that_fails_without_it() {
+    let faults = format!("{NEW_DISK}, {CRASH}");
+    for fail_fast in [false, true] {
+        let setup = with_three_coordinators(&faults, &["restore-one-too-far"]);
+        let outcome = Setup { fail_fast, ..setup }.run();
+        assert_eq!(signature(&outcome).unwrap().id(), "legal-order at words");
+        let mut violated = outcome.violations().iter().map(|violation| violation.invariant());
+        assert!(violated.all(|invariant| invariant != Invariant::OneVote));
+    }
+}
+
+/// The bug needs a restart, which the only fault causes. It does not need the empty disk.
+#[test]
+fn the_crash_that_comes_with_a_lost_disk_is_within_the_model() {
+    let down = Span::secs(1);
+    let fault = fault_at(5_300, Role::SinkSystem, 1, PlannedAction::WipeAndRejoin { down });
+    let bugs = vec![find_engine_bug("restore-one-too-far").unwrap()];
+    let outcome = Setup { bugs, ..setup(&scenario(""), &[fault]) }.run();
+    assert_eq!(signature(&outcome).unwrap().id(), "legal-order at words");
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_shrinking_stays_within_the_model() {
+    let setup = with_three_coordinators(&format!("{NEW_DISK}, {CRASH}"), &["restore-one-too-far"]);
+    let case = Case::new(&setup.scenario, &setup.clone().run()).unwrap();
+    let budget = ShrinkBudget { runs: 60, jobs: 1 };
+    let small =
+        shrink(&case, &Registry::default(), &catalog::file, budget, &mut |_| Next::Continue);
+    let small = small.unwrap();
+    assert_eq!(small.signature.id(), "legal-order at words");
+    assert!(small.case.plan.faults.iter().all(|fault| !fault.action.destroys()));
 }
