@@ -378,10 +378,6 @@ pub trait Run {
         }
         text
     }
-    /// Adds a row-level diff of two snapshots to `part`. Returns false to fall back to a line diff.
-    fn describe_changed_rows(&self, _old: &[&str], _new: &[&str], _part: &mut PagePart) -> bool {
-        false
-    }
     /// Returns the paths and contents of the files that the job kind's own options request.
     fn exports(&self) -> Vec<(PathBuf, Vec<u8>)> {
         Vec::new()

@@ -256,7 +256,7 @@ def test_snapshots_are_compared_and_accepted(client, script):
         client.run(job, inputs=rows, snapshot="kept")
     Stormglass(client.folder, accept=True).run(job, inputs=rows, snapshot="kept")
     client.run(job, inputs=rows, snapshot="kept")
-    with pytest.raises(Failure, match=r"old +\(id=2\)\nnew +\(id=3\)"):
+    with pytest.raises(Failure, match=r'\n-.*"id":2}\n\+.*"id":3}'):
         client.run(job, inputs={"t": [{"id": 1}, {"id": 3}]}, snapshot="kept")
-    with pytest.raises(Failure, match="old +fault 1 "):
+    with pytest.raises(Failure, match="\n-fault 1 "):
         client.run(job, inputs=rows, snapshot="kept", faults=False, verdict="passed")

@@ -4,16 +4,31 @@
 //! effects, as text that stays stable under small changes to the job.
 
 use std::path::Path;
+use std::time::Duration;
 
-use similar::{Algorithm, ChangeTag};
+use similar::TextDiff;
 
 use crate::case_file;
 use crate::job::{Result, Run};
 use crate::output::{self, Unwritable};
 use crate::report::PagePart;
+use crate::text::page::printable;
+use crate::text::words::plural;
 
 const ROWS: &str = "rows.txt";
 const HISTORY: &str = "history.txt";
+/// Number of lines after which a diff shows no further change.
+const MAX_LINES: usize = 60;
+/// Maximum number of consecutive removed lines in a diff, and of consecutive added ones.
+const MAX_CONSECUTIVE: usize = 10;
+/// Maximum length of a line of a diff, in bytes.
+const MAX_LINE_BYTES: usize = 2_000;
+/// Limit on the search for the shortest diff, which is quadratic if most rows have changed. The
+/// diff is then longer than necessary, but still correct.
+const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[cfg(test)]
+mod tests;
 
 fn snapshots(run: &dyn Run) -> [(&'static str, String); 2] {
     [(ROWS, run.rows_snapshot()), (HISTORY, run.history())]
@@ -40,12 +55,7 @@ pub(super) fn compare(run: &dyn Run, folder: &Path, part: &mut PagePart) -> Resu
         let is_reordered = sorted(&old) == sorted(&new);
         let how = if is_reordered { " only in line order" } else { "" };
         part.line("snapshot", format!("{} differs from this run{how}", path.display()));
-        // Changed rows are described row by row if the run supports that. The rest gets a line
-        // diff.
-        if name == HISTORY || is_reordered || !run.describe_changed_rows(&old, &new, part) {
-            // A moved line is only understandable with its neighbours, so show one line of context.
-            add_unified_diff(&old, &new, usize::from(is_reordered), part);
-        }
+        part.verbatim(unified_diff(&path, &old, &new));
     }
     Ok(())
 }
@@ -56,17 +66,29 @@ fn sorted<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     lines
 }
 
-/// Adds the removed and added lines in order, with `context` unchanged lines around each change.
-fn add_unified_diff(old: &[&str], new: &[&str], context: usize, part: &mut PagePart) {
-    let operations = similar::capture_diff_slices(Algorithm::Myers, old, new);
-    for operation in similar::group_diff_ops(operations, context).concat() {
-        for change in operation.iter_changes(old, new) {
-            let label = match change.tag() {
-                ChangeTag::Delete => "old",
-                ChangeTag::Insert => "new",
-                ChangeTag::Equal => "both",
-            };
-            part.line(label, change.value());
+/// Returns the start of the unified diff of a stored snapshot and a new one, with a note wherever
+/// lines are left out.
+fn unified_diff(path: &Path, old: &[&str], new: &[&str]) -> String {
+    let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_slices(old, new);
+    let whole = diff.unified_diff().header(&path.to_string_lossy(), "this run").to_string();
+    let lines = Vec::from_iter(whole.lines());
+    let (mut shown, mut remaining) = (Vec::new(), lines.len());
+    let omission = |count: usize| format!("… {} not shown", plural(count as u64, "more line"));
+    // Removed and added lines are limited separately, so that a table in which every row has
+    // changed shows both old and new rows.
+    for group in lines.chunk_by(|a, b| a.bytes().next() == b.bytes().next()) {
+        if shown.len() >= MAX_LINES && !group[0].starts_with('+') {
+            shown.push(omission(remaining) + "; to see all, add --accept and run `git diff`");
+            break;
         }
+        for line in group.iter().take(MAX_CONSECUTIVE) {
+            let (start, rest) = line.split_at(line.floor_char_boundary(MAX_LINE_BYTES));
+            shown.push(printable(start) + if rest.is_empty() { "" } else { "…" });
+        }
+        if group.len() > MAX_CONSECUTIVE {
+            shown.push(omission(group.len() - MAX_CONSECUTIVE));
+        }
+        remaining -= group.len();
     }
+    shown.join("\n") + "\n"
 }

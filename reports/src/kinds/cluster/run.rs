@@ -1,7 +1,6 @@
 //! Implements `Run` for a finished run on the simulated cluster: its reports, its case file and
 //! shrinking.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
@@ -31,11 +30,7 @@ use crate::report::json::ResultJson;
 use crate::report::{Page, PagePart};
 use crate::stderr::note;
 use crate::summary::{Report, failure, snapshot};
-use crate::text::difference::{TableDiff, Wording, surplus_lines};
 use crate::text::json::OutcomeJson;
-
-/// Maximum number of rows that the difference of two snapshots shows for a sink.
-const MAX_SHOWN_ROWS: usize = 20;
 
 /// The state that the jobs, cases and runs of one command share.
 pub(super) struct Context {
@@ -257,28 +252,6 @@ impl Run for ClusterRun {
 
     fn rows_snapshot(&self) -> String {
         snapshot::rows(&self.outcome)
-    }
-
-    /// Compares the rows by column.
-    fn describe_changed_rows(&self, old: &[&str], new: &[&str], part: &mut PagePart) -> bool {
-        let (report, mut sinks) = (self.report("", Terminal::NONE), BTreeMap::new());
-        for (line, copies) in surplus_lines(old, new) {
-            // A snapshot line is the name of a sink, followed by the row in braces.
-            let Some(row_start) = line.find(" {") else {
-                part.line(if copies < 0 { "old" } else { "new" }, line);
-                continue;
-            };
-            let (sink, row) = line.split_at(row_start);
-            let diff = sinks.entry(sink).or_insert_with(|| {
-                TableDiff::of_texts(report.names().script, sink, Wording::Versions)
-            });
-            diff.add_text(row, copies);
-        }
-        for (sink, diff) in sinks {
-            part.line("sink", sink);
-            part.lines(diff.lines(MAX_SHOWN_ROWS));
-        }
-        true
     }
 
     fn write_files(

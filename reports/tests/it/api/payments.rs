@@ -142,8 +142,8 @@ fn snapshots_show_a_cent_an_interval_and_a_removed_fault() {
     assert_eq!(folder.read("kept/rows.txt").lines().count(), 600);
     assert!(run("").starts_with("passed"));
     let fee = run(" --set topology.settings.variant=fee");
-    assert_eq!(fee.matches(" old (").count() + fee.matches(" new (").count(), 2, "{fee}");
-    assert_eq!(fee.matches("payment=599").count(), 2, "{fee}");
+    assert_eq!(fee.matches(" @@ -").count(), 1, "{fee}");
+    assert_eq!(fee.matches("\"payment\":599").count(), 2, "{fee}");
     assert!(!fee.contains("history.txt"));
     let one_fault = "fault=[{at='20%..40%',crash={who='worker-of:book'}}]";
     for setting in ["checkpoint.interval=5s", "checkpoint.interval=60s", one_fault, "fault=[]"] {

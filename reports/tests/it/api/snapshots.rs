@@ -133,24 +133,23 @@ fn the_command_line_compares_and_accepts() {
     assert_eq!(history, folder.read("kept/history.txt"));
     folder.write("kept/history.txt", &history.replace('\n', "\r\n"));
     run("", 0, "passed");
-    assert!(!run("--set fault=[]", 1, "\nold      fault 1 ").contains("rows.txt"));
+    assert!(!run("--set fault=[]", 1, "\n-fault 1 ").contains("rows.txt"));
 
     write_sales(&folder, 4);
-    let page = run("", 1, "old      (shop=99, total=5)\nnew      (shop=99, total=4)\n");
+    let page = run("", 1, "\n--- kept/rows.txt\n+++ this run\n@@ -97,4 +97,4 @@\n");
+    let changed = Vec::from_iter(page.lines().filter(|line| line.contains("\"shop\":99")));
+    assert!(changed[0].starts_with('-') && changed[0].ends_with("\"total\":5}"), "{page}");
+    assert!(changed[1].starts_with('+') && changed[1].ends_with("\"total\":4}"), "{page}");
     assert!(page.starts_with("changed: "), "{page}");
     run("--json", 1, "\"passed\": false");
     // The order of lines counts.
     let (first, rest) = history.split_once('\n').unwrap();
     folder.write("kept/history.txt", &format!("{rest}{first}\n"));
     let page = run("", 1, "kept/history.txt differs from this run only in line order");
-    let diff =
-        Vec::from_iter(page.lines().skip_while(|line| !line.contains("in line order")).skip(1));
-    let first = Vec::from_iter(first.split_whitespace()).join(" ");
-    assert_eq!(diff[0], format!("new      {first}"), "{page}");
-    assert!(diff[1].starts_with("both "), "{page}");
-    assert!(diff.contains(&format!("old      {first}").as_str()), "{page}");
+    assert!(page.contains(&format!(" @@\n+{first}\n ")), "{page}");
+    assert!(page.contains(&format!("\n-{first}\n")), "{page}");
     folder.write("kept/rows.txt", "");
-    run("", 1, "and 80 more");
+    run("", 1, "… 90 more lines not shown");
 }
 
 fn assert_current_template(template: &str, job: &str) {
