@@ -166,7 +166,7 @@ function drawCheckpoints() {
     const bad = c.reason !== "";
     const [top, bottom] = c.id % 2 ? [y + 3, y + h / 2 - 1] : [y + h / 2 + 1, y + h - 3];
     box(bad ? "fault" : "checkpoint", x(c.triggered), top, Math.max(x(end), x(c.triggered) + 2), bottom);
-    if (bad && x(end) > LEFT && x(end) < width - RIGHT) say("×", x(end) + 5, (top + bottom) / 2, "fault", "center", 13, "700");
+    if (bad && x(end) > LEFT && x(end) < width - RIGHT) say("x", x(end) + 5, (top + bottom) / 2, "ink", "center", 12.5, "700");
     const left = Math.max(x(c.triggered), LEFT);
     if (Math.min(x(end), width - RIGHT) - left > 44) say(c.id, left + 4, (top + bottom) / 2 + 0.5, on(bad ? "fault" : "checkpoint"), "left", 10);
   }
@@ -222,8 +222,10 @@ if (D.checkpoints.length) tracks.push({ name: "checkpoints", height: ROW + 6, dr
   const WHOLE = Array.from({ length: 15 }, (_, power) => [1, 2, 5].map(n => n * 10 ** power)).flat();
   const hasDates = J.components.some(one => one.watermark.some(isDate));
   const dateTick = (ms, step) => isDate(ms) ? new Date(ms).toISOString().slice(...step < 1e3 ? [11, 23] : step < 36e5 ? [11, 19] : step < 864e5 ? [5, 16] : [0, 10]).replace("T", " ") : count(ms);
-  chart("Throughput", times, [rate("read", "read", "series-0"), rate("replayed", "again", "series-1"), rate("arrived", "arrived", "soft", [4, 4])], perSecond);
-  chart("Latency", times, ["p99", "p50"].map((label, at) => ({ label, colour: "series-" + (1 - at), sparse: true, values: peak(label).map(value => value || null) })), span, { steps: TIME_STEPS });
+  chart("Throughput", times, [rate("read", "read", "series-0"), rate("replayed", "again", "series-2"), rate("arrived", "arrived", "soft", [4, 4])], perSecond);
+  // Latency keeps the recorded buckets, because a wider one could hide a gap in the output.
+  const latency = (label, colour) => ({ label, colour, sparse: true, values: D.series[label].map(value => value || null) });
+  chart("Latency", read.map((_, at) => at * width), [latency("p99", "series-3"), latency("p50", "series-0")], span, { steps: TIME_STEPS });
   chart("Lag", times, [{ label: "records that are not read yet", colour: "series-0", values: peak("lag") }], count, { steps: WHOLE });
   chart("Watermarks", J.times, byComponent("watermark", time => isEnd(time) ? null : time), eventTime,
     { tick: dateTick, steps: hasDates ? TIME_STEPS.map(us => us / 1e3).filter(ms => ms >= 1) : WHOLE, fromZero: false, size: 86 });

@@ -45,6 +45,23 @@ function overlaps() {
   return found;
 }
 
+// Runs in the page: lists the symbols of the timeline that its legend lacks.
+function unexplainedMarks() {
+  const explained = [...document.querySelectorAll("#marks b")].map(mark => mark.textContent);
+  return document.getElementById("drawing") ? [...new Set(S.s)].filter(symbol => !explained.includes(symbol)) : [];
+}
+
+// Runs in the page: returns the opacities, from 0 to 255, of a column of a chart's pixels. Of the
+// columns near time `t` it takes the faintest, to avoid the lines of the grid.
+async function chartColumn([title, t]) {
+  await new Promise(requestAnimationFrame);
+  const chart = [...document.querySelectorAll(".chart")].find(chart => chart.firstChild.textContent === title);
+  const canvas = chart.querySelector("canvas"), { offsetLeft, offsetTop, offsetWidth, offsetHeight } = chart.querySelector(".u-over");
+  const column = px => [...canvas.getContext("2d").getImageData(px, offsetTop, 1, offsetHeight).data].filter((_, at) => at % 4 === 3);
+  const px = Math.round(offsetLeft + (t - t0) / (t1 - t0) * offsetWidth), sum = values => values.reduce((a, b) => a + b);
+  return [column(px - 1), column(px + 2)].sort((a, b) => sum(a) - sum(b))[0];
+}
+
 // Opens a page in each size and scheme. It must log no error, and ask for nothing but files.
 async function inEachView(name, file, use) {
   for (const width of [1400, 400]) for (const colorScheme of ["light", "dark"]) {
@@ -59,6 +76,7 @@ async function inEachView(name, file, use) {
       assert.deepEqual([...errors, ...await page.evaluate(overlaps)], [], `${width} pixels, ${colorScheme}`);
     };
     await check("", true);
+    assert.deepEqual(await page.evaluate(unexplainedMarks), []);
     await use(page, check);
     assert.deepEqual(errors, []);
     await page.close();
@@ -126,11 +144,50 @@ test("partition", async () => {
   });
 });
 
+test("outage", async () => {
+  // Two faults overlap from 20 s to 30 s, and there is no output from 15 s to 40 s.
+  const fault = 'fault=[{at="15s",pause={who="sink-system",for="25s"}},{at="20s",pause={who="store",for="10s"}}]';
+  run(`run word-count --set input.words.count=3000 --set input.rate=50/s --set ${fault} --html outage.html`, 0);
+  await inEachView("outage", "outage.html", async page => {
+    const column = (title, seconds) => page.evaluate(chartColumn, [title, seconds * 1e6]);
+    for (const range of [[0, 60e6], [22e6, 50e6]]) {
+      await page.evaluate(range => look(...range), range);
+      for (const title of await page.locator(".chart h3").allTextContents()) {
+        const shade = async seconds => Math.min(...await column(title, seconds));
+        assert.ok(await shade(35) > 0, `${title} is shaded during a fault`);
+        assert.equal(await shade(25), await shade(35), `${title} is no darker during two faults`);
+        assert.equal(await shade(47), 0, `${title} is not shaded after the faults`);
+      }
+    }
+    // Without the grid, nothing but a series is opaque.
+    await page.evaluate(() => { root.style.setProperty("--line", "transparent"); look(0, END); });
+    assert.ok(Math.max(...await column("Lag", 27)) > 128, "a line is found");
+    assert.ok(Math.max(...await column("Latency", 27)) < 128, "no line crosses the gap");
+  });
+});
+
+test("many faults", async () => {
+  const actions = ['pause={who="worker",for="3s"}', 'crash={who="worker"}', 'isolate={who="store",for="2s"}', 'pause={who="broker",for="4s"}'];
+  const faults = Array.from({ length: 55 }, (_, at) => `{at="${13000 + at * 200}ms",${actions[at % actions.length]}}`);
+  run(`run word-count --set input.words.count=3000 --set input.rate=50/s --set fault=[${faults}] --html many.html`, 0);
+  await inEachView("many", "many.html", async page => {
+    const markers = await page.evaluate(() => markers.map(({ px, row, faults }) => ({ x: px, y: markerY(row), numbers: faults.map(fault => fault.number) })));
+    assert.equal(new Set(markers.flatMap(marker => marker.numbers)).size, 55, "each fault has a marker");
+    markers.forEach((one, at) => markers.slice(0, at).forEach(other =>
+      assert.ok(Math.hypot(one.x - other.x, one.y - other.y) > 17, `${one.numbers} covers ${other.numbers}`)));
+    for (const { x, y, numbers } of [markers[0], markers.find(marker => marker.numbers.length > 1) ?? markers.at(-1)]) {
+      await page.hover("#drawing", { position: { x, y } });
+      for (const number of numbers) assert.match(await page.textContent("#tip"), new RegExp(`fault ${number}: `));
+    }
+  });
+});
+
 test("protocol", async () => {
   run("run --bug no-sync --html protocol.html", 1, process.env.PROTOCOL);
   await inEachView("protocol", "protocol.html", async page => {
+    assert.equal(await page.textContent("h1 code"), "linearizable");
     assert.ok(await page.locator("ol.causes li").count() > 2, "the failure has its causes");
-    await page.locator("#causes tr", { hasText: "power-loss" }).first().click();
+    await page.locator("#causes tr", { hasText: "crash-machine" }).first().click();
     assert.ok(await page.locator("#processes .down").count(), "a line moves the slider");
   });
 });

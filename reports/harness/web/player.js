@@ -108,8 +108,21 @@ listen("time", () => {
   $("cluster-note").textContent = `${processes.filter((_, node) => up.has(node)).length} of ${processes.length} processes are up`;
 });
 
+// Shades the time in which any of the `bands` is active. `x` converts a time to a position on the
+// canvas. A fault without a duration is a thin line.
+function shadeFaults(pen, x, top, bottom, bands = D.bands, alpha = 0.18) {
+  // One path, so that overlapping faults are no darker than a single one.
+  const periods = new Path2D();
+  for (const { from, until } of bands) if (from <= t1 && until >= t0) {
+    const left = x(Math.max(from, t0));
+    periods.rect(left, top, Math.max(x(Math.min(until, t1)) - left, 3), bottom - top);
+  }
+  pen.save(); pen.fillStyle = colour("fault"); pen.globalAlpha = alpha; pen.fill(periods); pen.restore();
+}
+
 // Adds a chart that follows the slider and the zoom. Series without data are left out, and so is a
-// chart without series. A series has a label, values, a colour, and optionally a dash.
+// chart without series. A series has a label, values, a colour, and optionally a dash. A line
+// ends at a null value. A `sparse` series has many of these, so its values are also drawn as dots.
 function chart(title, times, series, show, { tick = show, steps, fromZero = true, size = 64 } = {}) {
   series = series.filter(one => one.values.some(value => fromZero ? value : value !== null));
   if (!series.length) return;
@@ -124,13 +137,14 @@ function chart(title, times, series, show, { tick = show, steps, fromZero = true
   });
   const line = { stroke: () => colour("line"), width: 1 }, axis = { stroke: () => colour("soft"), grid: line, ticks: { ...line, size: 4 }, font: "11px system-ui, sans-serif" };
   const follow = plot => { cursor.style.left = (now - t0) / (t1 - t0) * 100 + "%"; cursor.hidden = now < t0 || now > t1; read(plot.cursor.idx ?? times.findLastIndex(t => t <= now)); };
+  const shade = ({ ctx, bbox }) => shadeFaults(ctx, t => bbox.left + (t - t0) / (t1 - t0) * bbox.width, bbox.top, bbox.top + bbox.height);
   const plot = new uPlot({
     width: 300, height: 170, legend: { show: false }, padding: [8, 24, 0, 0], cursor: { y: false, drag: { setScale: false } },
     scales: { x: { time: false, range: () => [t0, t1] }, y: { range: (_, min, max) => fromZero ? [0, max * 1.05 || 1] : [min - (max - min) * 0.05 - 1, max + (max - min) * 0.05 + 1] } },
     axes: [{ ...axis, size: 26, space: END < 6e8 ? 50 : 80, incrs: TIME_STEPS, values: (_, ticks, __, ___, step) => ticks.map(t => tickText(t, step)) },
       { ...axis, size, space: 24, ...steps && { incrs: steps }, values: (_, ticks, __, ___, step) => ticks.map(value => tick(value, step)) }],
-    series: [{}, ...series.map(one => ({ stroke: () => colour(one.colour), width: 1.75, dash: one.dash, spanGaps: one.sparse, points: { show: !!one.sparse, size: 4, fill: () => colour(one.colour) } }))],
-    hooks: { setCursor: [follow], setSelect: [({ select: { left, width } }) => {
+    series: [{}, ...series.map(one => ({ stroke: () => colour(one.colour), width: 1.75, dash: one.dash, points: { show: !!one.sparse, size: 4, fill: () => colour(one.colour) } }))],
+    hooks: { drawClear: [shade], setCursor: [follow], setSelect: [({ select: { left, width } }) => {
       if (width > 5) look(plot.posToVal(left, "x"), plot.posToVal(left + width, "x"));
       plot.setSelect({ width: 0, height: 0 }, false);
     }] },

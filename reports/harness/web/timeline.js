@@ -22,7 +22,7 @@ const laneTop = node => shown.includes(node) ? rows.lanes.y + shown.indexOf(node
 function placeRows() {
   const place = (name, size, gap = 0) => { height += gap; rows[name] = { y: height, h: size }; height += size; };
   height = 0;
-  place("overview", 16); place("axis", 22, 4); place("violations", D.violations.length && ROW); place("faults", D.faults.length && ROW, 2);
+  place("overview", 16); place("axis", 22, 4); place("violations", D.violations.length && ROW); place("faults", placeFaults() * LANE, 2);
   tracks.forEach(track => place(track.name, track.height));
   place("lanes", LANE * shown.length, 8);
 }
@@ -35,9 +35,12 @@ const whole = t => LEFT + t / END * (width - LEFT - RIGHT);
 // The colours of the theme by name, cached until the next layout.
 let ink;
 listen("layout", () => { ink = new Proxy({}, { get: (known, name) => known[name] ??= colour(name) }); });
-// Colours of events by their signs; the rest is grey.
-const CLASSES = [["✗", "ink"], ["!F#", "fault"], ["?fx", "ink"], ["GR^|-t", "restore"], ["()i~$S", "checkpoint"], ["vELdm", "election"]];
-const colourOf = sign => (CLASSES.find(([signs]) => signs.includes(sign)) || [0, "soft"])[1];
+// The colour of each symbol, and the legend of the symbols and of the other marks in the drawing.
+const colours = Object.fromEntries(S.marks.map(([colour, symbol]) => [symbol, colour]));
+const FAULT_MARKS = [["fault", "❶", "injected fault"], ["fault", "①", "injected without effect"], ["ink", "+3", "faults too close to tell apart"]];
+const LINE_MARKS = [["accent", "┃", "slider"], ["ink", "╍", "causes of the chosen event"], ["ink", "❙", "events too close for symbols"]];
+$("marks").append(...[...D.faults.length ? FAULT_MARKS : [], ...S.marks, ...LINE_MARKS].map(([colour, symbol, meaning]) =>
+  element("span", {}, element("b", { style: `color:var(--${colour})` }, symbol), meaning)));
 // Black or white, whichever can be read on a colour.
 const on = colour => {
   const [red, green, blue] = [1, 3, 5].map(at => (parseInt(ink[colour].slice(at, at + 2), 16) / 255) ** 2.2);
@@ -78,7 +81,7 @@ function ticks() {
 function drawOverview() {
   const { y, h } = rows.overview;
   box("lane", LEFT, y, width - RIGHT, y + h);
-  for (const fault of D.faults) if (fault.at >= 0) { pen.fillStyle = ink.fault; pen.fillRect(whole(fault.at) - 1, y, 2, h); }
+  for (const fault of injected) { pen.fillStyle = ink.fault; pen.fillRect(whole(fault.at) - 1, y, 2, h); }
   for (const { at } of D.violations) { pen.fillStyle = ink.ink; pen.fillRect(whole(at) - 1, y, 2, h); }
   if (t1 - t0 < END) {
     pen.fillStyle = ink.paper; pen.globalAlpha = 0.72;
@@ -95,11 +98,8 @@ function drawGround(list) {
     box("line", x(t), top, x(t) + 1, height, 0.6);
     if (x(t) + words.length * 3.5 < width) say(words, x(t), rows.axis.y + 11, "soft", "center");
   }
-  for (const band of D.bands) {
-    // Among the lanes, only the target has the colour of a fault.
-    if (band.until > band.from) box("fault", x(band.from), top, x(band.until), rows.lanes.y, 0.08);
-    box("soft", x(band.from) - 0.5, top, x(band.from) + 0.5, height, 0.5);
-  }
+  // Among the lanes, only the target has the colour of a fault.
+  shadeFaults(pen, x, top, rows.lanes.y);
   for (const { at } of D.violations) if (at >= t0 && at <= t1) {
     pen.strokeStyle = ink.ink; pen.lineWidth = 1.5; pen.setLineDash([2, 3]); pen.beginPath();
     pen.moveTo(x(at), top); pen.lineTo(x(at), height); pen.stroke(); pen.setLineDash([]);
@@ -118,19 +118,39 @@ function drawViolations() {
     if (left >= free) free = left + wide + 8;
   }
 }
+// Each visible fault has a marker, and a bar for its duration, in the first row that has room. The
+// last row has no bars, and its faults share a marker if they are too close.
+const RADIUS = 8, LAST_FAULT_ROW = 11;
+const injected = D.faults.filter(fault => fault.at >= 0).sort((a, b) => a.at - b.at);
+for (const fault of injected) fault.until = D.bands.find(band => band.fault === fault.number)?.until ?? fault.at;
+let markers = [];
+// Returns the number of rows.
+function placeFaults() {
+  const ends = [];
+  markers = [];
+  for (const fault of injected.filter(fault => fault.at <= t1 && fault.until >= t0)) {
+    const px = Math.max(x(fault.at), LEFT), isFree = row => row >= ends.length || ends[row] < px - RADIUS;
+    let row = 0;
+    while (row < LAST_FAULT_ROW && !isFree(row)) row++;
+    if (isFree(row)) {
+      const right = row < LAST_FAULT_ROW ? x(fault.until) : px;
+      markers.push({ px, right, row, faults: [fault] });
+      ends[row] = Math.max(px + RADIUS, right) + 2;
+    } else markers.findLast(marker => marker.row === row).faults.push(fault);
+  }
+  return ends.length;
+}
+const markerY = row => rows.faults.y + (row + 0.5) * LANE;
 function drawFaults() {
-  if (!D.faults.length) return;
-  const { y, h } = rows.faults;
-  label("faults", "faults");
-  for (const band of D.bands) box("fault", x(band.from), y + 6, x(band.until), y + h - 6, 0.35);
-  let last = -99;
-  for (const fault of D.faults.filter(fault => fault.at >= t0 && fault.at <= t1).sort((a, b) => a.at - b.at)) {
-    const px = x(fault.at);
-    pen.beginPath(); pen.arc(px, y + h / 2, 8, 0, 7);
-    pen.fillStyle = fault.effective ? ink.fault : ink.paper; pen.fill();
+  if (markers.length) label("faults", "faults");
+  for (const { px, right, row, faults } of markers) {
+    const py = markerY(row), [{ number, effective }] = faults;
+    if (faults.length > 1) { cover("+" + faults.length, px, py, "ink", "center", 9.5, "700"); continue; }
+    box("fault", px, py - 4, right, py + 4, 0.45);
+    pen.beginPath(); pen.arc(px, py, RADIUS, 0, 7);
+    pen.fillStyle = effective ? ink.fault : ink.paper; pen.fill();
     pen.strokeStyle = ink.fault; pen.lineWidth = 1.5; pen.stroke();
-    if (px - last > 9) say(fault.number, px, y + h / 2 + 0.5, fault.effective ? on("fault") : "ink", "center", 10.5, "600");
-    last = px;
+    say(number, px, py + 0.5, effective ? on("fault") : "ink", "center", 10, "600");
   }
 }
 function drawLanes() {
@@ -139,10 +159,7 @@ function drawLanes() {
     const top = laneTop(incarnation.node);
     box("process", x(incarnation.from), top + 6, x(incarnation.until < 0 ? END : incarnation.until), top + LANE - 6);
   }
-  for (const band of D.bands) if (band.node >= 0) {
-    const top = laneTop(band.node);
-    box("fault", x(band.from), top + 1, Math.max(x(band.until), x(band.from) + 2), top + LANE - 1, 0.4);
-  }
+  for (const node of shown) shadeFaults(pen, x, laneTop(node) + 1, laneTop(node) + LANE - 1, D.bands.filter(band => band.node === node), 0.4);
 }
 // Draws each observation as its symbol if there is room, and otherwise as a thin bar.
 function drawHistory() {
@@ -153,11 +170,11 @@ function drawHistory() {
       const at = told[i], px = x(T[at]), next = i + 1 < told.length ? x(T[told[i + 1]]) : 1e9;
       const proof = S.s[at] === "✗";
       if (proof || px - last > 9 && next - px > 9) {
-        (proof ? cover : say)(S.s[at], px, top + LANE / 2, colourOf(S.s[at]), "center", 12.5, "700");
+        (proof ? cover : say)(S.s[at], px, top + LANE / 2, colours[S.s[at]], "center", 12.5, "700");
         last = px;
       } else if (px - last > 0.7) {
         // Routine events can be dense, and must not cover a fault.
-        const own = colourOf(S.s[at]), margin = own === "soft" ? LANE / 2 - 1.5 : 3;
+        const own = colours[S.s[at]], margin = own === "soft" ? LANE / 2 - 1.5 : 3;
         box(own, px - 0.7, top + margin, px + 0.7, top + LANE - margin);
         last = px;
       }
@@ -207,11 +224,11 @@ function paint() {
   canvas.width = Math.round(width * ratio); canvas.height = Math.round(height * ratio);
   pen.setTransform(ratio, 0, 0, ratio, 0, 0);
   pen.clearRect(0, 0, width, height);
-  drawOverview(); drawGround(ticks()); drawViolations(); drawFaults(); drawLanes();
+  drawOverview(); drawGround(ticks()); drawFaults(); drawLanes();
   for (const track of tracks) { label(track.name, track.name); clip(track.draw); }
   clip(drawHistory);
   box("accent", x(now) - 1, rows.axis.y + rows.axis.h, x(now) + 1, height);
-  drawChain();
+  drawViolations(); drawChain();
   if (hovered) box("ink", x(hovered.t), rows.axis.y + rows.axis.h, x(hovered.t) + 1, height, 0.25);
   if (dragging && dragging.kind === "select") box("accent", Math.min(dragging.from, dragging.to), rows.axis.y, Math.max(dragging.from, dragging.to), height, 0.18);
   $("range").textContent = t1 - t0 >= END ? "whole run, " + seconds(END, 1) : `${seconds(t0)} to ${seconds(t1)}`;
@@ -225,8 +242,10 @@ function under(px, py) {
   const t = timeAt(px), near = 6 / (width - LEFT - RIGHT) * (t1 - t0);
   if (px < LEFT || px > width - RIGHT) return null;
   if (within("faults", py)) {
-    const fault = D.faults.filter(f => f.at >= 0 && Math.abs(f.at - t) < near * 1.6).sort((a, b) => Math.abs(a.at - t) - Math.abs(b.at - t))[0];
-    if (fault) return { t, head: `fault ${fault.number}: ${fault.target}, ${fault.what}`, body: `${seconds(fault.at)}\n${fault.effect}` };
+    const { faults } = markers.find(marker => Math.abs(markerY(marker.row) - py) <= LANE / 2 && px >= marker.px - RADIUS && px <= Math.max(marker.px + RADIUS, marker.right)) ?? {};
+    const title = fault => `fault ${fault.number}: ${fault.target}, ${fault.what}`;
+    if (faults?.length > 1) return { t, head: faults.length + " faults", body: faults.map(title).join("\n") };
+    if (faults) return { t, head: title(faults[0]), body: `${seconds(faults[0].at)}\n${faults[0].effect}` };
   }
   for (const track of tracks) if (within(track.name, py)) return { t, ...track.under(t, near) };
   if (within("lanes", py)) {
@@ -249,7 +268,7 @@ function under(px, py) {
 function showPanel(html) { $("panel").innerHTML = html; $("panel").hidden = !html; draw(); }
 // The last fault before an event without a cause in the cluster.
 function struck(t) {
-  const fault = D.faults.filter(fault => fault.at >= 0 && fault.at <= t && t - fault.at < 1e7).sort((a, b) => b.at - a.at)[0];
+  const fault = injected.findLast(fault => fault.at <= t && t - fault.at < 1e7);
   return fault ? ` Fault ${fault.number} (${text(fault.target)}, ${text(fault.what)}) was injected ${span(t - fault.at)} earlier.` : "";
 }
 function showHistoryEntry(at) {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use stormglass_api::ids::TaskId;
+use stormglass_harness::text::lines::Mark;
 use stormglass_scenarios::outcome::recording::{self, CheckpointEnd, RunHistory, TimeSeries};
 use stormglass_scenarios::outcome::{FaultOutcome, RunOutcome};
 use stormglass_sim::node::NodeId;
@@ -27,8 +28,6 @@ use crate::text::words::{self, Names};
 
 /// Maximum number of observations on a page; the most frequent kinds are thinned out.
 const MAX_OBSERVATIONS: usize = 20_000;
-/// Timeline symbol of an observation that proves a violation.
-const WITNESS: char = '✗';
 /// Minimum margin on each side of the initially visible time range.
 const MIN_FOCUS_MARGIN: Span = Span::millis(300);
 
@@ -221,19 +220,25 @@ fn add_witnesses(entries: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: 
             (entry.at, entry.node, &entry.description) == (at, Some(node), &description)
         };
         if let Some(entry) = entries.iter_mut().find(is_same) {
-            entry.symbol = WITNESS;
+            entry.mark = Mark::WITNESS;
             continue;
         }
         let events = outcome.causes.iter().flat_map(|past| past.all());
         let event = events.filter(|(_, event)| event.time == at && event.node == Some(node)).last();
         let event = event.map(|(number, _)| number);
-        entries.push(TimelineEvent { at, node: Some(node), symbol: WITNESS, description, event });
+        entries.push(TimelineEvent {
+            at,
+            node: Some(node),
+            mark: Mark::WITNESS,
+            description,
+            event,
+        });
     }
     entries.sort_by_key(|entry| entry.at);
 }
 
 fn is_witness(entry: &TimelineEvent, witness: &Witness) -> bool {
-    entry.symbol == WITNESS && (entry.at, entry.node) == (witness.at, Some(witness.node))
+    entry.mark == Mark::WITNESS && (entry.at, entry.node) == (witness.at, Some(witness.node))
 }
 
 /// Returns the time range to show for the first violation, with a margin. The range starts at the
@@ -387,23 +392,16 @@ fn series_columns(series: &TimeSeries) -> SeriesColumns {
     }
 }
 
-/// Encodes the observations as the columns `t` (microseconds since the previous one), `n`
-/// (process), `s` (symbol), `w` (text) and `e` (event).
 fn observation_columns(
     shown: &[&TimelineEvent],
     lanes: &Lanes,
     events: &Events,
 ) -> ObservationColumns {
     let mut columns = ObservationColumns::default();
-    let mut last = 0;
     for entry in shown {
-        let t = micros(entry.at);
-        columns.t.push(t - last);
-        columns.n.push(entry.node.map_or(0, |node| lanes.index_of(node)));
-        columns.s.push(entry.symbol);
-        columns.w.push(entry.description.clone());
-        columns.e.push(entry.event.map_or(-1, |event| events.index_of(event)));
-        last = t;
+        let node = entry.node.map_or(0, |node| lanes.index_of(node));
+        let event = entry.event.map_or(-1, |event| events.index_of(event));
+        columns.push(entry.at, node, entry.mark, &entry.description, event);
     }
     columns
 }
@@ -411,20 +409,20 @@ fn observation_columns(
 /// Selects at most `limit` observations: all of the rare kinds, and the first ones of the frequent
 /// kinds.
 pub(super) fn thin_out(entries: &[TimelineEvent], limit: usize) -> Vec<&TimelineEvent> {
-    let mut counts: BTreeMap<char, usize> = BTreeMap::new();
-    entries.iter().for_each(|entry| *counts.entry(entry.symbol).or_default() += 1);
-    let mut by_count: Vec<(usize, char)> = counts.iter().map(|(sign, n)| (*n, *sign)).collect();
+    let mut counts: BTreeMap<Mark, usize> = BTreeMap::new();
+    entries.iter().for_each(|entry| *counts.entry(entry.mark).or_default() += 1);
+    let mut by_count: Vec<(usize, Mark)> = counts.iter().map(|(mark, n)| (*n, *mark)).collect();
     by_count.sort_unstable();
     let (mut remaining, mut kinds) = (limit, by_count.len());
-    let mut quotas: BTreeMap<char, usize> = BTreeMap::new();
+    let mut quotas: BTreeMap<Mark, usize> = BTreeMap::new();
     // Rarest first: a kind that needs less than its even share leaves the rest to the others.
-    for (count, sign) in by_count {
+    for (count, mark) in by_count {
         let quota = count.min(remaining.div_ceil(kinds));
-        quotas.insert(sign, quota);
+        quotas.insert(mark, quota);
         remaining -= quota;
         kinds -= 1;
     }
-    let keep = |entry: &&TimelineEvent| match quotas.get_mut(&entry.symbol) {
+    let keep = |entry: &&TimelineEvent| match quotas.get_mut(&entry.mark) {
         Some(quota) if *quota > 0 => {
             *quota -= 1;
             true

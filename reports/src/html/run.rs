@@ -98,11 +98,14 @@ fn lead(report: &Report<'_>) -> String {
 
 /// Returns the colours of the timeline by their names in the style sheet, with their meanings.
 fn legend(report: &Report<'_>, history: &RunHistory) -> Vec<(&'static str, &'static str)> {
-    let mut legend = vec![("process", "process running"), ("election", "leader election")];
+    let mut legend = vec![("restore", "generation starting")];
     if !history.checkpoints.is_empty() {
-        legend.extend([("checkpoint", "checkpoint"), ("alignment", "barrier alignment")]);
+        legend.extend([
+            ("checkpoint", "checkpoint"),
+            ("fault", "aborted checkpoint"),
+            ("alignment", "barrier alignment"),
+        ]);
     }
-    legend.extend(report.outcome.faults.first().map(|_| ("fault", "fault or failure")));
     if !report.outcome.recoveries.is_empty() {
         legend.extend(PHASE_IDS.into_iter().zip(PHASES.map(|(name, _)| name)));
     }

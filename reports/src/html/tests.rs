@@ -1,5 +1,6 @@
 //! Tests of HTML escaping and of the thinning of observations.
 
+use stormglass_harness::text::lines::Mark;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
@@ -19,12 +20,12 @@ fn rare_kinds_survive_frequent_ones() {
     let event = |sign| TimelineEvent {
         at: Instant::ZERO,
         node: Some(NodeId::new(1, 1)),
-        symbol: sign,
+        mark: Mark("soft", sign, ""),
         description: String::new(),
         event: None,
     };
     let all: Vec<TimelineEvent> = "o-o-o-G-o-o?o-o-".chars().map(event).collect();
-    let kept = |limit| thin_out(&all, limit).iter().map(|told| told.symbol).collect::<String>();
+    let kept = |limit| thin_out(&all, limit).iter().map(|told| told.mark.1).collect::<String>();
     assert_eq!(kept(100), "o-o-o-G-o-o?o-o-");
     assert_eq!(kept(8), "o-o-o-G?");
     assert_eq!(kept(3), "-G?");

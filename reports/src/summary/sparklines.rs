@@ -18,6 +18,7 @@ use crate::text::words::{self, count};
 #[cfg(test)]
 mod tests;
 
+const FAULT_LEGEND: &str = "!  takes effect    ,  has no effect    -  is active";
 /// Maximum length of a sparkline, in characters.
 const MAX_LENGTH: usize = 56;
 /// Width of the labels, in columns.
@@ -67,6 +68,8 @@ pub fn section(report: &Report<'_>) -> PagePart {
         let label = report.terminal.styled(Style::Dim, "faults")
             + &" ".repeat(LABEL_WIDTH - "faults".len());
         out.push_str(&format!("  {label}{}\n", report.terminal.styled(Style::Yellow, &marks)));
+        let legend = report.terminal.styled(Style::Dim, FAULT_LEGEND);
+        out.push_str(&format!("  {:LABEL_WIDTH$}{legend}\n", ""));
     }
     PagePart::of_text(format!("Over time ({} per column)", words::span(column_span)), out)
 }

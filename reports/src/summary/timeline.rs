@@ -9,7 +9,7 @@
 //!
 //! Nodes are in machine order: `c` coordinators, `b` broker, `s` stores, `r` sink system, `w`
 //! workers. Supervisors (`u`), clients (`q`), query clients (`k`) and the operator (`o`) appear
-//! only if they have an event. `LEGEND` has the symbols.
+//! only if they have an event. The legend explains the columns and symbols that occur.
 //!
 //! Consecutive events with the same node, symbol and text share one line, with a count. Task
 //! restores are counted per worker, even if several workers interleave.
@@ -21,6 +21,7 @@ use stormglass_cluster::observation::acking::AckingEvent;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::raft::RaftPoint;
 use stormglass_format::scenario::Role;
+use stormglass_harness::text::lines::Mark;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 use stormglass_verdict::layout::ClusterLayout;
@@ -33,18 +34,12 @@ use crate::text::words::{self, Names, count, plural};
 #[cfg(test)]
 mod tests;
 
-const LEGEND: [&str; 10] = [
-    "!  a fault takes effect        ,  a fault has no effect",
-    "+  a worker process is up      ?  it is suspected            z  a zombie exits",
-    "G  a generation is granted     R  it runs                    F  a task fails",
-    "(  a checkpoint is triggered   )  it is complete             x  it is aborted",
-    "^  tasks are restored          |  a service is fenced        -  it refuses an old generation",
-    "t  a transaction is aborted    e  the end of a partition     o  anything else",
-    "v  a vote is granted           E  a leader is elected        L  it starts to lead",
-    "d  it steps down               <  a coordinator is back      m  the membership changes",
-    "i  the interval changes        f  a generation fails         S  the job ends with a savepoint",
-    "$  a transaction advances      ~  tuples are saved          #  input or outputs are lost",
-];
+/// Number of entries on a line of the legend, and the width of each one's meaning.
+const LEGEND_COLUMNS: usize = 3;
+const MEANING_WIDTH: usize = 27;
+const EFFECTIVE_FAULT: Mark = Mark("fault", '!', "fault takes effect");
+const INEFFECTIVE_FAULT: Mark = Mark("soft", ',', "fault has no effect");
+const RESTORED: Mark = Mark("restore", '^', "tasks restored");
 
 /// An observation or fault, as shown in the timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,8 +48,8 @@ pub struct TimelineEvent {
     pub at: Instant,
     /// Node that the event affects; `None` for a fault whose target was no process at the time.
     pub node: Option<NodeId>,
-    /// Symbol from the legend.
-    pub symbol: char,
+    /// The mark of this kind of event.
+    pub mark: Mark,
     /// One line of text, without the time.
     pub description: String,
     /// Number of the simulator event; `None` for a fault.
@@ -74,6 +69,7 @@ pub fn section(report: &Report<'_>) -> PagePart {
     let names = report.names();
     let events = collect_events(report);
     let columns = column_nodes(&names.places, &events);
+    let legend = legend(&names, &columns, &events);
     let lines = fold_repeats(events);
     let time_width =
         lines.iter().map(|line| words::instant(line.first.at).len()).max().unwrap_or(0);
@@ -81,13 +77,13 @@ pub fn section(report: &Report<'_>) -> PagePart {
         columns.iter().map(|node| column_heading(&names.places, *node)).collect();
     let mut out = String::new();
     let dim = |text: &str| report.terminal.styled(Style::Dim, text);
-    for line in LEGEND {
-        out.push_str(&format!("  {}\n", dim(line)));
+    for line in legend.chunks(LEGEND_COLUMNS) {
+        out.push_str(&format!("  {}\n", dim(line.join(" ").trim_end())));
     }
     out.push_str(&format!("\n  {:time_width$}  {}\n", "", dim(&headings.join(" "))));
     for line in &lines {
         let cells = columns.iter().zip(&headings).map(|(node, head)| {
-            let symbol = if Some(*node) == line.first.node { line.first.symbol } else { '.' };
+            let symbol = if Some(*node) == line.first.node { line.first.mark.1 } else { '.' };
             format!("{symbol:<width$}", width = head.len())
         });
         let cells = cells.collect::<Vec<_>>().join(" ");
@@ -95,6 +91,20 @@ pub fn section(report: &Report<'_>) -> PagePart {
         out.push_str(&format!("  {at:>time_width$}  {cells}  {}\n", line_text(line)));
     }
     PagePart::of_text(format!("Timeline: {}", plural(lines.len() as u64, "line")), out)
+}
+
+/// Returns the entries of the legend: the first column of each role, and the marks of the events.
+fn legend(names: &Names<'_>, columns: &[NodeId], events: &[TimelineEvent]) -> Vec<String> {
+    let mut firsts = columns.to_vec();
+    firsts.dedup_by_key(|node| names.places.role_of(*node).map(|(role, _)| role));
+    let entry = |key: String, meaning: &str| format!("{key:2} {meaning:MEANING_WIDTH$}");
+    let column = |node| entry(column_heading(&names.places, node), &names.node(node));
+    let mut entries = Vec::from_iter(firsts.into_iter().map(column));
+    // The marks start on a new line, because some have the same letter as a column.
+    entries.resize(entries.len().next_multiple_of(LEGEND_COLUMNS), String::new());
+    let marks = BTreeSet::from_iter(events.iter().map(|event| event.mark));
+    entries.extend(marks.iter().map(|Mark(_, symbol, meaning)| entry(symbol.to_string(), meaning)));
+    entries
 }
 
 fn line_text(line: &Line) -> String {
@@ -120,9 +130,9 @@ pub fn collect_events(report: &Report<'_>) -> Vec<TimelineEvent> {
             events.push(fault);
         }
         let names = names.at(report.outcome, stamp.time);
-        let (node, symbol, description) = event(stamp.node, observation, &names);
-        let event = Some(stamp.event);
-        events.push(TimelineEvent { at: stamp.time, node: Some(node), symbol, description, event });
+        let (node, description) = describe(stamp.node, observation, &names);
+        let (mark, event) = (mark(observation), Some(stamp.event));
+        events.push(TimelineEvent { at: stamp.time, node: Some(node), mark, description, event });
     }
     events.extend(faults);
     events
@@ -133,11 +143,11 @@ pub fn collect_events(report: &Report<'_>) -> Vec<TimelineEvent> {
 fn fold_repeats(events: Vec<TimelineEvent>) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     for entry in events {
-        let key = |event: &TimelineEvent| (event.node, event.symbol, event.description.clone());
+        let key = |event: &TimelineEvent| (event.node, event.mark, event.description.clone());
         let is_repeat = |line: &&mut Line| key(&line.first) == key(&entry);
         let mut earlier = lines.iter_mut().rev();
-        let existing = match entry.symbol {
-            '^' => earlier.take_while(|line| line.first.symbol == '^').find(is_repeat),
+        let existing = match entry.mark {
+            RESTORED => earlier.take_while(|line| line.first.mark == RESTORED).find(is_repeat),
             _ => earlier.next().filter(is_repeat),
         };
         match existing {
@@ -157,38 +167,58 @@ fn fault_events(report: &Report<'_>, names: &Names<'_>) -> Vec<TimelineEvent> {
         let at = fault.at?;
         let node = nodes.iter().copied().find(|node| names.node(*node) == fault.target.0);
         let action = fault.planned.action.words();
-        let symbol = if fault.took_effect { '!' } else { ',' };
+        let mark = if fault.took_effect { EFFECTIVE_FAULT } else { INEFFECTIVE_FAULT };
         let remark = if node.is_none() { " (no such process)" } else { "" };
         let description = format!("fault {}: {}, {action}{remark}", fault.number, fault.target);
-        Some(TimelineEvent { at, node, symbol, description, event: None })
+        Some(TimelineEvent { at, node, mark, description, event: None })
     });
     injected.collect()
 }
 
-/// Returns the affected node, the symbol and the description of an observation.
-fn event(observer: NodeId, observation: &Observation, names: &Names<'_>) -> (NodeId, char, String) {
+/// Returns the affected node and the description of an observation.
+fn describe(observer: NodeId, observation: &Observation, names: &Names<'_>) -> (NodeId, String) {
     use Observation as O;
-    let words = names.observation(observation);
-    match *observation {
-        O::WorkerStarted { node, .. } => (node, '+', words),
-        O::ServiceReturned { .. } => (observer, '+', words),
-        O::Suspected { node, .. } => (node, '?', words),
-        O::ZombieExit { node, .. } => (node, 'z', words),
-        O::Granted { .. } => (observer, 'G', words),
-        O::Running { .. } => (observer, 'R', words),
-        O::TaskFailed { .. } => (observer, 'F', words),
-        O::CheckpointTriggered { .. } => (observer, '(', words),
-        O::CheckpointCompleted { .. } => (observer, ')', words),
-        O::CheckpointAborted { .. } => (observer, 'x', words),
-        O::IntervalChanged { .. } => (observer, 'i', words),
-        O::JobFailed { .. } | O::FailureCounted { .. } => (observer, 'f', words),
-        O::Stopped { .. } | O::Killed { .. } | O::Activated { .. } => (observer, 'S', words),
-        O::Acking(AckingEvent::Stepped { .. }) => (observer, '$', words),
+    let words = match *observation {
+        O::WorkerStarted { node, .. }
+        | O::Suspected { node, .. }
+        | O::ZombieExit { node, .. }
+        | O::Fenced { node, .. } => return (node, names.observation(observation)),
         O::InFlight { task, generation, checkpoint, .. } => {
             let task = names.topology.task_name(task);
-            let words = format!("{task} saved tuples in flight in {checkpoint} of {generation}");
-            (observer, '~', words)
+            format!("{task} saved tuples in flight in {checkpoint} of {generation}")
         }
+        O::Restored { generation, checkpoint, .. } => match checkpoint {
+            Some(checkpoint) => format!("tasks restored from {checkpoint} in {generation}"),
+            None => format!("tasks started with empty state in {generation}"),
+        },
+        O::Refused { resource, generation, .. } => {
+            format!("{} refused {generation}", resource.text())
+        }
+        _ => names.observation(observation),
+    };
+    (observer, words)
+}
+
+/// Returns the mark of an observation, in the text timeline and in the HTML page.
+const fn mark(observation: &Observation) -> Mark {
+    use Observation as O;
+    match observation {
+        O::WorkerStarted { .. } | O::ServiceReturned { .. } => Mark("soft", '+', "process starts"),
+        O::Suspected { .. } => Mark("ink", '?', "process suspected"),
+        O::ZombieExit { .. } => Mark("soft", 'z', "zombie exits"),
+        O::Granted { .. } => Mark("restore", 'G', "generation assigned"),
+        O::Running { .. } => Mark("restore", 'R', "generation running"),
+        O::TaskFailed { .. } => Mark("fault", 'F', "task fails"),
+        O::CheckpointTriggered { .. } => Mark("checkpoint", '(', "checkpoint triggered"),
+        O::CheckpointCompleted { .. } => Mark("checkpoint", ')', "checkpoint completed"),
+        O::CheckpointAborted { .. } => Mark("ink", 'x', "checkpoint aborted"),
+        O::IntervalChanged { .. } => Mark("checkpoint", 'i', "interval changes"),
+        O::JobFailed { .. } | O::FailureCounted { .. } => Mark("ink", 'f', "generation fails"),
+        O::Stopped { .. } | O::Killed { .. } | O::Activated { .. } => {
+            Mark("checkpoint", 'S', "job stops or resumes")
+        }
+        O::Acking(AckingEvent::Stepped { .. }) => Mark("checkpoint", '$', "transaction advances"),
+        O::InFlight { .. } => Mark("checkpoint", '~', "in-flight tuples saved"),
         O::Input(
             InputEvent::Trimmed { .. }
             | InputEvent::Lost { .. }
@@ -196,27 +226,21 @@ fn event(observer: NodeId, observation: &Observation, names: &Names<'_>) -> (Nod
             | InputEvent::Truncated { .. },
         )
         | O::TransactionExpired { .. }
-        | O::TransactionLost { .. } => (observer, '#', words),
-        O::Restored { generation, checkpoint, .. } => {
-            let words = match checkpoint {
-                Some(checkpoint) => format!("tasks restored from {checkpoint} in {generation}"),
-                None => format!("tasks started with empty state in {generation}"),
-            };
-            (observer, '^', words)
+        | O::TransactionLost { .. } => Mark("fault", '#', "input or output lost"),
+        O::Restored { .. } => RESTORED,
+        O::Fenced { .. } => Mark("restore", '|', "old generations fenced"),
+        O::Refused { .. } => Mark("restore", '-', "old generation refused"),
+        O::TransactionAborted { .. } => Mark("restore", 't', "transaction aborted"),
+        O::PartitionDrained { .. } => Mark("soft", 'e', "end of a partition"),
+        O::Leads { .. } | O::Input(InputEvent::TakenOver { .. }) => {
+            Mark("election", 'L', "leader takes over")
         }
-        O::Fenced { node, .. } => (node, '|', words),
-        O::Refused { resource, generation, .. } => {
-            (observer, '-', format!("{} refused {generation}", resource.text()))
-        }
-        O::TransactionAborted { .. } => (observer, 't', words),
-        O::PartitionDrained { .. } => (observer, 'e', words),
-        O::Leads { .. } | O::Input(InputEvent::TakenOver { .. }) => (observer, 'L', words),
-        O::Raft(RaftPoint::VoteGranted { .. }) => (observer, 'v', words),
-        O::Raft(RaftPoint::Elected { .. }) => (observer, 'E', words),
-        O::Raft(RaftPoint::SteppedDown { .. }) => (observer, 'd', words),
-        O::Raft(RaftPoint::Recovered { .. }) => (observer, '<', words),
-        O::Raft(RaftPoint::MembershipChanged { .. }) => (observer, 'm', words),
-        _ => (observer, 'o', words),
+        O::Raft(RaftPoint::VoteGranted { .. }) => Mark("election", 'v', "vote granted"),
+        O::Raft(RaftPoint::Elected { .. }) => Mark("election", 'E', "leader elected"),
+        O::Raft(RaftPoint::SteppedDown { .. }) => Mark("election", 'd', "leader steps down"),
+        O::Raft(RaftPoint::Recovered { .. }) => Mark("soft", '<', "Raft log recovered"),
+        O::Raft(RaftPoint::MembershipChanged { .. }) => Mark("election", 'm', "membership changes"),
+        _ => Mark("soft", 'o', "other event"),
     }
 }
 

@@ -1,6 +1,8 @@
 //! Snapshot tests of the text reports. After an intended change, update the files in `snapshots`:
 //! `INSTA_UPDATE=always cargo test -p stormglass --test it`.
 
+use std::collections::BTreeSet;
+
 use crate::executable::{FLIGHTS, Folder, flights_with_bug};
 
 #[test]
@@ -48,6 +50,26 @@ fn a_short_timeline() {
     let from = output.out.find("Timeline").unwrap();
     let to = output.out.find("\ndigest").unwrap();
     insta::assert_snapshot!(&output.out[from..to]);
+}
+
+#[test]
+fn the_legend_of_a_timeline_has_exactly_its_marks() {
+    let run = "stormglass run failover --set input.csv.limit=300 --set input.rate=10/s --timeline";
+    let output = Folder::new("timeline_legend").shell(run);
+    let (_, timeline) = output.out.split_once("Timeline: ").unwrap();
+    let (legend, events) = timeline.split_once("\n\n").unwrap();
+    let (headings, events) = events.split_once('\n').unwrap();
+    let (start, end) = (headings.find('c').unwrap(), headings.len());
+    let cells = events
+        .lines()
+        .take_while(|line| !line.is_empty())
+        .flat_map(|line| line[start..end].chars());
+    let used = BTreeSet::from_iter(cells.filter(|cell| !". ".contains(*cell)));
+    // The marks follow the line with the last column, and are 31 characters apart.
+    let (_, marks) = legend.split_once("worker-1").unwrap();
+    let explained = marks.lines().skip(1).flat_map(|line| line.chars().skip(2).step_by(31));
+    assert_eq!(BTreeSet::from_iter(explained), used, "{legend}");
+    assert!("ov<?+".chars().all(|mark| used.contains(&mark)), "{legend}");
 }
 
 #[test]

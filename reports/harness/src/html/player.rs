@@ -1,6 +1,8 @@
 //! The interactive HTML report of one run: a time slider, the process states and the timeline.
 //! Defines the JSON that its scripts read.
 
+use std::collections::BTreeSet;
+
 use minijinja::value::merge_maps;
 use minijinja::{Value, context};
 use serde::Serialize;
@@ -8,6 +10,7 @@ use stormglass_sim::time::Instant;
 
 use super::causes::Events;
 use super::document::Document;
+use crate::text::lines::Mark;
 
 const SCRIPTS: [&str; 3] = [
     include_str!("../../web/vendor/uPlot.iife.min.js"),
@@ -124,13 +127,31 @@ pub struct ViolationJson {
 #[derive(Debug, Default, Serialize)]
 pub struct ObservationColumns {
     /// Times, delta-encoded.
-    pub t: Vec<u64>,
+    t: Vec<u64>,
     /// Process indices.
-    pub n: Vec<i32>,
+    n: Vec<i32>,
     /// Symbols, as in the text timeline.
-    pub s: String,
+    s: String,
     /// Descriptions.
-    pub w: Vec<String>,
+    w: Vec<String>,
     /// Indices of the simulator events.
-    pub e: Vec<i64>,
+    e: Vec<i64>,
+    /// The marks that occur, for their colours and the legend.
+    marks: BTreeSet<Mark>,
+    /// Time of the last observation.
+    #[serde(skip)]
+    pub(super) last: u64,
+}
+
+impl ObservationColumns {
+    /// Appends an observation. `node` and `event` are indices in the [`TimelineData`].
+    pub fn push(&mut self, at: Instant, node: i32, mark: Mark, description: &str, event: i64) {
+        self.t.push(micros(at) - self.last);
+        self.last = micros(at);
+        self.n.push(node);
+        self.s.push(mark.1);
+        self.w.push(description.into());
+        self.e.push(event);
+        self.marks.insert(mark);
+    }
 }

@@ -17,35 +17,26 @@ use super::player::{
     ViolationJson, micros,
 };
 use crate::protocol::report::ProtocolReport;
-use crate::text::lines::EventLine;
+use crate::text::lines::{EventLine, Mark};
 use crate::text::page::Align;
 use crate::text::words::{count, instant, plural};
 
 /// Maximum number of entries in the timeline. Those near the failure are preferred.
 const MAX_ENTRIES: usize = 8_000;
-/// Names of colours, each with its label.
-const LEGEND: [(&str, &str); 5] = [
-    ("fault", "fault"),
-    ("election", "role"),
-    ("checkpoint", "operation"),
-    ("restore", "note or observation"),
-    ("soft", "message or disk"),
-];
 
-/// Returns the timeline symbol for a kind of entry, which also selects its colour. `None` hides the
-/// entry.
-const fn sign(kind: EntryKind) -> Option<char> {
+/// Returns the mark of a kind of entry in the timeline. `None` hides the entry.
+const fn mark(kind: EntryKind) -> Option<Mark> {
     use EntryKind::*;
     Some(match kind {
         Fault | FaultEnds | SetsTimer | Timer | Sends => return None,
-        Starts => '+',
-        Exits | DiskInterrupted => '!',
-        TakesRole => 'L',
-        LeavesRole => 'd',
-        Note | Observes => '^',
-        Invokes => '(',
-        Completes => ')',
-        Receives | Stream | Disk => '·',
+        Starts => Mark("soft", '+', "process starts"),
+        Exits | DiskInterrupted => Mark("fault", '!', "exit or interrupted disk operation"),
+        TakesRole => Mark("election", 'L', "takes a role"),
+        LeavesRole => Mark("election", 'd', "leaves a role"),
+        Note | Observes => Mark("restore", '^', "note or observation"),
+        Invokes => Mark("checkpoint", '(', "operation invoked"),
+        Completes => Mark("checkpoint", ')', "operation completed"),
+        Receives | Stream | Disk => Mark("soft", '·', "message or disk operation"),
     })
 }
 
@@ -87,7 +78,6 @@ impl ProtocolReport<'_> {
             tiles,
             plan => "",
             omitted => (omitted > 0).then(|| plural(omitted as u64, "event")),
-            legend => LEGEND,
         };
         player::render(document, "{% extends 'run.html' %}", &[], "", &data, values)
     }
@@ -99,7 +89,7 @@ impl ProtocolReport<'_> {
         let centre = failure.map_or(Instant::ZERO, |failure| failure.at);
         let causes = causal_history::select(outcome, &[]);
         let mut ranked =
-            Vec::from_iter((0..entries.len()).filter(|index| sign(entries[*index].kind).is_some()));
+            Vec::from_iter((0..entries.len()).filter(|index| mark(entries[*index].kind).is_some()));
         // Priority: causes of the failure; then faults, restarts and role changes; then anything
         // but I/O. Ties go to the entry closest to the failure.
         ranked.sort_by_key(|index| {
@@ -118,19 +108,13 @@ impl ProtocolReport<'_> {
         let is_witness =
             |index: &usize| failed_in == Some((entries[*index].event, entries[*index].process));
         let witness = shown.iter().rposition(is_witness);
-        // The columns are `t` (microseconds since the previous entry), `n` (process), `s` (symbol),
-        // `w` (text) and `e` (event).
-        let (mut columns, mut last_time) = (ObservationColumns::default(), 0);
+        let mut columns = ObservationColumns::default();
         for (position, index) in shown.iter().enumerate() {
-            let entry = &entries[*index];
-            columns.t.push(micros(entry.at) - last_time);
-            last_time = micros(entry.at);
-            columns.n.push(entry.process as i32);
-            columns.s.extend((witness == Some(position)).then_some('✗').or(sign(entry.kind)));
-            columns.w.push(lines[*index].text.clone());
-            columns.e.push(events.index_of(entry.event));
+            let JournalEntry { at, process, kind, event, .. } = entries[*index];
+            let mark = mark(kind).filter(|_| witness != Some(position)).unwrap_or(Mark::WITNESS);
+            columns.push(at, process as i32, mark, &lines[*index].text, events.index_of(event));
         }
-        let end = micros(outcome.ended).max(last_time);
+        let end = micros(outcome.ended).max(columns.last);
         let (faults, bands) = self.fault_marks(end);
         let begin = causes.first().map_or(0, |index| micros(entries[*index].at));
         let margin = micros(centre).saturating_sub(begin) / 10 + 1_000;

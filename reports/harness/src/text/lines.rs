@@ -34,6 +34,17 @@ pub enum LineKind {
     Wrong,
 }
 
+/// The mark of a kind of event in a timeline: its colour in the style sheet, its symbol, and its
+/// meaning. Legends list the marks of the events that are shown, so none can be missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+pub struct Mark(pub &'static str, pub char, pub &'static str);
+
+impl Mark {
+    /// The mark of an event that proves a violation.
+    pub const WITNESS: Mark = Mark("ink", '✗', "evidence of a violation");
+}
+
 /// Renders lines in three columns, of which the last is wrapped.
 pub fn render(lines: &[EventLine], terminal: Terminal) -> String {
     let time = |line: &EventLine| words::instant(Instant(line.at_ns));

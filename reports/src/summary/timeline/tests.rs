@@ -1,31 +1,26 @@
-//! Tests that the legend is complete, and that every process has a column.
+//! Tests that the marks are distinct, and that every process has a column.
+
+use std::collections::BTreeSet;
 
 use stormglass_format::scenario::Role;
 use stormglass_scenarios::catalog;
 use stormglass_verdict::layout::ClusterLayout;
 
-use super::{LEGEND, all_nodes, column_heading};
+use super::{MEANING_WIDTH, all_nodes, column_heading};
 
 const SOURCE: &str = include_str!("../timeline.rs");
 
-/// Every symbol that the timeline produces must be in the legend, and must differ from `.`, which
-/// marks an empty cell.
+/// A symbol must have one meaning, and must differ from `.`, which marks an empty cell.
 #[test]
-fn every_sign_is_in_the_legend() {
-    let (_, code) = SOURCE.split_once("fn event(").unwrap();
-    let (code, _) = code.split_once("\n}\n").unwrap();
-    let signs: Vec<char> = code
-        .match_indices(", '")
-        .filter_map(|(at, _)| code[at + 3..].strip_prefix(|_| true).map(|_| &code[at + 3..]))
-        .filter_map(|rest| rest.chars().next().filter(|_| rest[1..].starts_with('\'')))
-        .collect();
-    assert!(signs.len() > 20, "{signs:?}");
-    let legend = LEGEND.join("\n");
-    for sign in signs.into_iter().chain(['!', ',']) {
-        let explained = legend.match_indices(&format!("{sign}  ")).count();
-        assert!(explained >= 1, "`{sign}` is not in the legend");
-        assert_ne!(sign, '.', "that is nobody's column");
+fn marks_are_distinct_and_fit_the_legend() {
+    let mut symbols = BTreeSet::from(['.', '✗']);
+    for mark in SOURCE.split("Mark(\"").skip(1) {
+        let (_, rest) = mark.split_once('\'').unwrap();
+        let meaning = rest.split('"').nth(1).unwrap();
+        assert!(symbols.insert(rest.chars().next().unwrap()), "{meaning}");
+        assert!(meaning.len() <= MEANING_WIDTH, "{meaning}");
     }
+    assert!(symbols.len() > 25, "{symbols:?}");
 }
 
 #[test]
