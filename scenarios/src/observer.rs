@@ -626,6 +626,10 @@ impl Watcher<Node> for RunObserver {
         {
             return other.on_detail(at, detail);
         }
+        if let Some((root, tuple)) = self.host.as_ref().and_then(|host| host.carried_tuple(detail))
+        {
+            self.checkers.recovery.on_carried(root, tuple);
+        }
         if self.host.as_mut().is_some_and(|host| host.on_detail(at, detail)) {
             return;
         }

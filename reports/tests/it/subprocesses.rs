@@ -378,3 +378,40 @@ fn medium_tuples_that_fail_for_good_are_lost() {
         assert_says(&allowed, 0, "but 5 tuples lost");
     }
 }
+
+/// Sends 400 tuples whose second value is the attempt, and sends a failed one again.
+const RETRYING: [&str; 2] = ["n > 400 or emit(n, 0, id=n)", "emit(number, 1, id=number)"];
+const FAILS_FIRST_ATTEMPT: &str = "send('fail', id=id) if values[0] % 10 == 0 == values[1] else";
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_a_retry_is_a_duplicate_only_if_the_failed_attempt_had_a_result() {
+    let no_retry = [RETRYING[0], ""];
+    for (spout, bolt, duplicates) in [
+        (RETRYING, format!("{FAILS_FIRST_ATTEMPT} (emit(values[0], 0), ack())"), 0),
+        (RETRYING, format!("{FAILS_FIRST_ATTEMPT} (emit(0, 0), emit(0, 0), ack())"), 0),
+        (RETRYING, format!("emit(values[0], 0); {FAILS_FIRST_ATTEMPT} ack()"), 40),
+        (no_retry, format!("emit(values[0], 0); {FAILS_FIRST_ATTEMPT} ack()"), 0),
+    ] {
+        let Some(folder) = job("retries", spout, &bolt) else { return };
+        let output = folder.shell("stormglass run job.yaml --set fault=[] --json");
+        let report: Value = serde_json::from_str(&output.out).expect(&output.err);
+        assert_eq!(report["duplicates"]["outputs"], duplicates, "{bolt}");
+    }
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_a_loss_without_ackers_names_their_setting() {
+    let bolt = format!("{FAILS_FIRST_ATTEMPT} (emit(*values), ack())");
+    let Some(folder) = job("no-ackers", RETRYING, &bolt) else { return };
+    let workers = r#""topology.workers":3"#;
+    let without_ackers = format!(r#"{workers},"topology.acker.executors":0"#);
+    folder.write("job.yaml", &folder.read("job.yaml").replace(workers, &without_ackers));
+    for faults in ["--set fault=[]", CRASH, &CRASH.replace("worker-2", "worker-1")] {
+        let output = folder.shell(&format!("stormglass run job.yaml {faults}"));
+        let page = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(page.contains("`topology.acker.executors: 0`"), "{page}");
+        assert!(!page.contains("not known") && !page.contains("no id"), "{page}");
+    }
+}

@@ -13,6 +13,9 @@ use stormglass_api::ids::{Root, TaskId};
 use stormglass_api::topology::Component;
 use stormglass_sim::time::Instant;
 
+/// The identity of a hosted spout's tuple: its task, and a number that its replays keep.
+pub type SpoutTuple = (TaskId, u64);
+
 /// A host's record of its subprocesses in one run.
 pub trait Journal: Any + Debug + Send + Sync {
     /// Returns the lines from which a case replays. Each has a key, a space and the subprocess's

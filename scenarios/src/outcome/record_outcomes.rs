@@ -10,6 +10,9 @@ use stormglass_format::scenario::Guarantee;
 use stormglass_runner::difference::AnomalyCounts;
 use stormglass_sim::units::Names;
 
+/// The cause of a loss under at-most-once, which is Storm without ackers.
+pub const NO_ACKERS: &str = "without ackers (`topology.acker.executors: 0`), no tuple is replayed";
+
 /// The outcomes of a run's input records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct RecordOutcomes {

@@ -8,7 +8,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use stormglass_api::component::hosted::HostedCall;
-use stormglass_api::ids::CheckpointId;
+use stormglass_api::ids::{CheckpointId, Root};
 use stormglass_api::topology::{Component, Topology};
 use stormglass_format::host::JobLoader;
 use stormglass_sim::watch::Stamp;
@@ -17,7 +17,7 @@ use stormglass_topologies::Registry;
 use super::savepoint::{Savepoint, start_effects};
 use super::setup::Setup;
 use crate::checkers::Checkers;
-use crate::outcome::journal::Journal;
+use crate::outcome::journal::{Journal, SpoutTuple};
 use crate::outcome::record_outcomes::RecordOutcome;
 use crate::outcome::rows::SinkRows;
 use crate::outcome::{RunOutcome, UpgradedState, Why};
@@ -51,6 +51,12 @@ pub trait HostRun: Debug + Send + Sync {
     /// Receives a detail that a task reports. Returns whether it was meant for the host.
     fn on_detail(&mut self, _: Stamp, _: &dyn Any) -> bool {
         false
+    }
+
+    /// Returns the record that a hosted spout has read, and the tuple that it carries, if a detail
+    /// reports this.
+    fn carried_tuple(&self, _: &dyn Any) -> Option<(Root, SpoutTuple)> {
+        None
     }
 
     /// Sets the answer to the call of a hosted bolt. Returns a failure that no restart can fix.

@@ -24,7 +24,9 @@ use super::setup::Setup;
 use crate::checkers::Checkers;
 use crate::outcome::account::Identity;
 use crate::outcome::record_outcomes::OutcomeEffect::{Altered, Lost, Repeated};
-use crate::outcome::record_outcomes::{Acceptance, OutcomeRule, RecordAccount, RecordOutcome};
+use crate::outcome::record_outcomes::{
+    Acceptance, NO_ACKERS, OutcomeRule, RecordAccount, RecordOutcome,
+};
 use crate::outcome::results::{DeviationCause, ResultFacts};
 use crate::outcome::{Cause, RefusedOutcome, RunOutcome, Why};
 
@@ -369,7 +371,10 @@ impl Collector<'_> {
         for (task, root) in &self.checkers.failed_tuples {
             if topology.component_of(*task).id == place.id {
                 tuples += 1;
-                detail.get_or_insert_with(|| "it fails tuples that have no id or anchor".into());
+                detail.get_or_insert_with(|| match self.permitted_loss() {
+                    Some(_) => format!("it fails tuples, and {NO_ACKERS}"),
+                    None => "it fails tuples that have no id or anchor".into(),
+                });
                 self.lost.insert(*root);
             }
         }

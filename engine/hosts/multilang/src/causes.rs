@@ -305,8 +305,8 @@ fn untracked_text(component: &Component) -> &'static str {
 }
 
 impl SubprocessJournal {
-    /// Returns the established cause of missing rows, or else a guess at the cause of wrong ones.
-    /// `upstream` are the components before the sink. Records the answers of all trials.
+    /// Returns the established cause of missing rows. `upstream` are the components before the
+    /// sink. Records the answers of all trials.
     pub fn cause_of_loss<'a>(
         &mut self,
         fault_free: &SubprocessJournal,
@@ -324,7 +324,7 @@ impl SubprocessJournal {
         });
         let trials = inquiry.trials;
         self.others.extend(trials);
-        established.or_else(|| self.guess(fault_free, upstream))
+        established
     }
 
     /// Returns the number of failed tuples that a spout has not emitted again, and names one.
@@ -355,8 +355,8 @@ impl SubprocessJournal {
         Some(AnomalyCause { component, text: format!("`{}` {STARTED_OVER}", component.name) })
     }
 
-    /// Returns the most likely cause by the behaviour of the subprocesses.
-    fn guess<'a>(
+    /// Returns the most likely cause of wrong rows, by the behaviour of the subprocesses.
+    pub fn guess<'a>(
         &self,
         fault_free: &SubprocessJournal,
         upstream: &[&'a Component],

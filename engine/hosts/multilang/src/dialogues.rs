@@ -32,6 +32,14 @@ pub struct SubprocessEvent {
     pub(crate) fact: Fact,
 }
 
+impl SubprocessEvent {
+    /// Returns the record that a spout has read, with the task and number of the tuple on it.
+    pub fn carried_tuple(&self) -> Option<(Root, (TaskId, u64))> {
+        let Fact::Read { root, tuple, .. } = self.fact else { return None };
+        Some((root, (self.task, tuple?)))
+    }
+}
+
 #[derive(Debug)]
 pub(crate) enum Fact {
     Started(Arc<ExternalProgram>),
@@ -42,8 +50,11 @@ pub(crate) enum Fact {
     /// A spout has read a record. `unreplayed` is the first failed tuple that it has not emitted
     /// again.
     Read {
-        /// The record, if it carries a new tuple.
-        carrier: Option<Root>,
+        root: Root,
+        /// The number of the tuple that the record carries, which a replay keeps.
+        tuple: Option<u64>,
+        /// Whether it carries a tuple that is not a replay.
+        is_new: bool,
         unreplayed: Option<Arc<Vec<Value>>>,
         /// Number of failed tuples that the spout has not emitted again.
         failed: usize,
@@ -144,9 +155,9 @@ impl SubprocessJournal {
             (Fact::Unanchored(tuple), Some(incarnation)) => {
                 incarnation.unanchored.push(Arc::clone(tuple))
             }
-            (Fact::Read { carrier, unreplayed, failed }, Some(incarnation)) => {
+            (Fact::Read { root, is_new, unreplayed, failed, .. }, Some(incarnation)) => {
                 incarnation.unreplayed_count = *failed;
-                if let Some(root) = carrier {
+                if *is_new {
                     incarnation.carriers.push(*root);
                     incarnation.last_taken = at;
                 }

@@ -334,9 +334,11 @@ pub struct ShellSpout {
     shell: Shell,
     /// Commands that wait for the next record.
     commands: VecDeque<Request>,
-    /// New tuples that wait for a record, with the numbers of their messages.
-    fresh: VecDeque<(Routed, Option<u64>)>,
-    replays: VecDeque<(Routed, Option<u64>)>,
+    /// New tuples that wait for a record, with the numbers of their messages and their own.
+    fresh: VecDeque<(Routed, Option<u64>, u64)>,
+    replays: VecDeque<(Routed, Option<u64>, u64)>,
+    /// Number of emissions so far. A tuple and its replays have the number of its first emission.
+    emissions: u64,
     /// The message that each pending record carries.
     pending: BTreeMap<Root, Message>,
     /// Failed messages that the subprocess has not emitted again.
@@ -349,14 +351,26 @@ pub struct ShellSpout {
     idle_calls: u32,
 }
 
-/// The number of a message, and its values.
-type Message = (u64, Arc<Vec<Value>>);
+/// The number of a message, its values, and the number of its tuple.
+type Message = (u64, Arc<Vec<Value>>, u64);
 
 impl ShellSpout {
     pub fn new(spec: ShellSpec) -> ShellSpout {
-        let (fresh, replays, pending, failed, records, taken, idle_calls) = Default::default();
+        let (fresh, replays, emissions, pending, failed, records, taken, idle_calls) =
+            Default::default();
         let (shell, commands) = (Shell::new(spec), [Request::Command("activate", None)].into());
-        ShellSpout { shell, commands, fresh, replays, pending, failed, records, taken, idle_calls }
+        ShellSpout {
+            shell,
+            commands,
+            fresh,
+            replays,
+            emissions,
+            pending,
+            failed,
+            records,
+            taken,
+            idle_calls,
+        }
     }
 
     /// Sends a command. An emission is a replay if it answers `fail`, or has the id or the values
@@ -366,14 +380,15 @@ impl ShellSpout {
         self.shell.converse(request, host, |answer, routed, _| {
             let (Answer::Emit(emit), Some(routed)) = (answer, routed) else { return Ok(()) };
             let replayed_number = emit.replays.or(failure);
-            let index = self.failed.iter().position(|(number, values)| {
+            let index = self.failed.iter().position(|(number, values, _)| {
                 replayed_number
                     .map_or(*values == routed.values, |replayed_number| replayed_number == *number)
             });
-            let is_replay =
-                index.map(|index| self.failed.remove(index)).is_some() || failure.is_some();
+            let replayed_tuple = index.map(|index| self.failed.remove(index).2);
+            let is_replay = replayed_tuple.is_some() || failure.is_some();
             let queue = if is_replay { &mut self.replays } else { &mut self.fresh };
-            queue.push_back((routed, emit.id));
+            self.emissions += 1;
+            queue.push_back((routed, emit.id, replayed_tuple.unwrap_or(self.emissions)));
             self.idle_calls = 0;
             Ok(())
         })
@@ -398,7 +413,7 @@ impl ShellSpout {
     fn finish(&mut self, root: Root, command: &'static str) -> Option<Message> {
         self.pending
             .remove(&root)
-            .inspect(|(id, _)| self.commands.push_back(Request::Command(command, Some(*id))))
+            .inspect(|(id, ..)| self.commands.push_back(Request::Command(command, Some(*id))))
     }
 }
 
@@ -426,13 +441,11 @@ impl Spout for ShellSpout {
         let is_new = self.replays.is_empty() && self.has_room() && !self.fresh.is_empty();
         let next = if is_new { self.fresh.pop_front() } else { self.replays.pop_front() };
         self.taken += u64::from(is_new);
-        let unreplayed = self.failed.first().map(|(_, values)| Arc::clone(values));
-        report(
-            host,
-            Fact::Read { carrier: is_new.then_some(root), unreplayed, failed: self.failed.len() },
-        );
-        let Some((Routed { stream, values, tasks, .. }, id)) = next else { return Ok(()) };
-        self.pending.extend(id.map(|id| (root, (id, Arc::clone(&values)))));
+        let unreplayed = self.failed.first().map(|(_, values, _)| Arc::clone(values));
+        let tuple = next.as_ref().map(|(.., tuple)| *tuple);
+        report(host, Fact::Read { root, tuple, is_new, unreplayed, failed: self.failed.len() });
+        let Some((Routed { stream, values, tasks, .. }, id, tuple)) = next else { return Ok(()) };
+        self.pending.extend(id.map(|id| (root, (id, Arc::clone(&values), tuple))));
         host.emit_to_tasks(tasks, id.map(|_| host.current()).as_slice(), &stream, &values);
         Ok(())
     }

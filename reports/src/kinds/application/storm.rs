@@ -210,7 +210,7 @@ pub(super) fn describe_bug(
         TopologyBugKind::NoReplay => (
             "does not emit a lost tuple again",
             "give each tuple an id, emit it again after `fail`, and resume from the last acked \
-             one after a restart",
+             one after a restart; `topology.acker.executors` must not be 0",
         ),
         TopologyBugKind::StateInField => (
             "lost the state of acked tuples when its worker died",

@@ -25,10 +25,10 @@ use stormglass_api::topology::Component;
 use stormglass_api::value::Value;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::Fork;
-use stormglass_format::scenario::Operation;
+use stormglass_format::scenario::{Guarantee, Operation};
 use stormglass_multilang::{AnomalyCause, SecondRun, SubprocessJournal};
 use stormglass_runner::difference::{AnomalyCounts, RowDifference};
-use stormglass_scenarios::outcome::record_outcomes::{OutcomeRule, RecordOutcomes};
+use stormglass_scenarios::outcome::record_outcomes::{NO_ACKERS, OutcomeRule, RecordOutcomes};
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows, VisibleChange};
 use stormglass_scenarios::outcome::{Cause, InconclusiveReason, RunOutcome, Why};
 use stormglass_scenarios::run::host::EndedRun;
@@ -183,9 +183,9 @@ fn count_spout_tuples(setup: &Setup, is_disturbed: bool, outcome: &mut RunOutcom
         // `taken` counts the new tuples, without replays.
         let (tuples, _) = journal(outcome).taken(spout);
         outcome.flow.records = outcome.flow.records.saturating_sub(records) + tuples;
-        // Duplicate outputs were counted per record, which is only valid if records and tuples
-        // correspond one to one. After faults, `compare_rows` counts them from the rows instead.
-        if is_disturbed || tuples != records {
+        // The tuples of a restarted subprocess cannot be matched with the earlier ones, so
+        // `compare_rows` counts the duplicate outputs from the rows instead.
+        if is_disturbed {
             outcome.duplicates.outputs = 0;
         }
     }
@@ -367,9 +367,31 @@ fn find_cause<'a>(
         let cause =
             subprocesses.cause_of_loss(journal(baseline), &upstream, &anomalies.missing_rows);
         outcome.subprocesses.own = Some(Arc::new(Subprocesses(subprocesses)));
-        cause?
+        cause
+            .or_else(|| loss_without_ackers(run.setup(), &upstream, anomalies, outcome))
+            .or_else(|| journal(outcome).guess(journal(baseline), &upstream))?
     } else {
         journal(outcome).cause_of_repeats(&upstream)?
     };
     Some((component, UserText(text)))
+}
+
+/// Returns the cause of missing rows in a job without ackers, and that of any repeated rows.
+fn loss_without_ackers<'a>(
+    setup: &Setup,
+    upstream: &[&'a Component],
+    anomalies: &Anomalies,
+    outcome: &RunOutcome,
+) -> Option<AnomalyCause<'a>> {
+    if setup.scenario.guarantee != Guarantee::AtMostOnce || anomalies.missing_rows.is_empty() {
+        return None;
+    }
+    let repeats = journal(outcome).cause_of_repeats(upstream);
+    Some(match repeats.filter(|_| anomalies.counts.repeated > 0) {
+        Some(cause) => AnomalyCause { text: format!("{NO_ACKERS}, and {}", cause.text), ..cause },
+        None => {
+            let component = upstream.iter().find(|component| component.inputs.is_empty())?;
+            AnomalyCause { component, text: NO_ACKERS.into() }
+        }
+    })
 }

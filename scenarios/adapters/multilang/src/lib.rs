@@ -19,9 +19,9 @@ use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_format::host::{Hosting, JobLoader};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
-use stormglass_multilang::{Programs, SubprocessJournal};
+use stormglass_multilang::{Programs, SubprocessEvent, SubprocessJournal};
 use stormglass_scenarios::outcome::RunOutcome;
-use stormglass_scenarios::outcome::journal::Journal;
+use stormglass_scenarios::outcome::journal::{Journal, SpoutTuple};
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::run::host::{EndedRun, Host, HostRun};
 use stormglass_sim::time::Instant;
@@ -88,6 +88,10 @@ impl HostRun for Subprocesses {
         let Some(event) = detail.downcast_ref() else { return false };
         self.0.on_event(at.time, at.node, event);
         true
+    }
+
+    fn carried_tuple(&self, detail: &dyn Any) -> Option<(Root, SpoutTuple)> {
+        detail.downcast_ref::<SubprocessEvent>()?.carried_tuple()
     }
 
     fn progress(&self) -> u64 {

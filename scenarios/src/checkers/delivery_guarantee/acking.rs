@@ -61,6 +61,7 @@ use crate::checkers::delivery_guarantee::record_sets::{
     RecordEffects, RecordSet, TupleSet, count_duplicates,
 };
 use crate::outcome::DuplicateFacts;
+use crate::outcome::journal::SpoutTuple;
 
 mod replayed;
 mod required_tuples;
@@ -96,6 +97,9 @@ pub(crate) struct AckingChecker {
     /// Records, by spout, that a new subprocess must acknowledge again, with the generation in
     /// which it started. The broker does not report an offset that is committed again.
     restarted_records: BTreeMap<(u16, Root), Generation>,
+    /// The tuple that each record of a shell spout carries. A record that is read again can carry
+    /// another one, and a replay can travel on any record.
+    carried: BTreeMap<Root, SpoutTuple>,
     messages: MessageCounts,
     /// Records, by spout, that were read in this generation and have not failed.
     already_read: BTreeSet<(u16, Root)>,
@@ -160,6 +164,8 @@ struct ComponentEffects {
     rebuilt: Vec<TupleSet>,
     /// A sink's published outputs of timers, which `applied` does not keep.
     timer_outputs: BTreeSet<(Root, Child)>,
+    /// A sink's published outputs that stem from shell spouts.
+    carried_outputs: BTreeSet<(SpoutTuple, Child)>,
     /// Records that need not take effect here.
     exempt: RecordSet,
     /// Records with a tuple that was late when it first took effect.
@@ -241,6 +247,7 @@ impl AckingChecker {
             committed_rows: BTreeMap::new(),
             committed_offsets: SortedMap::new(),
             restarted_records: BTreeMap::new(),
+            carried: BTreeMap::new(),
             messages: MessageCounts::default(),
             already_read: BTreeSet::new(),
             delivered: BTreeMap::new(),
@@ -391,7 +398,11 @@ impl AckingChecker {
         if root.is_timer() {
             effects.duplicates += u64::from(!effects.timer_outputs.insert((root, child)));
         } else if let Some(applied) = effects.applied.first_mut() {
-            effects.duplicates += u64::from(!applied.insert(root, child));
+            let mut is_new = applied.insert(root, child);
+            if let Some(tuple) = self.carried.get(&root) {
+                is_new = effects.carried_outputs.insert((*tuple, child));
+            }
+            effects.duplicates += u64::from(!is_new);
         }
     }
 
@@ -663,6 +674,10 @@ impl AckingChecker {
 impl RecoveryChecker for AckingChecker {
     fn on_late(&mut self, task: TaskId, root: Root, child: Child) {
         self.late_reports.insert((self.component_of(task), root, child));
+    }
+
+    fn on_carried(&mut self, root: Root, tuple: SpoutTuple) {
+        self.carried.insert(root, tuple);
     }
 
     fn was_on_time(&self, bolt: ComponentId, root: Root) -> bool {

@@ -28,6 +28,7 @@ use super::barriers::snapshot::CheckerSnapshot;
 use super::record_sets::RecordEffects;
 use crate::checkers::checker::FaultEffects;
 use crate::outcome::DuplicateFacts;
+use crate::outcome::journal::SpoutTuple;
 use crate::outcome::record_outcomes::{OutcomeRule, RecordOutcome};
 use crate::outcome::rows::LostTransaction;
 
@@ -54,6 +55,8 @@ pub(crate) struct StoredRows {
 pub(crate) trait RecoveryChecker {
     /// Handles the report that a tuple of a record was behind the watermark of a task.
     fn on_late(&mut self, _task: TaskId, _root: Root, _child: Child) {}
+    /// Handles the report that a record now carries this tuple of a hosted spout.
+    fn on_carried(&mut self, _root: Root, _tuple: SpoutTuple) {}
     /// Whether the late tuples of a record at a bolt were only repeats, or were rolled back.
     fn was_on_time(&self, _bolt: ComponentId, _root: Root) -> bool {
         false
