@@ -95,10 +95,13 @@ impl<'a> SinkSample<'a> {
             changes: sink.changes.iter().take(FIRST_ROWS).cloned().collect(),
             ..SinkRows::default()
         };
-        // Outside SQL the report is the same whether or not an export needs all rows.
-        let sampled = if report.names().topology.is_sql() { sink } else { &first };
-        let is_truncated =
-            sampled.changes.len() == FIRST_ROWS && published != Some(FIRST_ROWS as u64);
+        let has_updates =
+            sink.changes.iter().any(|change| change.key.is_some() || !change.kind.adds());
+        // Appended rows are final, so outside SQL the report shows the same ones whether or not an
+        // export needs all rows.
+        let sampled = if report.names().topology.is_sql() || has_updates { sink } else { &first };
+        let is_truncated = (sink.is_truncated || sampled.changes.len() < sink.changes.len())
+            && published != Some(FIRST_ROWS as u64);
         let mut rows = sampled.table();
         let size = rows.len();
         // Rows with nulls sort first but make poor examples, so prefer the others.
@@ -109,6 +112,7 @@ impl<'a> SinkSample<'a> {
         }
         let title = match (is_truncated, published) {
             (false, _) => format!("{} of {name}", plural(size as u64, "row")),
+            (true, _) if has_updates => format!("early rows of {name}, not its final ones"),
             (true, Some(outputs)) => format!("{} of {name}", plural(outputs, "row")),
             (true, None) => format!("rows of {name}"),
         };

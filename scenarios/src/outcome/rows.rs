@@ -60,6 +60,8 @@ pub struct SinkRows {
     pub fields: Vec<RowField>,
     /// The changes, in the order in which they became visible.
     pub changes: Vec<VisibleChange>,
+    /// Whether the run has stopped recording them, after the first [`FIRST_ROWS`].
+    pub is_truncated: bool,
     /// The visible files of a `filesystem` table, each with the time of its commit.
     pub files: Option<Vec<(Instant, VisibleFile)>>,
     /// The rows read back from the table that a real connector wrote. If set, they are used instead

@@ -8,10 +8,12 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use stormglass_api::topology::{Component, ComponentKind};
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::export::{ExportOptions, Format};
 use stormglass_harness::help::heading;
 use stormglass_harness::values;
+use stormglass_inputs::rows::RowField;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::{Run, Setup};
@@ -58,7 +60,8 @@ pub struct OutputArgs {
     pub until: Option<Instant>,
 }
 
-/// Maximum size of an input for which the report on a query shows its final tables.
+/// Maximum size of an input for which the report shows the final tables of a query, and of sinks
+/// that replace rows.
 const MAX_RECORDS_FOR_TABLES: u64 = 10_000;
 
 /// Export files that are written but not yet renamed into place.
@@ -77,9 +80,13 @@ impl OutputArgs {
         let needs_buffer = is_exported(Format::Perfetto);
         setup.record.causes |= needs_buffer;
         setup.record.rows = setup.record.rows.max(RowRecording::First);
-        if self.rows.is_some()
-            || setup.topology.is_sql() && setup.log.len() <= MAX_RECORDS_FOR_TABLES
-        {
+        let replaces_rows = |sink: &Component| {
+            matches!(sink.kind, ComponentKind::Sink(delivery) if delivery.is_keyed())
+                || sink.upserts
+                || sink.inputs.iter().any(|input| RowField::has_changes(&setup.topology, input))
+        };
+        let has_tables = setup.topology.is_sql() || setup.topology.sinks().any(replaces_rows);
+        if self.rows.is_some() || has_tables && setup.log.len() <= MAX_RECORDS_FOR_TABLES {
             setup.record.rows = RowRecording::All;
         }
         setup.record.brief_history = !needs_buffer;

@@ -504,6 +504,7 @@ impl SinkRecorder {
         if !self.is_full() {
             self.latest.extend(change.key.map(|key| (key, self.rows.changes.len())));
             self.rows.changes.push(change);
+            self.rows.is_truncated = self.is_full();
         }
     }
 
