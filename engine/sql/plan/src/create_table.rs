@@ -5,6 +5,7 @@ pub use self::connector::{
     CONNECTORS, Declaration, FORMATS, RECORD_KEY, TopicFormats, connector_options, is_address,
     is_equivalent, takes_effect,
 };
+pub(crate) use self::connector::{have_same_rows, share_upserts};
 pub use self::declare::{bind_over_columns, column_index, connect_table, declare_table};
 
 mod connector;

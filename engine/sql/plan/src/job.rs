@@ -19,6 +19,7 @@ use stormglass_sql_operators::stateless::constraints::SinkConstraints;
 use stormglass_sql_operators::window::WindowAssigner;
 use stormglass_sql_syntax::{Expr, Ident, OnConflict, Query};
 
+use crate::create_table::{have_same_rows, share_upserts};
 use crate::relation::pruning::{Pruning, prune_columns};
 use crate::relation::upsert_keys::projection;
 use crate::relation::{Operator, Relation, is_streamed};
@@ -383,10 +384,18 @@ impl Job {
         }
     }
 
-    /// Names each sink after its table, unless the table's spout already has that name.
+    /// Names each sink after its table, unless the table's spout already has that name. The
+    /// upserts into one physical table overwrite each other, so they share the first such sink.
     fn name_sinks(&mut self) {
         for index in 0..self.inserts.len() {
             let Some(target) = self.inserts[index].target else { continue };
+            let table = &self.tables[target].description;
+            let mut targets = self.inserts.iter().filter_map(|insert| insert.target);
+            let first = targets.find(|other| {
+                let other = &self.tables[*other].description;
+                share_upserts(table, other) && have_same_rows(table, other)
+            });
+            let target = first.unwrap_or(target);
             let suffix = if self.is_read(target) { "-sink" } else { "" };
             self.inserts[index].sink = self.tables[target].name.clone() + suffix;
         }

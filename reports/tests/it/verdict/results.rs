@@ -559,3 +559,67 @@ fn a_run_warns_of_a_defect_of_flink_unless_its_rows_avoid_it() {
         assert_eq!(warns("job.toml"), is_new_leader);
     }
 }
+
+/// Writes a script with two aggregations into `a` and `b`, each with a value column and options.
+fn two_sinks(test: &str, [a, b]: [(&str, &str); 2]) -> Folder {
+    let table = |name: &str, (column, options): (&str, &str), function: &str| {
+        format!(
+            "CREATE TABLE {name} (k INT PRIMARY KEY NOT ENFORCED, {column}) WITH ({options});
+             INSERT INTO {name} SELECT k, {function}(v) FROM t GROUP BY k;"
+        )
+    };
+    let (a, b) = (table("a", a, "SUM"), table("b", b, "MAX"));
+    script(test, &format!("CREATE TABLE t (k INT, v INT) {KAFKA}; {a} {b}"))
+}
+
+const DATABASE: &str = "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://db/a', 'table-name' = 'x'";
+const TOPIC: &str =
+    "'connector' = 'upsert-kafka', 'topic' = 'x', 'key.format' = 'json', 'value.format' = 'json'";
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_two_names_for_one_table_are_one_sink() {
+    let index = "'connector' = 'elasticsearch-7', 'hosts' = 'http://es', 'index' = 'x'";
+    for options in [DATABASE, TOPIC, index] {
+        let tuned = format!("{options}, 'sink.parallelism' = '1'");
+        let folder = two_sinks("two_names", [("n INT", options), ("n INT", &tuned)]);
+        expect(&folder, "job.sql", 1, "hazard: sink-key");
+        let checked = folder.shell("stormglass check job.sql --seeds 20");
+        assert!(
+            checked.code == Some(1) && checked.out.contains("sink-key in a"),
+            "{}",
+            checked.out
+        );
+
+        let other = options.replace("'x'", "'y'");
+        let folder = two_sinks("two_names", [("n INT", options), ("n INT", &other)]);
+        expect(&folder, "job.sql", 0, "of sink `b`");
+    }
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_unlike_declarations_of_one_table_get_a_warning_if_they_overwrite_each_other() {
+    for (options, column, collides) in
+        [(DATABASE, "n BIGINT", true), (TOPIC, "m INT", true), (DATABASE, "m INT", false)]
+    {
+        let folder = two_sinks("unlike_names", [("n INT", options), (column, options)]);
+        let page = expect(&folder, "job.sql", 0, "passed");
+        assert_eq!(page.contains("`b` can overwrite the rows of `a`"), collides, "{page}");
+    }
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_the_report_shows_final_sums_or_says_that_they_are_early() {
+    let folder = Folder::new("final_sums");
+    folder.write(
+        "sums.toml",
+        "name = 'sums'\nrecovery = 'micro-batches'\ntopology.name = 'word-totals'\n\
+         input = { rate = '10/s', words = { count = 100, vocabulary = 1 } }",
+    );
+    expect(&folder, "sums.toml --rescale one=3", 0, "te 100 ");
+    expect(&folder, "sums.toml --set input.words.count=300", 0, "te 300 ");
+    let large = "sums.toml --set input.words.count=10001 --set input.rate=500/s";
+    expect(&folder, large, 0, "early rows of sink `totals`");
+}

@@ -44,8 +44,11 @@ pub fn run_on_flink(
         let rows = driver.step(step)?;
         let is_visible = |insert: &&Insert| !step.end.is_crash() || !has_transactions(job, insert);
         let of_sink = |insert: &Insert| {
-            let table = target_name(job, insert);
-            let sink_rows = rows.iter().filter(|row| is_row_of(&loaded.graph, row, table));
+            // A sink can have several tables, if they name one physical table.
+            let writers = || job.inserts.iter().filter(|other| other.sink == insert.sink);
+            let sink_rows = rows.iter().filter(|row| {
+                writers().any(|other| is_row_of(&loaded.graph, row, target_name(job, other)))
+            });
             (insert.sink.clone(), sink_rows.map(|row| row.change.clone()).collect())
         };
         changes.push(SinkChanges::from_iter(job.inserts.iter().filter(is_visible).map(of_sink)));

@@ -62,6 +62,8 @@ const FIELD_OPTIONS: &str = "kind start end min max max-past length null-rate ex
 /// Options that tell tables with the same place apart.
 const ADDRESS: &str = "url properties.bootstrap.servers hostname port database-name schema-name \
     table-name topic path fields.* number-of-rows";
+/// Options by which the connectors that are replaced by stubs name their table.
+const STUB_TABLE: &str = "table-name table.identifier connector.table index collection path";
 
 /// Options that Flink's connectors know, besides `connector` and those of formats.
 const KNOWN: [(&[TableConnector], &str); 6] = [
@@ -473,6 +475,27 @@ pub fn takes_effect(table: &TableDescription, key: &str) -> bool {
         }
         _ => key == RECORD_KEY || is_listed(TAKES_EFFECT, key),
     }
+}
+
+/// Whether two declarations write upserts to one physical table.
+pub(crate) fn share_upserts(table: &TableDescription, other: &TableDescription) -> bool {
+    // The address options of an unknown connector are unknown, so all but its tuning must agree.
+    let mut keys = table.options.iter().chain(&other.options).map(|option| &option.key);
+    let has_same_options = keys.clone().any(|key| is_listed(STUB_TABLE, key))
+        && keys.all(|key| key.starts_with("sink.") || table.option(key) == other.option(key));
+    [table.accepts, other.accepts] == [Upsert; 2]
+        && (table.storage == other.storage || has_same_options)
+}
+
+/// Whether two declarations write rows of one form in the same way, so that one sink can take both.
+pub(crate) fn have_same_rows(table: &TableDescription, other: &TableDescription) -> bool {
+    let [form, other] = [table, other].map(|table| {
+        let written = table.columns.iter().filter(|column| column.is_written());
+        let columns = Vec::from_iter(written.map(|column| (&column.name, column.ty)));
+        let key = Vec::from_iter(table.key.iter().map(|at| &table.columns[*at].name));
+        (columns, key, &table.format, &table.key_format, table.is_transactional())
+    });
+    form == other
 }
 
 /// Whether two declarations differ only in ignored options.

@@ -119,6 +119,9 @@ impl FlinkScript<'_> {
         let mut script =
             self.script.only(sink).ok_or(format!("the script has no sink `{sink}`"))?;
         let (job, table) = (&self.script.job, target_name(&script.job, &script.job.inserts[0]));
+        if script.job.inserts.iter().any(|insert| target_name(job, insert) != table) {
+            return Err(format!("the script writes to `{table}` under several names"));
+        }
         let hosted = HostedSink::load(&self.job, table).map_err(|why| why.to_string())?;
         let read = hosted.tables(|table| table.is_streamed || table.is_looked_up);
         // A stub's insert reads nothing, so keep its queries of the tables that Flink reads. They

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stormglass_sql_formats::table::description::ChangelogMode;
+use stormglass_sql_formats::table::description::{ChangelogMode, TableDescription};
 use stormglass_sql_functions::aggregate::Aggregate;
 use stormglass_sql_functions::column::{Column, Role};
 use stormglass_sql_functions::expression::{Expression, Operation};
@@ -14,7 +14,9 @@ use stormglass_sql_syntax::{
 };
 
 use super::{Refusal, ScriptReader, TableUse, likely_error};
-use crate::create_table::{bind_over_columns, column_index, is_equivalent};
+use crate::create_table::{
+    bind_over_columns, column_index, have_same_rows, is_equivalent, share_upserts,
+};
 use crate::job::{Insert, WrittenInsert};
 use crate::query::resolve::resolve_query;
 use crate::relation::totals::add_placeholders;
@@ -65,6 +67,16 @@ fn swapped_columns(query: &Relation, targets: &[&str], location: &TextRange) -> 
          `{to}`"
     );
     Some(likely_error(location, text))
+}
+
+/// Whether two declarations overwrite each other's values, but cannot share a sink. An upsert into
+/// a database sets only its own columns, whereas a Kafka record replaces the whole value.
+fn collide_unnoticed(table: &TableDescription, other: &TableDescription) -> bool {
+    let mut values = (0..table.columns.len()).filter(|at| !table.key.contains(at));
+    let is_shared = |at: usize| other.columns.iter().any(|to| to.name == table.columns[at].name);
+    share_upserts(table, other)
+        && !have_same_rows(table, other)
+        && (table.connector.is_kafka() || values.any(is_shared))
 }
 
 /// Marks the variances of integers that Flink computes from sums: all in 1.20.3, and those of
@@ -278,6 +290,18 @@ impl ScriptReader<'_> {
             let table = |at: usize| &self.tables[at].description;
             earlier.find(|other| is_equivalent(table(*other), table(at))).unwrap_or(at)
         });
+        let table = |at: usize| &self.tables[at].description;
+        let mut earlier = self.inserts.iter().filter_map(|insert| insert.target).map(table);
+        if let Some(table) = target.map(table)
+            && let Some(other) = earlier.find(|other| collide_unnoticed(table, other))
+        {
+            let text = format!(
+                "that `{}` can overwrite the rows of `{}` in one table: declare both alike to test \
+                 this",
+                table.declared_name, other.declared_name
+            );
+            self.notes.push(likely_error(&parsed.location, text));
+        }
         // The inserts of one statement set form one job. Any other insert begins the next job.
         let next_job = |last: &Insert| last.job + usize::from(last.statement < parsed.set_number);
         let insert = Insert {
