@@ -114,6 +114,8 @@ impl Names<'_> {
         let job_messages = job_warnings.map(|warning| match warning {
             Warning::FlinkDefect { .. }
             | Warning::SettingInapplicable { .. }
+            | Warning::EmptyColumn { .. }
+            | Warning::NullColumns { .. }
             | Warning::UserCode { .. } => {
                 let alike = outcome.warnings.iter().filter(|other| other.name() == warning.name());
                 (warning.name(), Vec::from_iter(alike.map(|other| self.warning(other))).join("; "))

@@ -812,6 +812,12 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
             place: name("orders.jsonl"),
             cause: UserText("there is no field `amount`".into()),
         },
+        Warning::NullColumns {
+            sink: name("totals"),
+            columns: name("`total`"),
+            is_generated: true,
+            cause: UserText("probably TRY_CAST to INT fails".into()),
+        },
         Warning::MisreadTime {
             table: name("orders"),
             column: name("ms"),

@@ -7,6 +7,7 @@ use crate::executable::Folder;
 mod job_bugs;
 #[cfg(feature = "kafka")]
 mod kafka_applications;
+mod null_columns;
 mod panics;
 mod progress;
 mod record_accounting;

@@ -1,11 +1,14 @@
 //! Warnings about a job: stalled watermarks, sinks without output, lookups and settings without
 //! effect, columns without values, known Flink bugs, and planted bugs that violate no invariant.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use stormglass_api::ids::{Partition, ServiceId};
 use stormglass_api::operators::pattern::TIMED_OUT;
 use stormglass_api::operators::window::LATE;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Delivery, Input, Topology};
+use stormglass_api::value::Value;
 use stormglass_cluster::cluster::SinkSystemSettings;
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::observation::Suspicion;
@@ -13,15 +16,16 @@ use stormglass_cluster::probes::Probe;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::postgres::server::PostgresSettings;
-use stormglass_flink_rules::{DefectEffect, HazardKind, fine_times_of};
+use stormglass_flink_rules::{DefectEffect, HazardKind, NullCauses, fine_times_of};
 use stormglass_format::UnusedKeys;
 use stormglass_format::allowance::Allowance;
 use stormglass_format::budget::Name;
 use stormglass_format::host::Hosting;
-use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom};
-use stormglass_inputs::rows::NO_ROWS;
+use stormglass_format::scenario::{InputSource, Role, Scenario, StartFrom, TableOrigin};
+use stormglass_inputs::rows::{NO_ROWS, RowField};
 use stormglass_reference::order_free;
 use stormglass_reference_sql::flink_defects::defects_on_any;
+use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_reference_sql::schedule::{InputStep, StepRecord};
 use stormglass_sim::sorted::{ColdSort, SortedSet};
 use stormglass_sim::time::Span;
@@ -72,6 +76,8 @@ pub(super) fn of_run(
     if progress.complete_at.is_some() {
         warnings.extend(cluster.world.watcher().checkers.recovery.open_transactions());
         warnings.extend(silent_sinks(cluster, outcome));
+        let sinks = cluster.setup.topology.sinks();
+        warnings.extend(sinks.flat_map(|sink| null_columns(cluster, sink)));
         warnings.extend(stalled_watermarks(cluster, event_times));
     }
     if let Some((age, node)) = cluster.world.watcher().held_back
@@ -264,19 +270,49 @@ impl Setup {
     }
 }
 
+/// Returns the columns of a table that are null in all its records, each with the likely cause.
+fn columns_without_values(setup: &Setup, table: &str) -> Vec<(String, String)> {
+    let Setup { scenario, topology, log, .. } = setup;
+    match topology.find(table).zip(table_input(scenario, topology, log, table)) {
+        Some((Component { kind: ComponentKind::Spout(spout), .. }, (_, records))) => {
+            spout.empty_columns(&mut records.map(|(record, _)| record))
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the columns that the script's own inserts write to the storage of a source table, or
+/// `None` if its records have another origin.
+fn written_columns<'a>(scenario: &'a Scenario, table: &str) -> Option<Vec<&'a str>> {
+    let script = scenario.origin.script()?.script();
+    let (table, _) = scenario.script_topics().into_iter().find(|(other, topic)| {
+        other.name == table && scenario.origin_of(other, topic) == TableOrigin::Inserts
+    })?;
+    let writers = script.all_inserts.iter().filter(|insert| {
+        insert.target.is_some_and(|at| script.job.tables[at].description.storage == table.storage)
+    });
+    let columns = writers.flat_map(|insert| &insert.relation.columns);
+    Some(Vec::from_iter(BTreeSet::from_iter(columns.map(|column| column.name.as_str()))))
+}
+
 /// Warns about columns for which the input supplies no value.
-fn empty_columns(Setup { scenario, topology, log, .. }: &Setup) -> Vec<Warning> {
-    let mut warnings = Vec::new();
+fn empty_columns(setup: &Setup) -> Vec<Warning> {
+    let (Setup { scenario, topology, .. }, mut warnings) = (setup, Vec::new());
     for component in topology.spouts().filter(|spout| !spout.partitions.is_empty()) {
-        let ComponentKind::Spout(spout) = &component.kind else { continue };
-        let input = table_input(scenario, topology, log, &component.name);
-        let Some((source, records)) = input else { continue };
-        let place = match source.file() {
-            Some(file) => file.to_string(),
-            None if matches!(source, InputSource::Rows { .. }) => continue,
-            None => format!("topic {}", topology.topic_of(Partition(component.partitions.start)).0),
+        let partition = Partition(component.partitions.start);
+        let source = &scenario.place_of(partition).settings.source;
+        let written = written_columns(scenario, &component.name);
+        let place = match (source.file(), &written) {
+            (Some(file), _) => file.to_string(),
+            (_, Some(written)) => format!("its writer, whose columns are {}", written.join(", ")),
+            _ if matches!(source, InputSource::Rows { .. }) => continue,
+            _ => format!("topic {}", topology.topic_of(partition).0),
         };
-        for (column, cause) in spout.empty_columns(&mut records.map(|(record, _)| record)) {
+        for (column, cause) in columns_without_values(setup, &component.name) {
+            // The writer's nulls are reported at its sink, unless they are intended.
+            if written.iter().flatten().any(|name| *name == column) {
+                continue;
+            }
             warnings.push(Warning::EmptyColumn {
                 table: component_name(component),
                 column: Name(column),
@@ -515,6 +551,80 @@ fn silent_sinks(cluster: &SimulatedCluster, outcome: &RunOutcome) -> Vec<Warning
             && !sink.inputs.iter().all(is_reject_stream)
     });
     silent.map(|sink| Warning::NothingPublished { sink: component_name(sink), records }).collect()
+}
+
+/// Returns the columns that are null in every row of a sink's final table, with their indices. A
+/// run that keeps no such table has none.
+fn null_fields(cluster: &SimulatedCluster, sink: &Component) -> Option<Vec<(usize, RowField)>> {
+    let (setup, observer) = (&cluster.setup, cluster.world.watcher());
+    let visible;
+    let (rows, fields): (Vec<&[Value]>, _) = if setup.has_all_rows(&sink.name) {
+        let recorded = observer.rows.as_ref()?.rows_of(sink.id)?;
+        // The last change usually shows that there is no need to build the table.
+        let last = recorded.changes.last()?;
+        if last.kind.adds() && !last.row.values.contains(&Value::Null) {
+            return None;
+        }
+        visible = recorded.table();
+        (visible.iter().map(|row| &row.values[..]).collect(), recorded.fields.clone())
+    } else {
+        let oracle = observer.checkers.recovery.oracle_results();
+        let table = &oracle.filter(|_| setup.topology.is_sql())?.results[usize::from(sink.id.0)];
+        // The first field is the kind of the change.
+        let fields = RowField::for_input(&setup.topology, &sink.inputs[0]).split_off(1);
+        (table.rows().map(|(row, _)| &row[..]).collect(), fields)
+    };
+    let is_null = |at: usize| rows.iter().all(|row| row.get(at) == Some(&Value::Null));
+    (!rows.is_empty()).then(|| (0..).zip(fields).filter(|(at, _)| is_null(*at)).collect())
+}
+
+/// Returns the likely cause of a null column, or `None` if the query asks for null or only passes
+/// on an empty column of its input, which has its own warning.
+fn cause_of_nulls(setup: &Setup, sink: &Component, column: usize) -> Option<String> {
+    const UNKNOWN: &str = "the cause is not known";
+    let Some(JobOracle { job, .. }) = JobOracle::of(&setup.topology) else {
+        return Some(UNKNOWN.into());
+    };
+    let causes = NullCauses::new(job, &sink.name, column);
+    let is_empty = |(table, column): (usize, usize)| {
+        let (table, name) = (&job.tables[table].name, &job.tables[table].columns[column].name);
+        let empty = columns_without_values(setup, table);
+        empty.iter().any(|(path, _)| path.split('.').next() == Some(name))
+    };
+    if causes.is_intended() || causes.sources.into_iter().any(is_empty) {
+        return None;
+    }
+    Some(match causes.steps.is_empty() {
+        true => UNKNOWN.into(),
+        false => format!("probably {}", Vec::from_iter(causes.steps).join(", or ")),
+    })
+}
+
+/// Warns about the columns of a sink that are null in every row, once for each cause.
+fn null_columns(cluster: &SimulatedCluster, sink: &Component) -> Vec<Warning> {
+    let (setup, scenario) = (&*cluster.setup, &cluster.setup.scenario);
+    // Expected rows say which nulls are right. The fields of a jar's records are not its columns,
+    // and without a plan a literal `NULL` cannot be recognized.
+    if scenario.expected_rows.contains_key(sink.name.as_str())
+        || scenario.generated_files
+        || scenario.hosting() == Hosting::Job
+        || scenario.origin.script().is_some_and(|parsed| parsed.unplanned.is_some())
+    {
+        return Vec::new();
+    }
+    let mut by_cause = BTreeMap::<String, Vec<String>>::new();
+    for (at, field) in null_fields(cluster, sink).into_iter().flatten() {
+        if let Some(cause) = cause_of_nulls(setup, sink, at) {
+            by_cause.entry(cause).or_default().push(format!("`{}`", field.name));
+        }
+    }
+    let warning = |(cause, columns): (String, Vec<String>)| Warning::NullColumns {
+        sink: component_name(sink),
+        columns: Name(columns.join(", ")),
+        is_generated: setup.topology.is_sql() && !scenario.has_own_data(),
+        cause: UserText(cause),
+    };
+    by_cause.into_iter().map(warning).collect()
 }
 
 /// The extent of a watermark stall: the number of records that still wait, or its duration.

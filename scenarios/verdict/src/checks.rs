@@ -194,6 +194,10 @@ named! {
     /// No record has a value for a column that the job needs.
     EmptyColumn { table: Name, column: Name, place: Name, cause: UserText }:
         "column `{column}` of table {table} is null in all records of {place}: {cause}",
+    /// Columns of a sink's final table have no value in any row.
+    NullColumns { sink: Name, columns: Name, is_generated: bool, cause: UserText }:
+        "every row of sink {sink} has null in {columns}{is_generated: on generated input|}: \
+        {cause}",
     /// The numbers of a column or field become times in the wrong unit.
     MisreadTime { table: Name, column: Name, error: UserText }:
         "as a time, `{column}` of table {table} is {error}",
@@ -295,6 +299,7 @@ impl Warning {
         | Warning::RowsAfterCommit { sink: name, .. }
         | Warning::PartitionCommitFails { sink: name, .. }
         | Warning::EmptyColumn { table: name, .. }
+        | Warning::NullColumns { sink: name, .. }
         | Warning::MisreadTime { table: name, .. }
         | Warning::UnusedTimes { table: name, .. }
         | Warning::TightWatermark { table: name, .. }

@@ -9,6 +9,7 @@
 //! * [`stubs`] describes the stub for each connector.
 //! * `excerpt` reduces a script to the text that has an effect.
 //! * `growth` derives the bounds of each operator's state.
+//! * `null_causes` finds the steps that can make a column null.
 
 pub use crate::copied_keys::{CopiedKey, copied_keys};
 pub use crate::defects::{
@@ -21,11 +22,13 @@ pub use crate::hazards::{
     HazardKind, PlanHazard, auto_commit_interval, explanations, has_moving_start, is_bounded,
     script_hazards, sink_buffer, sink_hazards, starts_at_end,
 };
+pub use crate::null_causes::NullCauses;
 
 mod copied_keys;
 mod defects;
 mod excerpt;
 mod growth;
 mod hazards;
+mod null_causes;
 pub mod options;
 pub mod unsimulated;

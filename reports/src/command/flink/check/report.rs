@@ -777,6 +777,7 @@ impl CheckReport {
         mut runs: Vec<JobRun>,
     ) {
         for run in &mut runs {
+            run.warnings.retain(|warning| !self.warnings.contains(warning));
             self.warnings.append(&mut run.warnings);
             self.add_record_outcomes(&run.record_outcomes);
             self.account_for_checkpoints(&run.scenario);

@@ -25,8 +25,8 @@ pub(super) struct JobRun {
     /// The harmful record outcomes, such as losses, except those accepted because the records are
     /// generated.
     pub(super) record_outcomes: Vec<RecordOutcome>,
-    /// Warnings about sinks that published no row. Only set if the run reads the rows of another
-    /// job.
+    /// Warnings about columns without values and, if the run reads the rows of another job, about
+    /// sinks that published no row.
     pub(super) warnings: Vec<String>,
     /// The reason why it is inconclusive.
     pub(super) inconclusive: Option<String>,
@@ -90,15 +90,12 @@ impl JobRun {
         let mut topics = scenario.script_topics().into_iter();
         let reads_jobs =
             topics.any(|(table, topic)| scenario.origin_of(table, topic) == TableOrigin::Inserts);
-        let empty_sink_warnings = outcome
-            .warnings
-            .iter()
-            .filter(|warning| matches!(warning, Warning::NothingPublished { .. }));
+        let warnings = outcome.warnings.iter().filter(|warning| match warning {
+            Warning::NothingPublished { .. } | Warning::EmptyColumn { .. } => reads_jobs,
+            _ => matches!(warning, Warning::NullColumns { .. }),
+        });
         Ok(JobRun {
-            warnings: empty_sink_warnings
-                .filter(|_| reads_jobs)
-                .map(|warning| names.warning(warning))
-                .collect(),
+            warnings: warnings.map(|warning| names.warning(warning)).collect(),
             record_outcomes: harmful_outcomes.cloned().collect(),
             inconclusive: outcome
                 .inconclusive_reason()
