@@ -190,14 +190,14 @@ struct OperatorAudit {
     lost_watermark: i64,
 }
 
-/// Audits all operators of a job, and keeps the first violation.
+/// Audits all operators of a job, and keeps the first violation of each.
 #[derive(Clone, Debug)]
 pub struct Auditor {
     topology: Arc<Topology>,
     sample: KeySample,
     /// By component.
     operators: Vec<Option<OperatorAudit>>,
-    violation: Option<AuditViolation>,
+    violations: Vec<AuditViolation>,
 }
 
 impl Auditor {
@@ -215,7 +215,7 @@ impl Auditor {
             })
         };
         let operators = topology.components().iter().map(operator).collect();
-        Auditor { topology, sample, operators, violation: None }
+        Auditor { topology, sample, operators, violations: Vec::new() }
     }
 
     /// Counts the edge cases that arrive from now on.
@@ -279,13 +279,13 @@ impl Auditor {
         }
     }
 
-    /// Audits an event of a task in `process`. Nothing is audited after the first violation.
+    /// Audits an event of a task in `process`. The audit of an operator ends at its first violation.
     pub fn on_event(&mut self, process: Option<NodeId>, event: &AuditEvent) {
-        if self.violation.is_none()
+        if self.violations.iter().all(|earlier| earlier.component != event.component)
             && let Some(operator) = &mut self.operators[usize::from(event.component.0)]
             && let Err(violation) = operator.on_event(&self.topology, self.sample, process, event)
         {
-            self.violation = Some(violation);
+            self.violations.push(violation);
         }
     }
 
@@ -336,8 +336,13 @@ impl Auditor {
         self.operators.iter_mut().flatten().for_each(|operator| operator.instances.clear());
     }
 
+    /// Returns the first violation of each operator, in the order of discovery.
+    pub fn violations(&self) -> &[AuditViolation] {
+        &self.violations
+    }
+
     pub fn violation(&self) -> Option<&AuditViolation> {
-        self.violation.as_ref()
+        self.violations.first()
     }
 
     /// Returns the rules that applied to audited keys of a bolt, including in failed attempts.
@@ -357,7 +362,7 @@ impl Auditor {
     }
 
     pub fn has_seen_all_steps(&self, bolt: ComponentId) -> bool {
-        !self.is_sampled() && self.violation.is_none() && self.unknown_key(bolt).is_none()
+        !self.is_sampled() && self.violations.is_empty() && self.unknown_key(bolt).is_none()
     }
 
     /// Returns the earliest timer that a bolt can still have pending although its watermark is at

@@ -5,7 +5,7 @@
 //! again, and `whole_input` and `expected-rows` check their logic.
 //!
 //! A *specification* is a simple, independent model of an operator. This module feeds the
-//! operators' events to the auditor, and reports its first mismatch.
+//! operators' events to the auditor, and reports the first mismatch of each operator.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -70,13 +70,14 @@ impl AuditCheck {
     }
 
     pub(crate) fn on_event(&mut self, node: NodeId, event: &AuditEvent, findings: &mut Findings) {
-        if self.is_off || self.auditor.violation().is_some() {
+        if self.is_off {
             return;
         }
         self.track_timer_outputs(event);
         self.track_watermark(node, event);
+        let known = self.auditor.violations().len();
         self.auditor.on_event(Some(node), event);
-        let Some(violation) = self.auditor.violation() else { return };
+        let Some(violation) = self.auditor.violations().get(known) else { return };
         let root = match violation.occasion {
             Occasion::Tuple(root) if !root.is_timer() => Some(root),
             _ => None,
@@ -168,12 +169,13 @@ impl AuditCheck {
         }
     }
 
-    /// Returns why the audit of these operators is incomplete, if it is: it stopped at a violation
-    /// elsewhere, or did not know the state of a key.
+    /// Returns why the audit of these operators is incomplete, if it is: it did not know the state
+    /// of a key.
     fn coverage(&self, operators: &[&Component]) -> Result<(), Skipped> {
-        if let Some(violation) = self.violation() {
-            let is_here = operators.iter().any(|bolt| bolt.id == violation.component);
-            return if is_here { Ok(()) } else { Err(Skipped::AlreadyDecided) };
+        let is_wrong =
+            |bolt: &&Component| self.violations().iter().any(|found| found.component == bolt.id);
+        if operators.iter().any(is_wrong) {
+            return Ok(());
         }
         let gap = operators.iter().find_map(|bolt| {
             let key = OutputRow(self.unknown_key(bolt.id)?.to_vec());

@@ -325,8 +325,8 @@ impl FinishedRun<'_> {
 
     /// Whether the audit has found a violation in an operator upstream of the sink.
     pub(super) fn follows_wrong_operator(&self, sink: &Component) -> bool {
-        let wrong = self.auditor.violation().map(|violation| violation.component);
-        self.dataflow.upstream(sink).any(|bolt| Some(bolt.id) == wrong)
+        let wrong = self.auditor.violations();
+        self.dataflow.upstream(sink).any(|bolt| wrong.iter().any(|one| one.component == bolt.id))
     }
 
     /// Whether timers can send rows to a sink after the last checkpoint, where the oracle stops.
