@@ -162,11 +162,18 @@ pub fn definition(name: &str) -> Command {
 }
 
 /// Parses a command line, and adds the keys of its project file.
-fn parse(kinds: &Kinds, arguments: Vec<OsString>) -> Result<Options, CommandError> {
-    let root = commands(kinds, &shell::invocation());
-    let options = Options::parse(&root, arguments)?;
+pub(crate) fn parse(
+    kinds: &Kinds,
+    arguments: impl IntoIterator<Item: Into<OsString>>,
+) -> Result<Options, CommandError> {
+    let root = commands(kinds, &shell::invocation()).into();
+    expand(Options::parse(&root, arguments.into_iter().map(Into::into).collect())?)
+}
+
+/// Adds the keys of the project file to a command line, and hides its secrets.
+fn expand(options: Options) -> Result<Options, CommandError> {
     let unused = unused::refuse(&options)?;
-    let options = project_file::expand(options, &root, &KEYS, &unused)?;
+    let options = project_file::expand(options, &KEYS, &unused)?;
     // A project file is untrusted: without `--allow-programs`, the paths that it names, and the
     // files below them, must stay inside its repository.
     if let Some(file) = options.file.as_ref()
@@ -180,7 +187,7 @@ fn parse(kinds: &Kinds, arguments: Vec<OsString>) -> Result<Options, CommandErro
             checkout.walk(path.as_ref(), &[]).iter().flatten().try_for_each(confine)?;
         }
     }
-    secrets::hide(options, &root)
+    Ok(Options { expand: Some(expand), ..secrets::hide(options)? })
 }
 
 /// Runs Stormglass with the arguments of the process, which should exit afterwards.
@@ -361,7 +368,7 @@ fn dispatch(
             .execute(kinds, options)
             .or_else(|error| kinds::cluster::explain_script(options).unwrap_or(Err(error)))?),
         CliCommand::Job(command) => Ok(command.execute(kinds, options)?),
-        CliCommand::Check(args) => command::flink::check::check(args, registry),
+        CliCommand::Check(args) => command::flink::check::check(args, registry, options),
         CliCommand::Review(args) => command::flink::review::review(args, registry, options),
         CliCommand::Plot(args) => command::studies::plot::plot(args, registry),
         CliCommand::Sweep(args) if args.is_comparison() => {

@@ -47,7 +47,7 @@ fn load_setup(
 }
 
 /// Sets up the run of a saved case. If an input file cannot be loaded, the error explains that
-/// cases do not contain these files.
+/// the case has no copy of it.
 pub(crate) fn case_setup(case: &Case, registry: &Registry) -> Result<Setup, Diagnostic> {
     let files = Files::of_case(case);
     files::note_missing_secrets(&case.scenario()?, registry);
@@ -56,9 +56,8 @@ pub(crate) fn case_setup(case: &Case, registry: &Registry) -> Result<Setup, Diag
         |name: &str| files.load(name).inspect_err(|_| lacks_file.store(true, Ordering::Relaxed));
     let setup = case.setup(registry, &load);
     let setup = setup.map_err(|problem| match lacks_file.load(Ordering::Relaxed) {
-        true if problem.source == "--set" => Diagnostic::new(&case.source, problem.message).help(
-            "a case does not contain its input files: use it in the working directory of its run",
-        ),
+        true if problem.source == "--set" => Diagnostic::new(&case.source, problem.message)
+            .help("the case has no copy of this file: use it in the working directory of its run"),
         _ => problem,
     })?;
     files::jar::complete_commands(&setup.scenario, registry);

@@ -4,15 +4,15 @@
 //! files are compiled into the binary, in the *catalog*. A *case* is a saved run; it may come from
 //! someone else, so the files that it can read are restricted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, Read};
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario, SourceText};
 use stormglass_format::secrets::Secrets;
 use stormglass_generators::jobs;
-use stormglass_harness::campaign::manifest::SavedJob;
 use stormglass_harness::case_file::{self, CaseFile, RUNS_FOLDER};
 use stormglass_inputs::file::InputFile;
 use stormglass_inputs::records::measure;
@@ -21,7 +21,7 @@ use stormglass_samples::DECODERS;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_sql_plan::TableOption;
-use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::case::{Case, Lines};
 use stormglass_topologies::Registry;
 
 pub(crate) use self::job_path::{JobPath, PathFormat};
@@ -30,6 +30,8 @@ pub use self::text::read;
 use crate::files::hosts::Hosts;
 use crate::stderr::note;
 
+pub(crate) mod copies;
+pub(crate) mod fingerprints;
 pub(crate) mod flink_config;
 pub(crate) mod flux;
 pub mod hosts;
@@ -47,7 +49,7 @@ pub(crate) use stormglass_format::scenario::folder_of;
 pub(crate) use stormglass_harness::output::{Output, STDOUT, describe_io_error, write};
 
 /// Location of a scenario's input files.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Files {
     /// The compiled-in catalog, and then the working directory, which paths must not escape.
     Shipped,
@@ -56,6 +58,8 @@ pub enum Files {
     /// As `Folder`, but paths must not escape the folder. Used for case files, which may be
     /// untrusted.
     Confined(PathBuf),
+    /// The copies in a case by name, and the location of all other files.
+    Copies(Arc<BTreeMap<String, Lines>>, Box<Files>),
 }
 
 impl Files {
@@ -67,9 +71,13 @@ impl Files {
             && case.scenario().is_ok_and(|scenario| {
                 scenario.with_drawn_settings(case.plan.seed).topology.jar.is_some()
             });
-        match Files::of_scenario(&case.source, &case.scenario) {
+        let others = match Files::of_scenario(&case.source, &case.scenario) {
             Files::Folder(folder) if !has_jar => Files::Confined(folder),
             files => files,
+        };
+        match case.files.is_empty() {
+            true => others,
+            false => Files::Copies(Arc::new(case.files.clone()), Box::new(others)),
         }
     }
 
@@ -85,7 +93,7 @@ impl Files {
     /// Whether the replay of a case may open an input file.
     pub(crate) fn is_open_to_cases(&self, name: &str) -> bool {
         match self {
-            Files::Shipped => true,
+            Files::Shipped | Files::Copies(..) => true,
             Files::Folder(folder) | Files::Confined(folder) => confined_path(folder, name).is_ok(),
         }
     }
@@ -97,7 +105,7 @@ impl Files {
     /// Adds the keys that a scenario's input files imply.
     fn with_samples(self, scenario: Scenario) -> Result<(Scenario, Files), Diagnostic> {
         let folder = match &self {
-            Files::Shipped => Path::new(""),
+            Files::Shipped | Files::Copies(..) => Path::new(""),
             Files::Folder(folder) | Files::Confined(folder) => folder,
         };
         let scenario = scenario.with_samples(&|name, table| {
@@ -117,6 +125,9 @@ impl Files {
                 Err(_) if Path::new(name).is_file() => confined_path(Path::new(""), name)?,
                 shipped => return shipped,
             },
+            Files::Copies(copies, others) => {
+                return copies.get(name).map_or_else(|| others.load(name), copies::open);
+            }
             Files::Folder(folder) => folder.join(name),
             Files::Confined(folder) => confined_path(folder, name)?,
         };
@@ -338,6 +349,10 @@ pub(crate) fn save_case(
 
 /// Returns the file of a case, stamped with the name of its kind and the Stormglass version.
 pub(crate) fn case_text(mut case: Case, kind: &str) -> String {
+    if Files::of_scenario(&case.source, &case.scenario) == Files::Shipped {
+        // A shipped scenario is never opened again.
+        case.overrides.clear();
+    }
     (case.header.kind, case.header.program) = (kind.into(), version::description());
     case.to_json()
 }
@@ -345,20 +360,6 @@ pub(crate) fn case_text(mut case: Case, kind: &str) -> String {
 /// Returns the default path of a run's case.
 pub fn case_path(outcome: &RunOutcome) -> PathBuf {
     Path::new(RUNS_FOLDER).join(case_file::name(&outcome.scenario, outcome.seed, &outcome.bugs))
-}
-
-/// Returns a scenario as the manifest of a run folder records it.
-pub(crate) fn saved_scenario(scenario: &Scenario, kind: &str) -> Result<SavedJob, Diagnostic> {
-    let Some((text, settings)) = scenario.origin.for_case() else {
-        return Err(Diagnostic::new("", "a scenario built in Rust cannot be saved"));
-    };
-    Ok(SavedJob {
-        kind: kind.into(),
-        name: scenario.name.clone(),
-        source: scenario.origin.source().to_string(),
-        settings,
-        text,
-    })
 }
 
 /// Sets the source file of an error that has none.

@@ -32,6 +32,6 @@ pub(crate) fn all(registry: &Registry, classifier: &Rc<Classifier>) -> Kinds {
         application(Kind::KafkaJar),
         application(Kind::KafkaCommand),
         application(Kind::StormJar),
-        Box::new(FindingKind(registry.clone())),
+        Box::new(FindingKind { registry: registry.clone(), scripts: *on_cluster(Kind::Sql) }),
     ])
 }

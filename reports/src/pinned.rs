@@ -17,8 +17,8 @@ use stormglass_harness::command::replay::check_pinned;
 use stormglass_runner::verdict::Verdict;
 use stormglass_topologies::Registry;
 
-use crate::kinds;
 use crate::page::Terminal;
+use crate::{cli, kinds};
 
 /// Asserts that every case in a folder still passes.
 ///
@@ -27,7 +27,10 @@ use crate::page::Terminal;
 #[track_caller]
 pub fn assert_kept(folder: impl AsRef<Path>, registry: &Registry) {
     let kinds = kinds::all(registry, &Default::default());
-    match check_pinned(folder.as_ref(), &kinds, &Options::default(), &|_| {}) {
+    let options = cli::parse(&kinds, ["stormglass", "replay", "."]).expect("the line is valid");
+    // The cases are part of the crate that runs them.
+    let options = Options { is_trusted: true, ..options };
+    match check_pinned(folder.as_ref(), &kinds, &options, &|_| {}) {
         Ok(page) => assert!(page.verdict == Verdict::Passed, "{}", page.text(Terminal::NONE)),
         Err(error) => panic!("{}", error.cause),
     }

@@ -27,6 +27,7 @@ mod claim;
 mod deployments;
 pub mod failure;
 mod json;
+pub(crate) mod obligations;
 mod recovery;
 pub(crate) mod report;
 pub(crate) mod script_notes;
@@ -259,6 +260,9 @@ impl Report<'_> {
         page.style = style;
         page.lead.lines(self.claim_notes());
         page.lead.each("assumed", checkpoints::assumption(self.scenario, checkpoints::TURN_OFF));
+        if let Some(untested) = self.untested {
+            untested.report_to(&mut page);
+        }
         page
     }
 
@@ -564,6 +568,37 @@ impl Report<'_> {
         }
         let (from, until) = (words::instant(time.from), words::instant(time.until));
         PagePart::of_table(format!("Task time by activity, from {from} to {until}"), table)
+    }
+
+    /// Returns the kind and the sentence of every warning that the report has.
+    pub(crate) fn warnings(&self) -> Vec<(String, String)> {
+        let mut all = self.names().warnings(self.outcome);
+        let mut add =
+            |kind: &str, text: String| all.extend((!text.is_empty()).then(|| (kind.into(), text)));
+        add("measurements", self.violated_identities());
+        // The reason of an inconclusive run already names the input or the error.
+        if self.outcome.inconclusive_reason().is_none() {
+            for input in self.scenario.unsimulated() {
+                add("left-out", format!("left out: {}", self.scenario.describe_input(&input)));
+            }
+            for error in &self.outcome.errors {
+                let text = format!(
+                    "{} fails on a record: {}",
+                    self.names().title(&error.component),
+                    error.error
+                );
+                add("error", text);
+            }
+        }
+        if let Some(parsed) = self.scenario.origin.script() {
+            for text in script_notes::warnings(parsed)
+                .into_iter()
+                .chain(script_notes::ignored_start(parsed))
+            {
+                add("script", text);
+            }
+        }
+        all
     }
 
     /// Returns a warning if measurements that must agree with each other do not; otherwise an empty

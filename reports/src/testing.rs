@@ -22,7 +22,7 @@
 //! [rows](TestRun::rows), or keep its two snapshots with `insta::assert_snapshot!`:
 //! [`TestRun::rows_snapshot`] and [`TestRun::history_snapshot`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,6 +30,8 @@ use std::sync::Arc;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_harness::case_file::RUNS_FOLDER;
+use stormglass_harness::command::job_reference::JobReference;
+use stormglass_harness::report::obligation::{Obligations, Policy};
 use stormglass_multilang::Programs;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
@@ -46,9 +48,8 @@ use crate::kinds::classify::Kind;
 use crate::kinds::cluster::export::OutputArgs;
 use crate::page::Terminal;
 use crate::stderr::note;
-use crate::summary::{Report, snapshot};
-use crate::text::never_reached;
-use crate::{panics, shell};
+use crate::summary::{Report, obligations, snapshot};
+use crate::{cli, kinds, panics, shell};
 
 mod rows;
 #[cfg(test)]
@@ -72,6 +73,7 @@ pub struct Simulation {
     registry: Registry,
     bugs: Vec<String>,
     cases_dir: PathBuf,
+    policy: Policy,
 }
 
 /// The result of running one seed in a test.
@@ -82,8 +84,9 @@ pub struct TestRun {
     /// The report that `stormglass run` prints, without colours.
     pub page: String,
     history: String,
-    /// Warning messages, by kind of warning.
-    warnings: BTreeMap<String, String>,
+    /// The kind and the message of each warning.
+    warnings: Vec<(String, String)>,
+    obligations: Obligations,
 }
 
 impl Simulation {
@@ -114,6 +117,7 @@ impl Simulation {
             registry: Registry::default().with_programs(programs),
             bugs: Vec::new(),
             cases_dir: PathBuf::from(RUNS_FOLDER),
+            policy: Policy::default(),
         }
     }
 
@@ -128,6 +132,13 @@ impl Simulation {
     #[must_use]
     pub fn planted(mut self, bug: &str) -> Simulation {
         self.bugs.push(bug.to_string());
+        self
+    }
+
+    /// Accepts that no seed exercises an obligation, such as `fault:2` or `sometimes:NAME`.
+    #[must_use]
+    pub fn allow_untested(mut self, name: &str) -> Simulation {
+        self.policy.allow_untested.push(name.to_string());
         self
     }
 
@@ -159,24 +170,23 @@ impl Simulation {
     ///
     /// # Panics
     /// If a seed violates an invariant, with the report and the command that replays the case. Also
-    /// if all seeds are inconclusive, or none reaches a `sometimes`.
+    /// if all seeds are inconclusive, or none exercises a declared fault, expected result,
+    /// threshold or `sometimes`.
     #[track_caller]
     pub fn passes(&self, seeds: Range<u64>) {
         let is_replay = or_panic(self.replay_case()).is_some();
         let mut inconclusive_message = format!("there is no seed in {seeds:?}");
         let (mut any_passed, mut warned) = (false, BTreeSet::new());
-        let mut reached = BTreeMap::<String, u64>::new();
+        let mut exercised = Obligations::default();
         for seed in seeds.clone() {
-            let TestRun { outcome, page, warnings, .. } =
+            let TestRun { outcome, page, warnings, obligations, .. } =
                 self.run_with(seed, RowRecording::First, false);
             for (name, sentence) in warnings {
                 if warned.insert(name) {
                     note!("warning: seed {} of {}: {sentence}", outcome.seed, self.name);
                 }
             }
-            for (name, is_reached) in &outcome.sometimes {
-                *reached.entry(name.to_string()).or_default() += u64::from(*is_reached);
-            }
+            exercised.merge(obligations);
             match outcome.verdict {
                 Verdict::Failed | Verdict::Hazard => {
                     panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name)
@@ -192,11 +202,15 @@ impl Simulation {
             }
         }
         assert!(any_passed, "{inconclusive_message}");
-        if let Some(gap) = never_reached(&reached)
-            && !is_replay
-        {
-            panic!("{gap} in the seeds {seeds:?} of {}: add seeds, input or faults", self.name);
-        }
+        let runs = (!is_replay).then_some(seeds.end - seeds.start);
+        let gaps = exercised.untested(runs, &self.policy).gaps;
+        assert!(
+            gaps.is_empty(),
+            "the seeds {seeds:?} of {} are inconclusive\n{}\n\
+             if that is intended, pass the name to `allow_untested`",
+            self.name,
+            gaps.join("\n")
+        );
     }
 
     /// Loads the case that [`REPLAY`] names, if it belongs to this scenario.
@@ -204,7 +218,12 @@ impl Simulation {
         let Some(path) = std::env::var_os(REPLAY).map(PathBuf::from) else { return Ok(None) };
         let case = files::read_case(&path)?;
         let is_same_scenario = case.source == self.scenario.origin.source();
-        Ok(is_same_scenario.then_some((path, case)))
+        if !is_same_scenario {
+            return Ok(None);
+        }
+        let topology = self.scenario.topology(&self.registry)?;
+        let case = case.with_job(&self.scenario, &|name| topology.find(name).is_some())?;
+        Ok(Some((path, case)))
     }
 
     fn replay(&self, path: &Path, case: &Case) -> Result<TestRun, Diagnostic> {
@@ -225,9 +244,9 @@ impl Simulation {
         let mut result = CommandResult::new(page, outcome.verdict);
         outputs.finish(&report, files, &mut result);
         let page = result.text + &result.notes;
-        let warnings = report.names().warnings(&outcome);
+        let warnings = report.warnings();
         let history = snapshot::history(&report);
-        Ok(TestRun { outcome, page, history, warnings })
+        Ok(TestRun { outcome, page, history, warnings, obligations: Obligations::default() })
     }
 
     fn try_run(
@@ -250,15 +269,25 @@ impl Simulation {
         report.terminal = Terminal::NONE;
         let panic = panic.map_or(String::new(), |panic| format!("panic    {}\n", panic.location));
         let page = report.page().text(report.terminal) + &panic;
-        let warnings = report.names().warnings(&outcome);
+        let warnings = report.warnings();
         let history = snapshot::history(&report);
-        Ok(TestRun { outcome, page, history, warnings })
+        let obligations = obligations::of_run(&self.scenario, &setup, &outcome);
+        Ok(TestRun { outcome, page, history, warnings, obligations })
     }
 
     fn save_case(&self, scenario: &Scenario, outcome: &RunOutcome) -> Result<PathBuf, Diagnostic> {
         let path = files::case_path(outcome);
         let path = self.cases_dir.join(path.file_name().unwrap_or_default());
-        files::save_case(scenario, outcome, Kind::of_scenario(scenario).name(), Some(&path))?;
+        let mut case = Case::new(scenario, outcome)?;
+        files::copies::add_to(&mut case, scenario, &self.files, &self.registry);
+        let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
+        let arguments = run_arguments(&self.name, outcome.seed, settings, &[]);
+        let kinds = kinds::all(&self.registry, &Default::default());
+        let options = cli::parse(&kinds, ["stormglass".into()].into_iter().chain(arguments));
+        let job = JobReference::new(&options.unwrap_or_default(), &self.name, &scenario.name);
+        let written =
+            job.write_case(&path, &files::case_text(case, Kind::of_scenario(scenario).name()));
+        written.map_err(|error| Diagnostic::new(&error.path, error.message))?;
         Ok(path)
     }
 }

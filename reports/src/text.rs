@@ -30,10 +30,10 @@ pub use topic::describe_topic;
 pub fn describe_pinned(result: &RegressionResult, names: &Names<'_>) -> String {
     match result {
         RegressionResult::Passed => "passes".to_string(),
-        RegressionResult::Regressed { violation } => format!(
-            "violates `{}` without any planted bug: {}",
-            violation.invariant().name(),
-            names.finding(&violation.finding)
+        RegressionResult::Regressed { violations } => format!(
+            "violates `{}`: {}",
+            violations[0].invariant().name(),
+            names.finding(&violations[0].finding)
         ),
         RegressionResult::Missed => {
             "missed: its planted bug was reached, and no invariant was violated".to_string()
@@ -55,11 +55,4 @@ pub fn describe_pinned(result: &RegressionResult, names: &Names<'_>) -> String {
             format!("inconclusive: {}", names.inconclusive_reason(why))
         }
     }
-}
-
-/// Names the `sometimes` assertions that no run reached, if there are any.
-pub(crate) fn never_reached(runs: &std::collections::BTreeMap<String, u64>) -> Option<String> {
-    let names = Vec::from_iter(runs.keys().filter(|name| runs[*name] == 0).cloned());
-    let verb = if names.len() == 1 { "is" } else { "are" };
-    (!names.is_empty()).then(|| format!("`{}` {verb} not reached", names.join("`, `")))
 }

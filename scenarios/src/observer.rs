@@ -283,6 +283,15 @@ impl RunObserver {
         }
     }
 
+    /// Returns how often the event has occurred for which the fault at this plan index still waits.
+    pub(crate) fn occurrences(&self, fault: usize) -> Option<u64> {
+        match &self.triggers.iter().find(|waiting| waiting.fault == fault)?.trigger {
+            TriggerCondition::OfAll(_) => None,
+            TriggerCondition::OfKind(kind, _) => Some(self.counts[*kind as usize]),
+            TriggerCondition::Conditional(trigger) => Some(trigger.occurrences()),
+        }
+    }
+
     /// Returns a resolver of fault targets for the current state.
     pub(crate) fn targets(&self) -> TargetResolver<'_> {
         let RunObserver { layout, topology, protocols, .. } = self;

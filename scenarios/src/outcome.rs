@@ -466,6 +466,9 @@ pub struct FaultOutcome {
     /// Time of injection; `None` if its trigger never fired.
     #[serde(rename = "at_ns", serialize_with = "optional_instant")]
     pub at: Option<Instant>,
+    /// Number of events that its trigger counted, if they were too few to fire it.
+    #[serde(skip)]
+    pub occurrences: Option<u64>,
     /// Phase of each protocol just before the injection; `None` if its trigger never fired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub phases: Option<ProtocolPhases>,

@@ -162,7 +162,7 @@ impl Text for Seed {
 }
 
 /// A fraction in parts per million.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Share(pub u32);
 
 impl Share {

@@ -125,6 +125,10 @@ for (const [name, [words, code]] of Object.entries(FOLDERS)) test(name, async ()
   run(`${words} --out ${name}`, code);
   await inEachView(name, name + "/index.html", async page => {
     if (name !== "campaign") return assert.ok((await page.locator("figure svg").boundingBox()).width > 800, "the figure can be read");
+    const result = name => page.locator("#obligations-0 tr", { has: page.locator(`td:text-is("${name}")`) }).locator("td").nth(1).textContent();
+    assert.deepEqual([await result("fencing"), await result("faults"), await result("progress")], ["failed", "passed", "passed"]);
+    const shades = await page.locator("#heat-0 tbody td.n").evaluateAll(cells => cells.map(cell => [cell.textContent !== "", getComputedStyle(cell).backgroundColor !== "rgba(0, 0, 0, 0)"]));
+    assert.ok(shades.some(([hasFaults]) => hasFaults) && shades.every(([hasFaults, isShaded]) => hasFaults === isShaded), "a cell is shaded if it has faults");
     await page.click("#failures a");
     await page.waitForSelector("#violations");
   });

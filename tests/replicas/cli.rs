@@ -87,8 +87,10 @@ fn medium_a_failure_of_a_shard_is_in_junit_and_on_the_page() {
     run(folder, 1, "merge shard --out all --junit junit.xml");
     let (junit, name) =
         (read("junit.xml"), "invariant `linearizable` violated after injecting crash-machine");
-    assert!(junit.contains(&format!(r#"<testcase name="{name}" classname="replicas""#)), "{junit}");
-    assert!(read("all/index.html").contains(name));
+    assert!(junit.contains(r#"<testcase name="linearizable" classname="replicas""#), "{junit}");
+    assert!(
+        junit.contains(name) && read("all/index.html").contains("after injecting crash-machine")
+    );
     assert!(read("all/replicas-0-no-sync.min.html").contains("completes operation"));
     run(folder, 1, "replay all/replicas-0-no-sync.min.case.json");
 }
@@ -101,10 +103,11 @@ fn only_the_whole_campaign_must_reach_each_sometimes() {
     let campaign = "campaign --seeds 2 --fault none";
     run(folder, 0, &format!("{campaign} --shard 1/2 --out 1"));
     run(folder, 0, &format!("{campaign} --shard 2/2 --out 2"));
-    let merged = run(folder, 1, "merge 1 2 --out both --junit junit.xml");
-    assert!(merged.starts_with("failed: `repeated-write` is not reached in 2 runs"), "{merged}");
+    let merged = run(folder, 2, "merge 1 2 --out both --junit junit.xml");
+    let gap = "`sometimes:repeated-write` was tested in none of 2 runs";
+    assert!(merged.starts_with(&format!("inconclusive: replicas: {gap}")), "{merged}");
     let junit = std::fs::read_to_string(folder.path().join("junit.xml")).unwrap();
-    assert!(junit.contains("`repeated-write` is not reached"), "{junit}");
+    assert!(junit.contains(gap), "{junit}");
 }
 
 #[test]

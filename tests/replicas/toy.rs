@@ -51,7 +51,12 @@ impl JobKind for ToyKind {
         let crashes = serde_json::from_str(&saved.text)?;
         Ok(Box::new(ToyJob { crashes, words: saved.settings.clone() }))
     }
-    fn read_case(&self, file: &CaseFile, _: &Options) -> Result<Box<dyn Case>> {
+    fn read_case(
+        &self,
+        file: &CaseFile,
+        _: Option<&Options>,
+        _: &Options,
+    ) -> Result<Box<dyn Case>> {
         let (seed, crashes) = from_value(file.keys.get("plan").cloned().into())?;
         Ok(Box::new(Counter { seed, crashes }))
     }
@@ -70,7 +75,7 @@ impl Job for ToyJob {
     fn saved(&self) -> Result<SavedJob> {
         let (kind, name, source) = ("toy".into(), self.name().into(), self.name().into());
         let (settings, text) = (self.words.clone(), json!(self.crashes).to_string());
-        Ok(SavedJob { kind, name, source, settings, text })
+        Ok(SavedJob { kind, name, source, settings, text, files: Vec::new() })
     }
     fn case(&self, seed: u64) -> Result<Box<dyn Case>> {
         let crashes = self.crashes.clone().unwrap_or(vec![10, seed % RECORDS]);

@@ -2,17 +2,16 @@
 //! comparing a replay with the recorded result.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
-use stormglass_runner::case_header::{CaseHeader, NAME_AND_VERSION};
+use stormglass_runner::case_header::{COMMAND_KEYS, CaseHeader, NAME_AND_VERSION};
 use stormglass_runner::verdict::Verdict;
-use stormglass_sim::hash::{Mixer, checksum};
 
+use crate::campaign::fingerprint;
 use crate::output::{self, Unwritable};
 use crate::report::Page;
 
@@ -23,23 +22,13 @@ const SUFFIX: &str = ".case.json";
 
 /// The version, and a fingerprint of the running executable. Unlike a commit, the fingerprint
 /// covers a user's own code and uncommitted changes, and needs no build script.
-pub static BUILD: LazyLock<String> = LazyLock::new(|| match executable_fingerprint() {
-    Ok(fingerprint) => format!("{NAME_AND_VERSION}, build {fingerprint:016x}"),
-    Err(error) => {
-        format!("{NAME_AND_VERSION}, build unknown ({})", output::describe_io_error(&error))
-    }
-});
-
-fn executable_fingerprint() -> io::Result<u64> {
-    const BLOCK_BYTES: u64 = 1 << 16;
-    let file = File::open(std::env::current_exe()?)?;
-    let (mut mixer, mut block) = (Mixer::new(), Vec::new());
-    while (&file).take(BLOCK_BYTES).read_to_end(&mut block)? > 0 {
-        mixer.word(checksum(&block));
-        block.clear();
-    }
-    Ok(mixer.finish64())
-}
+pub static BUILD: LazyLock<String> =
+    LazyLock::new(|| match std::env::current_exe().and_then(|path| fingerprint::of_file(&path)) {
+        Ok(fingerprint) => format!("{NAME_AND_VERSION}, build {fingerprint:016x}"),
+        Err(error) => {
+            format!("{NAME_AND_VERSION}, build unknown ({})", output::describe_io_error(&error))
+        }
+    });
 
 /// Returns the name of a run's case: `SCENARIO-SEED.case.json`, with planted bugs after the seed.
 pub fn name<'a>(scenario: &str, seed: u64, bugs: impl IntoIterator<Item = &'a String>) -> String {
@@ -92,13 +81,11 @@ pub fn paths_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(paths)
 }
 
-/// Whether a path that may name either a job or a case file names a case file. A missing file is
-/// classified by its extension.
+/// Whether a path that may name either a job or a case file names a case file.
 pub fn is_case(path: &Path) -> bool {
-    let name = path.to_string_lossy();
     let has_header = || output::read(path).is_ok_and(|text| CaseHeader::from_json(&text).is_ok());
     // Only regular files are inspected, because a pipe can be read only once.
-    name.ends_with(SUFFIX) || if path.is_file() { has_header() } else { name.ends_with(".json") }
+    path.to_string_lossy().ends_with(".json") || path.is_file() && has_header()
 }
 
 /// A case file whose header has been read.
@@ -110,6 +97,10 @@ pub struct CaseFile {
     pub text: String,
     /// The job kind and the recorded result.
     pub header: CaseHeader,
+    /// The reference to the job's files, or null if the case has none.
+    pub job: Value,
+    /// Whether the case is kept as a regression test.
+    pub is_pinned: bool,
     /// The remaining keys: the input of the run, in a format that depends on the job kind.
     pub keys: Map<String, Value>,
 }
@@ -123,7 +114,18 @@ impl CaseFile {
         let (text, source) = (output::read(path)?, path.display().to_string());
         let problem = if text.trim_start().starts_with('{') {
             match CaseHeader::from_json(&text) {
-                Ok((header, keys)) => return Ok(CaseFile { source, text, header, keys }),
+                Ok((header, mut keys)) => {
+                    let [job, pinned] =
+                        COMMAND_KEYS.map(|key| keys.remove(key).unwrap_or_default());
+                    return Ok(CaseFile {
+                        source,
+                        text,
+                        header,
+                        job,
+                        is_pinned: pinned == true,
+                        keys,
+                    });
+                }
                 // Distinguish valid JSON with a bad header from a corrupt file.
                 Err(problem) => match serde_json::from_str::<Value>(&text) {
                     Ok(_) => problem,
@@ -137,19 +139,18 @@ impl CaseFile {
         };
         Err(format!("{source}: {problem}"))
     }
+}
 
-    /// Returns the text of the file with its `description` key set, and everything else unchanged.
-    pub fn with_description(&self, description: &str) -> String {
-        let description = Value::from(description).to_string();
-        let raw: BTreeMap<String, &RawValue> = serde_json::from_str(&self.text).unwrap_or_default();
-        let Some(old) = raw.get("description").map(|old| old.get()) else {
-            let body = self.text.trim_end().strip_suffix('}').unwrap_or_default().trim_end();
-            return format!("{body},\n  \"description\": {description}\n}}\n");
-        };
-        // `old` borrows from `self.text`, so the difference of their addresses is its offset.
-        let start = old.as_ptr().addr() - self.text.as_ptr().addr();
-        [&self.text[..start], &description, &self.text[start + old.len()..]].concat()
-    }
+/// Returns the `text` of a case file with one key set, and everything else unchanged.
+pub fn with_key(text: &str, key: &str, value: &Value) -> String {
+    let raw: BTreeMap<String, &RawValue> = serde_json::from_str(text).unwrap_or_default();
+    let Some(old) = raw.get(key).map(|old| old.get()) else {
+        let body = text.trim_end().strip_suffix('}').unwrap_or_default().trim_end();
+        return format!("{body},\n  \"{key}\": {value}\n}}\n");
+    };
+    // `old` borrows from `text`, so the difference of their addresses is its offset.
+    let start = old.as_ptr().addr() - text.as_ptr().addr();
+    [&text[..start], &value.to_string(), &text[start + old.len()..]].concat()
 }
 
 /// Writes a case file, creating its folder if necessary.
@@ -170,6 +171,10 @@ pub struct Reproduction<'a> {
     now: CaseHeader,
     /// Whether the recorded invariant is violated, even if the run is not the same.
     pub still_fails: bool,
+    /// Whether the case is a test of today's job, and not only of a recorded copy.
+    pub tests_job: bool,
+    /// The reason why the bug is not fixed, although the replay passes.
+    pub not_fixed: Option<(Verdict, String)>,
     /// Text about additional replay attempts, printed after the comparison; may be empty.
     pub remark: String,
 }
@@ -178,7 +183,14 @@ impl<'a> Reproduction<'a> {
     /// Compares the `recorded` result with that of the replay, `now`.
     pub fn new(recorded: &'a CaseHeader, now: CaseHeader) -> Self {
         let still_fails = now.invariant.is_some() && now.invariant == recorded.invariant;
-        Reproduction { recorded, now, still_fails, remark: String::new() }
+        Reproduction {
+            recorded,
+            now,
+            still_fails,
+            tests_job: false,
+            not_fixed: None,
+            remark: String::new(),
+        }
     }
 
     /// Whether the digest, the verdict and the violated invariant all match the recorded ones.
@@ -218,6 +230,19 @@ impl<'a> Reproduction<'a> {
 
     /// Returns the comparison as text. A mismatch also becomes a finding of `page`, the report.
     pub fn report_to(&self, page: &mut Page) -> String {
+        if let Some((verdict, reason)) = &self.not_fixed {
+            page.escalate(*verdict, "not fixed", reason.clone());
+            return self.remark.clone();
+        }
+        let has_passed = page.verdict == Verdict::Passed && self.now.invariant.is_none();
+        if let Some(invariant) =
+            self.recorded.invariant.as_ref().filter(|_| has_passed && self.tests_job)
+        {
+            return format!(
+                "fixed: today's job no longer violates `{invariant}` here\n{}",
+                self.remark
+            );
+        }
         if !self.is_exact() {
             let verdict = if self.still_fails { Verdict::Hazard } else { Verdict::Inconclusive };
             page.escalate(verdict, self.label(), "the result differs from the recorded one".into());

@@ -1,8 +1,8 @@
 //! The commands that work for every kind of job, implemented on the traits of [`crate::job`].
 //!
 //! [`options`] holds the parsed command line, which a [`project_file`] can extend. [`kinds`]
-//! determines the job kind of a path or a case file. `output` prints the report of a run, and
-//! `snapshot` compares the run with stored snapshots.
+//! determines the job kind of a path or a case file, whose [`job_reference`] leads to today's job.
+//! `output` prints the report of a run, and `snapshot` compares the run with stored snapshots.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -18,10 +18,11 @@ use crate::job::Result;
 use crate::{campaign, shell, stderr};
 
 mod explain;
+pub mod job_reference;
 pub mod kinds;
 pub mod options;
 mod output;
-mod pin;
+pub(crate) mod pin;
 pub mod project_file;
 pub mod replay;
 pub(crate) mod run;
@@ -45,17 +46,18 @@ pub enum JobCommand {
     /// A run passes if all invariants hold. It fails if an invariant is violated, a threshold is
     /// missed or a SQL hazard occurs; it is then shrunk, explained and saved as a case file. A run
     /// is inconclusive if no fault took effect, if the faults destroyed more than a cluster must
-    /// tolerate, or if the checkers could not decide.
+    /// tolerate, or if the checkers could not decide. So is the campaign, if no run exercised a
+    /// fault, an expected result or a threshold that the job declares.
     ///
     /// Ctrl-C stops the campaign and prints the results so far; a second Ctrl-C exits at once.
     Campaign(campaign::args::CampaignArgs),
     /// Show the causes of a failure, or follow a record or a key
     Explain(explain::ExplainArgs),
-    /// Run a saved case again, and check that the result is the same
+    /// Run a saved case again, on today's job
     ///
-    /// A case file records one run. `run` and `campaign` save one for each failure, and print its
-    /// path. The same build reproduces the run exactly. With another build, the case still fails if
-    /// the recorded invariant is violated.
+    /// A case file records the seed, faults and input of one run, and names the job's files. `run`
+    /// and `campaign` save one for each failure, and print its path. The same job and build
+    /// reproduce the run exactly. Once the job is fixed, the case passes.
     Replay(replay::ReplayArgs),
     /// Reduce a case to the smallest run with the same failure
     Shrink(shrink::ShrinkArgs),
@@ -92,7 +94,7 @@ pub fn main(kinds: &Kinds, help: Option<&CliHelp>, adjust: fn(Command) -> Comman
     if let Some(help) = help {
         root = help.apply(root, &shell::invocation());
     }
-    let error = match parse_and_execute(&root, kinds, Vec::from_iter(std::env::args_os())) {
+    let error = match parse_and_execute(root, kinds, Vec::from_iter(std::env::args_os())) {
         Ok(result) => return result.print().code().into(),
         Err(error) => error,
     };
@@ -109,12 +111,12 @@ pub fn main(kinds: &Kinds, help: Option<&CliHelp>, adjust: fn(Command) -> Comman
     status.code().into()
 }
 
-fn parse_and_execute(root: &Command, kinds: &Kinds, words: Vec<OsString>) -> Result<CommandResult> {
+fn parse_and_execute(root: Command, kinds: &Kinds, words: Vec<OsString>) -> Result<CommandResult> {
     let name = words.get(1).and_then(|word| word.to_str());
     if let Some(name) = name.filter(|name| CLUSTER_COMMANDS.contains(name)) {
         return Err(kinds::needs_cluster(name, kinds.0[0].noun()));
     }
-    let options = project_file::expand(Options::parse(root, words)?, root, &[], &[])?;
+    let options = project_file::expand(Options::parse(&root.into(), words)?, &[], &[])?;
     options.parsed::<GlobalOptions>()?.apply();
     JobCommand::from_arg_matches(&options.all_matches)?.execute(kinds, &options)
 }

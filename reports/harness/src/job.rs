@@ -20,8 +20,8 @@ use stormglass_runner::verdict::Verdict;
 
 use crate::campaign::job_count;
 use crate::campaign::manifest::SavedJob;
-use crate::campaign::row::{FirstViolation, RunRow};
-use crate::campaign::tally::{Coverage, NoCoverage};
+use crate::campaign::row::{InconclusiveSummary, RunFailure, RunRow};
+use crate::campaign::tally::Coverage;
 use crate::case_file::CaseFile;
 use crate::command::options::{Options, OutputOptions};
 use crate::exit::{CommandError, CommandResult};
@@ -61,15 +61,22 @@ pub trait JobKind {
     /// If the saved job is invalid or unknown to this binary.
     fn restore(&self, saved: &SavedJob, bugs: &[String], options: &Options)
     -> Result<Box<dyn Job>>;
-    /// Reads a case file. The case may start a program only after [`Options::ask_consent`].
+    /// Reads a case file. `job` has the options that open today's job, to which the case applies.
+    /// Without it, the case runs as it was recorded. It may start a program only after
+    /// [`Options::ask_consent`].
     ///
     /// # Errors
-    /// If the case is invalid, or the user does not consent.
-    fn read_case(&self, file: &CaseFile, options: &Options) -> Result<Box<dyn Case>>;
+    /// If the case or the job is invalid, or the user does not consent.
+    fn read_case(
+        &self,
+        file: &CaseFile,
+        job: Option<&Options>,
+        options: &Options,
+    ) -> Result<Box<dyn Case>>;
 }
 
 /// A job with its settings, its explicit faults and its planted bugs.
-pub trait Job: Sync {
+pub trait Job: Send + Sync {
     /// Returns the name used in reports and in the names of case files.
     fn name(&self) -> &str;
     /// Returns the manifest entry that identifies this job and allows reopening it.
@@ -105,30 +112,16 @@ pub trait Job: Sync {
     fn prepare(&self, _first_seed: u64) -> Result<Option<Box<dyn Run>>> {
         Ok(None)
     }
-    /// Returns an empty coverage aggregator for a campaign.
+    /// Returns the presenter of the counters that a campaign sums.
     fn coverage(&self) -> Box<dyn Coverage> {
-        Box::new(NoCoverage)
+        Box::default()
     }
-    /// Runs one seed of a campaign, and reduces the result to a row.
+    /// Runs one seed of a campaign. The run need only provide its row and its case file.
     ///
     /// # Errors
     /// If the seed cannot be run.
-    fn row(&self, seed: u64) -> Result<RunRow> {
-        let run = self.case(seed)?.run()?;
-        let (header, page) = (run.header(), run.contents(Terminal::NONE));
-        let violation = header.invariant.map(|invariant| FirstViolation {
-            signature: Signature { invariant, ..Signature::default() },
-            sentence: page.sentence,
-        });
-        let (scenario, verdict) = (self.name().into(), page.verdict);
-        Ok(RunRow {
-            scenario,
-            seed,
-            verdict,
-            violation,
-            digest: header.digest,
-            ..RunRow::default()
-        })
+    fn campaign_run(&self, seed: u64) -> Result<Box<dyn Run>> {
+        self.rerun(seed)
     }
     /// Repeats a seed that has failed.
     ///
@@ -162,6 +155,10 @@ pub trait Case {
     /// If the run cannot be executed. A violated invariant is not an error.
     fn run(&self) -> Result<Box<dyn Run>>;
 
+    /// Whether the case file contains the job, so that it runs without the job's files.
+    fn has_copy(&self) -> bool {
+        false
+    }
     /// Returns the planned faults, each in the form of `--fault`.
     ///
     /// # Errors
@@ -220,9 +217,7 @@ pub trait Case {
     /// # Errors
     /// As [`Case::run`].
     fn check_pinned(&self, recorded: &CaseHeader) -> Result<PinnedResult> {
-        let page = self.replay(recorded)?.run.contents(Terminal::NONE.short());
-        let reason = format!("{}: {}", page.label, page.sentence);
-        Ok(PinnedResult { verdict: page.verdict, reason, ..PinnedResult::default() })
+        Ok(PinnedResult::of(&*self.replay(recorded)?.run))
     }
 }
 
@@ -272,8 +267,25 @@ pub struct PinnedResult {
     pub bugs: Vec<String>,
     /// A description of these bugs.
     pub description: Option<String>,
-    /// The files that the test reads besides the case.
-    pub files: BTreeSet<String>,
+    /// The [`Signature::id`] of each failure that the case has today.
+    pub signatures: Vec<String>,
+    /// The seed of the case, if it is a run of a job.
+    pub seed: Option<u64>,
+}
+
+impl PinnedResult {
+    /// Returns the result of a test that consists of one run.
+    pub fn of(run: &dyn Run) -> PinnedResult {
+        let Page { verdict, label, sentence, .. } = run.contents(Terminal::NONE.short());
+        let failures = run.row("").failures;
+        PinnedResult {
+            verdict,
+            reason: format!("{label}: {sentence}"),
+            signatures: failures.iter().map(|failure| failure.signature.id()).collect(),
+            seed: run.seed(),
+            ..PinnedResult::default()
+        }
+    }
 }
 
 /// The cost and the result of shrinking.
@@ -320,6 +332,24 @@ pub trait Run {
     /// If the failure cannot be reproduced.
     fn shrink(&self, budget: ShrinkBudget, on_progress: OnProgress<'_>) -> Result<Box<dyn Run>>;
 
+    /// Reduces the run to what a campaign of the job `name` sums.
+    fn row(&self, name: &str) -> RunRow {
+        let (header, Page { verdict, sentence, .. }) =
+            (self.header(), self.contents(Terminal::NONE));
+        let mut row = RunRow { scenario: name.into(), verdict, ..RunRow::default() };
+        (row.seed, row.digest) = (self.seed().unwrap_or(0), header.digest);
+        if let Some(invariant) = header.invariant {
+            let signature =
+                Signature { invariant, component: header.component.unwrap_or_default() };
+            row.failures.push(RunFailure { signature, sentence });
+        } else if verdict == Verdict::Inconclusive {
+            row.inconclusive = Some(InconclusiveSummary::new("", "", sentence));
+        }
+        row
+    }
+    /// Makes one of the failures in the run's row the subject of its report, its case and
+    /// shrinking.
+    fn lead_with(&mut self, _signature: &Signature) {}
     /// Returns `None` unless this run is the result of shrinking.
     fn shrink_summary(&self) -> Option<ShrinkSummary> {
         None

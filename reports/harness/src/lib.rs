@@ -8,7 +8,8 @@
 //! binary:
 //!
 //! - Commands: `command` has those that work for every kind of `job`. A [`campaign`] runs many
-//!   seeds, and a [`case_file`] saves a failure.
+//!   seeds, a [`case_file`] saves a failure, and each [`report::obligation`] says what a pass must
+//!   have tested.
 //! - The [`report`] of any command, with a renderer for each format.
 //! - Files: atomic [`output`], `html` reports, and `export` formats.
 //! - Command line: argument `values`, terminal [`text`], [`shell`] commands, [`stderr`], `help`,

@@ -19,7 +19,6 @@ use stormglass_runner::signature::Signature;
 use stormglass_runner::system::System;
 use stormglass_runner::verdict::Verdict;
 use stormglass_sim::settings::suggest;
-use stormglass_sim::units::Share;
 
 use self::case::SavedCase;
 use self::coverage::CheckCoverage;
@@ -30,6 +29,7 @@ use crate::campaign::summary::CampaignSummary;
 use crate::campaign::tally::{AfterRun, Tally};
 use crate::case_file::{self, CaseFile, RUNS_FOLDER};
 use crate::exit::{CommandError, ExitStatus};
+use crate::report::obligation::Policy;
 use crate::report::{Page, PagePart, Urgency};
 use crate::text::page::Terminal;
 use crate::text::words::plural;
@@ -57,6 +57,7 @@ pub struct Harness {
     runner: Runner,
     /// The settings, planted bugs and faults that are fixed for all seeds.
     base: ProtocolCase,
+    policy: Policy,
     terminal: Terminal,
 }
 
@@ -96,6 +97,7 @@ impl Harness {
             name: name.to_string(),
             runner: Runner::new(describe),
             base: ProtocolCase::default(),
+            policy: Policy::default(),
             terminal: Terminal::NONE,
         }
     }
@@ -111,6 +113,13 @@ impl Harness {
     #[must_use]
     pub fn bug(mut self, name: &str) -> Harness {
         self.base.bugs.insert(name.to_string());
+        self
+    }
+
+    /// Accepts that no run exercises an obligation, such as `sometimes:NAME`.
+    #[must_use]
+    pub fn allow_untested(mut self, name: &str) -> Harness {
+        self.policy.allow_untested.push(name.to_string());
         self
     }
 
@@ -221,17 +230,19 @@ impl Harness {
         is_last: &dyn Fn(&RunRow) -> bool,
     ) -> Result<Tally, CommandError> {
         self.check_first(&seeds)?;
-        let mut tally =
-            Tally::new(&self.name, format!("{seeds:?}"), Box::<CheckCoverage>::default());
-        let mut on_row =
-            |row: &RunRow| if is_last(row) { AfterRun::Stop } else { AfterRun::Continue };
-        tally.run(&|seed| self.row(seed), job_count(None), seeds, &|_| true, &mut on_row)?;
+        let mut tally = Tally::new(&self.name, format!("{seeds:?}"), Box::new(CheckCoverage));
+        let mut on_row = |_: &mut Tally, row: &RunRow| match is_last(row) {
+            true => AfterRun::Stop,
+            false => AfterRun::Continue,
+        };
+        let row = |seed| Ok(Some(coverage::run_row(self.report(&self.run_seed(seed)?))));
+        tally.run(&row, job_count(None), seeds, &|_| true, &mut on_row)?;
         Ok(tally)
     }
 
     fn page(&self, tally: &Tally) -> Page {
-        let summary =
-            CampaignSummary { tallies: vec![tally], stop_reason: None, max_inconclusive: Share(0) };
+        let (tallies, policy) = (vec![tally], self.policy.clone());
+        let summary = CampaignSummary { tallies, policy, ..CampaignSummary::default() };
         let mut page = summary.page();
         summary.add_coverage(&mut page, self.terminal);
         page
@@ -246,10 +257,6 @@ impl Harness {
     fn run_seed(&self, seed: u64) -> Result<ProtocolOutcome, CommandError> {
         let outcome = self.runner.run(&self.case(seed));
         Ok(outcome.map_err(|error| format!("seed {seed}: {error}"))?)
-    }
-
-    fn row(&self, seed: u64) -> Result<RunRow, CommandError> {
-        Ok(coverage::run_row(self.report(&self.run_seed(seed)?)))
     }
 
     fn case(&self, seed: u64) -> ProtocolCase {

@@ -11,6 +11,7 @@ use crate::text::page::{Style, Table, Terminal, labelled, printable};
 pub mod ci;
 #[cfg(feature = "cli")]
 pub mod json;
+pub mod obligation;
 #[cfg(test)]
 mod tests;
 
@@ -156,6 +157,13 @@ impl PagePart {
         texts.into_iter().for_each(|text| self.line(label, text));
     }
 
+    fn labelled(&self) -> impl Iterator<Item = (&'static str, String)> {
+        self.blocks.iter().filter_map(|block| match block {
+            Block::Line { label, text } => Some((*label, text.clone())),
+            _ => None,
+        })
+    }
+
     /// Adds a paragraph, which is wrapped on output.
     pub fn paragraph(&mut self, text: &str) {
         self.blocks.push(Block::Paragraph(printable(text)));
@@ -273,12 +281,16 @@ impl Page {
     /// Returns the texts of the warnings, each prefixed with its label unless that is `warning`.
     pub fn warnings(&self) -> Vec<String> {
         let parts = self.parts.iter().filter(|part| part.urgency == Urgency::Warning);
-        let texts = parts.flat_map(|part| &part.blocks).filter_map(|block| match block {
-            Block::Line { label: "warning", text } => Some(text.clone()),
-            Block::Line { label, text } => Some(format!("{label}: {text}")),
-            _ => None,
+        let texts = parts.flat_map(PagePart::labelled).map(|(label, text)| match label {
+            "warning" => text,
+            label => format!("{label}: {text}"),
         });
         texts.collect()
+    }
+
+    /// Returns all labelled lines below the verdict.
+    pub fn lines(&self) -> Vec<(&'static str, String)> {
+        [&self.lead].into_iter().chain(&self.parts).flat_map(PagePart::labelled).collect()
     }
 
     /// Renders the report for a terminal.

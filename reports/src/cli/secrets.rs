@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use clap::{Command, FromArgMatches};
+use clap::FromArgMatches;
 use stormglass_format::scenario::{Override, SourceText, folder_of};
 use stormglass_format::secrets::{Secrets, hide_arguments, hide_value};
 use stormglass_harness::command::options::Options;
@@ -25,12 +25,28 @@ fn passwords(job: &str, args: &ProjectArgs) -> Vec<String> {
 }
 
 /// Replaces secrets by substitutes: in `--var` for the command, and in the words that it prints.
-pub(super) fn hide(mut options: Options, root: &Command) -> Result<Options, CommandError> {
-    if let Some(hidden) = hide_variables(&options) {
-        let Options { file, file_paths, .. } = options;
-        options = Options { file, file_paths, ..Options::parse(root, hidden)? };
+pub(super) fn hide(mut options: Options) -> Result<Options, CommandError> {
+    let variables = hidden_variables(&options);
+    let hide = |word: &str, prefix: &str| {
+        let value = word.strip_prefix(prefix)?;
+        variables
+            .iter()
+            .find(|(written, _)| written == value)
+            .map(|(_, hidden)| format!("{prefix}{hidden}"))
+    };
+    if !variables.is_empty() {
+        let Options { file, file_paths, mut typed, root, mut words, .. } = options;
+        for word in &mut words {
+            // The variable is written as either `--var NAME=VALUE` or `--var=NAME=VALUE`.
+            let text = word.to_string_lossy().into_owned();
+            *word = hide(&text, "").or(hide(&text, "--var=")).map_or(word.clone(), OsString::from);
+        }
+        for value in typed.iter_mut().flat_map(|given| &mut given.values) {
+            *value = hide(value, "").unwrap_or(value.clone());
+        }
+        options = Options { file, file_paths, typed, ..Options::parse(&root, words)? };
     }
-    for given in &mut options.given {
+    for given in options.given.iter_mut().chain(&mut options.typed) {
         // The words after `--` are the arguments of a jar's main method.
         if given.definition.is_last_set() {
             let words = Vec::from_iter(given.values.iter().map(String::as_str));
@@ -43,35 +59,29 @@ pub(super) fn hide(mut options: Options, root: &Command) -> Result<Options, Comm
     Ok(options)
 }
 
-/// Returns the arguments with substitutes, or `None` if they have no `--var`.
-fn hide_variables(options: &Options) -> Option<Vec<OsString>> {
+/// Returns each `NAME=VALUE` of `--var` as it is written, and with a substitute for a secret value.
+fn hidden_variables(options: &Options) -> Vec<(String, String)> {
     let matches = options.matches();
     let values = |id: &str| {
         let raw = matches.try_get_raw(id).ok().flatten().into_iter().flatten();
         Vec::from_iter(raw.map(|value| value.to_string_lossy().into_owned()))
     };
     if values("vars").is_empty() {
-        return None;
+        return Vec::new();
     }
-    let mut args = ProjectArgs::from_arg_matches(matches).ok()?;
+    let mut args = ProjectArgs::from_arg_matches(matches).unwrap_or_default();
     let mut jobs = JOB_IDS.map(values).concat();
     // The second file of a review is the new version, and no part of the old one.
     let further = if options.command == "review" { &mut jobs } else { &mut args.scripts };
     further.extend(values("more"));
     let passwords = Vec::from_iter(jobs.iter().flat_map(|job| passwords(job, &args)));
-    let mut arguments = options.words.clone();
+    let mut variables = Vec::new();
     for (name, value) in &args.vars {
         let hidden = match passwords.contains(name) {
             true => Secrets::default().hide(name, value),
             false => hide_value(name, value, &mut Secrets::default()),
         };
-        // The variable is written as either `--var NAME=VALUE` or `--var=NAME=VALUE`.
-        for prefix in ["", "--var="] {
-            let written = format!("{prefix}{name}={value}");
-            for argument in arguments.iter_mut().filter(|argument| **argument == *written) {
-                *argument = format!("{prefix}{name}={hidden}").into();
-            }
-        }
+        variables.push((format!("{name}={value}"), format!("{name}={hidden}")));
     }
-    Some(arguments)
+    variables
 }

@@ -110,7 +110,7 @@ fn recipes_use_options_that_exist() {
 fn the_arguments_of_a_jar_stay_last_in_a_repeated_command() {
     let words = "stormglass --flink home campaign job.jar --class Main -- --seeds 3".split(' ');
     let kinds = crate::kinds::all(&Default::default(), &Default::default());
-    let options = super::parse(&kinds, words.map(Into::into).collect()).unwrap();
+    let options = super::parse(&kinds, words).unwrap();
     let command = super::rerun::command(&options).unwrap();
     assert!(command.contains(" --flink home ") && command.ends_with(" -- --seeds 3"), "{command}");
 }

@@ -320,7 +320,7 @@ impl Project {
             by_reason.iter().map(|(why, files)| format!("left out ({why}): {}", list(files))),
         );
         let lines = lines.iter().chain(notes).map(|text| terminal.line("note", &printable(text)));
-        crate::stderr::write(format_args!("{}{}", String::from_iter(lines), self.unused_keys));
+        crate::stderr::write_once(String::from_iter(lines) + &self.unused_keys);
     }
 
     /// Returns the path by which the scenario finds a file of the project.

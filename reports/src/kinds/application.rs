@@ -2,8 +2,8 @@
 //! jar or a shell command), or a Storm topology.
 //!
 //! `options` turns arguments into a `job`, and `case` runs and saves one seed. `report` renders the
-//! result, `history` the events, and `sentences` the findings. `storm` has the parts that are
-//! specific to Storm.
+//! result, `history` the events, and `sentences` the findings; `row` reduces it for a campaign.
+//! `storm` has the parts that are specific to Storm.
 
 use std::rc::Rc;
 
@@ -30,6 +30,8 @@ mod job;
 mod options;
 #[cfg(feature = "kafka")]
 mod report;
+#[cfg(feature = "kafka")]
+mod row;
 #[cfg(feature = "kafka")]
 mod sentences;
 #[cfg(feature = "kafka")]
@@ -62,7 +64,7 @@ impl JobKind for ApplicationKind {
         let mut accepted = match command {
             "run" => definitions::<RunOptions>(),
             "explain" => definitions::<ExplainArgs>(),
-            "campaign" => Vec::new(),
+            "campaign" | "shrink" => Vec::new(),
             // These commands refuse an application by its kind, not by its options.
             _ if CLUSTER_COMMANDS.contains(&command) => {
                 return definitions::<ApplicationArgs>()
@@ -98,8 +100,13 @@ impl JobKind for ApplicationKind {
         job::restore(self.kind, saved, options)
     }
 
-    fn read_case(&self, file: &CaseFile, options: &Options) -> Result<Box<dyn Case>> {
-        job::read_case(self.kind, file, options)
+    fn read_case(
+        &self,
+        file: &CaseFile,
+        job: Option<&Options>,
+        options: &Options,
+    ) -> Result<Box<dyn Case>> {
+        job::read_case(self.kind, (file, job), options)
     }
 }
 

@@ -105,6 +105,104 @@ impl ClusterKind {
         Context { kind: self.kind, registry, options: options.clone() }
     }
 
+    /// Opens the jobs that the path `name` contains.
+    fn open_jobs(&self, name: &str, mut context: Context) -> Result<Vec<ClusterJob>> {
+        let options = &context.options.clone();
+        let (_, path) = self.classifier.classify(name, options);
+        let mut given = options.values("settings");
+        ScriptArgs::of(options).resolve(
+            std::slice::from_ref(&path),
+            &mut given,
+            &mut context.registry,
+            options,
+        )?;
+        let (registry, command) = (&context.registry, options.command.as_str());
+        let mut settings = match command {
+            "campaign" => variations(self.kind, options.is_given("flink")),
+            _ => Vec::new(),
+        };
+        settings.extend(given.iter().cloned().chain(fault_settings(options)?));
+        let (mut scenario, mut files) = path.load(&settings, registry)?;
+        let has_faults = options.faults()?.is_some_and(|faults| !faults.is_empty());
+        if has_faults && !has_plan(&scenario, &files, registry) {
+            // `--fault` may name any time of the input, even one outside the job's own fault phase.
+            settings.insert(0, Override::new("phases.faults", "0%..100%"));
+            (scenario, files) = path.load(&settings, registry)?;
+        }
+        let runs_each_job = ["run", "campaign"].contains(&command) && !options.is_given("dry_run");
+        if runs_each_job {
+            files::note_missing_secrets(&scenario, registry);
+            verify_facts(&scenario, &files, registry)?;
+        }
+        if command == "campaign" {
+            scenario.topology(registry)?;
+        }
+        let tasks = options.values("rescale");
+        if !tasks.is_empty() {
+            let seed = options.value("seed").unwrap_or_default();
+            settings.extend(rescale::settings(scenario, &files, &tasks, seed, registry)?);
+            (scenario, files) = path.load(&settings, registry)?;
+        }
+        // A script whose jobs have different settings is split into one scenario per job.
+        let scenarios = if runs_each_job { scenario.split_jobs()? } else { vec![scenario] };
+        let has_several = scenarios.len() > 1;
+        if has_several && command == "run" && SINGLE_OUTPUTS.iter().any(|id| options.is_given(id)) {
+            let numbers = scenarios.iter().map(|job| job.topology.job.unwrap_or(0).to_string());
+            let numbers = Vec::from_iter(numbers).join(", ");
+            let problem = Diagnostic::new(
+                name,
+                "its jobs have different settings, so each needs its own run",
+            );
+            return Err(problem
+                .help(format!("choose one with --set topology.job=N, from {numbers}"))
+                .into());
+        }
+        let (context, mut jobs) = (Arc::new(context), Vec::new());
+        for scenario in scenarios {
+            let mut settings = given.clone();
+            if has_several {
+                settings.push(Scenario::job_setting(scenario.topology.job.unwrap_or(0).into()));
+            }
+            let mut job = ClusterJob::new(&context, scenario, files.clone())?;
+            if command != "campaign" {
+                job.repeat_as_given(&path, &settings);
+            }
+            jobs.push(job);
+        }
+        Ok(jobs)
+    }
+
+    /// Returns the job that a case refers to. `job` has the options that open it, and `options` are
+    /// those of the command.
+    pub(super) fn job_of_case(
+        &self,
+        file: &CaseFile,
+        job: &Options,
+        options: &Options,
+    ) -> Result<(Arc<Scenario>, Files, Registry)> {
+        let mut context = self.context(job);
+        if self.kind == Kind::FlinkJar {
+            context.registry = configured(&context.registry, options);
+        }
+        let mut jobs = self.open_jobs(&job.job_name(), context)?;
+        // The number in a job's name changes when the script gets another job, but its sinks stay.
+        let place = file.header.component.as_deref().and_then(|place| place.split(' ').next());
+        let has_sink = |job: &ClusterJob| {
+            let topology = job.scenario.topology(&job.context.registry);
+            topology.is_ok_and(|topology| topology.sinks().any(|sink| place == Some(&*sink.name)))
+        };
+        let named = jobs.iter().position(|job| file.job["name"] == job.name());
+        let index = jobs.iter().position(has_sink).or(named);
+        match index.or((jobs.len() == 1).then_some(0)).map(|index| jobs.swap_remove(index)) {
+            Some(job) => Ok((job.scenario, job.files, job.context.registry.clone())),
+            None => Err(format!(
+                "{}: the script no longer has the job {}",
+                file.source, file.job["name"]
+            )
+            .into()),
+        }
+    }
+
     /// Opens the shipped scenarios that a campaign runs by default.
     fn open_catalog(&self, options: &Options) -> Result<Vec<Box<dyn Job>>> {
         let context = Arc::new(self.context(options));
@@ -164,7 +262,7 @@ impl JobKind for ClusterKind {
         let job = definitions::<JobOptions>;
         match command {
             "run" => [definitions::<RunOptions>(), job(), definitions::<OutputArgs>()].concat(),
-            "campaign" => job(),
+            "campaign" | "shrink" => job(),
             "explain" => [definitions::<ExplainArgs>(), job()].concat(),
             "replay" => definitions::<OutputArgs>(),
             _ => Vec::new(),
@@ -181,69 +279,8 @@ impl JobKind for ClusterKind {
         if name.is_empty() {
             return self.open_catalog(options);
         }
-        let (_, path) = self.classifier.classify(name, options);
-        let mut context = self.context(options);
-        let mut given = options.values("settings");
-        ScriptArgs::of(options).resolve(
-            std::slice::from_ref(&path),
-            &mut given,
-            &mut context.registry,
-            options,
-        )?;
-        let (registry, command) = (&context.registry, options.command.as_str());
-        let mut settings = match command {
-            "campaign" => variations(self.kind, options.is_given("flink")),
-            _ => Vec::new(),
-        };
-        settings.extend(given.iter().cloned().chain(fault_settings(options)?));
-        let (mut scenario, mut files) = path.load(&settings, registry)?;
-        let has_faults = options.faults()?.is_some_and(|faults| !faults.is_empty());
-        if has_faults && !has_plan(&scenario, &files, registry) {
-            // `--fault` may name any time of the input, even one outside the job's own fault phase.
-            settings.insert(0, Override::new("phases.faults", "0%..100%"));
-            (scenario, files) = path.load(&settings, registry)?;
-        }
-        let runs_each_job = ["run", "campaign"].contains(&command) && !options.is_given("dry_run");
-        if runs_each_job {
-            files::note_missing_secrets(&scenario, registry);
-            verify_facts(&scenario, &files, registry)?;
-        }
-        if command == "campaign" {
-            scenario.topology(registry)?;
-        }
-        let tasks = options.values("rescale");
-        if !tasks.is_empty() {
-            let seed = options.value("seed").unwrap_or_default();
-            settings.extend(rescale::settings(scenario, &files, &tasks, seed, registry)?);
-            (scenario, files) = path.load(&settings, registry)?;
-        }
-        // A script whose jobs have different settings is split into one scenario per job.
-        let scenarios = if runs_each_job { scenario.split_jobs()? } else { vec![scenario] };
-        let has_several = scenarios.len() > 1;
-        if has_several && command == "run" && SINGLE_OUTPUTS.iter().any(|id| options.is_given(id)) {
-            let numbers = scenarios.iter().map(|job| job.topology.job.unwrap_or(0).to_string());
-            let numbers = Vec::from_iter(numbers).join(", ");
-            let problem = Diagnostic::new(
-                name,
-                "its jobs have different settings, so each needs its own run",
-            );
-            return Err(problem
-                .help(format!("choose one with --set topology.job=N, from {numbers}"))
-                .into());
-        }
-        let (context, mut jobs) = (Arc::new(context), Vec::<Box<dyn Job>>::new());
-        for scenario in scenarios {
-            let mut settings = given.clone();
-            if has_several {
-                settings.push(Scenario::job_setting(scenario.topology.job.unwrap_or(0).into()));
-            }
-            let mut job = ClusterJob::new(&context, scenario, files.clone())?;
-            if command != "campaign" {
-                job.repeat_as_given(&path, &settings);
-            }
-            jobs.push(Box::new(job));
-        }
-        Ok(jobs)
+        let jobs = self.open_jobs(name, self.context(options))?;
+        Ok(jobs.into_iter().map(|job| Box::new(job) as _).collect())
     }
 
     fn restore(
@@ -258,10 +295,20 @@ impl JobKind for ClusterKind {
         Ok(Box::new(ClusterJob { bugs: crate::command::bugs(bugs)?, ..job }))
     }
 
-    fn read_case(&self, file: &CaseFile, options: &Options) -> Result<Box<dyn Case>> {
+    fn read_case(
+        &self,
+        file: &CaseFile,
+        job: Option<&Options>,
+        options: &Options,
+    ) -> Result<Box<dyn Case>> {
         let case = RecordedCase::from_json(&file.text, &file.source)?;
-        let (context, source) = (Arc::new(self.context(options)), file.source.clone());
-        Ok(Box::new(SavedCase { context, case, source }))
+        let Some(job) = job else {
+            return Ok(Box::new(SavedCase::recorded(self.context(options), case, &file.source)));
+        };
+        let (scenario, files, registry) = self.job_of_case(file, job, options)?;
+        let context = Context { registry, ..self.context(options) };
+        let recorded = SavedCase::recorded(context, case, &file.source);
+        Ok(Box::new(recorded.with_job(&scenario, &files)?))
     }
 }
 

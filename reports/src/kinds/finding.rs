@@ -10,9 +10,10 @@ use stormglass_runner::case_header::CaseHeader;
 use stormglass_runner::shrink::ShrinkBudget;
 use stormglass_topologies::Registry;
 
+use super::cluster::ClusterKind;
 use crate::cli::script::configured;
 use crate::command::flink::check::saved::SavedHazard;
-use crate::command::flink::saved_job::{Detail, FINDING, Rerun};
+use crate::command::flink::saved_job::{Detail, FINDING, Rerun, SavedJob as FindingJob};
 use crate::command::flink::upgrade::saved::SavedUpgrade;
 use crate::command::result::CommandResult;
 use crate::page::Terminal;
@@ -23,7 +24,11 @@ const NO_CLUSTER: &str = "this case runs without a cluster\n\
 
 /// The job kind of these case files. A finding is a hazard from `check` or an upgrade result from
 /// `review`. This kind only reads cases: it recognises no job on the command line.
-pub(super) struct FindingKind(pub(super) Registry);
+pub(super) struct FindingKind {
+    pub(super) registry: Registry,
+    /// The kind that opens today's script.
+    pub(super) scripts: ClusterKind,
+}
 
 #[derive(serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -53,17 +58,32 @@ impl JobKind for FindingKind {
         Err(NO_CLUSTER.into())
     }
 
-    fn read_case(&self, file: &CaseFile, options: &Options) -> Result<Box<dyn Case>> {
+    fn read_case(
+        &self,
+        file: &CaseFile,
+        job: Option<&Options>,
+        options: &Options,
+    ) -> Result<Box<dyn Case>> {
         let source = &file.source;
         if ["timeline", "rows", "snapshot"].iter().any(|id| options.is_given(id)) {
             return Err(format!("{source}: {NO_CLUSTER}").into());
         }
         let saved = file.keys.get(FINDING).cloned().unwrap_or_default();
-        let saved = serde_json::from_value(saved).map_err(|error| {
+        let mut saved = serde_json::from_value(saved).map_err(|error| {
             Diagnostic::new(source, format!("`finding` is invalid: {error}"))
                 .help("write the case again with `check` or `review`")
         })?;
-        let registry = configured(&self.0, options);
+        let mut registry = configured(&self.registry, options);
+        if let Some(job) = job {
+            // `run` would split a script into its jobs, and `shrink` does not.
+            let job = Options { command: "shrink".into(), ..job.clone() };
+            let (today, _, own_registry) = self.scripts.job_of_case(file, &job, options)?;
+            registry = own_registry;
+            match &mut saved {
+                SavedFinding::Check(hazard) => hazard.job = FindingJob::new(&today),
+                SavedFinding::Upgrade(upgrade) => upgrade.new = FindingJob::new(&today),
+            }
+        }
         Ok(Box::new(FindingCase { saved, recorded: file.header.clone(), registry }))
     }
 }
@@ -86,6 +106,10 @@ impl FindingCase {
 impl Case for FindingCase {
     fn run(&self) -> Result<Box<dyn Run>> {
         Ok(Box::new(self.rerun(Detail::Finding)?))
+    }
+
+    fn has_copy(&self) -> bool {
+        true
     }
 
     fn shrink(&self, _: &CaseFile, _: ShrinkBudget, _: OnProgress<'_>) -> Result<Box<dyn Run>> {

@@ -47,10 +47,7 @@ impl Report<'_> {
             .find(|assumption| matches!(assumption, Assumed::NoRows { .. }))?;
         let (guarantee, records) =
             (self.scenario.guarantee, plural(self.outcome.flow.records, "record"));
-        let claim = format!(
-            "but {guarantee} is untested, because no sink received a row (input: \
-                     {records})"
-        );
+        let claim = format!("{records} without any output, so {guarantee} is untested");
         let harms = self.outcome.record_outcomes.harms().map(record_outcomes::describe).collect();
         Some([vec![claim], harms, self.untested_parts(), self.caveats()].concat().join("; "))
     }
@@ -81,9 +78,9 @@ impl Report<'_> {
         if self.outcome.findings.is_empty() {
             for assumed in self.outcome.assumptions.iter() {
                 let kind = match assumed {
-                    Assumed::Sink { reason: Some(_), .. }
-                    | Assumed::OpenRows { .. }
-                    | Assumed::NoRows { .. } => NoteKind::Limit,
+                    Assumed::Sink { reason: Some(_), .. } | Assumed::OpenRows { .. } => {
+                        NoteKind::Limit
+                    }
                     Assumed::EndOfInput { .. } => NoteKind::Stub,
                     _ => continue,
                 };

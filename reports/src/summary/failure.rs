@@ -2,7 +2,7 @@
 //! the options.
 
 use stormglass_studies::failure::shrink::Shrinkage;
-use stormglass_verdict::finding::{Finding, Violation};
+use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
 use crate::page::labelled;
 use crate::report::{PagePart, Urgency};
@@ -13,9 +13,29 @@ use crate::text::words::{self, count, plural};
 const MAX_EVENTS: usize = 12;
 const MAX_EVENTS_IN_SHORT: usize = 4;
 
+/// Keeps the first violation of each invariant, with a phrase that names the places of the others.
+/// Each hazard and threshold stays, because each has its own remedy.
+pub(super) fn fold<'a>(
+    violations: impl IntoIterator<Item = &'a Violation>,
+) -> Vec<(&'a Violation, String)> {
+    let mut folded: Vec<(&Violation, String)> = Vec::new();
+    for violation in violations {
+        let invariant = violation.invariant();
+        match folded.iter_mut().find(|(first, _)| first.invariant() == invariant) {
+            Some((_, others)) if !matches!(invariant, Invariant::Hazard | Invariant::Threshold) => {
+                *others += if others.is_empty() { "; likewise in " } else { ", " };
+                *others += &violation.signature().component;
+            }
+            _ => folded.push((violation, String::new())),
+        }
+    }
+    folded
+}
+
 /// Renders the section; empty if the run has no violation.
 pub fn section(report: &Report<'_>) -> PagePart {
-    let [first, rest @ ..] = report.outcome.violations() else { return PagePart::default() };
+    let violations = fold(report.outcome.violations());
+    let [(first, others), rest @ ..] = &violations[..] else { return PagePart::default() };
     let (invariant, names) = (first.invariant(), report.names());
     let verdict = if report.misses_thresholds() { "Missed" } else { "Failed" };
     let heading = match &first.finding {
@@ -31,16 +51,16 @@ pub fn section(report: &Report<'_>) -> PagePart {
     part.paragraph(&format!("Expected: {}", names.terms(invariant.statement())));
     part.gap();
     part.paragraph(&format!(
-        "Detected at {}: {}",
+        "Detected at {}: {}{others}",
         words::instant(first.at),
         names.finding(&first.finding)
     ));
     part.verbatim(witness_events(report, first));
     part.lines(names.wrong_rows(&first.finding));
     part.gap();
-    for other in rest {
+    for (other, others) in rest {
         let name = other.invariant().name();
-        part.line("also", format!("{name}: {}", names.finding(&other.finding)));
+        part.line("also", format!("{name}: {}{others}", names.finding(&other.finding)));
         part.lines(names.wrong_rows(&other.finding));
     }
     add_options(report, &mut part);

@@ -2,6 +2,7 @@
 
 use stormglass_api::topology::Topology;
 use stormglass_format::scenario::Scenario;
+use stormglass_harness::report::obligation::Untested;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::shrink::Shrinkage;
@@ -29,6 +30,8 @@ pub struct Report<'a> {
     pub terminal: Terminal,
     /// How far the case was shrunk; `None` if it was not.
     pub shrunk: Option<Shrinkage>,
+    /// The obligations that the run did not exercise; `None` if they do not apply.
+    pub untested: Option<&'a Untested>,
 }
 
 impl<'a> Report<'a> {
@@ -49,6 +52,7 @@ impl<'a> Report<'a> {
             has_usable_case: true,
             terminal,
             shrunk: None,
+            untested: None,
         }
     }
 

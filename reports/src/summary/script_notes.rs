@@ -165,7 +165,7 @@ pub(crate) fn located(parsed: &ScenarioScript) -> Vec<(&'static str, String)> {
     lines
 }
 
-fn warnings(parsed: &ScenarioScript) -> Vec<String> {
+pub(super) fn warnings(parsed: &ScenarioScript) -> Vec<String> {
     let warning = |note: &ScriptNote| match (&note.topic, note.kind) {
         (NoteTopic::OnConflict, _) => {
             Some("Flink 2.3 needs ON CONFLICT here, such as DO DEDUPLICATE".to_string())

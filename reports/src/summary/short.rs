@@ -74,7 +74,8 @@ impl Report<'_> {
         if is_in_headline && !ordered.is_empty() {
             ordered[..=self.headline_violation()].rotate_right(1);
         }
-        for (index, Violation { finding, at, .. }) in ordered.into_iter().enumerate() {
+        let folded = super::failure::fold(ordered).into_iter();
+        for (index, (Violation { finding, at, .. }, others)) in folded.enumerate() {
             if let Some(lines) = self.hazard(finding) {
                 part.lines(lines);
                 continue;
@@ -82,7 +83,7 @@ impl Report<'_> {
             let has_time = finding.invariant() != Invariant::ExpectedRows;
             let time = has_time.then(|| format!("at {}", words::instant(*at)));
             let sentence = (index > 0 || !is_in_headline).then(|| names.finding(finding));
-            let text = Vec::from_iter(time.into_iter().chain(sentence)).join(": ");
+            let text = Vec::from_iter(time.into_iter().chain(sentence)).join(": ") + &others;
             part.line(if index == 0 { "detected" } else { "also" }, text);
             part.lines(names.wrong_rows(finding));
         }

@@ -5,8 +5,6 @@
 //! the names that the user knows. Most messages come from `told()`, which returns a template and
 //! the facts that fill it.
 
-use std::collections::BTreeMap;
-
 use stormglass_cluster::observation::fact::IsFact;
 use stormglass_cluster::observation::{AbortReason, Suspicion};
 use stormglass_format::budget::{DestroyedCopy, LossProof, quorum};
@@ -107,21 +105,11 @@ impl Names<'_> {
 
     /// Returns one message per kind of warning, by name, including a result that was not compared.
     /// Omits warnings about planted bugs. Empty unless the run passes.
-    pub fn warnings(&self, outcome: &RunOutcome) -> BTreeMap<String, String> {
+    pub fn warnings(&self, outcome: &RunOutcome) -> Vec<(String, String)> {
         let job_warnings = outcome.warnings.iter().filter(|warning| {
             !matches!(warning, Warning::BugNotReached { .. } | Warning::BugNotNoticed { .. })
         });
-        let job_messages = job_warnings.map(|warning| match warning {
-            Warning::FlinkDefect { .. }
-            | Warning::SettingInapplicable { .. }
-            | Warning::EmptyColumn { .. }
-            | Warning::NullColumns { .. }
-            | Warning::UserCode { .. } => {
-                let alike = outcome.warnings.iter().filter(|other| other.name() == warning.name());
-                (warning.name(), Vec::from_iter(alike.map(|other| self.warning(other))).join("; "))
-            }
-            _ => (warning.name(), self.warning(warning)),
-        });
+        let job_messages = job_warnings.map(|warning| (warning.name(), self.warning(warning)));
         let uncompared = outcome.uncompared().map(|why| {
             (why.name(), format!("the result was not compared: {}", self.skip_reason(why)))
         });
@@ -139,8 +127,8 @@ impl Names<'_> {
             .record_outcomes
             .harms()
             .map(|record_outcome| ("data-lost", record_outcomes::describe(record_outcome)));
-        let messages = job_messages.chain(uncompared).chain(allowed).chain(harms).chain(assumed);
-        let named = messages.filter(|_| outcome.verdict == Verdict::Passed);
+        let limits = uncompared.into_iter().chain(allowed).chain(harms).chain(assumed);
+        let named = job_messages.chain(limits.filter(|_| outcome.verdict == Verdict::Passed));
         named.map(|(name, sentence)| (name.to_string(), sentence)).collect()
     }
 

@@ -151,11 +151,8 @@ fn a_row_that_cannot_be_read_is_counted_and_shown() {
     let again = folder.run(&["replay", "mine.case.json"]);
     assert_contains(&again.out, &["1 row of sink `dead-letters`", "reproduced: same digest"]);
     folder.write("mine.csv", &format!("date,origin,destination,delay,distance\n{good}"));
-    let changed = usage_error(&folder, &["replay", "mine.case.json"]);
-    assert_contains(
-        &changed,
-        &["mine.toml:4", "`mine.csv` has changed", "digest", "restore the file"],
-    );
+    // The case holds its input.
+    assert_eq!(folder.run(&["replay", "mine.case.json"]).out, again.out);
 }
 
 #[test]

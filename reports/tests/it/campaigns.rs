@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use crate::executable::{CliOutput, Folder};
 
+mod baseline;
+mod cases;
+mod obligations;
 mod run_folders;
 mod signals;
 
@@ -27,6 +30,27 @@ crash = { who = "worker" }
 /// Planted bug that most seeds trigger.
 const BUG: &str = "--bug=restore-one-too-far";
 
+/// Returns a folder with `pay.toml`, its input `pay.csv`, and `balances.sql`, which has a bug.
+pub(crate) fn payments(test: &str) -> Folder {
+    let folder = Folder::new(test);
+    folder.write("pay.toml", include_str!("../../../tests/cases/payments/pay.toml"));
+    folder.write("balances.sql", include_str!("../../../tests/cases/payments/balances.sql"));
+    let rows = (0..600_u64).map(|id| format!("{id},a{},{}\n", id * id % 41, id * 7_919 % 9_000));
+    folder.write("pay.csv", &format!("id,account,cents\n{}", String::from_iter(rows)));
+    folder
+}
+
+/// Waits until the totals in a run folder include some runs.
+fn await_runs(folder: &Folder, name: &str, runs: u64) {
+    let recorded = || {
+        let text = std::fs::read_to_string(folder.path(&format!("{name}/totals.json"))).ok()?;
+        serde_json::from_str::<serde_json::Value>(&text).unwrap()["jobs"][0]["runs"].as_u64()
+    };
+    while recorded() < Some(runs) {
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
 fn small_campaign<'a>(more: &[&'a str]) -> Vec<&'a str> {
     [&SMALL[..], more].concat()
 }
@@ -44,13 +68,15 @@ fn assert_refused(output: &CliOutput, parts: &[&str]) {
     }
 }
 
-/// Merges run folders and returns the merged verdict rows.
+/// Merges run folders and returns the report and the rows, in sorted order.
 #[track_caller]
 fn merged(folder: &Folder, parts: &[&str], out: &str) -> String {
     let output = folder.run(&[&["merge"], parts, &["--out", out]].concat());
     assert_verdict(&output);
     assert!(!output.err.contains("missing"), "{}", output.err);
-    folder.read(&format!("{out}/rows.jsonl"))
+    let rows = folder.read(&format!("{out}/rows.jsonl"));
+    let rows = std::collections::BTreeSet::from_iter(rows.split_inclusive('\n'));
+    folder.read(&format!("{out}/report.txt")).replace(out, "OUT") + &String::from_iter(rows)
 }
 
 #[test]
@@ -63,19 +89,19 @@ fn a_campaign_killed_in_the_middle_loses_nothing() {
 
     let resume = [&arguments[..], &["--resume", "killed"]].concat();
     let mut child = folder.spawn(&resume);
-    let rows = || std::fs::read_to_string(folder.path("killed/rows.jsonl")).unwrap_or_default();
-    while rows().lines().count() < 3 {
+    while !folder.shell("cat killed/totals.json").out.contains("invariant\":") {
         std::thread::sleep(Duration::from_millis(5));
     }
     child.kill().unwrap();
     child.wait().unwrap();
+    assert_eq!(folder.shell("stormglass replay killed/word-count-*.case.json").code, Some(1));
     let resumed = folder.run(&resume);
     assert_eq!(resumed.out.replace("killed/", "whole/"), whole.out, "the page shows no seam");
     assert_eq!(resumed.code, whole.code);
     assert_eq!(folder.read("killed/rows.jsonl"), folder.read("whole/rows.jsonl"));
     let rows = merged(&folder, &["killed"], "merged-killed");
     assert_eq!(rows, merged(&folder, &["whole"], "merged-whole"));
-    assert_eq!(rows.lines().count(), 8);
+    assert!(rows.contains("of 8 runs"), "{rows}");
     assert!(rows.contains(r#""verdict":"failed""#), "there is something to be lost");
 }
 
@@ -104,38 +130,50 @@ fn three_shards_are_one_whole() {
         two.out.starts_with("inconclusive: word-count has no results for seeds 4, 7"),
         "{two:?}"
     );
-    assert!(folder.read("two.xml").contains(r#"<error message="no results for seeds 4, 7"/>"#));
-    // Merging a shard twice adds no rows.
-    assert_verdict(&folder.run(&["merge", "part-1", "part-1", "--out", "merged-same"]));
-    let row = folder.read("part-1/rows.jsonl");
-    let (first, rest) = row.split_once('\n').unwrap();
-    let other = first.replace(r#""digest":""#, r#""digest":"f"#);
-    folder.write("part-1/rows.jsonl", &format!("{other}\n{rest}"));
-    let disagree = folder.run(&["merge", "whole", "part-1", "--out", "merged-disagree"]);
-    assert_refused(
-        &disagree,
-        &["part-1: word-count with seed 3 has a different result", "in whole"],
+    assert!(
+        folder.read("two.xml").contains(r#"<error message="word-count has no results for seeds 4"#)
     );
+    // A shard that another folder contains counts once. One that overlaps in part is refused.
+    let again = merged(&folder, &["part-1", "whole", "part-1"], "merged-again");
+    assert_eq!(again, merged(&folder, &["merged-two", "part-2"], "merged-rest"));
+    assert_verdict(&folder.run(&small_campaign(&["other.toml", "--seeds", "8..10", "-o", "late"])));
+    let overlap = folder.run(&["merge", "whole", "late", "--out", "merged-overlap"]);
+    assert_refused(&overlap, &["late: other folders have 2 of its 4 runs"]);
 }
 
 #[test]
-fn a_torn_line_is_cut_off_and_its_seed_runs_again() {
+fn rows_after_the_last_totals_are_cut_off_and_passing_seeds_leave_none() {
     let folder = Folder::new("torn_line");
-    let arguments = small_campaign(&["--seeds", "0..3"]);
-    assert_verdict(&folder.run(&[&arguments[..], &["--out", "it"]].concat()));
-    let rows = folder.read("it/rows.jsonl");
-    folder.write("it/rows.jsonl", &rows[..rows.len() - 20]);
-    // A killed process writes no `end.json`.
-    std::fs::remove_file(folder.path("it/end.json")).unwrap();
+    let arguments = small_campaign(&["--seeds", "0..3", "--resume", "it"]);
+    let whole = folder.run(&arguments);
+    assert_eq!((whole.code, folder.read("it/rows.jsonl").as_str()), (Some(0), ""));
+    folder.write("it/rows.jsonl", "{\"scenario\":\"word-");
+    let resumed = folder.run(&arguments);
+    assert!(resumed.err.contains("3 runs already recorded"), "{}", resumed.err);
+    assert_eq!((resumed.out, folder.read("it/rows.jsonl").as_str()), (whole.out, ""));
+    // A process that is killed at its start has written neither file.
+    folder.shell("rm it/end.json it/totals.json");
     let missing = folder.run(&["merge", "it", "--out", "early"]);
-    assert!(missing.err.contains("missing: word-count: 2\n"), "{}", missing.err);
-    let resume = [&arguments[..], &["--resume", "it"]].concat();
-    let resumed = folder.run(&resume);
-    assert_verdict(&resumed);
-    assert!(resumed.err.contains("2 runs already recorded"), "{}", resumed.err);
-    assert_eq!(folder.read("it/rows.jsonl"), rows);
-    folder.write("it/rows.jsonl", &format!("what is this?\n{rows}"));
-    assert_refused(&folder.run(&resume), &["rows.jsonl:1: not a row"]);
+    assert!(missing.err.contains("missing: word-count: 0..3\n"), "{}", missing.err);
+}
+
+#[test]
+fn shards_of_different_input_or_builds_are_refused() {
+    let folder = payments("other_input");
+    let shard = |command: &str, part: &str| {
+        let line = format!("stormglass {command} pay.toml --seeds 2 --shard {part}/2 -q -o {part}");
+        assert_verdict(&folder.shell(&format!("rm -rf {part}; {line}")));
+    };
+    for (edit, command) in [(500, "campaign"), (400, "sweep --vary checkpoint.interval=1s,2s")] {
+        shard(command, "1");
+        folder.shell(&format!("sed -i.old '{edit},$d' pay.csv"));
+        shard(command, "2");
+        assert_refused(&folder.run(&["merge", "1", "2", "-o", "all"]), &["file pay.csv differs"]);
+    }
+    shard("campaign", "1");
+    shard("campaign", "2");
+    folder.write("2/campaign.json", &folder.read("2/campaign.json").replace("build ", "build 0"));
+    assert_refused(&folder.run(&["merge", "1", "2", "-o", "all"]), &["it was run by stormglass"]);
 }
 
 #[test]
@@ -143,7 +181,7 @@ fn a_torn_line_is_cut_off_and_its_seed_runs_again() {
 fn medium_a_folder_of_another_campaign_is_refused() {
     let folder = Folder::new("another_campaign");
     assert_verdict(&folder.run(&small_campaign(&["--seeds", "0..2", "--out", "it"])));
-    let rows = folder.read("it/rows.jsonl");
+    let totals = folder.read("it/totals.json");
     assert_refused(
         &folder.run(&small_campaign(&["--seeds", "0..2", "--out", "it"])),
         &["it: this folder already has a campaign", "--resume"],
@@ -171,13 +209,7 @@ fn medium_a_folder_of_another_campaign_is_refused() {
     assert_refused(&folder.run(&["merge", "no-such", "--out", "both"]), &["no such file"]);
     folder.write("log.txt", "");
     assert_refused(&folder.run(&["merge", "it", "log.txt", "--out", "both"]), &["this is a file"]);
-    assert_eq!(folder.read("it/rows.jsonl"), rows, "nothing was touched");
-    // Simulate rows recorded by a different version of the code.
-    let at = rows.rfind(r#""digest":""#).unwrap() + 10;
-    let mut other = rows;
-    other.replace_range(at..at + 8, "01234567");
-    folder.write("it/rows.jsonl", &other);
-    assert_refused(&resume(&["--seeds", "0..2"]), &["seed 1 now gives a different result"]);
+    assert_eq!(folder.read("it/totals.json"), totals, "nothing was touched");
 }
 
 #[test]
@@ -228,10 +260,7 @@ fn an_interrupted_campaign_reports_and_can_be_continued() {
     let arguments =
         small_campaign(&["--seeds", "0..1000000", "--junit", "it.xml", "--resume", "it"]);
     let child = folder.spawn_with_output(&arguments);
-    let rows = || std::fs::read_to_string(folder.path("it/rows.jsonl")).unwrap_or_default();
-    while rows().lines().count() < 3 {
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    await_runs(&folder, "it", 3);
     let kill = ["-INT", &child.id().to_string()].map(str::to_string);
     assert!(std::process::Command::new("kill").args(kill).status().unwrap().success());
     let output = CliOutput::from(child.wait_with_output().unwrap());

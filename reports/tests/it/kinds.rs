@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use self::table::Row;
+use crate::campaigns::payments;
 use crate::executable::{EXECUTABLE, Folder};
 use crate::subprocesses::{self, COUNT, PASS, RELIABLE, assert_says};
 
@@ -66,6 +67,43 @@ fn a_flux_file_has_all_commands() {
     // A bolt that counts in its memory is wrong after each crash.
     let right = subprocesses::job("kinds-studies", RELIABLE, PASS).unwrap();
     Row { folder: Path::new(&right.path("")), ..row }.check_studies("job.yaml");
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_a_pinned_script_or_scenario_follows_its_fix() {
+    let folder = payments("kinds-fix");
+    let path = folder.path("");
+    // A SQL fix can also remove the operators that shrinking has changed.
+    folder.write("wrong.sql", &folder.read("balances.sql"));
+    let fix = "grep -v state.ttl wrong.sql > balances.sql";
+    for job in ["balances.sql", "balances.sql --input pay=pay.csv --set topics.pay.rate=5/s"] {
+        row("sql", &path, job, "").check_fix("cp wrong.sql balances.sql", fix);
+    }
+    let ttl = r#"topology.flink-options."table.exec.state.ttl" = "2 s""#;
+    let keys =
+        "topology.script = 'balances.sql'\ntopics.pay = { rate = '5/s', csv.file = 'pay.csv' }\n";
+    folder.write("right.toml", keys);
+    folder.write("wrong.toml", &format!("{keys}{ttl}"));
+    let bug = format!("{fix}; cp wrong.toml job.toml");
+    row("scenario", &path, "job.toml", "").check_fix(&bug, "cp right.toml job.toml");
+    // The bug is an option in the project file.
+    folder.write("right.toml", "job = 'balances.sql'\n");
+    folder.write("wrong.toml", &format!("job = 'balances.sql'\nset.{ttl}"));
+    let bug = format!("{fix}; cp wrong.toml stormglass.toml");
+    row("sql", &path, "", "").check_fix(&bug, "cp right.toml stormglass.toml");
+}
+
+#[test]
+#[ignore = "slow: many child processes"]
+fn a_pinned_flux_file_follows_its_fix() {
+    let bolt = "exec(open('bolt.txt').read())";
+    let Some(folder) = subprocesses::job("kinds-fix", RELIABLE, bolt) else { return };
+    let (path, job) = (folder.path(""), r#"job.yaml --set 'topology.components.work.key=["key"]'"#);
+    let row =
+        Row { fault: "crash worker-2 at 8s", starts_programs: true, ..row("flux", &path, job, "") };
+    let write = |code| format!("echo '{code}' > bolt.txt");
+    row.check_fix(&write(COUNT), &write("emit(values[0], 0); ack()"));
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn a_scenario_is_not_a_case() {
     let folder = Folder::new("not_a_case");
     folder.write("mine.toml", "name = \"mine\"\n");
     folder.write("notes.md", "# Notes\n");
-    for command in ["replay", "shrink", "pin"] {
+    for command in ["replay", "pin"] {
         let output = folder.run(&[command, "mine.toml"]);
         assert_eq!(output.code, Some(64));
         assert!(output.err.contains("this is a scenario, not a case\nhelp: use `run mine.toml`"));

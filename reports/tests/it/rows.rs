@@ -62,8 +62,8 @@ fn json_lines_are_an_input_like_csv() {
     assert_eq!(output.code, Some(0), "{}{}", output.out, output.err);
 
     folder.write("sales.jsonl", &sales.replace("1e0", "2"));
-    let changed = folder.run(&["replay", "a.case.json"]).err;
-    assert!(changed.contains("`sales.jsonl` has changed"), "{changed}");
+    let replayed = folder.run(&["replay", "a.case.json"]).out;
+    assert!(replayed.contains("same digest"), "the case holds its input: {replayed}");
 
     folder.write("sales.jsonl", &sales.replace("1e0", "true"));
     let refused = folder.run(&["explain", "shop.toml", "--tables"]).err;

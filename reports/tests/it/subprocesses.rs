@@ -136,14 +136,15 @@ fn a_case_replays_without_its_subprocesses_and_starts_them_only_with_the_flag() 
     let Some(folder) = job("case", RELIABLE, COUNT) else { return };
     let output = folder.shell(&format!("stormglass run job.yaml {CRASH} --case it.json"));
     insta::assert_snapshot!(output.out);
-    assert_says(&folder.shell("stormglass shrink it.json"), 64, "`python3 child.py");
+    assert_says(&folder.shell("stormglass shrink it.json"), 64, "starts the code of `job.yaml`");
+    assert_says(&folder.shell("stormglass shrink it.json --recorded"), 64, "`python3 child.py");
     assert_says(&folder.shell("stormglass shrink it.json --allow-programs --runs 6"), 1, "shrunk");
     folder.write("it.yaml", &folder.read("it.json"));
-    assert_says(&folder.shell("stormglass explain it.yaml"), 64, "would start programs");
+    assert_says(&folder.shell("stormglass explain it.yaml"), 64, "--allow-programs");
     assert_says(&folder.shell("stormglass run it.yaml"), 64, "unknown key");
     std::fs::remove_file(folder.path("child.py")).unwrap();
     for case in ["it.json", "it.min.case.json"] {
-        assert_says(&folder.run(&["replay", case]), 1, "reproduced: same digest");
+        assert_says(&folder.run(&["replay", case, "--recorded"]), 1, "reproduced: same digest");
     }
 }
 
@@ -298,7 +299,11 @@ def gross(price, at): return price * at.day";
     let failed = folder.shell(run);
     assert_says(&failed, 2, "udfs.py:8");
     assert_says(&failed, 2, "AttributeError");
-    assert_says(&folder.shell("stormglass replay it.json"), 0, "reproduced: same digest");
+    assert_says(
+        &folder.shell("stormglass replay it.json --recorded"),
+        0,
+        "reproduced: same digest",
+    );
 }
 
 /// A program that imports `os` is impure, so each of its subprocesses is a process.

@@ -78,6 +78,17 @@ pub fn plan(
     Ok(plan)
 }
 
+/// Returns how many faults each `[[fault]]` contributes to the [`plan`] of a seed. They are the
+/// first faults of the plan, in this order.
+pub fn repetition_counts(scenario: &Scenario, seed: u64, duration: Span) -> Vec<usize> {
+    let (duration, mut keys) = (scenario.working_time(duration), KeyAllocator::default());
+    let count = |spec: &FaultSpec| {
+        let rng = KeyedRng { seed, key: keys.key(spec.rng_key()) };
+        repetitions(scenario, spec, &rng, duration).len()
+    };
+    scenario.faults.iter().map(count).collect()
+}
+
 /// Returns the time at which a seed submits each additional topology.
 pub fn submission_times(scenario: &Scenario, seed: u64, duration: Span) -> Vec<Instant> {
     let at = |(number, spec): (u64, &SubmissionSpec)| {

@@ -70,6 +70,11 @@ impl ConditionalTrigger {
         }
     }
 
+    /// Returns the number of occurrences of the final event; zero while an earlier one is awaited.
+    pub(crate) fn occurrences(&self) -> u64 {
+        self.stages.first().map_or(0, |stage| stage.occurrences.into())
+    }
+
     /// Handles an observation. Returns the context for the fault if it completes the last stage.
     pub(crate) fn on_observation(&mut self, input: &TriggerInput<'_>) -> Option<TriggerContext> {
         // Tuple executions and I/O steps never change a phase.

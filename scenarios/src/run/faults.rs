@@ -418,6 +418,7 @@ impl FaultInjector {
                 },
             )),
             at: state.resolved.as_ref().map(|resolved| resolved.at),
+            occurrences: cluster.world.watcher().occurrences(index),
             took_effect: self.took_effect(cluster, index, state),
             phases: state.phases,
             part: state.target_role,

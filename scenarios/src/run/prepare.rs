@@ -57,13 +57,16 @@ impl Setup {
         seed: u64,
         readers: &[&Scenario],
     ) -> Result<Setup, Diagnostic> {
-        Setup::build(scenario, registry, seed, |scenario, topology| {
+        let mut duration = Span::ZERO;
+        let setup = Setup::build(scenario, registry, seed, |scenario, topology| {
             let input = upstream::build_input(scenario, topology, registry, seed, loader, readers)?;
             let input = input.joined_or_copied(scenario, topology, seed, &[]);
+            duration = input.duration();
             let plan = input.plan(scenario, topology, seed)?;
             Ok((input, plan))
-        })?
-        .with_expected_rows(loader)
+        })?;
+        let repetitions = faults::repetition_counts(&setup.scenario, seed, duration);
+        Setup { repetitions, ..setup }.with_expected_rows(loader)
     }
 
     /// Creates a run with a given plan, for example one that was loaded, edited or shrunk. The plan
@@ -167,6 +170,7 @@ impl Setup {
             upstream: upstream.map(Arc::new),
             upstream_notes: notes,
             plan,
+            repetitions: Vec::new(),
             bugs: Vec::new(),
             record: RecordOptions::default(),
             focus: Default::default(),

@@ -54,6 +54,9 @@ pub struct Setup {
     pub upstream_notes: UpstreamNotes,
     /// Seed and faults.
     pub plan: Plan,
+    /// For each `[[fault]]` of the scenario, the number of faults that it has added to the start of
+    /// `plan`. Empty if the plan was given instead of generated.
+    pub repetitions: Vec<usize>,
     /// The planted bugs that are enabled.
     pub bugs: Vec<PlantedBug>,
     /// The optional parts of the outcome to record.

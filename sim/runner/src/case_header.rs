@@ -13,6 +13,10 @@ const VERSION: u64 = 1;
 /// Name and version of Stormglass, as files record them.
 pub const NAME_AND_VERSION: &str = concat!("stormglass ", env!("CARGO_PKG_VERSION"));
 
+/// The keys that the commands add to a case of any kind: the reference to its job, and whether it
+/// is pinned.
+pub const COMMAND_KEYS: [&str; 2] = ["job", "pinned"];
+
 /// The result that a run had when its case was saved.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CaseHeader {

@@ -10,6 +10,7 @@ use stormglass_sim::units::Share;
 
 use crate::command::options::FaultOption;
 use crate::help::heading;
+use crate::report::obligation::Policy;
 use crate::values;
 
 /// Arguments of the `campaign` command.
@@ -46,7 +47,14 @@ pub struct CampaignArgs {
     #[arg(long, value_name = "TIME", value_parser = values::wall)]
     #[arg(help_heading = heading::EXECUTION)]
     pub time_limit: Option<Duration>,
-    /// Stop after this many failed runs
+    /// Abandon a seed after this long, and report it
+    #[arg(long, value_name = "TIME", default_value = "30m", value_parser = values::wall)]
+    #[arg(help_heading = heading::EXECUTION, hide_short_help = true)]
+    pub seed_timeout: Duration,
+    /// Run the job's pinned cases in this folder first [default: as for `pin`]
+    #[arg(long, value_name = "DIR", help_heading = heading::EXECUTION, hide_short_help = true)]
+    pub pinned: Option<PathBuf>,
+    /// Stop after this many runs with a new failure
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..), help_heading = heading::EXECUTION)]
     pub max_fail: Option<u64>,
@@ -76,6 +84,17 @@ pub struct ReportArgs {
     #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::unit::<Share>)]
     #[arg(help_heading = heading::VERDICT, hide_short_help = true)]
     pub max_inconclusive: Share,
+    /// Fail only for failures that this file does not list
+    ///
+    /// The report calls each failure new, ongoing or resolved. Commit the file with the job.
+    #[arg(long, value_name = "FILE", help_heading = heading::VERDICT)]
+    pub baseline: Option<PathBuf>,
+    /// Add the new failures to the baseline, and remove the resolved ones
+    #[arg(long, help_heading = heading::VERDICT, hide_short_help = true)]
+    pub update_baseline: bool,
+    /// Exceptions for obligations.
+    #[command(flatten)]
+    pub policy: Policy,
     /// Do not shrink failures
     #[arg(long, help_heading = heading::EXECUTION, hide_short_help = true)]
     pub no_shrink: bool,

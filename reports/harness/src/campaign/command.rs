@@ -1,22 +1,30 @@
-//! The `campaign` command: runs the seeds of each job, resumes from a run folder if there is one,
-//! and reports the results.
+//! The `campaign` command: runs the pinned cases and the seeds of each job, resumes from a run
+//! folder if there is one, and reports the results.
 //!
-//! A *row* is the result of one run. A *run folder* stores the rows, so that a campaign can be
-//! resumed, or split by seed into *shards* that are merged later.
+//! A *run folder* stores the totals, so that a campaign can be resumed, or split by seed into
+//! *shards* that are merged later.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
-use std::time::Instant;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use stormglass_runner::verdict::Verdict;
 
 use super::args::{CampaignArgs, ReportArgs};
+use super::baseline::Baseline;
 use super::failures::Reproducer;
-use super::folder::{self, RunFolder};
+use super::folder::RunFolder;
 use super::limits::Limits;
 use super::manifest::CampaignManifest;
 use super::results::JobResults;
-use super::row::RunRow;
-use super::{job_count, page};
+use super::row::{InconclusiveSummary, RunRow};
+use super::tally::Tally;
+use super::totals::{self, Recorder};
+use super::watchdog::{Abandoned, Watchdog};
+use super::{job_count, page, pinned};
+use crate::command::job_reference::JobReference;
 use crate::command::kinds::Kinds;
 use crate::command::options::{Options, OutputOptions};
 use crate::command::run;
@@ -33,62 +41,81 @@ pub(crate) fn campaign(
     options: &Options,
 ) -> Result<CommandResult, CommandError> {
     let names = if args.scenarios.is_empty() { &[String::new()] } else { &args.scenarios[..] };
+    let baseline = Baseline::read(args.report.baseline.as_deref(), args.report.update_baseline)?;
     // Open all jobs before running any, so that errors are reported at once.
     let mut jobs = Vec::new();
     for name in names {
-        jobs.extend(kinds.open(name, options)?);
+        for job in kinds.open(name, options)? {
+            jobs.push((JobReference::new(options, name, job.name()), job));
+        }
     }
-    let default_seeds = jobs.iter().map(|job| job.campaign_size().seeds).min().unwrap_or(0);
+    let default_seeds = jobs.iter().map(|(_, job)| job.campaign_size().seeds).min().unwrap_or(0);
     let seeds = args.seeds.clone().unwrap_or(0..default_seeds);
-    for job in &jobs {
+    for (reference, job) in &jobs {
         // A run that makes the campaign pointless, such as a fault-free run that fails, is reported
         // instead.
         if let Some(run) = job.prepare(seeds.start)? {
             let ReportArgs { json, junit, html, .. } = args.report.clone();
             let outputs = OutputOptions { json, junit, html, ..OutputOptions::default() };
-            return run::report(&**job, seeds.start, run, None, &outputs, options);
+            return run::report(&**job, reference, seeds.start, run, None, &outputs, options);
         }
     }
     let bugs = Vec::from_iter(BTreeSet::from_iter(options.values("bugs")));
-    Campaign { options: args, seeds, bugs, job_words: options.job_words() }.run(jobs)
+    Campaign { args, kinds, options, seeds, bugs }.run(jobs, baseline)
 }
 
 struct Campaign<'a> {
-    options: &'a CampaignArgs,
+    args: &'a CampaignArgs,
+    kinds: &'a Kinds,
+    options: &'a Options,
     /// Seeds of each job.
     seeds: Range<u64>,
     bugs: Vec<String>,
-    /// The arguments that name the jobs, with their settings and planted bugs.
-    job_words: Vec<String>,
 }
 
 impl Campaign<'_> {
-    fn run(&self, jobs: Vec<Box<dyn Job>>) -> Result<CommandResult, CommandError> {
-        let options = self.options;
-        let wanted = options.shard.count(&self.seeds);
-        let new_results = |job| JobResults::new(job, format!("{:?}", self.seeds), wanted);
-        let mut all_results = Vec::from_iter(jobs.into_iter().map(new_results));
-        all_results.iter_mut().for_each(|results| results.tally.is_shard = options.shard.total > 1);
-        let path = options.out.as_deref().or(options.resume.as_deref());
-        let mut folder = path.map(|path| self.open_folder(path, &mut all_results)).transpose()?;
-        let mut limits =
-            Limits::new(options, all_results.iter().map(|results| results.tally.failed).sum());
-        self.run_pending(&mut all_results, folder.as_mut(), &mut limits)?;
-        if let (Some(folder), Some(end)) = (&folder, limits.end()) {
-            limits.record_write_error(folder.write_end(end));
+    fn run(
+        &self,
+        jobs: Vec<(JobReference, Box<dyn Job>)>,
+        mut baseline: Baseline,
+    ) -> Result<CommandResult, CommandError> {
+        let args = self.args;
+        let path = args.out.as_deref().or(args.resume.as_deref());
+        let mut all_results = Vec::new();
+        for (reference, job) in jobs {
+            let mut results = JobResults::new(job, reference, &self.bugs, path);
+            results.tally.seeds = format!("{:?}", self.seeds);
+            results.tally.wanted = args.shard.count(&self.seeds);
+            results.tally.is_shard = args.shard.total > 1;
+            baseline.apply_to(&mut results.tally);
+            all_results.push(results);
+        }
+        let folder = path.map(|path| self.open_folder(path, &mut all_results)).transpose()?;
+        if args.shard.number == 1 {
+            pinned::run(&mut all_results, args, self.kinds, self.options)?;
+        }
+        let tallies = || all_results.iter().map(|results| &results.tally);
+        let mut recorder = folder.map(|folder| Recorder::new(folder, tallies()));
+        let mut limits = Limits::new(args, tallies().map(Tally::newly_failed).sum());
+        self.run_pending(&mut all_results, recorder.as_mut(), &mut limits)?;
+        if let (Some(recorder), Some(end)) = (&recorder, limits.end()) {
+            limits.record_write_error(recorder.folder.write_end(end));
         }
         let reproducer = Reproducer {
-            bugs: &self.bugs,
-            folder: path,
+            writes_pages: path.is_some() || args.report.html.is_some(),
             shards: &[],
-            shrinks: !options.report.no_shrink,
-            jobs: job_count(options.jobs),
+            shrinks: !args.report.no_shrink,
+            jobs: job_count(args.jobs),
             is_interrupted: &|| limits.is_interrupted(),
         };
         reproducer.run(&mut all_results)?;
+        for results in &mut all_results {
+            let written = baseline.conclude(&mut results.tally, &args.report, limits.end());
+            limits.record_write_error(written);
+        }
         let report_folder = path.filter(|_| !limits.is_interrupted());
         let mut result =
-            page::report(&all_results, &options.report, limits.stop_reason(), report_folder);
+            page::report(&all_results, &args.report, limits.stop_reason(), report_folder);
         limits.apply_to(&mut result);
         if limits.is_interrupted() {
             result.notes += &match path {
@@ -99,85 +126,93 @@ impl Campaign<'_> {
         Ok(result)
     }
 
-    /// Opens the run folder, and adds its stored rows to `all_results`.
+    /// Opens the run folder, and adds its stored totals to `all_results`.
     fn open_folder(
         &self,
         path: &Path,
         all_results: &mut [JobResults],
     ) -> Result<RunFolder, CommandError> {
-        let saved =
-            all_results.iter().map(|results| results.job.saved()).collect::<Result<_, _>>()?;
         let names = BTreeSet::from_iter(all_results.iter().map(|results| results.job.name()));
         if names.len() < all_results.len() {
             let help = "give one of them a different `name`";
             return Err(format!("two scenarios have the same name\nhelp: {help}").into());
         }
-        let shard = self.options.shard;
-        let manifest = CampaignManifest::new(
-            saved,
-            self.bugs.clone(),
-            format!("{:?}", self.seeds),
-            shard.to_string(),
-        );
-        if self.options.out.is_some() {
+        let saved = all_results.iter().map(|results| results.job.saved());
+        let references = all_results.iter().map(|results| &results.cases.reference);
+        let manifest = CampaignManifest {
+            references: references.map(|reference| reference.to_json(Path::new(""))).collect(),
+            baseline: self.args.report.baseline.clone(),
+            policy: self.args.report.policy.clone(),
+            ..CampaignManifest::new(
+                saved.collect::<Result<_, _>>()?,
+                self.bugs.clone(),
+                format!("{:?}", self.seeds),
+                self.args.shard.to_string(),
+            )
+        };
+        if self.args.out.is_some() {
             return RunFolder::create(path, &manifest);
         }
-        let folder = RunFolder::resume(path, &manifest, |row| {
-            let is_requested = self.seeds.contains(&row.seed) && shard.contains(row.seed);
-            if is_requested { JobResults::add(all_results, row) } else { Ok(()) }
-        })?;
-        let recorded: usize = all_results.iter().map(|results| results.seeds.len()).sum();
+        let (folder, stored) = (RunFolder::resume(path, &manifest)?, totals::read(path)?);
+        folder.rows.truncate(stored.row_bytes)?;
+        let recorded: u64 = stored.jobs.iter().map(|tally| tally.runs).sum();
         if recorded > 0 {
             note!("{}: resuming, {recorded} runs already recorded", path.display());
-            JobResults::add_times(all_results, path)?;
         }
-        // Repeat the last stored run, to notice a change of the code since then.
-        for JobResults { job, last_row, .. } in all_results {
-            let Some(last) = last_row else { continue };
-            let repeated = job.row(last.seed)?;
-            // A real-time run has no digest, and its failure may not be reproducible.
-            let has_changed = match last.digest.is_empty() {
-                true => repeated.verdict.is_failure() && !last.verdict.is_failure(),
-                false => repeated != *last,
-            };
-            if has_changed {
-                return Err(folder::changed_result::<CampaignManifest>(last));
-            }
+        for (results, tally) in all_results.iter_mut().zip(stored.jobs) {
+            results.tally.done = tally.done.clone();
+            results.tally.merge(Tally { pinned: Default::default(), ..tally });
         }
         Ok(folder)
     }
 
-    /// Runs the requested seeds that have no stored row.
+    /// Runs the requested seeds that the totals do not include yet.
     fn run_pending(
         &self,
         all_results: &mut [JobResults],
-        mut folder: Option<&mut RunFolder>,
+        mut recorder: Option<&mut Recorder>,
         limits: &mut Limits,
     ) -> Result<(), CommandError> {
-        let pending = |results: &JobResults| results.tally.wanted - results.tally.runs;
+        let pending =
+            |results: &JobResults| results.tally.wanted.saturating_sub(results.tally.runs);
         let name = if let [only] = &*all_results { only.job.name() } else { "campaign" };
         let mut progress = Progress::new(name, all_results.iter().map(pending).sum());
-        let shard = self.options.shard;
-        for (jobs_left, results) in (1..=all_results.len()).rev().zip(all_results) {
-            limits.start_scenario(jobs_left);
-            if pending(results) == 0 || limits.should_stop() {
-                continue;
-            }
-            let JobResults { job, tally, seeds: recorded, time, .. } = results;
+        let (shard, limit, job_count) =
+            (self.args.shard, self.args.seed_timeout, all_results.len());
+        for (index, results) in all_results.iter_mut().enumerate() {
+            limits.start_scenario(job_count - index);
+            let has_work = pending(results) > 0 && !limits.should_stop();
+            let JobResults { job, tally, cases, .. } = results;
             let watch = progress.start_part(job.name());
+            let recorded = BTreeSet::from_iter(tally.done.iter());
             let is_pending = |seed| shard.contains(seed) && !recorded.contains(&seed);
-            let mut on_row = |row: &RunRow| {
-                if let Some(folder) = &mut folder {
-                    limits.record_write_error(folder.append(row));
+            let (start, earlier_ms) = (Instant::now(), tally.wall_ms);
+            let mut on_row = |tally: &mut Tally, row: &RunRow| {
+                tally.wall_ms = earlier_ms + start.elapsed().as_millis() as u64;
+                if let Some(recorder) = &mut recorder {
+                    limits.record_write_error(recorder.record(index, tally, row));
                 }
-                progress.record_run(row.seed, row.vacuous, row.failure().map(ToString::to_string));
-                limits.on_run(row.failure().is_some())
+                let mut signatures = row.failures.iter().map(|failure| &failure.signature);
+                let new = signatures.find(|signature| tally.is_new(signature));
+                progress.record_run(row.seed, row.vacuous, new.map(ToString::to_string));
+                limits.on_run(row, new.is_some())
             };
-            let start = Instant::now();
-            let run = |seed| watch.time(seed, || job.row(seed));
-            let threads = job.parallel_runs(self.options.jobs);
-            tally.run(&run, threads, self.seeds.clone(), &is_pending, &mut on_row)?;
-            *time += start.elapsed();
+            let (shared_job, cases) = (Arc::clone(job), Arc::clone(cases));
+            let watchdog = Watchdog::new(limit, move |seed| {
+                Ok::<_, CommandError>(cases.reduce(&mut *shared_job.campaign_run(seed)?))
+            });
+            let run = |seed| match watch.time(seed, || watchdog.run(seed)) {
+                Ok(row) => row.map(Some),
+                Err(Abandoned::TimedOut) => Ok(Some(timeout_row(&**job, seed, limit))),
+                Err(Abandoned::Interrupted) => Ok(None),
+            };
+            let seeds = if has_work { self.seeds.clone() } else { 0..0 };
+            let threads = job.parallel_runs(self.args.jobs);
+            let result = tally.run(&run, threads, seeds, &is_pending, &mut on_row);
+            if let Some(recorder) = &mut recorder {
+                limits.record_write_error(recorder.save(index, tally));
+            }
+            result?;
         }
         progress.finish();
         Ok(())
@@ -185,14 +220,36 @@ impl Campaign<'_> {
 
     /// Returns the command line that continues this campaign from `folder`.
     fn resume_command(&self, folder: &Path) -> String {
-        let end = self.job_words.iter().position(|word| word == "--");
-        let (job_options, passed_on) = self.job_words.split_at(end.unwrap_or(self.job_words.len()));
+        let job_words = self.options.job_words();
+        let end = job_words.iter().position(|word| word == "--");
+        let (job_options, passed_on) = job_words.split_at(end.unwrap_or(job_words.len()));
         let mut words = [&["campaign".to_string()], job_options].concat();
         words.extend(shell::options("seeds", [format!("{:?}", self.seeds)]));
-        let shard = self.options.shard;
+        let shard = self.args.shard;
         words.extend(shell::options("shard", (shard.total > 1).then_some(shard)));
+        let baseline = self.args.report.baseline.iter().map(|path| path.display());
+        words.extend(shell::options("baseline", baseline));
         words.extend(shell::options("resume", [folder.display()]));
         words.extend_from_slice(passed_on);
         shell::command(&words)
+    }
+}
+
+/// Announces a seed that has exceeded its wall-clock limit, and returns its row.
+fn timeout_row(job: &dyn Job, seed: u64, limit: Duration) -> RunRow {
+    let why = format!(
+        "seed {seed} did not end within {} s of wall-clock time (--seed-timeout); to look for an \
+         endless loop, run `{}`",
+        limit.as_secs_f64(),
+        shell::command(&job.run_arguments(seed))
+    );
+    note!("{}: {why}", job.name());
+    let cause = InconclusiveSummary::TIMEOUT;
+    RunRow {
+        scenario: job.name().into(),
+        seed,
+        verdict: Verdict::Inconclusive,
+        inconclusive: Some(InconclusiveSummary::new(cause, cause, why)),
+        ..RunRow::default()
     }
 }

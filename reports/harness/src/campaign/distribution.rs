@@ -7,12 +7,19 @@ mod tests;
 
 /// Number of runs for each value. Memory grows with the number of distinct values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
 pub struct RunDistribution(BTreeMap<u64, u64>);
 
 impl RunDistribution {
     /// Records the value of one run.
     pub fn add(&mut self, number: u64) {
         *self.0.entry(number).or_default() += 1;
+    }
+    /// Adds the values of other runs.
+    pub fn merge(&mut self, other: RunDistribution) {
+        for (number, runs) in other.0 {
+            *self.0.entry(number).or_default() += runs;
+        }
     }
     fn runs(&self) -> u64 {
         self.0.values().sum()
@@ -35,10 +42,10 @@ impl RunDistribution {
     }
 }
 
-#[cfg(feature = "cli")]
-impl serde::Serialize for RunDistribution {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let keys = ["runs", "median", "min", "max"].into_iter();
-        serializer.collect_map(keys.zip([Some(self.runs()), self.median(), self.min(), self.max()]))
+impl FromIterator<u64> for RunDistribution {
+    fn from_iter<T: IntoIterator<Item = u64>>(numbers: T) -> Self {
+        let mut distribution = RunDistribution::default();
+        numbers.into_iter().for_each(|number| distribution.add(number));
+        distribution
     }
 }

@@ -1,12 +1,20 @@
-//! Post-processing of a campaign's failures. The smallest run of each kind is repeated, shrunk and
-//! saved as a case. Kinds that are identical after shrinking are merged.
+//! The case files of a campaign's failures.
+//!
+//! The first run with each signature is saved as soon as it ends, so that no signal can lose it. In
+//! the end, the smallest run of each signature is repeated and shrunk, and its case replaces the
+//! first one.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use stormglass_runner::shrink::ShrinkBudget;
+use stormglass_runner::signature::Signature;
 
 use super::results::{JobResults, ReportedFailure};
+use super::row::RunRow;
 use crate::case_file::{self, RUNS_FOLDER};
+use crate::command::job_reference::JobReference;
 use crate::command::shrink::show_progress;
 use crate::exit::{CommandError, ExitStatus};
 use crate::job::{Job, Run};
@@ -17,12 +25,61 @@ use crate::{output, shell};
 /// of a campaign in which every run fails.
 const SHRINK_BUDGETS: u64 = 5;
 
+/// Writes the cases of one job.
+pub(super) struct CaseWriter {
+    pub(super) reference: JobReference,
+    bugs: Vec<String>,
+    folder: PathBuf,
+    /// The case that was saved first for each signature.
+    first_cases: Mutex<BTreeMap<Signature, PathBuf>>,
+    /// The files that the folder had before, which are never removed.
+    earlier: Vec<PathBuf>,
+}
+
+impl CaseWriter {
+    pub(super) fn new(reference: JobReference, bugs: &[String], folder: Option<&Path>) -> Self {
+        let folder: PathBuf = folder.unwrap_or(RUNS_FOLDER.as_ref()).into();
+        let earlier = case_file::paths_in(&folder).unwrap_or_default();
+        CaseWriter { reference, bugs: bugs.into(), folder, first_cases: Mutex::default(), earlier }
+    }
+
+    fn first_cases(&self) -> MutexGuard<'_, BTreeMap<Signature, PathBuf>> {
+        self.first_cases.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the name of the case for the failure at `position` among those of a seed's run.
+    fn file_name(&self, seed: u64, position: usize) -> String {
+        let number = (position > 0).then(|| format!("failure-{}", position + 1));
+        case_file::name(&self.reference.name, seed, self.bugs.iter().chain(&number))
+    }
+
+    fn write(&self, path: &Path, run: &dyn Run) -> Result<(), CommandError> {
+        Ok(self.reference.write_case(path, &run.case_file()?)?)
+    }
+
+    /// Returns the row of a run, after saving a case for each signature that has none yet.
+    pub(super) fn reduce(&self, run: &mut dyn Run) -> RunRow {
+        let row = run.row(&self.reference.name);
+        for (position, failure) in row.failures.iter().enumerate() {
+            // The lock is held while writing, so that no other run announces the failure earlier.
+            let mut saved = self.first_cases();
+            if !saved.contains_key(&failure.signature) {
+                let path = self.folder.join(self.file_name(row.seed, position));
+                run.lead_with(&failure.signature);
+                // An error is reported in the end, when the case is written again.
+                let _ = self.write(&path, run);
+                saved.insert(failure.signature.clone(), path);
+            }
+        }
+        row
+    }
+}
+
 /// Repeats, shrinks and saves failed runs. The campaign keeps no outcomes, so that its memory does
 /// not grow with the number of runs.
 pub(super) struct Reproducer<'a> {
-    pub(super) bugs: &'a [String],
-    /// Run folder to which cases and their pages are written.
-    pub(super) folder: Option<&'a Path>,
+    /// Whether each case gets an HTML report.
+    pub(super) writes_pages: bool,
     /// Run folders of merged shards. Their case files are used for runs that cannot be repeated on
     /// this machine.
     pub(super) shards: &'a [PathBuf],
@@ -41,17 +98,22 @@ impl Reproducer<'_> {
         let max_runs =
             all_results.iter().map(|results| results.job.campaign_size().shrink_runs).max();
         let mut runs_left = max_runs.filter(|_| self.shrinks).unwrap_or(0) * SHRINK_BUDGETS;
-        for JobResults { job, tally, failures, .. } in all_results {
-            for group in tally.failures.iter().cloned() {
-                let replay = shell::command(&job.run_arguments(group.seed));
-                let mut failure =
-                    ReportedFailure { group, replay, case: None, page: None, run: None };
-                self.attempt(|| self.reproduce(&**job, &mut failure, &mut runs_left))?;
-                add_by_name(failures, failure);
-            }
-            if self.folder.is_some() {
-                for failure in failures.iter_mut() {
-                    self.attempt(|| write_page(failure))?;
+        // New failures come first, so that known ones cannot use up the budget.
+        for is_new in [true, false] {
+            for JobResults { job, cases, tally, failures } in &mut *all_results {
+                let groups = tally.failures.iter().cloned();
+                for group in groups.filter(|group| tally.is_new(&group.signature) == is_new) {
+                    let mut first = cases.first_cases().remove(&group.signature);
+                    first.take_if(|path| !path.exists());
+                    let rerun = || shell::command(&job.run_arguments(group.seed));
+                    let replay = first.as_deref().map_or_else(rerun, shell::replay);
+                    let (case, page, run) = (first, None, None);
+                    let mut failure = ReportedFailure { group, is_new, replay, case, page, run };
+                    self.attempt(|| self.reproduce(&**job, cases, &mut failure, &mut runs_left))?;
+                    if self.writes_pages {
+                        self.attempt(|| write_page(&mut failure))?;
+                    }
+                    failures.push(failure);
                 }
             }
         }
@@ -74,17 +136,18 @@ impl Reproducer<'_> {
     fn reproduce(
         &self,
         job: &dyn Job,
+        cases: &CaseWriter,
         failure: &mut ReportedFailure,
         runs_left: &mut u64,
     ) -> Result<(), CommandError> {
         let (name, seed) = (job.name(), failure.group.seed);
-        let file = case_file::name(name, seed, self.bugs);
+        let file = cases.file_name(seed, failure.group.position);
         let run = job.rerun(seed);
         // If a shard saved a case, use it for the replay command in case the rerun has failed. A
         // shrunk case is preferred.
         let shard_cases = self.shards.iter().map(|shard| shard.join(&file));
-        let mut cases = shard_cases.flat_map(|path| [case_file::shrunk_path(&path), path]);
-        if let Some(path) = cases.find(|path| path.exists()) {
+        let mut saved = shard_cases.flat_map(|path| [case_file::shrunk_path(&path), path]);
+        if let Some(path) = saved.find(|path| path.exists()) {
             failure.replay = shell::replay(&path);
             if run.is_err() {
                 note!(
@@ -93,7 +156,8 @@ impl Reproducer<'_> {
                 );
             }
         }
-        let run = run?;
+        let mut run = run?;
+        run.lead_with(&failure.group.signature);
         let header = run.header();
         if header.digest != failure.group.digest || header.invariant.is_none() {
             return Err(format!(
@@ -101,18 +165,22 @@ impl Reproducer<'_> {
             )
             .into());
         }
-        let folder = self.folder.unwrap_or(RUNS_FOLDER.as_ref());
-        let path = folder.join(file);
-        let written = case_file::write(&path, &run.case_file()?);
+        let path = cases.folder.join(file);
         let run: &dyn Run = &**failure.run.insert(run);
-        written?; // Only now, so that the run is reported even without its case file.
-        (failure.replay, failure.case) = (shell::replay(&path), Some(path.clone()));
+        cases.write(&path, run)?;
+        failure.replay = shell::replay(&path);
+        let first = failure.case.replace(path.clone());
+        if let Some(first) = first.filter(|first| *first != path && !cases.earlier.contains(first))
+        {
+            // Which run ended first depends on the machine. A case that stays does no harm.
+            let _ = std::fs::remove_file(first);
+        }
         let budget =
             ShrinkBudget { runs: job.campaign_size().shrink_runs.min(*runs_left), jobs: self.jobs };
         if budget.runs > 0 {
             let shrunk = run.shrink(budget, &mut show_progress(budget))?;
             let path = case_file::shrunk_path(&path);
-            case_file::write(&path, &shrunk.case_file()?)?;
+            cases.write(&path, &*shrunk)?;
             *runs_left -= shrunk.shrink_summary().map_or(0, |summary| summary.runs);
             (failure.replay, failure.case, failure.run) =
                 (shell::replay(&path), Some(path), Some(shrunk));
@@ -126,19 +194,6 @@ fn write_page(failure: &mut ReportedFailure) -> Result<(), CommandError> {
     let (Some(case), Some(run)) = (&failure.case, &failure.run) else { return Ok(()) };
     let path = case.with_extension("").with_extension("html");
     output::write(&path, run.html(&failure.replay)?.as_bytes())?;
-    failure.page = path.file_name().map(|name| name.to_string_lossy().into_owned());
+    failure.page = Some(path);
     Ok(())
-}
-
-/// Adds a failure. If one with the same name exists, keeps the smaller and sums their seed counts.
-fn add_by_name(failures: &mut Vec<ReportedFailure>, failure: ReportedFailure) {
-    let Some(existing) = failures.iter_mut().find(|existing| existing.name() == failure.name())
-    else {
-        return failures.push(failure);
-    };
-    let seeds = existing.group.seeds + failure.group.seeds;
-    if failure.size() < existing.size() {
-        *existing = failure;
-    }
-    existing.group.seeds = seeds;
 }

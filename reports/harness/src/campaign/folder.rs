@@ -1,14 +1,13 @@
-//! Run folders, in which a campaign or sweep stores its parameters and one line per run.
+//! Run folders, in which a campaign or sweep stores its parameters and its results.
 //!
-//! The manifest, e.g. `campaign.json`, holds the parameters. `rows.jsonl` holds the results, which
-//! do not depend on the machine, and `times.jsonl` the wall-clock times. `end.json` exists only if
-//! the command ended normally; without it, runs that have no row count as missing. Each line is
-//! written in one piece when its run ends, so a killed process leaves at most the last line
-//! incomplete.
+//! The manifest, e.g. `campaign.json`, holds the parameters. `rows.jsonl` holds one line per stored
+//! run, which does not depend on the machine. `end.json` exists only if the command ended normally;
+//! without it, seeds that have not run count as missing. Each line is written in one piece when its
+//! run ends, so a killed process leaves at most the last line incomplete.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
-use std::io::{BufRead, BufReader, ErrorKind, Write};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -21,7 +20,6 @@ use crate::output::{self, Unwritable};
 /// Version of the folder format that this build writes and reads.
 pub const VERSION: u32 = 1;
 const ROWS_FILE: &str = "rows.jsonl";
-const TIMES_FILE: &str = "times.jsonl";
 const END_FILE: &str = "end.json";
 const LOCK_FILE: &str = ".lock";
 /// Maximum time to wait for another process to release the folder's lock.
@@ -31,8 +29,6 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 pub trait Manifest: Serialize + DeserializeOwned {
     /// `campaign` or `sweep`; also the stem of the manifest's file name.
     const KIND: &'static str;
-    /// Result of one run.
-    type Row: FolderRow;
 
     /// Returns the format version; see [`VERSION`].
     fn version(&self) -> u32;
@@ -105,13 +101,26 @@ impl LineFile {
         self.file.write_all(line.as_bytes()).map_err(|error| Unwritable::new(&self.path, &error))
     }
 
+    /// Returns the length of the file in bytes.
+    pub(super) fn size(&self) -> Result<u64, Unwritable> {
+        Ok(self.file.metadata().map_err(|error| Unwritable::new(&self.path, &error))?.len())
+    }
+
+    /// Appends the first `len` bytes of the rows of another run folder.
+    pub(super) fn append_rows(&mut self, folder: &Path, len: u64) -> Result<(), CommandError> {
+        let path = folder.join(ROWS_FILE);
+        let rows = File::open(&path).map_err(|error| output::unreadable(&path, &error))?;
+        let copied = std::io::copy(&mut rows.take(len), &mut self.file);
+        Ok(copied.map(drop).map_err(|error| Unwritable::new(&self.path, &error))?)
+    }
+
     /// Shortens the file to `len` bytes, if it is longer.
     ///
     /// # Errors
     /// If the file cannot be resized.
     pub fn truncate(&self, len: u64) -> Result<(), Unwritable> {
         let unwritable = |error| Unwritable::new(&self.path, &error);
-        let is_longer = self.file.metadata().map_err(unwritable)?.len() > len;
+        let is_longer = self.size()? > len;
         // Windows cannot truncate through a handle that only appends.
         let shorten = || OpenOptions::new().write(true).open(&self.path)?.set_len(len);
         if is_longer { shorten().map_err(unwritable) } else { Ok(()) }
@@ -148,20 +157,10 @@ impl FolderLock {
 
 /// A run folder that is open and locked for writing.
 pub struct RunFolder {
-    path: PathBuf,
-    rows: LineFile,
-    times: LineFile,
-    opened_at: Instant,
+    pub(super) path: PathBuf,
+    /// The file `rows.jsonl`.
+    pub rows: LineFile,
     _lock: FolderLock,
-}
-
-/// A line of `times.jsonl`.
-#[derive(Serialize, Deserialize)]
-struct RunTiming {
-    scenario: String,
-    seed: String,
-    /// Wall-clock time from opening the folder to the end of the run.
-    after_ms: u64,
 }
 
 /// Reason why a command ended.
@@ -195,14 +194,14 @@ impl RunFolder {
     ///
     /// # Errors
     /// If the shards disagree on a run, or a folder cannot be read or written.
-    pub fn merge<M: Manifest>(
+    pub fn merge<R: FolderRow>(
         path: &Path,
-        manifest: &M,
+        manifest: &impl Manifest,
         shards: &[PathBuf],
     ) -> Result<Self, CommandError> {
         let (mut lines, mut conflict) = (BTreeMap::new(), None);
         for shard in shards {
-            read_rows(shard, |row: M::Row, line| {
+            read_rows(shard, |row: R, line| {
                 let entry = lines.entry((row.position(), row.run_key()));
                 let (first_line, earlier) = entry.or_insert_with(|| (line.to_string(), shard));
                 if first_line != line {
@@ -224,16 +223,11 @@ impl RunFolder {
         Ok(merged)
     }
 
-    /// Reopens a folder and passes each stored row to `on_row`, or creates the folder if it has no
-    /// runs. Removes an incomplete last line.
+    /// Reopens a folder, or creates it if it has no runs.
     ///
     /// # Errors
     /// If the folder was created with other parameters, or cannot be read or written.
-    pub fn resume<M: Manifest>(
-        path: &Path,
-        manifest: &M,
-        mut on_row: impl FnMut(M::Row) -> Result<(), serde_json::Error>,
-    ) -> Result<Self, CommandError> {
+    pub fn resume<M: Manifest>(path: &Path, manifest: &M) -> Result<Self, CommandError> {
         if !is_started::<M>(path) {
             return RunFolder::create(path, manifest);
         }
@@ -248,27 +242,12 @@ impl RunFolder {
         if end.exists() {
             std::fs::remove_file(&end).map_err(|error| Unwritable::new(&end, &error))?;
         }
-        folder.rows.truncate(read_rows(path, |row, _| on_row(row))?)?;
-        folder.times.truncate(read_complete_lines(&folder.times.path, |_, _| Ok(()))?)?;
         Ok(folder)
     }
 
     fn open(path: &Path) -> Result<Self, CommandError> {
         let rows = LineFile::open(path.join(ROWS_FILE))?;
-        let times = LineFile::open(path.join(TIMES_FILE))?;
-        let _lock = FolderLock::acquire(path)?;
-        Ok(RunFolder { path: path.to_path_buf(), rows, times, opened_at: Instant::now(), _lock })
-    }
-
-    /// Appends a row and its wall-clock time.
-    ///
-    /// # Errors
-    /// If a write fails.
-    pub fn append(&mut self, row: &impl FolderRow) -> Result<(), Unwritable> {
-        let after_ms = self.opened_at.elapsed().as_millis() as u64;
-        let (scenario, seed) = row.run_key();
-        self.rows.append(row)?;
-        self.times.append(&RunTiming { scenario, seed: seed.to_string(), after_ms })
+        Ok(RunFolder { path: path.to_path_buf(), rows, _lock: FolderLock::acquire(path)? })
     }
 
     /// Records that the command ended normally.
@@ -285,21 +264,6 @@ pub(super) fn read_end(folder: &Path) -> Option<CommandEnd> {
     serde_json::from_str(&output::read(&folder.join(END_FILE)).ok()?).ok()
 }
 
-/// Returns the wall-clock time that the folder's runs took, per scenario.
-pub(super) fn read_times(folder: &Path) -> Result<BTreeMap<String, Duration>, CommandError> {
-    let (mut times, mut previous_ms) = (BTreeMap::<String, Duration>::new(), 0);
-    read_complete_lines(&folder.join(TIMES_FILE), |_, line| {
-        if let Ok(RunTiming { scenario, after_ms, .. }) = serde_json::from_slice(line) {
-            // A resumed command counts from 0 again.
-            let took = after_ms.checked_sub(previous_ms).unwrap_or(after_ms);
-            *times.entry(scenario).or_default() += Duration::from_millis(took);
-            previous_ms = after_ms;
-        }
-        Ok(())
-    })?;
-    Ok(times)
-}
-
 /// Whether the folder has a manifest of type `M`, or any rows file.
 fn is_started<M: Manifest>(path: &Path) -> bool {
     path.join(manifest_file_name::<M>()).exists() || path.join(ROWS_FILE).exists()
@@ -314,19 +278,7 @@ pub fn read_rows<R: FolderRow>(
     folder: &Path,
     mut on_row: impl FnMut(R, &str) -> Result<(), serde_json::Error>,
 ) -> Result<u64, CommandError> {
-    let path = folder.join(ROWS_FILE);
-    read_complete_lines(&path, |number, line| {
-        let row = serde_json::from_slice(line);
-        let read = row.and_then(|row| on_row(row, &String::from_utf8_lossy(line)));
-        Ok(read.map_err(|error| format!("{}:{number}: not a row: {error}", path.display()))?)
-    })
-}
-
-/// Passes each complete line and its number to `on_line`, and returns the number of bytes read.
-fn read_complete_lines(
-    path: &Path,
-    mut on_line: impl FnMut(u64, &[u8]) -> Result<(), CommandError>,
-) -> Result<u64, CommandError> {
+    let path = &folder.join(ROWS_FILE);
     let unreadable = |error| output::unreadable(path, &error);
     let file = match File::open(path) {
         Ok(file) => file,
@@ -342,7 +294,9 @@ fn read_complete_lines(
             return Ok(bytes);
         }
         (bytes, number) = (bytes + line.len() as u64, number + 1);
-        on_line(number, &line)?;
+        let row = serde_json::from_slice(&line);
+        let read = row.and_then(|row| on_row(row, &String::from_utf8_lossy(&line)));
+        read.map_err(|error| format!("{}:{number}: not a row: {error}", path.display()))?;
     }
 }
 
@@ -352,7 +306,7 @@ fn refusal(folder: &Path, message: &str, help: &str) -> CommandError {
 
 /// Returns the error for a stored run whose result differs when it is repeated. Rows from different
 /// versions of the code must not be mixed.
-pub fn changed_result<M: Manifest>(row: &M::Row) -> CommandError {
+pub fn changed_result<M: Manifest>(row: &impl FolderRow) -> CommandError {
     let ((name, seed), kind) = (row.run_key(), M::KIND);
     CommandError::from(format!(
         "{name} with seed {seed} now gives a different result: the code, or a file that the \

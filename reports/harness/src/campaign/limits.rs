@@ -4,11 +4,17 @@ use std::time::Instant;
 
 use super::args::CampaignArgs;
 use super::folder::CommandEnd;
+use super::row::{InconclusiveSummary, RunRow};
 use super::tally::AfterRun;
 use crate::exit::CommandResult;
 use crate::output::Unwritable;
 use crate::signals::Signals;
 use crate::text::words::plural;
+
+/// Number of abandoned seeds after which a campaign stops, because each still occupies a CPU.
+const MAX_ABANDONED: u64 = 4;
+/// The reason why a campaign stopped after a signal.
+pub(super) const INTERRUPTED: &str = "interrupted";
 
 /// Tracks the time limit, the failure limit, signals and write errors of a campaign.
 pub(super) struct Limits {
@@ -16,7 +22,9 @@ pub(super) struct Limits {
     /// End of the current scenario's share of the time limit.
     scenario_deadline: Option<Instant>,
     max_fail: Option<u64>,
+    /// Number of runs with a new failure.
     failures: u64,
+    abandoned: u64,
     timed_out: bool,
     signals: Signals,
     /// First error in writing to the run folder.
@@ -30,6 +38,7 @@ impl Limits {
             scenario_deadline: None,
             max_fail: args.max_fail,
             failures,
+            abandoned: 0,
             timed_out: false,
             signals: Signals::listen(),
             write_error: None,
@@ -44,8 +53,10 @@ impl Limits {
         self.scenario_deadline = self.deadline.map(|until| now + share(until));
     }
 
-    pub(super) fn on_run(&mut self, has_failed: bool) -> AfterRun {
-        self.failures += u64::from(has_failed);
+    pub(super) fn on_run(&mut self, row: &RunRow, has_new_failure: bool) -> AfterRun {
+        let cause = row.inconclusive.as_ref().map(|reason| reason.cause.as_str());
+        self.abandoned += u64::from(cause == Some(InconclusiveSummary::TIMEOUT));
+        self.failures += u64::from(has_new_failure);
         match (self.should_stop(), self.should_discard_runs()) {
             (_, true) => AfterRun::Stop,
             (true, false) => AfterRun::Drain,
@@ -70,7 +81,8 @@ impl Limits {
 
     /// Whether no more runs of this scenario may start.
     pub(super) fn should_stop(&mut self) -> bool {
-        let timed_out = self.scenario_deadline.is_some_and(|until| Instant::now() >= until);
+        let timed_out = self.scenario_deadline.is_some_and(|until| Instant::now() >= until)
+            || self.abandoned >= MAX_ABANDONED;
         self.timed_out |= timed_out;
         timed_out || self.should_discard_runs() || self.is_interrupted()
     }
@@ -89,12 +101,15 @@ impl Limits {
     pub(super) fn stop_reason(&self) -> Option<String> {
         match self.end() {
             Some(CommandEnd::Complete) => None,
+            Some(CommandEnd::TimeLimit) if self.abandoned >= MAX_ABANDONED => {
+                Some(format!("stopped after {} seeds exceeded --seed-timeout", self.abandoned))
+            }
             Some(CommandEnd::TimeLimit) => Some("stopped by the time limit".to_string()),
             Some(CommandEnd::MaxFail) => {
                 Some(format!("stopped after {}", plural(self.failures, "failed run")))
             }
             None if self.write_error.is_some() => Some("stopped by an error".to_string()),
-            None => Some("interrupted".to_string()),
+            None => Some(INTERRUPTED.to_string()),
         }
     }
 

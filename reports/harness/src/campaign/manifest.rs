@@ -1,20 +1,23 @@
 //! The manifest of a campaign: the jobs, settings and seeds that its run folder was created with.
 
-use serde::{Deserialize, Serialize};
-use stormglass_runner::case_header::NAME_AND_VERSION;
+use std::path::PathBuf;
 
-use super::folder::{FolderRow, Manifest, VERSION};
-use super::row::RunRow;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::folder::{Manifest, VERSION};
+use crate::case_file::BUILD;
+use crate::report::obligation::Policy;
 
 #[cfg(test)]
 mod tests;
 
 /// Parameters of a campaign, which must match to resume it or to merge its shards.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct CampaignManifest {
     pub(super) version: u32,
-    /// Name and version of the Stormglass build that ran the campaign.
+    /// Name, version and fingerprint of the Stormglass build that ran the campaign.
     pub(super) program: String,
     pub(super) scenarios: Vec<SavedJob>,
     pub(super) bugs: Vec<String>,
@@ -22,10 +25,15 @@ pub(super) struct CampaignManifest {
     pub(super) seeds: Vec<String>,
     /// The shard of these seeds, e.g. `1/3`.
     pub(super) shard: String,
+    /// For each job, the reference that its cases get. This and the fields below may differ between
+    /// shards.
+    pub(super) references: Vec<Value>,
+    pub(super) baseline: Option<PathBuf>,
+    pub(super) policy: Policy,
 }
 
 /// A job as stored in a manifest, with enough information to open it again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SavedJob {
     /// Name of the job kind, such as `sql` or `protocol`.
@@ -38,6 +46,17 @@ pub struct SavedJob {
     pub settings: Vec<String>,
     /// The job's definition in a format that depends on its kind, such as a scenario's TOML.
     pub text: String,
+    /// The [fingerprints](super::fingerprint::of_paths) of the job's input files and code.
+    pub files: Vec<String>,
+}
+
+impl SavedJob {
+    /// Names the first file whose contents differ from those of `other`.
+    pub fn changed_file(&self, other: &SavedJob) -> Option<String> {
+        let mut all = self.files.iter().chain(&other.files);
+        let changed = all.find(|file| self.files.contains(file) != other.files.contains(file))?;
+        Some(format!("its file {} differs", changed.rsplit_once(' ')?.0))
+    }
 }
 
 impl CampaignManifest {
@@ -48,8 +67,16 @@ impl CampaignManifest {
         shard: String,
     ) -> Self {
         bugs.sort_unstable();
-        let (program, seeds) = (NAME_AND_VERSION.to_string(), vec![seeds]);
-        CampaignManifest { version: VERSION, program, scenarios, bugs, seeds, shard }
+        let (program, seeds) = (BUILD.clone(), vec![seeds]);
+        CampaignManifest {
+            version: VERSION,
+            program,
+            scenarios,
+            bugs,
+            seeds,
+            shard,
+            ..Self::default()
+        }
     }
 
     /// Describes the first difference from `other`, ignoring seeds and shard.
@@ -61,6 +88,7 @@ impl CampaignManifest {
             let name = &ours.name;
             let rewritten = format!("its definition of {name} differs");
             contrast(&format!("its settings of {name}"), &ours.settings, &others.settings)
+                .or(ours.changed_file(others))
                 .or((ours.text != others.text).then_some(rewritten))
         };
         let (ours, others) = (&self.program, &other.program);
@@ -93,7 +121,6 @@ fn contrast(subject: &str, ours: &[String], others: &[String]) -> Option<String>
 
 impl Manifest for CampaignManifest {
     const KIND: &'static str = "campaign";
-    type Row = RunRow;
 
     fn version(&self) -> u32 {
         self.version
@@ -104,11 +131,5 @@ impl Manifest for CampaignManifest {
         let (ours, others) = (seeds(self), seeds(other));
         let difference = (ours != others).then(|| format!("its seeds are {ours}, not {others}"));
         self.difference(other).or(difference)
-    }
-}
-
-impl FolderRow for RunRow {
-    fn run_key(&self) -> (String, u64) {
-        (self.scenario.clone(), self.seed)
     }
 }

@@ -2,16 +2,19 @@
 //! status.
 
 use std::path::Path;
+use std::time::Duration;
 
 use super::args::ReportArgs;
+use super::html;
+use super::limits::INTERRUPTED;
 use super::results::JobResults;
-use super::summary::{CampaignSummary, scenario_table};
+use super::summary::CampaignSummary;
 use super::tally::FailureGroup;
 use crate::exit::CommandResult;
-use crate::html::document::{Document, Section, TableCell, TableRow};
 use crate::output;
 use crate::report::{CiFinding, Page, PagePart, Urgency, ci};
-use crate::text::page::{Align, Terminal};
+use crate::text::page::Terminal;
+use stormglass_runner::verdict::Verdict;
 
 /// Formats the results as text or JSON. Also writes the requested JUnit and HTML files, and the
 /// reports in the run `folder`.
@@ -21,118 +24,85 @@ pub(super) fn report(
     stop_reason: Option<String>,
     folder: Option<&Path>,
 ) -> CommandResult {
-    let tallies = all_results.iter().map(|results| &results.tally).collect();
-    let summary = CampaignSummary { tallies, stop_reason, max_inconclusive: args.max_inconclusive };
-    let page = |has_coverage: bool, terminal| {
-        let mut page = summary.page();
+    let whole = CampaignSummary { stop_reason, is_detailed: true, ..summary(all_results, args) };
+    let page = |is_detailed: bool, terminal| {
+        let mut page = CampaignSummary { is_detailed, ..whole.clone() }.page();
         add_failures(&mut page, all_results, terminal);
-        if has_coverage {
-            summary.add_coverage(&mut page, terminal);
+        if is_detailed {
+            whole.add_coverage(&mut page, terminal);
         }
         page.text(terminal)
     };
     let terminal = Terminal::of_stdout();
     let text = match args.json {
-        true => output::to_json(&Vec::from_iter(all_results.iter().map(JobResults::json))),
+        true => output::to_json(&Vec::from_iter(all_results.chunks(1).map(|results| {
+            let (mut json, summary) = (results[0].json(), summary(results, args));
+            json["verdict"] = summary.page().verdict.name().into();
+            json["untested"] = summary.untested().gaps.into();
+            json
+        }))),
         false => page(args.coverage || terminal.is_verbose(), terminal),
     };
-    let mut result = CommandResult::new(text, summary.verdict().0);
+    let mut result = CommandResult::new(text, whole.page().verdict);
     if let Some(path) = &args.junit {
-        let suites = all_results.iter().map(|results| {
-            let name = &results.tally.scenario;
-            scenario_page(results, args).junit_suite(name, name, Some(results.time))
+        let suites = all_results.chunks(1).map(|results| {
+            let (mut page, tally) = (summary(results, args).page(), &results[0].tally);
+            add_failures(&mut page, results, Terminal::NONE);
+            if let Some(why) = whole.stop_reason.clone().filter(|why| why == INTERRUPTED) {
+                page.escalate(Verdict::Inconclusive, "inconclusive", why);
+            }
+            let time = Duration::from_millis(tally.wall_ms);
+            page.junit_suite(&tally.scenario, &tally.scenario, Some(time))
         });
         result.write_file(path, &ci::junit(suites));
     }
     if let Some(folder) = folder {
-        let report = page(true, Terminal::NONE);
-        result.write_file(&folder.join("report.txt"), &report);
-        result.write_file(&folder.join("index.html"), &html(all_results, &summary, &report, true));
+        result.write_file(&folder.join("report.txt"), &page(true, Terminal::NONE));
     }
-    if let Some(path) = &args.html {
-        result.write_file(path, &html(all_results, &summary, &page(true, Terminal::NONE), false));
+    for path in folder.map(|folder| folder.join("index.html")).iter().chain(&args.html) {
+        result.write_file(path, &html::page(all_results, &whole, path));
     }
     result
 }
 
-/// Returns the CI report of one scenario. Missing seeds or a coverage gap become a test case that
-/// does not pass.
-fn scenario_page(results: &JobResults, args: &ReportArgs) -> Page {
-    let (tally, max_inconclusive) = (&results.tally, args.max_inconclusive);
-    let mut page =
-        CampaignSummary { tallies: vec![tally], stop_reason: None, max_inconclusive }.page();
-    add_failures(&mut page, std::slice::from_ref(results), Terminal::NONE);
-    let (urgency, name, message) = match tally.gap() {
-        _ if !tally.missing.is_empty() => {
-            (Urgency::Error, "all shards", format!("no results for seeds {}", tally.missing))
-        }
-        Some((_, gap)) if tally.failed == 0 => (Urgency::Failure, "coverage", gap),
-        _ => return page,
-    };
-    let finding = Some(CiFinding { name: name.into(), message, ..CiFinding::default() });
-    page.add(PagePart { finding, ..PagePart::new(urgency) });
-    page
+fn summary<'a>(all_results: &'a [JobResults], args: &ReportArgs) -> CampaignSummary<'a> {
+    CampaignSummary {
+        tallies: all_results.iter().map(|results| &results.tally).collect(),
+        max_inconclusive: args.max_inconclusive,
+        policy: args.policy.clone(),
+        ..CampaignSummary::default()
+    }
 }
 
-/// Adds the smallest run of each kind of failure, once for all scenarios.
+/// Adds the smallest run of each new failure, once for all scenarios, and a line for each ongoing
+/// one.
 fn add_failures(page: &mut Page, all_results: &[JobResults], terminal: Terminal) {
     // The name of each failure shown so far, with the scenario in which it occurred.
     let mut reported = Vec::<(String, &str)>::new();
     for JobResults { tally, failures, .. } in all_results {
         for failure in failures {
             let FailureGroup { signature, seed, sentence, .. } = &failure.group;
-            let (name, mut part) = (failure.name(), PagePart::new(Urgency::Failure));
-            part.title = format!("{}: {name}, in {}", tally.scenario, failure.format_runs(tally));
-            if let Some((_, first)) = reported.iter().find(|(other, _)| *other == name) {
-                part.title += &format!(", same failure as in {first}");
+            let (job, runs) = (&tally.scenario, failure.format_runs(tally));
+            let name = format!("{signature}{}", failure.faults());
+            let mut part = PagePart::new(Urgency::Failure);
+            if !tally.is_new(signature) {
+                part.urgency = Urgency::Accepted;
+                part.line(failure.status(), format!("{job}: {}, in {runs}", signature.id()));
+            } else if let Some((_, first)) = reported.iter().find(|(other, _)| *other == name) {
+                part.title = format!("{job}: {name}, in {runs}, same failure as in {first}");
             } else {
-                part.title += &format!(", e.g. seed {seed}");
+                let status = if tally.known.is_empty() { "" } else { "new in " };
+                part.title = format!("{status}{job}: {name}, in {runs}, e.g. seed {seed}");
                 match &failure.run {
                     Some(run) => part.verbatim(run.failure_text(&failure.replay, terminal)),
                     None => part.paragraph(sentence),
                 }
+                reported.push((name, job));
             }
             part.command("replay", &failure.replay);
-            reported.push((name.clone(), &tally.scenario));
             let (rule, message) = (Some(signature.invariant.clone()), sentence.clone());
-            part.finding = Some(CiFinding { name, rule, message, place: None });
+            part.finding = Some(CiFinding { name: signature.id(), rule, message, place: None });
             page.add(part);
         }
     }
-}
-
-/// Renders the campaign as HTML, including the text `report`. With `has_links`, which only works
-/// inside the run folder, each failure links to its own HTML report.
-fn html(
-    all_results: &[JobResults],
-    summary: &CampaignSummary<'_>,
-    report: &str,
-    has_links: bool,
-) -> String {
-    let failures = all_results.iter().flat_map(|results| {
-        results.failures.iter().map(move |failure| {
-            let FailureGroup { seed, sentence, .. } = &failure.group;
-            let link = failure.page.clone().filter(|_| has_links).unwrap_or_default();
-            let cells = vec![
-                TableCell { link, ..TableCell::new(failure.name(), "") },
-                TableCell::new(&results.tally.scenario, ""),
-                TableCell::new(failure.format_runs(&results.tally), ""),
-                TableCell::new(format!("seed {seed}: {sentence}"), "prose"),
-            ];
-            TableRow { cells, data: Vec::new() }
-        })
-    });
-    let columns = ["failure", "scenario", "runs", "example"].map(|name| (name, Align::Left));
-    let sections = vec![
-        Section::new(
-            "failures",
-            "Failures",
-            if has_links { "each links to its smallest run" } else { "" },
-        )
-        .with_rows(&columns, failures),
-        Section::new("scenarios", "Scenarios", "").with_table(&scenario_table(&summary.tallies)),
-        Section::new("report", "Report", "").with_text(report),
-    ];
-    let lead = summary.stop_reason.clone().unwrap_or_default();
-    Document::new("Campaign".into(), summary.page(), lead, sections).html()
 }

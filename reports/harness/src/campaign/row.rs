@@ -1,18 +1,20 @@
-//! One run as a line of a run folder: its verdict and the counts that a campaign aggregates.
+//! One run, reduced to its verdict and the counts that a campaign sums.
 //!
-//! A row contains nothing machine-dependent: the same run gives a byte-identical line. All output
-//! of a campaign is computed from rows, so it is the same whether the runs come from this process,
-//! a resumed folder or another machine.
+//! A row contains nothing machine-dependent. A run folder keeps the rows of the runs that do not
+//! pass; the others are only counted.
 
 use std::collections::BTreeMap;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
+use stormglass_runner::fault::ProtocolFault;
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
 
-/// The result of one run, reduced to what a campaign aggregates.
+use crate::report::obligation::{Level, Obligations};
+
+/// The result of one run, reduced to what a campaign sums.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct RunRow {
     /// Name of the job.
     pub scenario: String,
@@ -21,9 +23,8 @@ pub struct RunRow {
     pub seed: u64,
     /// Verdict of the run.
     pub verdict: Verdict,
-    /// Set if the run failed.
-    #[cfg_attr(feature = "cli", serde(flatten))]
-    pub violation: Option<FirstViolation>,
+    /// The independent failures of the run, each with a signature of its own.
+    pub failures: Vec<RunFailure>,
     /// Set if the run is inconclusive.
     #[cfg_attr(feature = "cli", serde(flatten))]
     pub inconclusive: Option<InconclusiveSummary>,
@@ -33,23 +34,33 @@ pub struct RunRow {
     pub vacuous: bool,
     /// Number of faults that took effect.
     pub effective_faults: u64,
-    /// Counters specific to the job kind, which its [`Coverage`](super::tally::Coverage)
-    /// aggregates.
-    #[cfg_attr(feature = "cli", serde(flatten, deserialize_with = "own_keys"))]
-    pub counts: Map<String, Value>,
-    /// Number of times that each planted bug's code was reached.
-    #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "BTreeMap::is_empty"))]
-    pub reached: BTreeMap<String, u64>,
-    /// Warning messages of a passed run, by name. Includes the reasons why a table was not compared
-    /// with the whole input.
-    #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "BTreeMap::is_empty"))]
-    pub warnings: BTreeMap<String, String>,
+    /// The sums that the run contributes to.
+    #[cfg_attr(feature = "cli", serde(skip))]
+    pub details: RunDetails,
 }
 
-/// The first invariant violation of a failed run.
+/// The part of a row that is only summed, and never stored by itself.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RunDetails {
+    /// The obligations that apply to the run.
+    pub obligations: Obligations,
+    /// Each fault that took effect, once for each protocol phase that it hit.
+    pub fault_phases: Vec<(String, String)>,
+    /// Counters of the job kind as nested objects, whose numbers the campaign sums. The kind's
+    /// [`Coverage`](super::tally::Coverage) reads the sum.
+    pub counts: Value,
+    /// Number of times that each planted bug's code was reached.
+    pub reached: BTreeMap<String, u64>,
+    /// The kind and the sentence of each warning.
+    pub warnings: Vec<(String, String)>,
+    /// The limits of a pass, each in words that follow a number of runs: "with an allowed hazard".
+    pub caveats: Vec<String>,
+}
+
+/// A violation of an invariant in one run.
 #[derive(Clone, Debug, PartialEq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
-pub struct FirstViolation {
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+pub struct RunFailure {
     /// Key by which the campaign groups this failure with others.
     #[cfg_attr(feature = "cli", serde(flatten, with = "SignatureKeys"))]
     pub signature: Signature,
@@ -72,10 +83,44 @@ pub struct InconclusiveSummary {
     pub proofs: Vec<String>,
 }
 
+impl InconclusiveSummary {
+    /// The `cause` of a run that exceeded its wall-clock limit.
+    pub const TIMEOUT: &str = "seed-timeout";
+
+    /// Creates a reason without proofs.
+    pub fn new(cause: &str, reason: &str, why: String) -> Self {
+        InconclusiveSummary { cause: cause.into(), reason: reason.into(), why, proofs: Vec::new() }
+    }
+}
+
+/// Returns the entry of [`RunDetails::fault_phases`] for a fault outside the simulated cluster. Its
+/// phase is the point in the code or the request at which it was injected.
+pub fn fault_phase(fault: &ProtocolFault) -> (String, String) {
+    let point = fault.point.as_ref().map_or("at a time".into(), |point| format!("on {point}"));
+    (fault.kind.to_string(), point)
+}
+
+/// Adds the faults that `--fault` names as obligations. `has_effect` gets the index of a fault.
+pub fn add_given_faults(
+    obligations: &mut Obligations,
+    faults: &[ProtocolFault],
+    has_effect: impl Fn(usize) -> bool,
+) {
+    for (index, fault) in faults.iter().enumerate() {
+        let result = if has_effect(index) { Ok(()) } else { Err("it did not take effect") };
+        obligations.add(
+            &format!("fault:{}", index + 1),
+            Level::Declared,
+            &fault.to_string(),
+            result,
+        );
+    }
+}
+
 impl RunRow {
     /// Returns the signature of the first violation, or `None` if the run did not fail.
     pub fn failure(&self) -> Option<&Signature> {
-        self.violation.as_ref().map(|violation| &violation.signature)
+        self.failures.first().map(|failure| &failure.signature)
     }
 }
 
@@ -85,13 +130,4 @@ impl RunRow {
 pub(super) struct SignatureKeys {
     invariant: String,
     component: String,
-}
-
-/// Deserializes the job-specific counters. Serde also passes the keys of the violation, because
-/// that struct has a flattened field of its own, so they are removed here.
-#[cfg(feature = "cli")]
-fn own_keys<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Map<String, Value>, D::Error> {
-    let mut keys: Map<String, Value> = serde::Deserialize::deserialize(from)?;
-    keys.retain(|key, _| !["invariant", "component", "sentence"].contains(&key.as_str()));
-    Ok(keys)
 }

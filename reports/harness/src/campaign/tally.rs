@@ -1,10 +1,9 @@
-//! Aggregates the runs of one job in a campaign: counts per verdict, failures grouped by signature,
-//! warnings and coverage.
+//! The totals of one job's runs in a campaign: counts per verdict, failures grouped by signature,
+//! obligations, warnings and coverage.
 //!
-//! A signature is the invariant and component of a run's first violation. Coverage is what
-//! the runs exercised; each job kind counts its own.
+//! Tallies add up in any order, so shards store and merge their tallies instead of their runs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::ops::Range;
 
@@ -14,34 +13,27 @@ use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
 
 use super::distribution::RunDistribution;
-use super::row::{FirstViolation, InconclusiveSummary, RunRow};
+use super::row::{InconclusiveSummary, RunDetails, RunFailure, RunRow};
+use super::seeds::Seeds;
 use crate::exit::CommandError;
+use crate::report::obligation::Obligations;
 use crate::text::page::Terminal;
 
-/// Aggregates the counters specific to a job kind, which show what the runs exercised.
+#[cfg(test)]
+mod tests;
+
+/// Presents the counters of a job kind, which [`Tally::counts`] has summed.
 pub trait Coverage: Debug {
-    /// Adds the counters of one run.
-    ///
-    /// # Errors
-    /// If the row lacks the counters of this job kind.
-    fn add(&mut self, _row: &RunRow) -> Result<(), serde_json::Error> {
-        Ok(())
-    }
     /// Renders the section of `--coverage`, without its heading.
     fn text(&self, _tally: &Tally, _terminal: Terminal) -> String {
         String::new()
     }
     /// Returns an object with further keys for `--json`.
-    fn json(&self, _tally: &Tally) -> Value {
-        serde_json::Map::new().into()
+    fn json(&self, tally: &Tally) -> Value {
+        tally.counts.clone()
     }
-    /// Describes something that the runs were required to exercise but did not, with the resulting
-    /// verdict.
-    fn gap(&self) -> Option<(Verdict, String)> {
-        None
-    }
-    /// Returns the caveats of a "passed" verdict, each with the number of runs that it applies to.
-    fn caveats(&self, _tally: &Tally) -> Vec<(u64, &str)> {
+    /// Returns the protocol phases in their order, also those that no fault has hit.
+    fn phases(&self) -> Vec<&'static str> {
         Vec::new()
     }
     /// Returns the engine that the verdict is about, if the job can run on several.
@@ -49,20 +41,26 @@ pub trait Coverage: Debug {
         None
     }
     /// Describes a setting that the runs assumed, and that the real job may not have.
-    fn assumption(&self) -> Option<&str> {
+    fn assumption<'a>(&'a self, _tally: &'a Tally) -> Option<&'a str> {
         None
     }
 }
 
 /// Coverage for a job kind without counters of its own.
 #[derive(Debug)]
-pub struct NoCoverage;
+struct NoCoverage;
 
 impl Coverage for NoCoverage {}
 
-/// Aggregated results of one job's runs.
-#[derive(Debug)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+impl Default for Box<dyn Coverage> {
+    fn default() -> Self {
+        Box::new(NoCoverage)
+    }
+}
+
+/// The summed results of one job's runs.
+#[derive(Debug, Default)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
 pub struct Tally {
     /// Name of the job.
     pub scenario: String,
@@ -71,8 +69,12 @@ pub struct Tally {
     /// Number of runs that were requested.
     pub wanted: u64,
     /// Ranges of seeds that an interrupted or absent shard did not run.
-    #[cfg_attr(feature = "cli", serde(skip_serializing_if = "String::is_empty"))]
+    #[cfg_attr(feature = "cli", serde(default, skip_serializing_if = "String::is_empty"))]
     pub missing: String,
+    /// The seeds that have run.
+    pub done: Seeds,
+    /// Wall-clock time of the runs, in milliseconds.
+    pub wall_ms: u64,
     /// Number of runs that finished.
     pub runs: u64,
     /// Number of runs that passed.
@@ -85,29 +87,44 @@ pub struct Tally {
     pub disturbed: u64,
     /// Number of faults per run that took effect.
     pub effective_faults: RunDistribution,
+    /// The obligations, each with the number of runs that exercised it.
+    pub obligations: Obligations,
+    /// Number of effective faults by their kind, and by the protocol phase that they hit.
+    pub fault_phases: BTreeMap<String, BTreeMap<String, u64>>,
     /// Detection counts of each planted bug, by name.
-    #[cfg_attr(feature = "cli", serde(skip_serializing_if = "BTreeMap::is_empty"))]
     pub planted: BTreeMap<String, PlantedBugCounts>,
-    /// Reasons why runs were inconclusive, one entry per kind.
+    /// Reasons why runs were inconclusive, one entry per kind, in the order of their first seeds.
     pub inconclusive_reasons: Vec<InconclusiveGroup>,
-    /// Warnings of runs that pass, by name.
-    #[cfg_attr(feature = "cli", serde(skip_serializing_if = "BTreeMap::is_empty"))]
-    pub warnings: BTreeMap<String, WarningCount>,
-    /// Failed runs by signature. Not serialized: a report lists failures after shrinking them.
-    #[cfg_attr(feature = "cli", serde(skip))]
+    /// The warnings. Those that differ only in their numbers share an entry.
+    pub warnings: Vec<WarningGroup>,
+    /// Number of passed runs with each caveat.
+    pub caveats: BTreeMap<String, u64>,
+    /// Failed runs by signature, in the order of the signatures.
     pub failures: Vec<FailureGroup>,
-    /// Aggregated counters that are specific to the job kind.
+    /// The results of the job's pinned cases, by path.
+    pub pinned: BTreeMap<String, PinnedRun>,
+    /// The sum of [`RunDetails::counts`].
+    pub counts: Value,
+    /// The presenter of `counts`.
     #[cfg_attr(feature = "cli", serde(skip))]
     pub coverage: Box<dyn Coverage>,
+    /// The signatures that the baseline has for this job, by [`Signature::id`].
+    #[cfg_attr(feature = "cli", serde(skip))]
+    pub known: BTreeSet<String>,
+    /// The known signatures that the finished campaign has not shown.
+    #[cfg_attr(feature = "cli", serde(skip))]
+    pub resolved: Vec<String>,
     /// Whether other shards run the other seeds.
     #[cfg_attr(feature = "cli", serde(skip))]
     pub is_shard: bool,
 }
 
-/// Runs with one kind of warning.
+/// The runs with one warning.
 #[derive(Clone, Debug)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
-pub struct WarningCount {
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
+pub struct WarningGroup {
+    /// The name of the warning.
+    pub kind: String,
     /// Number of runs with this warning.
     pub seeds: u64,
     /// Seed of the first such run.
@@ -119,7 +136,7 @@ pub struct WarningCount {
 
 /// Numbers of runs that reached and caught a planted bug.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
 pub struct PlantedBugCounts {
     /// Runs that executed the bug's code.
     pub reached: u64,
@@ -129,7 +146,7 @@ pub struct PlantedBugCounts {
 
 /// The runs that were inconclusive for one reason.
 #[derive(Clone, Debug)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
 pub struct InconclusiveGroup {
     /// Number of runs.
     pub seeds: u64,
@@ -143,10 +160,9 @@ pub struct InconclusiveGroup {
 
 /// Failed runs with the same signature, represented by the smallest of them.
 #[derive(Clone, Debug)]
-#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
 pub struct FailureGroup {
     /// Verdict of the representative run: failed or hazard.
-    #[cfg_attr(feature = "cli", serde(skip))]
     pub verdict: Verdict,
     /// Signature that the runs share.
     #[cfg_attr(feature = "cli", serde(flatten, with = "super::row::SignatureKeys"))]
@@ -156,12 +172,26 @@ pub struct FailureGroup {
     /// Seed with the fewest effective faults. Ties go to the lowest seed.
     #[cfg_attr(feature = "cli", serde(with = "stormglass_sim::units::serde::quoted"))]
     pub seed: u64,
+    /// Position of this failure among those of the run with `seed`, from 0.
+    pub position: usize,
     /// Number of faults that took effect with `seed`.
     pub faults: u64,
     /// Digest of the run with `seed`.
     pub digest: String,
     /// Description of the violation in the run with `seed`.
     pub sentence: String,
+}
+
+/// The result of a pinned case that a campaign ran before its seeds.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize, serde::Deserialize))]
+pub struct PinnedRun {
+    /// Verdict of the regression test.
+    pub verdict: Verdict,
+    /// Why the test does not pass.
+    pub reason: String,
+    /// The [`Signature::id`] of each failure that the case has today.
+    pub signatures: Vec<String>,
 }
 
 /// How a campaign proceeds after a run has finished.
@@ -175,116 +205,219 @@ pub enum AfterRun {
     Stop,
 }
 
+/// Adds the numbers of one JSON value to those at the same keys of another. Any other value is
+/// kept as it was first seen.
+fn add_counts(sum: &mut Value, more: Value) {
+    match (sum, more) {
+        (Value::Object(sums), Value::Object(more)) => {
+            for (key, value) in more {
+                add_counts(sums.entry(key).or_insert(Value::Null), value);
+            }
+        }
+        (Value::Number(sum), Value::Number(more)) => {
+            *sum = sum.as_u64().unwrap_or(0).saturating_add(more.as_u64().unwrap_or(0)).into();
+        }
+        (sum @ Value::Null, more) => *sum = more,
+        _ => {}
+    }
+}
+
+impl WarningGroup {
+    /// Returns the words that are the same in all seeds: those without digits, except the unit or
+    /// noun after a number.
+    fn stable_words(&self) -> impl Iterator<Item = &str> {
+        let has_digit = |word: &str| word.contains(|letter: char| letter.is_ascii_digit());
+        let words = self.sentence.split(' ');
+        let pairs = [""].into_iter().chain(words.clone()).zip(words);
+        pairs
+            .filter(move |(before, word)| !has_digit(before) && !has_digit(word))
+            .map(|pair| pair.1)
+    }
+
+    fn is_like(&self, other: &WarningGroup) -> bool {
+        self.kind == other.kind && self.stable_words().eq(other.stable_words())
+    }
+}
+
+/// Adds groups of runs to those in `groups`. Of two that are alike, the one with the lower `rank`
+/// stays, and gets the runs of both.
+fn add_groups<G, R: Ord>(
+    groups: &mut Vec<G>,
+    more: Vec<G>,
+    is_like: fn(&G, &G) -> bool,
+    rank: fn(&G) -> R,
+    runs: fn(&mut G) -> &mut u64,
+) {
+    for mut new in more {
+        let Some(known) = groups.iter_mut().find(|known| is_like(known, &new)) else {
+            groups.push(new);
+            continue;
+        };
+        if rank(&new) < rank(known) {
+            std::mem::swap(known, &mut new);
+        }
+        *runs(known) += *runs(&mut new);
+    }
+}
+
 impl Tally {
     /// Creates an empty tally for the job named `scenario`.
     pub fn new(scenario: &str, seeds: String, coverage: Box<dyn Coverage>) -> Tally {
-        Tally {
-            scenario: scenario.to_string(),
-            seeds,
-            wanted: 0,
-            missing: String::new(),
-            runs: 0,
-            passed: 0,
-            failed: 0,
-            inconclusive: 0,
-            disturbed: 0,
-            effective_faults: RunDistribution::default(),
-            planted: BTreeMap::new(),
-            inconclusive_reasons: Vec::new(),
-            warnings: BTreeMap::new(),
-            failures: Vec::new(),
-            coverage,
-            is_shard: false,
-        }
+        Tally { scenario: scenario.to_string(), seeds, coverage, ..Tally::default() }
     }
 
-    /// Runs the `seeds` that are pending on `jobs` threads, and adds their rows in seed order.
+    /// Runs the `seeds` that are pending on `jobs` threads, and adds their rows in seed order. A
+    /// run without a row was abandoned, and ends the work.
     pub(crate) fn run(
         &mut self,
-        run: &(dyn Fn(u64) -> Result<RunRow, CommandError> + Sync),
+        run: &(dyn Fn(u64) -> Result<Option<RunRow>, CommandError> + Sync),
         jobs: usize,
         seeds: Range<u64>,
         is_pending: &(dyn Fn(u64) -> bool + Sync),
-        on_row: &mut dyn FnMut(&RunRow) -> AfterRun,
+        on_row: &mut dyn FnMut(&mut Tally, &RunRow) -> AfterRun,
     ) -> Result<(), CommandError> {
         let mut decision = AfterRun::Continue;
         let result = parallel::run(&run, jobs, seeds, is_pending, |row| {
-            if decision != AfterRun::Stop {
-                self.add(&row).expect("a subject reads its own counts");
-                decision = on_row(&row);
-            }
+            decision = match row.filter(|_| decision != AfterRun::Stop) {
+                Some(mut row) => {
+                    self.add(&mut row);
+                    on_row(self, &row)
+                }
+                None => AfterRun::Stop,
+            };
             if decision == AfterRun::Continue { Next::Continue } else { Next::Stop }
         });
         if decision == AfterRun::Stop { Ok(()) } else { result }
     }
 
-    /// Adds the result of one run.
-    ///
-    /// # Errors
-    /// If the row lacks the counters of its job kind, or the reason why it did not pass.
-    pub fn add(&mut self, row: &RunRow) -> Result<(), serde_json::Error> {
-        self.coverage.add(row)?;
-        self.runs += 1;
-        self.disturbed += u64::from(row.effective_faults > 0);
-        self.effective_faults.add(row.effective_faults);
-        for (bug, times) in &row.reached {
-            let planted = self.planted.entry(bug.clone()).or_default();
-            planted.reached += u64::from(*times > 0);
-            planted.caught += u64::from(*times > 0 && row.failure().is_some());
-        }
-        for (name, sentence) in &row.warnings {
-            let first =
-                || WarningCount { seeds: 0, first_seed: row.seed, sentence: sentence.clone() };
-            self.warnings.entry(name.clone()).or_insert_with(first).seeds += 1;
-        }
-        match (row.verdict, &row.violation, &row.inconclusive) {
-            (Verdict::Passed, ..) => self.passed += 1,
-            (_, Some(FirstViolation { signature, sentence }), _) => {
-                self.count_failure(signature, sentence, row)
-            }
-            (_, _, Some(reason)) => self.count_inconclusive(reason, row.seed),
-            _ => return Err(serde_json::Error::io(std::io::Error::other("the reason is missing"))),
-        }
-        Ok(())
-    }
-
-    /// Returns the [`Coverage::gap`]. Returns `None` for a shard, because other shards may close
-    /// the gap.
-    pub fn gap(&self) -> Option<(Verdict, String)> {
-        self.coverage.gap().filter(|_| !self.is_shard)
-    }
-
-    fn count_inconclusive(&mut self, new: &InconclusiveSummary, first_seed: u64) {
-        self.inconclusive += 1;
-        let is_same =
-            |known: &InconclusiveSummary| known.cause == new.cause && known.reason == new.reason;
-        match self.inconclusive_reasons.iter_mut().find(|group| is_same(&group.reason)) {
-            Some(group) => group.seeds += 1,
-            None => self.inconclusive_reasons.push(InconclusiveGroup {
-                seeds: 1,
-                first_seed,
-                reason: new.clone(),
-            }),
-        }
-    }
-
-    fn count_failure(&mut self, signature: &Signature, sentence: &str, row: &RunRow) {
-        self.failed += 1;
-        let new = FailureGroup {
-            verdict: row.verdict,
-            signature: signature.clone(),
-            seeds: 1,
-            seed: row.seed,
-            faults: row.effective_faults,
-            digest: row.digest.clone(),
-            sentence: sentence.to_string(),
+    /// Adds the result of one run, and takes the details out of its row.
+    pub fn add(&mut self, row: &mut RunRow) {
+        let RunDetails { obligations, fault_phases, counts, reached, warnings, caveats } =
+            std::mem::take(&mut row.details);
+        let (seed, has_failed) = (row.seed, row.verdict.is_failure());
+        let mut run = Tally {
+            runs: 1,
+            passed: (row.verdict == Verdict::Passed).into(),
+            failed: has_failed.into(),
+            inconclusive: (row.verdict == Verdict::Inconclusive).into(),
+            disturbed: (row.effective_faults > 0).into(),
+            obligations,
+            counts,
+            caveats: caveats.into_iter().map(|caveat| (caveat, 1)).collect(),
+            ..Tally::default()
         };
-        match self.failures.iter_mut().find(|known| known.signature == *signature) {
-            Some(known) if (new.faults, new.seed) < (known.faults, known.seed) => {
-                *known = FailureGroup { seeds: known.seeds + 1, ..new };
-            }
-            Some(known) => known.seeds += 1,
-            None => self.failures.push(new),
+        run.effective_faults.add(row.effective_faults);
+        for (fault, phase) in fault_phases {
+            *run.fault_phases.entry(fault).or_default().entry(phase).or_default() += 1;
         }
+        for (bug, times) in reached {
+            let (reached, caught) = ((times > 0).into(), (times > 0 && has_failed).into());
+            run.planted.insert(bug, PlantedBugCounts { reached, caught });
+        }
+        for (kind, sentence) in warnings {
+            let warning = WarningGroup { kind, seeds: 1, first_seed: seed, sentence };
+            if !run.warnings.iter().any(|known| known.is_like(&warning)) {
+                run.warnings.push(warning);
+            }
+        }
+        if let Some(reason) = row.inconclusive.clone() {
+            run.inconclusive_reasons.push(InconclusiveGroup { seeds: 1, first_seed: seed, reason });
+        }
+        for (position, RunFailure { signature, sentence }) in
+            row.failures.iter().cloned().enumerate()
+        {
+            let (verdict, faults, digest) = (row.verdict, row.effective_faults, row.digest.clone());
+            let group = FailureGroup {
+                verdict,
+                signature,
+                seeds: 1,
+                seed,
+                position,
+                faults,
+                digest,
+                sentence,
+            };
+            run.failures.push(group);
+        }
+        self.done.push(seed);
+        self.merge(run);
+    }
+
+    /// Adds the results of other runs of the same job. Their seeds are left to the caller.
+    pub fn merge(&mut self, other: Tally) {
+        self.wall_ms += other.wall_ms;
+        self.runs += other.runs;
+        self.passed += other.passed;
+        self.failed += other.failed;
+        self.inconclusive += other.inconclusive;
+        self.disturbed += other.disturbed;
+        self.effective_faults.merge(other.effective_faults);
+        self.obligations.merge(other.obligations);
+        self.add_pinned(other.pinned);
+        add_counts(&mut self.counts, other.counts);
+        for (fault, phases) in other.fault_phases {
+            let sums = self.fault_phases.entry(fault).or_default();
+            for (phase, faults) in phases {
+                *sums.entry(phase).or_default() += faults;
+            }
+        }
+        for (bug, counts) in other.planted {
+            let sum = self.planted.entry(bug).or_default();
+            sum.reached += counts.reached;
+            sum.caught += counts.caught;
+        }
+        for (caveat, runs) in other.caveats {
+            *self.caveats.entry(caveat).or_default() += runs;
+        }
+        add_groups(
+            &mut self.warnings,
+            other.warnings,
+            WarningGroup::is_like,
+            |group| group.first_seed,
+            |group| &mut group.seeds,
+        );
+        add_groups(
+            &mut self.inconclusive_reasons,
+            other.inconclusive_reasons,
+            |a, b| a.reason.cause == b.reason.cause && a.reason.reason == b.reason.reason,
+            |group| group.first_seed,
+            |group| &mut group.seeds,
+        );
+        add_groups(
+            &mut self.failures,
+            other.failures,
+            |a, b| a.signature == b.signature,
+            |group| (group.faults, group.seed),
+            |group| &mut group.seeds,
+        );
+        self.warnings.sort_by(|a, b| (a.first_seed, &a.sentence).cmp(&(b.first_seed, &b.sentence)));
+        self.inconclusive_reasons.sort_by_key(|group| group.first_seed);
+        self.failures.sort_by(|a, b| a.signature.cmp(&b.signature));
+    }
+
+    /// Whether the baseline lacks a signature.
+    pub fn is_new(&self, signature: &Signature) -> bool {
+        !self.known.contains(&signature.id())
+    }
+
+    /// Returns the number of runs with a new failure. A run with several can count more than once,
+    /// but the result never exceeds the number of failed runs.
+    pub fn newly_failed(&self) -> u64 {
+        let new = self.failures.iter().filter(|group| self.is_new(&group.signature));
+        new.map(|group| group.seeds).sum::<u64>().min(self.failed)
+    }
+
+    /// Adds the results of pinned cases. Of two results of one case, a pass never wins.
+    pub fn add_pinned(&mut self, runs: BTreeMap<String, PinnedRun>) {
+        for (path, run) in runs {
+            if self.pinned.get(&path).is_none_or(|known| known.verdict < run.verdict) {
+                self.pinned.insert(path, run);
+            }
+        }
+    }
+
+    /// Whether a pinned case still fails, but only with failures that the baseline has.
+    pub fn is_ongoing(&self, PinnedRun { signatures, .. }: &PinnedRun) -> bool {
+        !signatures.is_empty() && signatures.iter().all(|id| self.known.contains(id))
     }
 }

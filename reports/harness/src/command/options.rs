@@ -3,12 +3,14 @@
 use std::ffi::OsString;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use stormglass_runner::fault::line::without_none;
 use stormglass_sim::settings::TreeNode;
 
+use super::project_file::{CAMPAIGN_IDS, JOB_IDS};
 use crate::exit::CommandError;
 use crate::help::heading;
 use crate::text::page::{self, printable};
@@ -64,6 +66,14 @@ pub(super) struct SeedOptions {
     pub(super) seed: u64,
     #[command(flatten)]
     faults: FaultOption,
+}
+
+/// The option of all commands that read a case.
+#[derive(Clone, Debug, Args)]
+pub(super) struct RecordedOption {
+    /// Run the copy of the job that the case keeps, instead of today's files
+    #[arg(long, help_heading = heading::EXECUTION)]
+    recorded: bool,
 }
 
 /// Output options of `run` and `replay`.
@@ -143,8 +153,9 @@ impl GivenOption {
 /// Whether an argument describes the job itself, as opposed to the seeds, the execution or the
 /// report.
 pub(super) fn describes_job(argument: &Arg) -> bool {
-    let is_about_seeds =
-        ["seed", "seeds", "max_inconclusive", "dry_run"].contains(&argument.get_id().as_str());
+    let id = argument.get_id().as_str();
+    let is_about_seeds = ["seed", "dry_run", "update_baseline", "recorded"].contains(&id)
+        || CAMPAIGN_IDS.contains(&id);
     match argument.get_help_heading() {
         Some(heading::OUTPUT | heading::EXECUTION | heading::EXPLAIN) => false,
         // The only general option with a value is `--flink`, which selects the engine.
@@ -168,6 +179,9 @@ pub fn find_command<'a>(root: &'a Command, name: &str) -> &'a Command {
     name.split(' ').fold(root, |parent, word| parent.find_subcommand(word).expect("it exists"))
 }
 
+/// A function for [`Options::expand`].
+pub type Expand = fn(Options) -> Result<Options, CommandError>;
+
 /// The parsed arguments of a command. Getters look up an argument by its `clap` id, and treat an id
 /// that the command does not define as not given.
 #[derive(Clone, Debug, Default)]
@@ -180,7 +194,16 @@ pub struct Options {
     pub all_matches: ArgMatches,
     /// The arguments that were given explicitly. Those after `--` come last.
     pub given: Vec<GivenOption>,
-    /// The project file that added arguments, if any.
+    /// The arguments as the user wrote them. A project file is named, and its keys are left out.
+    pub typed: Vec<GivenOption>,
+    /// The definition of all commands.
+    pub root: Arc<Command>,
+    /// Adds the keys of a project file to a parsed command line. `None` if no job of this binary
+    /// has files.
+    pub expand: Option<Expand>,
+    /// Whether the user has consented to the job's programs without `--allow-programs`.
+    pub is_trusted: bool,
+    /// The project file or the case that added arguments, if any.
     pub file: Option<PathBuf>,
     /// The paths named by that project file.
     pub file_paths: Vec<String>,
@@ -193,8 +216,8 @@ impl Options {
     ///
     /// # Errors
     /// If the words are invalid, or ask for help.
-    pub fn parse(root: &Command, words: Vec<OsString>) -> Result<Options, clap::Error> {
-        let mut root = root.clone();
+    pub fn parse(root: &Arc<Command>, words: Vec<OsString>) -> Result<Options, clap::Error> {
+        let (definition, mut root) = (Arc::clone(root), Command::clone(root));
         let all_matches = root.try_get_matches_from_mut(&words)?;
         let (mut names, mut matches) = (Vec::new(), &all_matches);
         while let Some((name, inner)) = matches.subcommand() {
@@ -214,7 +237,8 @@ impl Options {
             }
         }
         given.sort_by_key(|option| option.definition.is_last_set());
-        Ok(Options { command: name, words, given, all_matches, ..Options::default() })
+        let (typed, root) = (given.clone(), definition);
+        Ok(Options { command: name, words, given, typed, root, all_matches, ..Options::default() })
     }
 
     /// Returns the matches of the command itself.
@@ -267,6 +291,11 @@ impl Options {
         Ok((!texts.is_empty()).then_some(faults))
     }
 
+    /// Returns the name of the first job on the command line; empty if there is none.
+    pub fn job_name(&self) -> String {
+        JOB_IDS.iter().find_map(|id| self.values(id).into_iter().next()).unwrap_or_default()
+    }
+
     /// Returns the words of the arguments that describe the job.
     pub fn job_words(&self) -> Vec<String> {
         let given = self.given.iter().filter(|option| describes_job(&option.definition));
@@ -286,7 +315,7 @@ impl Options {
         let others = unless_empty(", with ", &Vec::from_iter(others.cloned()).join(", "), "");
         let problem = printable(&format!("{source}: this file starts {program}{others}"));
         let mut answer = String::new();
-        let is_allowed = self.is_given("allow_programs");
+        let is_allowed = self.is_trusted || self.is_given("allow_programs");
         if !is_allowed && std::io::stdin().is_terminal() && std::io::stderr().is_terminal() {
             stderr::write(format_args!("{problem}. Do you trust it? [y/N] "));
             std::io::stdin().read_line(&mut answer)?;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use stormglass_runner::verdict::Verdict;
 
-use super::kinds::Kinds;
+use super::kinds::{Kinds, OpenedCase};
 use super::options::{GivenOption, Options};
 use crate::case_file::{self, CaseFile};
 use crate::exit::CommandResult;
@@ -32,21 +32,27 @@ pub struct PinArgs {
     description: Option<String>,
 }
 
+/// Returns the folder of pinned cases, unless an option names one.
+pub(crate) fn default_folder() -> &'static Path {
+    let existing = DEFAULT_FOLDERS.into_iter().find(|folder| Path::new(folder).is_dir());
+    Path::new(existing.unwrap_or(DEFAULT_FOLDERS[1]))
+}
+
 /// Runs a case the way the regression test will, and writes it to the folder of pinned cases.
 pub(super) fn pin(args: &PinArgs, kinds: &Kinds, options: &Options) -> Result<CommandResult> {
-    let file = CaseFile::read(&args.case)?;
+    let file = CaseFile { is_pinned: true, ..CaseFile::read(&args.case)? };
     let (source, header) = (&file.source, &file.header);
     if [Verdict::Passed, Verdict::Inconclusive].iter().any(|known| known.name() == header.verdict) {
         let message = format!("there is nothing to pin: it was recorded as `{}`", header.verdict);
         return Err(format!("{source}: {message}\nhelp: pin the case of a failed run").into());
     }
-    let existing = DEFAULT_FOLDERS.into_iter().find(|folder| Path::new(folder).is_dir());
-    let folder = args.into.clone().unwrap_or(existing.unwrap_or(DEFAULT_FOLDERS[1]).into());
+    let folder = args.into.as_deref().unwrap_or(default_folder());
     let file_name = args.case.file_name().unwrap_or_default().to_string_lossy();
     let stem = file_name.split('.').next().unwrap_or_default();
-    let path = case_file::pinned_path(&folder, args.name.as_deref().unwrap_or(stem))?;
+    let path = case_file::pinned_path(folder, args.name.as_deref().unwrap_or(stem))?;
 
-    let result = kinds.read_case(&file, options)?.check_pinned(header)?;
+    let OpenedCase { case, reference, .. } = kinds.read_case(&file, options)?;
+    let result = case.check_pinned(header)?;
     if result.verdict == Verdict::Inconclusive {
         let message = format!("it would not work as a regression test: {}", result.reason);
         let help = "pinned faults fire on triggers instead of at fixed times; `replay` runs the \
@@ -56,10 +62,11 @@ pub(super) fn pin(args: &PinArgs, kinds: &Kinds, options: &Options) -> Result<Co
     let own_description = file.keys.get("description").and_then(|description| description.as_str());
     let description =
         args.description.as_deref().or(own_description).or(result.description.as_deref());
-    case_file::write(
-        &path,
-        &description.map_or(file.text.clone(), |description| file.with_description(description)),
-    )?;
+    let mut text = case_file::with_key(&file.text, "pinned", &true.into());
+    if let Some(description) = description {
+        text = case_file::with_key(&text, "description", &description.into());
+    }
+    reference.write_case(&path, &text)?;
 
     let mut page = Page::new(Verdict::Passed, "pinned", path.display().to_string());
     page.lead.line("proved", describe_proof(header.invariant.as_deref(), &result));
@@ -70,10 +77,18 @@ pub(super) fn pin(args: &PinArgs, kinds: &Kinds, options: &Options) -> Result<Co
     let mut words = vec!["replay".to_string(), folder.display().to_string()];
     words.extend(needed.flat_map(GivenOption::words));
     page.lead.line("test", format!("in CI, run `{}`", shell::command(&words)));
-    if !result.files.is_empty() {
-        let files = Vec::from_iter(result.files).join(", ");
-        page.lead.line("needs", files + ", relative to the working directory of the test");
-    }
+    let files = reference.paths().join(", ");
+    page.lead.line(
+        "job",
+        match (reference.has_files(), case.has_copy()) {
+            (true, _) => format!(
+                "it tests today's {}; move the case only together with the job",
+                if files.is_empty() { "command" } else { &files }
+            ),
+            (false, true) => "it names no files, so it tests its own copy of the scenario".into(),
+            (false, false) => "it tests the code of the binary that runs it".into(),
+        },
+    );
     Ok(CommandResult::plain(page.text(Terminal::of_stdout())))
 }
 

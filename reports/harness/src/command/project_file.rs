@@ -1,7 +1,7 @@
 //! The project file `stormglass.toml`, which stores the command-line options of a job.
 //!
-//! Valid keys are the `campaign` options that describe the job, plus `seeds` and
-//! `max-inconclusive`. `job` is the job's path, and `arguments` are the words after `--`. Keys are
+//! Valid keys are the `campaign` options that describe the job, plus a few such as `seeds`
+//! and `baseline`. `job` is the job's path, and `arguments` are the words after `--`. Keys are
 //! converted to command-line arguments, so they behave and fail like the options of the same name.
 //! The command line takes precedence.
 
@@ -23,12 +23,15 @@ pub const PROJECT_FILE: &str = "stormglass.toml";
 /// Ids of the positional arguments that name a command's job.
 pub const JOB_IDS: [&str; 3] = ["scenario", "scenarios", "file"];
 /// The commands that fall back to the project file in the working directory if no job is named.
-pub const IMPLYING: [&str; 4] = ["run", "campaign", "explain", "plot"];
+pub const IMPLYING: [&str; 5] = ["run", "campaign", "explain", "shrink", "plot"];
 /// The command that compares two versions of a project. It ignores the options in their project
 /// files.
 const COMPARING: &str = "review";
 /// Ids of the `campaign` options that are valid keys although they do not describe the job.
-const CAMPAIGN_IDS: [&str; 2] = ["seeds", "max_inconclusive"];
+pub(super) const CAMPAIGN_IDS: [&str; 5] =
+    ["seeds", "max_inconclusive", "baseline", "pinned", "seed_timeout"];
+/// The keys for obligations, which only `run` and `campaign` have.
+const POLICY_KEYS: [&str; 2] = ["allow-untested", "require"];
 
 /// Returns the project file key for an argument of `campaign`, if it has one.
 fn key_of(argument: &Arg) -> Option<&str> {
@@ -125,6 +128,7 @@ impl ProjectFile {
                         .option(argument, value)
                         .map_err(|why| format!("{source}: `{key}` {why}"))?,
                 ),
+                None if POLICY_KEYS.contains(&key.as_str()) => {}
                 None => note!("note: {source}: `{key}` has no effect on `{}`", options.command),
             }
         }
@@ -143,7 +147,6 @@ impl ProjectFile {
 /// If a file cannot be read, or a key or a value is invalid.
 pub fn expand(
     options: Options,
-    root: &Command,
     own_keys: &[&str],
     unused: &[&str],
 ) -> Result<Options, CommandError> {
@@ -157,7 +160,7 @@ pub fn expand(
     let mut names = Vec::from_iter(named.iter().flat_map(|given| given.values.clone()));
     let may_imply = IMPLYING.contains(&options.command.as_str());
     let is_implied = names.is_empty() && may_imply;
-    let mut root = root.clone();
+    let mut root = Command::clone(&options.root);
     root.build();
     let command = find_command(&root, &options.command);
     // Look for a project file at each named path, or else in the working directory.
@@ -189,6 +192,12 @@ pub fn expand(
     };
     // Build the extended command line (job first, words after `--` last) and parse it again.
     let (source, is_changed) = (file.path.display().to_string(), !added.is_empty());
+    let mut typed = options.typed.clone();
+    if let Some(job) = command.get_arguments().find(|argument| key_of(argument) == Some("job"))
+        && is_implied
+    {
+        typed.insert(0, GivenOption { definition: job.clone(), values: vec![source.clone()] });
+    }
     if !file.is_own_job {
         names.clear();
     } else if is_implied && !own_keys.is_empty() {
@@ -200,12 +209,12 @@ pub fn expand(
     words.extend(options.command.split(' ').map(String::from).chain(names));
     words.extend(added.iter().flat_map(GivenOption::words));
     let words = words.into_iter().map(OsString::from).collect();
-    let expanded = Options::parse(&root, words).map_err(|error| {
+    let expanded = Options::parse(&options.root, words).map_err(|error| {
         let text = error.to_string();
         let problem = text.split("\n\n").next().unwrap_or_default();
         format!("{source}: {}", problem.trim_start_matches("error: "))
     })?;
-    Ok(Options { file: is_changed.then_some(file.path), file_paths, ..expanded })
+    Ok(Options { file: is_changed.then_some(file.path), file_paths, typed, ..expanded })
 }
 
 /// Prints a note if the user named the job of `./stormglass.toml` directly, which bypasses the
@@ -304,12 +313,10 @@ impl Expansion<'_> {
             return format!("cd {} && {value}", shell::quote(&self.folder.display().to_string()));
         }
         let path = self.folder.join(&value).display().to_string();
-        let is_path = match (id, value.as_str()) {
-            ("flink", "auto") | ("expected", "none") => false,
-            // The name of a built-in scenario is not a path.
-            _ if JOB_IDS.contains(&id) => value.contains('.') || Path::new(&path).exists(),
-            _ if form == "PLACE" => !value.contains(':'),
-            _ => ["FILE", "DIR", "JAR", "PATH"].iter().any(|end| form.ends_with(end)),
+        // The name of a built-in scenario is not a path.
+        let is_path = match JOB_IDS.contains(&id) {
+            true => value.contains('.') || Path::new(&path).exists(),
+            false => is_path(option, &value),
         };
         let value = if is_path { path } else { value };
         if is_path || JOB_IDS.contains(&id) {
@@ -331,8 +338,17 @@ impl Expansion<'_> {
     }
 }
 
+/// Whether the value of an option, or its part after `NAME=`, is a path.
+pub(super) fn is_path(option: &Arg, value: &str) -> bool {
+    match (option.get_id().as_str(), value, form_of(option)) {
+        ("flink", "auto", _) | ("expected", "none", _) => false,
+        (.., "PLACE") => !value.contains(':'),
+        (.., form) => ["FILE", "DIR", "JAR", "PATH"].iter().any(|end| form.ends_with(end)),
+    }
+}
+
 /// Returns the placeholder for an option's value in the help, such as `TABLE=FILE`.
-fn form_of(option: &Arg) -> &str {
+pub(super) fn form_of(option: &Arg) -> &str {
     option.get_value_names().map_or("", |names| names[0].as_str())
 }
 

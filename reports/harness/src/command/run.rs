@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use super::job_reference::JobReference;
 use super::kinds::Kinds;
 use super::options::{Options, OutputOptions, SeedOptions};
 use super::output::RunReport;
@@ -12,6 +13,7 @@ use crate::case_file::{self, RUNS_FOLDER};
 use crate::exit::{CommandResult, ExitStatus};
 use crate::help::heading;
 use crate::job::{Job, Result, Run};
+use crate::report::obligation::Policy;
 use crate::shell;
 
 #[derive(Clone, Debug, Args)]
@@ -31,6 +33,8 @@ pub struct RunArgs {
     /// Write the run as a case file for `replay`
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT, hide_short_help = true)]
     case: Option<PathBuf>,
+    #[command(flatten)]
+    policy: Policy,
     #[command(flatten)]
     outputs: OutputOptions,
 }
@@ -60,12 +64,14 @@ pub(super) fn run(args: &RunArgs, kinds: &Kinds, options: &Options) -> Result<Co
 
 fn run_job(args: &RunArgs, job: &dyn Job, options: &Options) -> Result<CommandResult> {
     let seed = args.seed.seed;
-    report(job, seed, job.case(seed)?.run()?, args.case.clone(), &args.outputs, options)
+    let reference = JobReference::new(options, &options.job_name(), job.name());
+    report(job, &reference, seed, job.case(seed)?.run()?, args.case.clone(), &args.outputs, options)
 }
 
 /// Reports the run of a seed. Saves its case at `path`, or at the default path if it has failed.
 pub(crate) fn report(
     job: &dyn Job,
+    reference: &JobReference,
     seed: u64,
     run: Box<dyn Run>,
     path: Option<PathBuf>,
@@ -77,7 +83,7 @@ pub(crate) fn report(
     let path = path.or(has_failed.then(|| Path::new(RUNS_FOLDER).join(name)));
     let mut save_result = Ok(());
     if let Some(path) = &path {
-        save_result = case_file::write(path, &run.case_file()?);
+        save_result = reference.write_case(path, &run.case_file()?);
     }
     let command = match &path {
         Some(path) if has_failed && save_result.is_ok() && run.is_replayable() => {
@@ -98,6 +104,6 @@ fn dry_run(args: &RunArgs, kinds: &Kinds, options: &Options) -> Result<CommandRe
             return Err(given.no_effect_on("a dry run"));
         }
     }
-    let case = kinds.case(args.scenario.as_deref().unwrap_or_default(), args.seed.seed, options)?;
+    let case = kinds.single(&options.job_name(), options)?.case(args.seed.seed)?;
     Ok(CommandResult::plain(case.describe_plan(args.outputs.json)?))
 }

@@ -12,17 +12,17 @@ use serde_json::{Map, Value, json};
 use stormglass_runner::case::ProtocolCase;
 use stormglass_runner::case_header::CaseHeader;
 use stormglass_runner::fault::{FaultKind, ProtocolFault};
-use stormglass_runner::outcome::ProtocolOutcome;
+use stormglass_runner::outcome::{FaultEffect, ProtocolOutcome};
 use stormglass_runner::shrink::ShrinkBudget;
 use stormglass_runner::trace::EntryKind;
 use stormglass_runner::verdict::Verdict;
 
 use super::case::{self, KIND, SavedCase};
-use super::coverage::{CheckCoverage, fault_kinds};
+use super::coverage::{CheckCoverage, fault_kinds, run_row};
 use super::help::HELP;
 use super::{Harness, ProtocolReport, SHRINK_RUNS};
 use crate::campaign::manifest::SavedJob;
-use crate::campaign::row::RunRow;
+use crate::campaign::row::{RunRow, add_given_faults};
 use crate::campaign::tally::Coverage;
 use crate::case_file::CaseFile;
 use crate::command::kinds::Kinds;
@@ -63,15 +63,18 @@ impl Harness {
 fn adjust(root: Command) -> Command {
     let root = root.about("Test a protocol under faults, in a deterministic simulation");
     root.mut_subcommands(|command| {
-        let is_explain = command.get_name() == "explain";
+        let takes_case = ["explain", "shrink"].contains(&command.get_name());
         command.mut_args(|argument| match argument.get_id().as_str() {
-            "scenario" | "scenarios" => argument.help("A case file").hide(!is_explain),
+            "scenario" | "scenarios" => argument.help("A case file").hide(!takes_case),
             "seeds" => argument.help(format!("N or A..B [default: {DEFAULT_SEEDS}]")),
             "max_fail" => argument.default_value("1"),
             "max_inconclusive" => argument.default_value("0%"),
             "coverage" => argument.default_value("true").hide(true),
             "runs" => argument.default_value("3000"),
-            "into" => argument.default_value("tests/cases").help("The folder of pinned cases"),
+            "recorded" => argument.hide(true),
+            "into" | "pinned" => {
+                argument.default_value("tests/cases").help("The folder of pinned cases")
+            }
             _ => argument,
         })
     })
@@ -99,7 +102,7 @@ impl JobKind for ProtocolKind {
         match command {
             "run" => [definitions::<ProtocolOptions>(), definitions::<ExportOptions>()].concat(),
             "replay" => definitions::<ExportOptions>(),
-            "campaign" | "explain" => definitions::<ProtocolOptions>(),
+            "campaign" | "explain" | "shrink" => definitions::<ProtocolOptions>(),
             _ => Vec::new(),
         }
     }
@@ -112,6 +115,8 @@ impl JobKind for ProtocolKind {
         let (ProtocolOptions { settings, bugs }, mut job) = (options.parsed()?, self.job(options));
         job.harness.base.settings.extend(settings);
         job.harness.base.bugs.extend(bugs);
+        job.harness.policy.allow_untested.extend(options.values("allow_untested"));
+        job.harness.policy.require = options.values("require");
         if let Some(faults) = options.faults()? {
             let faults = faults.iter().map(|fault| ProtocolFault::read(fault, FaultKind::ALL));
             job.harness.base.faults = Some(faults.collect::<std::result::Result<_, _>>()?);
@@ -139,7 +144,12 @@ impl JobKind for ProtocolKind {
         Ok(Box::new(job))
     }
 
-    fn read_case(&self, file: &CaseFile, options: &Options) -> Result<Box<dyn Case>> {
+    fn read_case(
+        &self,
+        file: &CaseFile,
+        _: Option<&Options>,
+        options: &Options,
+    ) -> Result<Box<dyn Case>> {
         Ok(Box::new(PlannedRun { case: self.0.load(file)?.case, job: self.job(options) }))
     }
 }
@@ -173,7 +183,7 @@ impl Job for ProtocolJob {
     fn saved(&self) -> Result<SavedJob> {
         let (name, text) = (self.name().to_string(), serde_json::to_string(&self.faults())?);
         let (kind, source) = (KIND.into(), name.clone());
-        Ok(SavedJob { kind, source, name, settings: self.settings(), text })
+        Ok(SavedJob { kind, source, name, settings: self.settings(), text, files: Vec::new() })
     }
 
     fn case(&self, seed: u64) -> Result<Box<dyn Case>> {
@@ -202,11 +212,13 @@ impl Job for ProtocolJob {
     }
 
     fn coverage(&self) -> Box<dyn Coverage> {
-        Box::<CheckCoverage>::default()
+        Box::new(CheckCoverage)
     }
 
-    fn row(&self, seed: u64) -> Result<RunRow> {
-        self.harness.row(seed)
+    /// Records no journal.
+    fn campaign_run(&self, seed: u64) -> Result<Box<dyn Run>> {
+        let outcome = self.harness.run_seed(seed)?;
+        Ok(Box::new(ProtocolRun { job: self.clone(), outcome, shrunk: None }))
     }
 }
 
@@ -248,6 +260,9 @@ impl Case for PlannedRun {
             let has_failed = error.status == ExitStatus::Failed;
             result.verdict = if has_failed { Verdict::Failed } else { Verdict::Inconclusive };
             result.reason = error.cause.to_string();
+            let clean = ProtocolCase { bugs: Default::default(), ..self.case.clone() };
+            let failure = harness.runner.run(&clean)?.failure;
+            result.signatures.extend(failure.map(|failure| failure.signature().id()));
         }
         Ok(result)
     }
@@ -284,7 +299,19 @@ impl Run for ProtocolRun {
         let mut page = ProtocolReport { terminal, ..self.report() }.page();
         let checks = page.parts.last_mut().expect("the page ends with its settings and checks");
         checks.each("shrunk", self.shrunk.as_ref().map(|(_, sentence)| sentence));
+        let Harness { name, policy, .. } = &self.job.harness;
+        self.row(name).details.obligations.untested(None, policy).report_to(&mut page);
         page
+    }
+
+    fn row(&self, _: &str) -> RunRow {
+        let mut row = run_row(self.report());
+        let given = self.job.harness.base.faults.as_deref().unwrap_or_default();
+        let has_effect = |index| {
+            self.outcome.effects.get(index).is_some_and(|effect: &FaultEffect| effect.took_effect)
+        };
+        add_given_faults(&mut row.details.obligations, given, has_effect);
+        row
     }
 
     fn history(&self) -> String {

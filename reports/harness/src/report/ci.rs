@@ -49,7 +49,8 @@ impl Page {
     pub fn junit_suite(&self, job: &str, name: &str, time: Option<Duration>) -> TestSuite {
         let urgency = match self.verdict {
             Verdict::Passed => Urgency::Note,
-            Verdict::Inconclusive => Urgency::Inconclusive,
+            // As a skipped test it would look green.
+            Verdict::Inconclusive => Urgency::Error,
             Verdict::Hazard | Verdict::Failed => Urgency::Failure,
         };
         let (rule, message) = (Some(self.label.into()), self.sentence.clone());

@@ -36,7 +36,10 @@ fn a_campaign_that_tests_nothing_does_not_pass() {
     let idle = Harness::new("idle", |system| _ = system.server("node", |_| Idle));
     assert_fails(|| idle.assert_passes(0..3), &["inconclusive", "no operation completed"]);
     let unreached = nodes(|system| system.sometimes("rare"), work);
-    assert_fails(|| unreached.assert_passes(0..3), &["`rare` is not reached in 3 runs"]);
+    assert_fails(
+        || unreached.assert_passes(0..3),
+        &["`sometimes:rare` was tested in none of 3 runs"],
+    );
     let blind = nodes(
         |system| system.monitor("sum", |_: &u64, _| Ok(())),
         |host| {
@@ -44,7 +47,10 @@ fn a_campaign_that_tests_nothing_does_not_pass() {
             work(host);
         },
     );
-    assert_fails(|| blind.assert_passes(0..3), &["`sum` received no observation of its type"]);
+    assert_fails(
+        || blind.assert_passes(0..3),
+        &["`sum` was tested in none", "received no observation"],
+    );
 }
 
 #[test]
@@ -142,7 +148,7 @@ fn a_process_that_never_starts_or_never_begins_its_work_is_noticed() {
     assert_fails(|| lazy.assert_passes(0..1), &["client-2 has completed no operation"]);
     assert_fails(
         || nodes(|system| system.role("leader"), work).assert_passes(0..1),
-        &["`leader` is not reached"],
+        &["`sometimes:leader` was not tested"],
     );
 }
 
@@ -153,4 +159,25 @@ fn a_panic_shows_the_disk_error_before_it() {
         |host| host.disk().write_at("file", 0, b"x").unwrap(),
     );
     assert_fails(|| harness.assert_passes(0..1), &["1 of 1 took effect", "of file: I/O error"]);
+}
+
+#[test]
+fn a_saved_failure_passes_with_the_fix_and_fails_when_the_bug_is_back() {
+    let version = |has_bug: bool| {
+        Harness::new("fixable", move |system: &mut System<u64>| {
+            system.budget.faults = 0;
+            system.server("node", move |host| {
+                crate::ticker(host, move |host| {
+                    host.always("in-order", !has_bug);
+                    host.complete("tick");
+                })
+            });
+        })
+    };
+    assert_fails(|| version(true).assert_passes(0..1), &["in-order"]);
+    let folder = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("moved-cases");
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::copy("stormglass-runs/fixable-0.min.case.json", folder.join("a.case.json")).unwrap();
+    version(false).assert_pinned(&folder);
+    assert_fails(|| version(true).assert_pinned(&folder), &["in-order"]);
 }

@@ -22,6 +22,8 @@ use stormglass_flink_rules::options::DEFAULTS;
 use stormglass_flink_rules::{HazardKind, flink_defects, script_hazards};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
+use stormglass_harness::command::job_reference::JobReference;
+use stormglass_harness::command::options::Options;
 use stormglass_harness::help::heading;
 use stormglass_multilang::Programs;
 use stormglass_scenarios::run::Setup;
@@ -195,7 +197,8 @@ pub(super) fn examine_job(
         None => state_sizes(script).map_err(|error| parsed.locate(error))?,
     };
     status.show("runs with faults");
-    let runs = setups.into_iter().map(JobRun::new).collect::<Result<Vec<_>, _>>()?;
+    let runs = setups.into_iter().map(|setup| JobRun::new(setup, files, registry));
+    let runs = runs.collect::<Result<Vec<_>, _>>()?;
     drop(status);
     let mut defects = flink_defects(script);
     defects.retain(|defect| !defect.kind.is_allowed(&scenario.allow_hazards));
@@ -225,7 +228,11 @@ pub(super) fn examine_job(
 ///
 /// # Errors
 /// If the arguments or the script are invalid, or the output folder cannot be created.
-pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Error> {
+pub fn check(
+    args: &CheckArgs,
+    registry: &Registry,
+    options: &Options,
+) -> Result<CommandResult, Error> {
     let Examined { scenario, sinks, sizes, report } = examine(args, registry)?;
     let terminal = Terminal::of_stdout();
     let text =
@@ -235,6 +242,7 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         result
             .write_file(path, &page::page(&report, Terminal::NONE).junit(&report.script, "check"));
     }
+    let job = JobReference::for_run(options, None, &scenario.name, &["inputs"]);
     // Save the case of each finding. Without `--out`, those of allowed hazards are not saved.
     for (finding, reported) in
         sinks.iter().flat_map(SinkCheck::serious_findings).zip(&report.findings)
@@ -244,13 +252,19 @@ pub fn check(args: &CheckArgs, registry: &Registry) -> Result<CommandResult, Err
         if let Some(path) =
             in_folder.or((!reported.allowed).then(|| default_path(&scenario, &name)))
         {
-            write_case(&path, &saved::case_json(&scenario, finding, reported), &mut result);
+            write_case(&path, &saved::case_json(&scenario, finding, reported), &job, &mut result);
         }
     }
     for failure in &report.failed_runs {
         let in_folder =
             args.out.as_ref().map(|folder| folder.join(format!("{}-run.json", failure.job)));
-        write_case(&in_folder.unwrap_or(failure.path.clone()), &failure.case, &mut result);
+        let path = in_folder.unwrap_or(failure.path.clone());
+        // `run` cannot open a job with the settings of `--try`, so that case runs its own copy.
+        let job = args
+            .settings()
+            .is_empty()
+            .then(|| JobReference::for_run(options, None, &failure.job, &[]));
+        write_case(&path, &failure.case, &job.unwrap_or_default(), &mut result);
     }
     if let Some(folder) = &args.out {
         let mut written = vec![("check.json".to_string(), page::json(&report).into_bytes())];

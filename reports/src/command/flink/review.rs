@@ -12,6 +12,7 @@ use stormglass_flink::upgrade::edits::{ScriptEdits, ScriptVersion, implied_value
 use stormglass_flink::upgrade::{UpgradeAllowance, UpgradeOptions};
 use stormglass_flink_jobs::load_script;
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::command::job_reference::JobReference;
 use stormglass_harness::command::options::Options;
 use stormglass_harness::help::heading;
 use stormglass_topologies::Registry;
@@ -109,8 +110,17 @@ const FULL_REVIEW_IDS: [&str; 15] = [
     "functions",
 ];
 
+/// Returns the reference of a review's cases to the new version, which is at `path`.
+fn new_version(options: &Options, path: &str) -> JobReference {
+    JobReference::for_run(options, Some(path), "", &["more", "inputs", "allowed"])
+}
+
 /// Runs `review --savepoint-only`.
-fn review_savepoint(args: &ReviewArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
+fn review_savepoint(
+    args: &ReviewArgs,
+    registry: &Registry,
+    options: &Options,
+) -> Result<CommandResult, Diagnostic> {
     let CheckArgs { file, more, script, json, junit, .. } = &args.check;
     let allowed = script.allowed.iter().map(|name| UpgradeAllowance::parse(name));
     let allowed: Result<_, String> = allowed.collect();
@@ -123,6 +133,7 @@ fn review_savepoint(args: &ReviewArgs, registry: &Registry) -> Result<CommandRes
         allowed: allowed.map_err(|why| Diagnostic::new("--allow", why))?,
         json: *json,
         junit: junit.as_deref(),
+        reference: new_version(options, &more[0]),
     };
     upgrade(&request, registry)
 }
@@ -227,7 +238,7 @@ pub fn review(
     options: &Options,
 ) -> Result<CommandResult, Error> {
     if args.savepoint_only {
-        return Ok(review_savepoint(args, registry)?);
+        return Ok(review_savepoint(args, registry, options)?);
     }
     // `clap` would waive a `requires` next to any option that conflicts with --savepoint-only.
     for given in &options.given {
@@ -316,10 +327,14 @@ pub fn review(
         false => report.page(terminal).text(terminal),
     };
     let mut result = CommandResult::new(text, report.decision());
+    let of_finding = new_version(options, name);
+    // A finding has its own rows, but the case of a run needs the samples.
+    let of_run = JobReference::for_run(options, Some(name), "", &["more", "allowed"]);
     for (name, case) in cases {
+        let job = if name.ends_with("-run") { &of_run } else { &of_finding };
         let path = default_path(&new.scenario, &name);
         let moved = check.out.as_ref().zip(path.file_name()).map(|(out, file)| out.join(file));
-        write_case(&moved.unwrap_or(path), &case, &mut result);
+        write_case(&moved.unwrap_or(path), &case, job, &mut result);
     }
     // The files below may be published, so leave out evidence that could quote samples or
     // environment variables.

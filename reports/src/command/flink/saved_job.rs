@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
-use stormglass_harness::case_file::{self, RUNS_FOLDER};
+use stormglass_harness::case_file::RUNS_FOLDER;
+use stormglass_harness::command::job_reference::JobReference;
 use stormglass_runner::case_header::CaseHeader;
 use stormglass_sim::hash::checksum;
 use stormglass_studies::failure::case::Lines;
@@ -22,14 +23,14 @@ pub(crate) const FINDING: &str = "finding";
 /// A scenario as a case file stores it: its file name, its text and its overrides.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct SavedJob {
+pub(crate) struct SavedJob {
     source: String,
     scenario: Lines,
     settings: Vec<String>,
 }
 
 impl SavedJob {
-    pub(super) fn new(scenario: &Scenario) -> SavedJob {
+    pub(crate) fn new(scenario: &Scenario) -> SavedJob {
         let (text, settings) = scenario.origin.for_case().expect("it comes from a file");
         let source = scenario.origin.source().into();
         SavedJob { source, scenario: Lines(text), settings }
@@ -58,8 +59,8 @@ pub(super) fn default_path(job: &Scenario, finding: &str) -> PathBuf {
 }
 
 /// Writes a case, and notes the command that explains it.
-pub(super) fn write_case(path: &Path, case: &str, result: &mut CommandResult) {
-    let written = case_file::write(path, case);
+pub(super) fn write_case(path: &Path, case: &str, job: &JobReference, result: &mut CommandResult) {
+    let written = job.write_case(path, case);
     if written.is_ok() {
         let command = shell::command(&["explain".to_string(), path.display().to_string()]);
         result.notes += &format!("case: {command}\n");

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use stormglass_flink::upgrade::{UpgradeAllowance, UpgradeOptions};
 use stormglass_format::problem::Diagnostic;
+use stormglass_harness::command::job_reference::JobReference;
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
@@ -67,6 +68,8 @@ pub(super) struct UpgradeArgs<'a> {
     pub(super) allowed: Vec<UpgradeAllowance>,
     pub(super) json: bool,
     pub(super) junit: Option<&'a Path>,
+    /// The reference of the case to the new version.
+    pub(super) reference: JobReference,
 }
 
 /// Runs the old script, and starts the new one from its state.
@@ -130,7 +133,7 @@ pub(super) fn upgrade(
     let default =
         report.starts[0].decision.is_failure().then(|| default_path(&case.jobs[1], "upgrade"));
     if let Some(path) = args.savepoint.case.clone().or(default) {
-        write_case(&path, &case.to_json(&report), &mut result);
+        write_case(&path, &case.to_json(&report), &args.reference, &mut result);
     }
     if let Some(path) = args.junit {
         let page = page::page(&report, Terminal::NONE, SAMPLE_ROWS);

@@ -10,10 +10,9 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_format::secrets::Secrets;
 use stormglass_harness::campaign::folder::{self, FolderRow, RunFolder};
-use stormglass_harness::case_file::RUNS_FOLDER;
+use stormglass_harness::case_file::{BUILD, RUNS_FOLDER};
 use stormglass_harness::exit::CommandError;
 use stormglass_harness::signals::Signals;
-use stormglass_runner::case_header::NAME_AND_VERSION;
 use stormglass_studies::campaign::Next;
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{Grid, GridAxis};
@@ -67,11 +66,13 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
     let mut rows = Vec::new();
     let mut folder = match &args.out {
         Some(out) => RunFolder::create(out, &manifest)?,
-        None => RunFolder::resume(&path, &manifest, |row| {
-            rows.push(row.0);
-            Ok(())
-        })?,
+        None => RunFolder::resume(&path, &manifest)?,
     };
+    let complete_bytes = folder::read_rows(&path, |StoredRow(row), _| {
+        rows.push(row);
+        Ok(())
+    })?;
+    folder.rows.truncate(complete_bytes).map_err(CommandError::from)?;
     manifest.check_rows(&rows, &path)?;
     // Keep measuring as the folder's original request did, so that all rows are comparable.
     sweep.recovery_time =
@@ -92,7 +93,7 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
         let (mut progress, mut written) = (Progress::new(&name, pending), Ok(()));
         sweep.run(registry, &load, crate::command::job_count(args.jobs), &is_pending, |run| {
             if written.is_ok() {
-                written = folder.append(&StoredRow(run.row.clone()));
+                written = folder.rows.append(&StoredRow(run.row.clone()));
             }
             record_progress(&mut progress, &run);
             rows.push(run.row);
@@ -155,7 +156,8 @@ fn parse_request(
     }
     let settings = [&preset_settings[..], &args.settings].concat();
     let (scenario, files) = files::load_job(&job, &settings, registry)?;
-    let saved = files::saved_scenario(&scenario, Kind::of_scenario(&scenario).name())?;
+    let saved =
+        files::fingerprints::saved_scenario(&scenario, Kind::of_scenario(&scenario).name())?;
     let seeds = format!("{:?}", args.seeds.clone().unwrap_or(0..seeds));
 
     let mut words = shell::options("figure", &args.figure);
@@ -168,7 +170,7 @@ fn parse_request(
     let words = Vec::from_iter(words.iter().map(|word| shell::quote(word))).join(" ");
     let manifest = Manifest {
         version: folder::VERSION,
-        program: NAME_AND_VERSION.to_string(),
+        program: BUILD.clone(),
         figure: args.figure.clone(),
         scenario: saved,
         command: format!("stormglass sweep {words} --seeds {seeds}"),

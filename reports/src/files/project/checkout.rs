@@ -160,7 +160,8 @@ fn searched_entries(root: &Path, build_folders: &[&str]) -> Walk {
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy());
         let is_build_folder = build_folders.iter().any(|folder| *folder == name)
             && BUILD_FILES.iter().any(|file| path.with_file_name(file).exists());
-        if is_build_folder || SKIPPED.contains(&&*name) {
+        // `check` writes changed copies of a job, which are no further jobs.
+        if is_build_folder || SKIPPED.contains(&&*name) || name.ends_with(".remedy.sql") {
             return false;
         }
         if !path.is_dir() {

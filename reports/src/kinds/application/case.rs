@@ -15,15 +15,18 @@ use stormglass_applications::plan::ApplicationPlan;
 use stormglass_applications::run::OnLine;
 use stormglass_applications::testbed::{Testbed, Unprepared};
 use stormglass_harness::campaign::job_count;
+use stormglass_harness::campaign::row::RunRow;
 use stormglass_harness::case_file::{BUILD, CaseFile};
 use stormglass_harness::command::options::Options;
 use stormglass_harness::job::{
     Case, OnProgress, Replay, Result, Run, ShrinkSummary, SinkRows, explanation,
 };
+use stormglass_harness::report::obligation::Policy;
 use stormglass_runner::case_header::CaseHeader;
 use stormglass_runner::fault::{FaultKind, ProtocolFault};
 use stormglass_runner::parallel::{self, Next};
 use stormglass_runner::shrink::ShrinkBudget;
+use stormglass_runner::signature::Signature;
 use stormglass_sim::time::Instant;
 
 use super::report::ApplicationReport;
@@ -120,8 +123,13 @@ impl Application {
         }
     }
 
-    pub(super) fn finished(self: &Arc<Self>, run: CheckedRun) -> Box<dyn Run> {
-        Box::new(ApplicationRun { application: self.clone(), run, shrunk: None })
+    /// Wraps a run. `has_given_faults` says that `--fault` names its faults.
+    pub(super) fn finished(
+        self: &Arc<Self>,
+        run: CheckedRun,
+        has_given_faults: bool,
+    ) -> Box<dyn Run> {
+        Box::new(ApplicationRun { application: self.clone(), run, has_given_faults, shrunk: None })
     }
 }
 
@@ -201,7 +209,8 @@ impl ApplicationCase {
 
 impl Case for ApplicationCase {
     fn run(&self) -> Result<Box<dyn Run>> {
-        Ok(self.application.finished(self.checked_run()?))
+        let has_given_faults = matches!(self.origin, Origin::Seed(_, Some(_)));
+        Ok(self.application.finished(self.checked_run()?, has_given_faults))
     }
 
     /// Performs the baseline runs first, because the faults of a seed target the requests seen
@@ -231,7 +240,10 @@ impl Case for ApplicationCase {
         let same = runs.iter().filter(|run| is_same(run)).count();
         let worst = runs.into_iter().max_by_key(|run| (run.verdict(), is_same(run)));
         let remark = format!("the recorded result was reproduced in {same} of {REPLAYS} runs\n");
-        Ok(Replay { remark, ..Replay::of(application.finished(worst.expect("one has run"))) })
+        Ok(Replay {
+            remark,
+            ..Replay::of(application.finished(worst.expect("one has run"), false))
+        })
     }
 
     /// A case file has the history of its run, so no application starts.
@@ -241,7 +253,7 @@ impl Case for ApplicationCase {
             Origin::Seed(..) => self.checked_run()?,
         };
         let history = history::explanation(&run, self.application.options.is_given("all"));
-        let run = self.application.finished(run);
+        let run = self.application.finished(run, false);
         let mut page = run.contents(Terminal::of_stdout());
         page.add(PagePart::of_table("History", history));
         Ok(explanation(&*run, page, is_json))
@@ -251,6 +263,7 @@ impl Case for ApplicationCase {
 struct ApplicationRun {
     application: Arc<Application>,
     run: CheckedRun,
+    has_given_faults: bool,
     shrunk: Option<ShrinkSummary>,
 }
 
@@ -291,7 +304,20 @@ impl Run for ApplicationRun {
         if let Some(shrunk) = &self.shrunk {
             page.lead.line("shrunk", format!("in {}", plural(shrunk.runs, "run")));
         }
+        let policy = Policy::of(&self.application.options);
+        self.report()
+            .obligations(self.has_given_faults)
+            .untested(None, &policy)
+            .report_to(&mut page);
         page
+    }
+
+    fn row(&self, _: &str) -> RunRow {
+        self.report().row(self.has_given_faults)
+    }
+
+    fn lead_with(&mut self, signature: &Signature) {
+        self.run.lead_with(signature);
     }
 
     fn history(&self) -> String {
@@ -313,7 +339,12 @@ impl Run for ApplicationRun {
             fault_kinds: fault_kinds(&run).collect(),
             json: json!({ "runs": runs }),
         };
-        Ok(Box::new(ApplicationRun { application, run, shrunk: Some(summary) }))
+        Ok(Box::new(ApplicationRun {
+            application,
+            run,
+            has_given_faults: false,
+            shrunk: Some(summary),
+        }))
     }
 
     fn shrink_summary(&self) -> Option<ShrinkSummary> {

@@ -5,25 +5,23 @@
 //! the reference results of runs without faults, and the rules by which each sink is compared.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use serde_json::{Map, Value, json};
-use stormglass_applications::checker::{CheckedRun, InconclusiveKind};
-use stormglass_applications::job::ApplicationJob;
+use serde_json::Value;
+use stormglass_applications::checker::CheckedRun;
+use stormglass_applications::job::{ApplicationJob, Executable};
 use stormglass_applications::plan::{parse_fault, read_fault};
-use stormglass_applications::testbed::Testbed;
+use stormglass_harness::campaign::fingerprint::{self, code_files};
 use stormglass_harness::campaign::manifest::SavedJob;
-use stormglass_harness::campaign::row::{FirstViolation, InconclusiveSummary, RunRow};
 use stormglass_harness::campaign::tally::{Coverage, Tally};
 use stormglass_harness::case_file::CaseFile;
 use stormglass_harness::command::options::{Options, run_arguments};
 use stormglass_harness::job::{CampaignSize, Case, Job, Result, Run};
 use stormglass_runner::fault::ProtocolFault;
-use stormglass_runner::verdict::Verdict;
 
 use super::case::{self, Application, ApplicationCase, Origin};
-use super::report::{ApplicationReport, describe_rule};
-use super::{options, sentences, storm};
+use super::{options, sentences};
 use crate::cli::script::ScriptArgs;
 use crate::kinds::classify::Kind;
 use crate::page::Terminal;
@@ -38,7 +36,7 @@ pub(super) fn open(kind: Kind, name: &str, given: &Options) -> Result<Box<dyn Jo
             format!("`--flink` has no effect on {}\nhelp: leave it out", kind.noun()).into()
         );
     }
-    let job = options::job(kind, name, &ScriptArgs::of(given), &given.parsed()?)?;
+    let job = options::job(kind, name, &ScriptArgs::of(given), &given.parsed()?, &[])?;
     let mut faults = None;
     if let Some(written) = given.faults()? {
         let read = written.iter().map(|fault| read_fault(fault, job.platform.rules().faults));
@@ -58,8 +56,17 @@ pub(super) fn restore(kind: Kind, saved: &SavedJob, given: &Options) -> Result<B
     Ok(JobAdapter::boxed(application, faults.transpose()?, saved.settings.clone()))
 }
 
-pub(super) fn read_case(kind: Kind, file: &CaseFile, given: &Options) -> Result<Box<dyn Case>> {
-    let (job, origin) = case::parse(file).map_err(|why| format!("{}: {why}", file.source))?;
+/// Reads a case. If there are options for today's job, only the input and the plan are the case's.
+pub(super) fn read_case(
+    kind: Kind,
+    (file, today): (&CaseFile, Option<&Options>),
+    given: &Options,
+) -> Result<Box<dyn Case>> {
+    let (mut job, origin) = case::parse(file).map_err(|why| format!("{}: {why}", file.source))?;
+    if let Some(today) = today {
+        let (script, args) = (ScriptArgs::of(today), today.parsed()?);
+        job = options::job(kind, &today.job_name(), &script, &args, &job.inputs)?;
+    }
     let application = Application::new(kind, job, Some(file.source.clone()), given);
     Ok(Box::new(ApplicationCase { application, origin }))
 }
@@ -84,16 +91,6 @@ impl JobAdapter {
     }
 }
 
-/// Describes what is checked, and how each sink is compared.
-fn describe_rules(Testbed { job, reference, .. }: &Testbed) -> String {
-    let mut rules = storm::claims(job, reference);
-    rules.extend(reference.rules.iter().map(|(sink, rule)| describe_rule(job, sink, rule)));
-    if reference.run.plan.is_in_step {
-        rules.push(sentences::IN_STEP.into());
-    }
-    rules.join("; ")
-}
-
 impl Job for JobAdapter {
     fn name(&self) -> &str {
         &self.application.job.name
@@ -103,7 +100,17 @@ impl Job for JobAdapter {
         let lines = self.faults.as_deref().map(case::lines);
         let text = serde_json::to_string(&(&self.application.job, lines))?;
         let (kind, name) = (self.application.kind.name().into(), self.name().to_string());
-        Ok(SavedJob { kind, source: name.clone(), name, settings: self.words.clone(), text })
+        let files = fingerprint::of_paths(match &self.application.job.executable {
+            Executable::Jar { class_path, arguments, .. } => {
+                let named = code_files(arguments.iter().map(String::as_str), "".as_ref());
+                class_path.iter().map(PathBuf::from).chain(named).collect()
+            }
+            Executable::Command { line, .. } => {
+                let (folder, line) = options::split_folder(line);
+                code_files(line.split([' ', '"', '\'']), folder.as_ref())
+            }
+        });
+        Ok(SavedJob { kind, source: name.clone(), name, settings: self.words.clone(), text, files })
     }
 
     fn case(&self, seed: u64) -> Result<Box<dyn Case>> {
@@ -124,108 +131,53 @@ impl Job for JobAdapter {
     }
 
     fn prepare(&self, _: u64) -> Result<Option<Box<dyn Run>>> {
-        Ok(self.application.testbed()?.err().map(|unfit| self.application.finished(*unfit)))
+        Ok(self.application.testbed()?.err().map(|unfit| self.application.finished(*unfit, false)))
     }
 
     fn coverage(&self) -> Box<dyn Coverage> {
         let engine = sentences::engine(&self.application.job);
-        Box::new(ApplicationCoverage { engine, ..ApplicationCoverage::default() })
+        Box::new(ApplicationCoverage { engine })
     }
 
-    fn row(&self, seed: u64) -> Result<RunRow> {
+    fn campaign_run(&self, seed: u64) -> Result<Box<dyn Run>> {
         let testbed = self.application.testbed()?.expect("the campaign has prepared the job");
         let run = testbed.run(&testbed.plan(seed, self.faults.as_deref()), &|_, _, _| {})?;
-        let (job, report) = (&testbed.job, ApplicationReport::new(testbed, &run));
-        let inconclusive =
-            run.inconclusive.as_ref().filter(|_| run.finding.is_none()).map(|reason| {
-                let (why, remedy, name) = sentences::inconclusive(reason, job, &run.outcome);
-                let why = if remedy.is_empty() { why } else { format!("{why}; {remedy}") };
-                InconclusiveSummary {
-                    cause: "application".into(),
-                    reason: name.into(),
-                    why,
-                    proofs: Vec::new(),
-                }
-            });
-        let row = RunRow {
-            scenario: job.name.clone(),
-            seed,
-            verdict: run.verdict(),
-            violation: run
-                .signature()
-                .map(|signature| FirstViolation { signature, sentence: report.sentence() }),
-            inconclusive,
-            digest: case::digest(job, &run),
-            vacuous: run.inconclusive == Some(InconclusiveKind::NoFaultTookEffect),
-            effective_faults: run.outcome.faults().count() as u64,
-            counts: Map::from_iter([
-                ("faults".to_string(), Value::from_iter(case::fault_kinds(&run))),
-                ("compared".to_string(), describe_rules(testbed).into()),
-            ]),
-            reached: BTreeMap::new(),
-            warnings: report
-                .excuses()
-                .into_iter()
-                .filter(|_| run.verdict() == Verdict::Passed)
-                .collect(),
-        };
-        if run.finding.is_some() && !job.is_repeatable() {
-            self.failures.lock().unwrap_or_else(PoisonError::into_inner).insert(seed, run);
+        if run.finding.is_some() && !testbed.job.is_repeatable() {
+            self.failures.lock().unwrap_or_else(PoisonError::into_inner).insert(seed, run.clone());
         }
-        Ok(row)
+        Ok(self.application.finished(run, self.faults.is_some()))
     }
 
     fn rerun(&self, seed: u64) -> Result<Box<dyn Run>> {
-        let failed_run = self.failures.lock().unwrap_or_else(PoisonError::into_inner).remove(&seed);
+        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let failed_run = failures.get(&seed).cloned();
+        drop(failures);
         match failed_run {
-            Some(run) => Ok(self.application.finished(run)),
+            Some(run) => Ok(self.application.finished(run, false)),
             None => self.case(seed)?.run(),
         }
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct ApplicationCoverage {
     engine: &'static str,
-    /// How the sinks are compared. Each row has it, so that `merge` needs no reference run.
-    rules: String,
-    /// Number of faults of each kind that took effect.
-    faults: BTreeMap<String, u64>,
-    /// Number of runs that pass although some values were not compared.
-    excused: u64,
 }
 
 impl Coverage for ApplicationCoverage {
-    fn add(&mut self, row: &RunRow) -> serde_json::Result<()> {
-        let kinds: Vec<String> = serde_json::from_value(row.counts.get("faults").cloned().into())?;
-        for kind in kinds {
-            *self.faults.entry(kind).or_default() += 1;
-        }
-        self.rules = serde_json::from_value(row.counts.get("compared").cloned().into())?;
-        self.excused += u64::from(!row.warnings.is_empty());
-        Ok(())
-    }
-
-    fn text(&self, _: &Tally, terminal: Terminal) -> String {
-        self.faults
-            .iter()
-            .map(|(kind, count)| terminal.line(kind, &plural(*count, "fault")))
-            .collect()
-    }
-
-    fn json(&self, _: &Tally) -> Value {
-        json!({ "faults": self.faults, "compared": self.rules })
-    }
-
-    fn caveats(&self, _: &Tally) -> Vec<(u64, &str)> {
-        vec![(self.excused, "with values that were not compared")]
+    fn text(&self, tally: &Tally, terminal: Terminal) -> String {
+        let faults = tally.counts["faults"].as_object().into_iter().flatten();
+        let line = |(kind, count): (&String, &Value)| {
+            terminal.line(kind, &plural(count.as_u64().unwrap_or(0), "fault"))
+        };
+        faults.map(line).collect()
     }
 
     fn engine(&self) -> Option<&str> {
         Some(self.engine)
     }
 
-    fn assumption(&self) -> Option<&str> {
-        Some(&self.rules)
+    fn assumption<'a>(&self, tally: &'a Tally) -> Option<&'a str> {
+        tally.counts["compared"].as_str()
     }
 }

@@ -24,12 +24,13 @@ const DEFAULT_INSTANCES: u8 = 2;
 const DEFAULT_PARTITIONS: u32 = 3;
 
 /// Builds the job and reads its input files. `path` names a jar or a Flux file, and is empty with
-/// `--program`.
+/// `--program`. The `recorded` inputs of a case take the place of the files.
 pub(super) fn job(
     kind: Kind,
     path: &str,
     script: &ScriptArgs,
     args: &ApplicationArgs,
+    recorded: &[InputTopic],
 ) -> Result<ApplicationJob, CommandError> {
     let (name, mut executable) = match &args.program {
         Some(line) => command(line, path, args.port)?,
@@ -73,10 +74,17 @@ pub(super) fn job(
     let mut inputs = Vec::new();
     for (topic, file) in &script.inputs {
         let schema = args.avro_schemas.iter().find(|(named, _)| named == topic);
+        // A topic can have several files.
+        let position = inputs.iter().filter(|input: &&InputTopic| input.topic == *topic).count();
+        let mut of_topic = recorded.iter().filter(|input| input.topic == *topic);
+        let lines = match of_topic.nth(position) {
+            Some(input) => input.lines.clone(),
+            None => output::read(file)?.lines().map(String::from).collect(),
+        };
         inputs.push(InputTopic {
             topic: topic.clone(),
             file: file.display().to_string(),
-            lines: output::read(file)?.lines().map(String::from).collect(),
+            lines,
             key_field: args
                 .key_fields
                 .iter()
@@ -113,6 +121,13 @@ fn name_of(path: &str) -> String {
     Path::new(path).file_stem().unwrap_or_default().display().to_string()
 }
 
+/// Returns the folder of a command, and the rest. A project file or a case in another folder starts
+/// its command with `cd FOLDER &&`.
+pub(super) fn split_folder(line: &str) -> (&str, &str) {
+    let parts = line.strip_prefix("cd ").and_then(|rest| rest.split_once(" && "));
+    parts.map_or(("", line), |(folder, rest)| (folder.trim_matches('\''), rest))
+}
+
 /// Parses `--program`. The job is named after the last file in the command, or else after its
 /// executable.
 fn command(
@@ -124,9 +139,7 @@ fn command(
         let help = "name a job, or a command with --program";
         return Err(format!("`{path}` and --program are two jobs\nhelp: {help}").into());
     }
-    // A project file in another folder starts its command with `cd FOLDER &&`.
-    let (folder, rest) =
-        line.strip_prefix("cd ").and_then(|rest| rest.split_once(" && ")).unwrap_or(("", line));
+    let (folder, rest) = split_folder(line);
     let mut words = rest.split_whitespace();
     let file = words.clone().rfind(|word| Path::new(folder).join(word).is_file()).or(words.next());
     let name = name_of(file.ok_or("--program is empty\nhelp: name a command")?);

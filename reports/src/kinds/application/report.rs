@@ -13,7 +13,6 @@ use stormglass_applications::plan::Arrival;
 use stormglass_applications::reference::{Reference, SinkRule};
 use stormglass_applications::rows::{Row, Shape};
 use stormglass_applications::storm::trace::Trace;
-use stormglass_applications::testbed::Testbed;
 use stormglass_harness::html::document::{Document, Section};
 use stormglass_harness::job::{SinkRows, keys_of};
 
@@ -56,12 +55,8 @@ pub(super) fn describe_rule(job: &ApplicationJob, sink: &str, rule: &SinkRule) -
 }
 
 impl<'a> ApplicationReport<'a> {
-    pub(super) fn new(testbed: &'a Testbed, run: &'a CheckedRun) -> ApplicationReport<'a> {
-        ApplicationReport { job: &testbed.job, reference: Some(&testbed.reference), run }
-    }
-
     /// Returns the rule of each compared sink; none if the reference is missing or unstable.
-    fn rules(&self) -> impl Iterator<Item = (&String, &SinkRule)> {
+    pub(super) fn rules(&self) -> impl Iterator<Item = (&String, &SinkRule)> {
         let stable = self.reference.filter(|reference| reference.unstable.is_empty());
         stable.into_iter().flat_map(|reference| &reference.rules)
     }
@@ -104,9 +99,22 @@ impl<'a> ApplicationReport<'a> {
         format!("{}: {sentence}", self.job.name)
     }
 
-    /// Returns, for each sink in which a difference was tolerated, the sink and a sentence that
-    /// says which values were not compared.
-    pub(super) fn excuses(&self) -> Vec<(String, String)> {
+    /// Returns the kind and the sentence of each warning.
+    pub(super) fn warnings(&self) -> Vec<(String, String)> {
+        let CheckedRun { outcome, finding, inconclusive, .. } = self.run;
+        let mut all = Vec::new();
+        if finding.is_none() && inconclusive.is_none() {
+            all.extend(self.excuses().into_iter().map(|text| ("not-compared", text)));
+        }
+        all.extend(sentences::unsupported(outcome).into_iter().map(|text| ("not-simulated", text)));
+        if outcome.ending == Ending::Endless {
+            all.push(("endless", "the application was still writing when the run ended".into()));
+        }
+        all.into_iter().map(|(kind, text)| (kind.into(), text)).collect()
+    }
+
+    /// Says, for each sink in which a difference was tolerated, which values were not compared.
+    fn excuses(&self) -> Vec<String> {
         let excused = self.rules().filter(|(sink, _)| self.run.excused.contains(*sink));
         let sentence = |(sink, rule): (&String, &SinkRule)| {
             let parts = match rule.accumulating.is_empty() {
@@ -114,11 +122,10 @@ impl<'a> ApplicationReport<'a> {
                 false => named_parts(&rule.accumulating),
             };
             let guarantee = sentences::guarantee(rule.guarantee);
-            let text = format!(
+            format!(
                 "{parts} of `{sink}` not compared: it changes if a record does not count exactly \
                  once, which {guarantee} permits"
-            );
-            (sink.clone(), text)
+            )
         };
         excused.map(sentence).collect()
     }
@@ -161,12 +168,9 @@ impl<'a> ApplicationReport<'a> {
         match (finding, inconclusive) {
             (Some(finding), _) => describe_finding(finding, &mut part),
             (_, Some(kind)) => part.line("remedy", sentences::inconclusive(kind, job, outcome).1),
-            _ => part.each("warning", self.excuses().into_iter().map(|(_, text)| text)),
+            _ => {}
         }
-        part.each("warning", sentences::unsupported(outcome));
-        if outcome.ending == Ending::Endless {
-            part.line("warning", "the application was still writing when the run ended");
-        }
+        part.each("warning", self.warnings().into_iter().map(|(_, text)| text));
         page.add(part);
         // If the cause is unknown, the application's own output is the best clue.
         let is_unexplained = match finding {

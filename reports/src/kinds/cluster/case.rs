@@ -1,9 +1,9 @@
 //! Replays, shrinks and explains a case file, which is a saved run on the simulated cluster.
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use stormglass_format::host::Hosting;
+use stormglass_format::scenario::Scenario;
 use stormglass_generators::DrawScenario;
 use stormglass_harness::case_file::CaseFile;
 use stormglass_harness::job::{self, OnProgress, PinnedResult, Replay, Result, Run};
@@ -21,23 +21,52 @@ use super::run::{ClusterRun, Context};
 use crate::command::case_setup;
 use crate::command::result::CommandResult;
 use crate::files::hosts::Hosts;
-use crate::files::{self, Files};
+use crate::files::{self, Files, copies};
 use crate::shell;
 use crate::text::describe_pinned;
 use crate::text::words::{Names, plural};
 
 pub(super) struct SavedCase {
-    pub(super) context: Arc<Context>,
-    pub(super) case: Case,
+    context: Arc<Context>,
+    case: Case,
     /// The path of the file.
-    pub(super) source: String,
+    source: String,
 }
 
 impl SavedCase {
+    pub(super) fn recorded(context: Context, case: Case, source: &str) -> SavedCase {
+        SavedCase { context: Arc::new(context), case, source: source.into() }
+    }
+
+    /// Replaces the recorded scenario by today's `job`.
+    pub(super) fn with_job(self, job: &Scenario, files: &Files) -> Result<SavedCase> {
+        let topology = job.topology(&self.context.registry)?;
+        let has_component = |name: &str| topology.find(name).is_some();
+        let mut case = self.case.with_job(job, &has_component)?;
+        let scenario = case.scenario()?;
+        let inputs = Vec::from_iter(copies::inputs(&scenario).map(|(name, _)| name));
+        // The user may have corrected the expected rows, but they fit only today's input.
+        let is_current = |name: &&String| {
+            let both = case.files.get(*name).zip(copies::copy(files, name, None));
+            both.is_none_or(|(recorded, today)| *recorded == today)
+        };
+        if inputs.iter().all(is_current) {
+            for name in job.expected_rows.values() {
+                case.files.remove(name);
+                case.files.extend(copies::copy(files, name, None).map(|copy| (name.clone(), copy)));
+            }
+        }
+        // The digest guards only files without a copy. It also changes with the job's own types.
+        case.input.take_if(|_| inputs.iter().all(|name| case.files.contains_key(*name)));
+        Ok(SavedCase { case, ..self })
+    }
+
     fn setup(&self) -> Result<Setup> {
         let mut registry = self.context.registry.clone();
-        // Without permission to start programs, their recorded answers take their place.
-        if let (Some(answers), Programs::Refused) = (&self.case.answers, registry.programs()) {
+        // The recorded answers of subprocesses are the case's copy of their code.
+        let is_recorded = matches!(registry.programs(), Programs::Refused)
+            || self.context.options.is_given("recorded");
+        if let Some(answers) = self.case.answers.as_ref().filter(|_| is_recorded) {
             registry = registry.with_programs(Programs::recorded(answers));
         }
         Ok(case_setup(&self.case, &registry)?)
@@ -53,6 +82,10 @@ impl SavedCase {
 impl job::Case for SavedCase {
     fn run(&self) -> Result<Box<dyn Run>> {
         Ok(Box::new(self.run_setup(self.setup()?)?))
+    }
+
+    fn has_copy(&self) -> bool {
+        self.case.scenario().is_ok_and(|scenario| scenario.hosting() != Hosting::Job)
     }
 
     fn replay(&self, recorded: &CaseHeader) -> Result<Replay> {
@@ -85,7 +118,7 @@ impl job::Case for SavedCase {
         if let Ok(scenario) = case.scenario() {
             files::note_missing_secrets(&scenario, &context.registry);
         }
-        let shrunk = ClusterRun::shrunk(context, case, budget, on_progress);
+        let shrunk = ClusterRun::shrunk(context, case, Files::of_case(case), budget, on_progress);
         Ok(Box::new(shrunk.map_err(|problem| files::with_source(problem, &self.source))?))
     }
 
@@ -99,22 +132,18 @@ impl job::Case for SavedCase {
 
     fn check_pinned(&self, _: &CaseHeader) -> Result<PinnedResult> {
         let (case, registry) = (&self.case, &self.context.registry);
-        let (inputs, read) = (Files::of_case(case), RefCell::new(BTreeSet::new()));
-        // Record the files that the test reads, for `PinnedResult::files`.
-        let result = regression::check(case, registry, &|name: &str| {
-            let path = files::folder_of(&case.source).join(name);
-            if path.exists() {
-                read.borrow_mut().insert(path.display().to_string());
-            }
-            inputs.load(name)
-        });
+        let inputs = Files::of_case(case);
+        let result = regression::check(case, registry, &|name: &str| inputs.load(name));
         let result = result.map_err(|problem| files::with_source(problem, &self.source))?;
         let (description, bugs) = (regression::describe_bugs(case), case.bugs.clone());
-        let mut pinned =
-            PinnedResult { description, bugs, files: read.take(), ..Default::default() };
-        pinned.verdict = match result {
+        let seed = Some(case.plan.seed);
+        let mut pinned = PinnedResult { description, bugs, seed, ..Default::default() };
+        pinned.verdict = match &result {
             RegressionResult::Passed => return Ok(pinned),
-            RegressionResult::Regressed { .. } => Verdict::Failed,
+            RegressionResult::Regressed { violations } => {
+                pinned.signatures.extend(violations.iter().map(|found| found.signature().id()));
+                Verdict::Failed
+            }
             _ => Verdict::Inconclusive,
         };
         let scenario = case.scenario()?.drawn(case.plan.seed);

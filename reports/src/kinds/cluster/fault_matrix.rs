@@ -5,84 +5,35 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Serialize, Serializer};
-use stormglass_format::scenario::{Phase, ProtocolKind, ProtocolRole};
+use stormglass_format::scenario::{Phase, ProtocolKind};
 use stormglass_harness::campaign::summary::LABEL_WIDTH;
 
-use super::row::EffectiveFault;
 use crate::page::{Style, Terminal, columns, labelled};
 use crate::text::words::count;
 
 /// Column headings of the matrix, one letter per phase.
 const LETTERS: &str = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// Number of effective faults by action, target and phase.
-#[derive(Clone, Debug, Default)]
-pub(super) struct FaultCoverage(BTreeMap<(String, &'static str), FaultCoverageRow>);
+/// Number of effective faults by the name of the phase that they hit.
+type PhaseCounts = BTreeMap<String, u64>;
 
-/// Effective faults of one action on one protocol role.
-#[derive(Clone, Debug, Serialize)]
-struct FaultCoverageRow {
-    action: String,
-    /// Name of the target's role; `nobody` if it had none.
-    #[serde(rename = "part")]
-    role: &'static str,
-    faults: u64,
-    /// Number of faults by the name of the phase that they hit.
-    phases: BTreeMap<&'static str, u64>,
+fn faults_in(row: &PhaseCounts, phase: Phase) -> u64 {
+    row.get(phase.name()).copied().unwrap_or(0)
 }
 
-impl FaultCoverage {
-    /// Counts the faults of a run that took effect.
-    pub(super) fn add(&mut self, faults: &[EffectiveFault]) {
-        for EffectiveFault(action, role, phases) in faults {
-            let role = role.map_or("nobody", ProtocolRole::name);
-            let row = self.0.entry((action.clone(), role)).or_insert_with(|| FaultCoverageRow {
-                action: action.clone(),
-                role,
-                faults: 0,
-                phases: BTreeMap::new(),
-            });
-            row.faults += 1;
-            for phase in phases {
-                *row.phases.entry(phase.name()).or_default() += 1;
-            }
-        }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Returns the rows, sorted by action and role.
-    fn rows(&self) -> impl Iterator<Item = &FaultCoverageRow> {
-        self.0.values()
-    }
-}
-
-impl FaultCoverageRow {
-    fn faults_in(&self, phase: Phase) -> u64 {
-        self.phases.get(phase.name()).copied().unwrap_or(0)
-    }
-}
-
-impl Serialize for FaultCoverage {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.rows())
-    }
-}
-
-/// Renders the matrix and its legend, indented by two columns.
-pub(super) fn render(coverage: &FaultCoverage, terminal: Terminal) -> String {
-    let rows = || coverage.rows().map(|row| (format!("{} {}", row.action, row.role), row));
+/// Renders the matrix and its legend, indented by two columns. `rows` has an entry for each action
+/// and target.
+pub(super) fn render(rows: &BTreeMap<String, PhaseCounts>, terminal: Terminal) -> String {
     let head = "faults by phase";
-    let width = rows().map(|(name, _)| columns(&name)).chain([head.len()]).max().unwrap_or(0);
+    let width = rows.keys().map(|name| columns(name)).chain([head.len()]).max().unwrap_or(0);
     let heading = matrix_line(|phase| letter(phase).to_string());
     let heading = format!("{head:<width$}  {heading}  faults");
     let mut out = format!("  {}\n", terminal.styled(Style::Dim, &heading));
-    for (name, row) in rows() {
-        let cells = matrix_line(|phase| count_symbol(row.faults_in(phase)).to_string());
-        out.push_str(&format!("  {name:<width$}  {cells}  {:>6}\n", count(row.faults)));
+    for (name, row) in rows {
+        let cells = matrix_line(|phase| count_symbol(faults_in(row, phase)).to_string());
+        // Each fault hits one phase of each protocol.
+        let faults = phases(ProtocolKind::Sink).map(|phase| faults_in(row, phase)).sum();
+        out.push_str(&format!("  {name:<width$}  {cells}  {:>6}\n", count(faults)));
     }
     for &protocol in ProtocolKind::ALL {
         let names =
@@ -93,7 +44,7 @@ pub(super) fn render(coverage: &FaultCoverage, terminal: Terminal) -> String {
     out.push_str(&labelled("symbols", signs, 2, LABEL_WIDTH, terminal));
     let uncovered: Vec<&str> = Phase::ALL
         .iter()
-        .filter(|phase| coverage.rows().all(|row| row.faults_in(**phase) == 0))
+        .filter(|phase| rows.values().all(|row| faults_in(row, **phase) == 0))
         .map(|phase| phase.name())
         .collect();
     if !uncovered.is_empty() {

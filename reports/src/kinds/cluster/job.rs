@@ -11,14 +11,12 @@ use stormglass_format::plan::Plan;
 use stormglass_format::scenario::{Override, Scenario};
 use stormglass_generators::DrawScenario;
 use stormglass_harness::campaign::manifest::SavedJob;
-use stormglass_harness::campaign::row::RunRow;
 use stormglass_harness::campaign::tally::Coverage;
 use stormglass_harness::job::{CampaignSize, Case, Job, Result, Run};
 use stormglass_scenarios::run::Setup;
-use stormglass_studies::failure::case::Case as RecordedCase;
 
 use super::run::{ClusterRun, Context};
-use super::{coverage, explain, fault_plan, row};
+use super::{coverage, explain, fault_plan};
 use crate::command::result::CommandResult;
 use crate::files::hosts::Hosts;
 use crate::files::settings::{input_setting, topic_setting};
@@ -42,6 +40,11 @@ impl ClusterJob {
     pub(super) fn new(context: &Arc<Context>, scenario: Scenario, files: Files) -> Result<Self> {
         let (_, settings) = scenario.origin.text_and_settings().unwrap_or_default();
         let name = command::scenario_argument(&scenario, &files).to_string();
+        if scenario.hosting() == Hosting::Subprocesses {
+            // A case starts today's subprocesses.
+            let replay = vec!["--allow-programs".into()];
+            shell::set_needed_options(shell::NeededOptions { run: Vec::new(), replay });
+        }
         Ok(ClusterJob {
             arguments: (name, shell::options("set", settings)),
             bugs: command::bugs(&context.options.values("bugs"))?,
@@ -112,7 +115,7 @@ impl Job for ClusterJob {
     }
 
     fn saved(&self) -> Result<SavedJob> {
-        Ok(files::saved_scenario(&self.scenario, self.context.kind.name())?)
+        Ok(files::fingerprints::saved_scenario(&self.scenario, self.context.kind.name())?)
     }
 
     fn case(&self, seed: u64) -> Result<Box<dyn Case>> {
@@ -149,18 +152,11 @@ impl Job for ClusterJob {
         Box::new(coverage)
     }
 
-    fn row(&self, seed: u64) -> Result<RunRow> {
+    fn rerun(&self, seed: u64) -> Result<Box<dyn Run>> {
         let (mut setup, _) = self.setup(seed)?;
         setup.record.edge_cases = self.scenario.generate.is_some();
-        let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
-        Ok(row::run_row(&setup.run(), &scenario, &topology))
-    }
-
-    fn rerun(&self, seed: u64) -> Result<Box<dyn Run>> {
-        let (setup, _) = self.setup(seed)?;
-        let mut run = ClusterRun::new(&self.context, &self.files, &setup, setup.clone().run());
-        run.case = Some(RecordedCase::new(&self.scenario, &run.outcome)?);
-        Ok(Box::new(run))
+        let run = ClusterRun::new(&self.context, &self.files, &setup, setup.clone().run());
+        Ok(Box::new(run.with_obligations(&self.scenario, &setup)))
     }
 }
 
@@ -183,7 +179,7 @@ impl Case for SeedCase {
             run.outcome.input.digest = self.setup.file_digest();
         }
         run.can_replay = self.can_replay;
-        Ok(Box::new(run))
+        Ok(Box::new(run.with_obligations(&self.job.scenario, &self.setup)))
     }
 
     fn describe_plan(&self, is_json: bool) -> Result<String> {

@@ -1,75 +1,94 @@
 //! Reduces a run on the simulated cluster to its row in a campaign's results.
 //!
-//! The row keeps the verdict and the `RunCounts`, which `coverage` sums over all runs. A scenario
-//! can list *alternatives* for a setting, of which each seed *draws* one at random.
+//! The row has the verdict and the `RunCounts`, which a campaign sums over all runs. A scenario can
+//! list *alternatives* for a setting, of which each seed *draws* one at random.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use stormglass_api::topology::Topology;
-use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole, Scenario};
+use serde_json::json;
+use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
 use stormglass_generators::jobs::SEPARATOR;
-use stormglass_harness::campaign::row::{FirstViolation, InconclusiveSummary, RunRow};
+use stormglass_harness::campaign::distribution::RunDistribution;
+use stormglass_harness::campaign::row::{InconclusiveSummary, RunDetails, RunFailure, RunRow};
+use stormglass_harness::report::obligation::Obligations;
 use stormglass_scenarios::outcome::audit::AuditCounts;
-use stormglass_scenarios::outcome::{Quantiles, RunOutcome};
-use stormglass_studies::failure::signature::signature;
+use stormglass_scenarios::outcome::{Quantiles, RunOutcome, Verdict};
 use stormglass_verdict::checks::Skipped;
 
+use crate::summary::Report;
 use crate::text::describe_proof;
-use crate::text::words::Names;
 
 #[cfg(test)]
 mod tests;
 
-/// The counts of one run that its row keeps.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+/// The kinds of warning that limit a pass, each with the words for the campaign's first line.
+const CAVEATS: [(&str, &str); 8] = [
+    ("no-rows", "in which no sink received a row"),
+    ("open-rows", "checked only for correct operator restores"),
+    ("untested-sink", "tested only up to the input of a sink"),
+    ("untested-source", "tested only from the output of a source"),
+    ("setting-assumed", "with an assumed setting"),
+    ("hazard-allowed", "with an allowed hazard"),
+    ("rows-differ", "with row differences that the guarantee allows"),
+    ("data-lost", "with accepted data loss or changes"),
+];
+
+/// The counts of one run, or their sum over several.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct RunCounts {
-    pub(super) coordinators: u16,
-    /// Alternatives that the seed drew, as a map from name to label.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) drew: BTreeMap<String, String>,
-    /// For each kind of fault in the plan, whether one took effect.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) faults: BTreeMap<String, bool>,
-    /// The faults that took effect, in order.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) struck: Vec<EffectiveFault>,
-    /// Whether any state update or output was duplicated.
-    pub(super) duplicates: bool,
-    /// Whether any data was lost, as the guarantee allows.
-    pub(super) losses: bool,
-    #[serde(default, skip_serializing_if = "has_no_sinks")]
+    /// Runs in which a state update or output was duplicated.
+    pub(super) with_duplicates: u64,
+    /// Runs in which data was lost, as their guarantee allows.
+    pub(super) with_losses: u64,
     pub(super) audit: AuditCounts,
     /// Number of sinks that were not audited, by the reason.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) unaudited: BTreeMap<String, u64>,
-    /// The edge cases that have arrived at the operators of a generated job.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) edge_cases: Vec<String>,
-    pub(super) aborted_checkpoints: u64,
-    pub(super) restored_checkpoints: u64,
-    pub(super) leader_changes: u64,
-    /// Median time without a leader, in nanoseconds; `None` if no leader was lost.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) leaderless_ns: Option<u64>,
+    /// Number of passed or failed runs in which each edge case has arrived. Empty unless jobs are
+    /// generated.
+    pub(super) edge_cases: BTreeMap<String, u64>,
+    /// Number of runs by number of coordinators.
+    pub(super) coordinators: BTreeMap<u16, u64>,
+    /// Results for each alternative that the seeds drew, by name and label.
+    pub(super) drew: BTreeMap<String, BTreeMap<String, AlternativeCounts>>,
+    pub(super) aborted_checkpoints: RunDistribution,
+    pub(super) restored_checkpoints: RunDistribution,
+    /// Number of coordinator leader changes per run.
+    pub(super) leader_changes: RunDistribution,
+    /// Median time without a leader, for each run that lost one.
+    pub(super) leaderless_ns: RunDistribution,
     pub(super) suspicions: u64,
+    /// Total number of suspicions of workers that were alive and reachable.
     pub(super) wrong_suspicions: u64,
-    /// Median time to detect a failed worker, in nanoseconds; `None` if none was detected.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) detection_ns: Option<u64>,
-    /// Number of metadata operations that clients requested.
-    pub(super) asked: u64,
-    /// Number of metadata operations that received a reply.
+    /// Median time to detect a failed worker, for each run that detected one.
+    pub(super) detection_ns: RunDistribution,
+    /// Total number of metadata operations that received a reply.
     pub(super) answered: u64,
-    /// Names of the probes that were reached.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) seen: Vec<String>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) sometimes: BTreeMap<String, bool>,
+    /// Total number of metadata operations that clients requested.
+    pub(super) asked: u64,
+    /// Run counts for each kind of fault, by name.
+    pub(super) faults: BTreeMap<String, FaultCounts>,
+    /// Number of runs that reached each probe.
+    pub(super) probes: BTreeMap<String, u64>,
+    /// Number of runs that reached each `sometimes`.
+    pub(super) sometimes: BTreeMap<String, u64>,
 }
 
-pub(super) fn has_no_sinks(counts: &AuditCounts) -> bool {
-    counts.sinks == 0
+/// Numbers of runs in which a kind of fault was planned and took effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct FaultCounts {
+    pub(super) planned: u64,
+    /// Runs in which such a fault took effect at least once.
+    pub(super) effective: u64,
+}
+
+/// Results of the runs that drew one alternative.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct AlternativeCounts {
+    pub(super) runs: u64,
+    pub(super) passed: u64,
+    /// Runs in which at least one fault took effect.
+    pub(super) disturbed: u64,
 }
 
 /// Counts the sinks that were not audited, by reason. If the oracle declined to compute a result,
@@ -85,15 +104,6 @@ fn unaudited_by_reason(outcome: &RunOutcome) -> BTreeMap<String, u64> {
     }
     sinks
 }
-
-/// A fault that took effect: its action, the role of its target if it has one, and the phases that
-/// the protocols were in.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct EffectiveFault(
-    pub(super) String,
-    pub(super) Option<ProtocolRole>,
-    pub(super) Vec<Phase>,
-);
 
 /// Returns the drawn alternatives, and the operations that were triggered at their target steps.
 /// For a scenario that draws its `job`, the alternative `waits` is kept only if the run skipped
@@ -113,83 +123,118 @@ fn alternatives(outcome: &RunOutcome) -> BTreeMap<String, String> {
     drew
 }
 
-/// Returns the row of a run. `scenario` is the one that the seed drew.
-pub(super) fn run_row(outcome: &RunOutcome, scenario: &Scenario, topology: &Topology) -> RunRow {
-    let names = || Names::new(scenario, topology);
-    let violation = outcome.violations().first().map(|first| FirstViolation {
-        signature: signature(outcome).expect("a failed run has a signature"),
-        sentence: names().finding(&first.finding),
+/// Returns the row of a run.
+pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
+    let (outcome, names) = (report.outcome, report.names());
+    let failures = outcome.signatures(report.topology).into_iter().map(|(signature, violation)| {
+        RunFailure { signature, sentence: names.finding(&violation.finding) }
     });
     let inconclusive = outcome.inconclusive_reason().map(|reason| InconclusiveSummary {
         cause: reason.cause.name().to_string(),
         reason: reason.why.name().to_string(),
-        why: names().inconclusive_reason(reason),
+        why: names.inconclusive_reason(reason),
         proofs: reason.proofs.iter().map(describe_proof).collect(),
     });
-    let has_warnings = !outcome.warnings.is_empty()
-        || outcome.record_outcomes.harms().next().is_some()
-        || !outcome.assumptions.is_empty()
-        || outcome.uncompared().is_some()
-        || outcome.deviations().next().is_some();
-    let counts = serde_json::to_value(RunCounts::new(outcome)).and_then(serde_json::from_value);
+    let mut fault_phases = Vec::new();
+    for fault in outcome.faults.iter().filter(|fault| fault.took_effect) {
+        let role = fault.part.map_or("nobody", ProtocolRole::name);
+        let name = format!("{} {role}", fault.planned.action.name());
+        let phases = fault.phases.into_iter().flat_map(ProtocolPhases::all);
+        fault_phases.extend(phases.map(|phase| (name.clone(), phase.name().to_string())));
+    }
+    let warnings = report.warnings();
     RunRow {
         scenario: outcome.scenario.clone(),
         seed: outcome.seed,
         verdict: outcome.verdict,
-        violation,
+        failures: failures.collect(),
         inconclusive,
         digest: outcome.digest.to_string(),
         vacuous: outcome.is_vacuous(),
         effective_faults: outcome.effective_faults() as u64,
-        counts: counts.expect("counts are plain data"),
-        reached: outcome.reached.iter().map(|(name, n)| (name.to_string(), *n)).collect(),
-        warnings: if has_warnings { names().warnings(outcome) } else { BTreeMap::new() },
+        details: RunDetails {
+            obligations,
+            fault_phases,
+            counts: json!(RunCounts::new(outcome)),
+            reached: outcome.reached.iter().map(|(name, n)| (name.to_string(), *n)).collect(),
+            caveats: if outcome.verdict == Verdict::Passed {
+                caveats(report, &warnings)
+            } else {
+                Vec::new()
+            },
+            warnings,
+        },
     }
+}
+
+/// Returns the limits of a run that passes.
+fn caveats(report: &Report<'_>, warnings: &[(String, String)]) -> Vec<String> {
+    let limits = CAVEATS.iter().filter(|(kind, _)| warnings.iter().any(|(name, _)| name == kind));
+    let mut caveats = Vec::from_iter(limits.map(|(_, words)| words.to_string()));
+    if report.outcome.uncompared().is_some() {
+        caveats.push("with a result that was not compared".into());
+    }
+    if report.scenario.why_no_batch_result().is_some() {
+        caveats.push("compared only with a run without faults".into());
+    }
+    caveats.extend(report.scenario.input_caveat().map(|caveat| format!("with a limit ({caveat})")));
+    caveats
+}
+
+/// Returns the median of a run with three significant digits, so that the distribution over a
+/// million runs stays small.
+fn median(quantiles: &Quantiles) -> RunDistribution {
+    let nanos = quantiles.p50.as_nanos();
+    let unit = 10_u64.pow(nanos.max(100).ilog10() - 2);
+    (quantiles.count > 0).then_some(nanos / unit * unit).into_iter().collect()
 }
 
 impl RunCounts {
     fn new(outcome: &RunOutcome) -> RunCounts {
-        let mut faults: BTreeMap<String, bool> = BTreeMap::new();
+        let mut faults: BTreeMap<String, FaultCounts> = BTreeMap::new();
         for fault in &outcome.faults {
-            *faults.entry(fault.planned.kind()).or_default() |= fault.took_effect;
+            let counts = faults.entry(fault.planned.kind()).or_default();
+            (counts.planned, counts.effective) =
+                (1, counts.effective | u64::from(fault.took_effect));
         }
-        let effective = outcome.faults.iter().filter(|fault| fault.took_effect).map(|fault| {
-            let action = fault.planned.action.name().to_string();
-            EffectiveFault(
-                action,
-                fault.part,
-                fault.phases.into_iter().flat_map(ProtocolPhases::all).collect(),
-            )
+        let run = AlternativeCounts {
+            runs: 1,
+            passed: (outcome.verdict == Verdict::Passed).into(),
+            disturbed: (outcome.effective_faults() > 0).into(),
+        };
+        let drew = alternatives(outcome).into_iter().map(|(name, labels)| {
+            (name, labels.split(SEPARATOR).map(|label| (label.into(), run)).collect())
         });
         let RunOutcome { leaders, detection, duplicates, .. } = outcome;
-        let median =
-            |quantiles: &Quantiles| (quantiles.count > 0).then(|| quantiles.p50.as_nanos());
+        let is_conclusive = u64::from(outcome.inconclusive_reason().is_none());
         let seen = outcome.probes.iter().filter(|(_, times)| *times > 0);
+        let sometimes = outcome.sometimes.iter();
         RunCounts {
-            coordinators: outcome.coordinators,
-            drew: alternatives(outcome),
+            coordinators: [(outcome.coordinators, 1)].into(),
+            drew: drew.collect(),
             faults,
-            struck: effective.collect(),
-            duplicates: duplicates.updates + duplicates.outputs > 0,
-            losses: duplicates.lost > 0,
+            with_duplicates: (duplicates.updates + duplicates.outputs > 0).into(),
+            with_losses: (duplicates.lost > 0).into(),
             audit: outcome.audit_counts(),
             unaudited: unaudited_by_reason(outcome),
-            edge_cases: outcome.edge_cases.keys().map(ToString::to_string).collect(),
-            aborted_checkpoints: outcome.aborted_checkpoints(),
-            restored_checkpoints: outcome.restored_checkpoints(),
-            leader_changes: leaders.changes,
+            edge_cases: outcome
+                .edge_cases
+                .keys()
+                .map(|name| (name.to_string(), is_conclusive))
+                .collect(),
+            aborted_checkpoints: [outcome.aborted_checkpoints()].into_iter().collect(),
+            restored_checkpoints: [outcome.restored_checkpoints()].into_iter().collect(),
+            leader_changes: [leaders.changes].into_iter().collect(),
             leaderless_ns: median(&leaders.leaderless),
             suspicions: detection.suspicions,
             wrong_suspicions: detection.wrong,
             detection_ns: median(&detection.delay),
             asked: leaders.operations,
             answered: leaders.answered,
-            sometimes: outcome
-                .sometimes
-                .iter()
-                .map(|(name, is_reached)| (name.to_string(), *is_reached))
+            sometimes: sometimes
+                .map(|(name, is_reached)| (name.to_string(), (*is_reached).into()))
                 .collect(),
-            seen: seen.map(|(name, _)| name.to_string()).collect(),
+            probes: seen.map(|(name, _)| (name.to_string(), 1)).collect(),
         }
     }
 }

@@ -8,9 +8,12 @@ use stormglass_api::topology::Topology;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::jobs::GENERATED_SCRIPT;
+use stormglass_harness::campaign::row::RunRow;
 use stormglass_harness::command::options::{Options, OutputOptions};
 use stormglass_harness::job::{OnProgress, Result, Run, ShrinkSummary, keys_of};
+use stormglass_harness::report::obligation::{Obligations, Policy, Untested};
 use stormglass_runner::case_header::CaseHeader;
+use stormglass_runner::signature::Signature;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
@@ -20,16 +23,17 @@ use stormglass_studies::failure::shrink::{self, ShrinkBudget, ShrunkCase};
 use stormglass_topologies::Registry;
 
 use super::export::{OutputArgs, Outputs};
+use super::row;
 use crate::command::panics;
 use crate::command::result::CommandResult;
-use crate::files::{self, Files, version};
+use crate::files::{self, Files, copies, version};
 use crate::html;
 use crate::kinds::classify::Kind;
 use crate::page::{Terminal, printable};
 use crate::report::json::ResultJson;
 use crate::report::{Page, PagePart};
 use crate::stderr::note;
-use crate::summary::{Report, failure, snapshot};
+use crate::summary::{Report, failure, obligations, snapshot};
 use crate::text::json::OutcomeJson;
 
 /// The state that the jobs, cases and runs of one command share.
@@ -52,6 +56,9 @@ pub(super) struct ClusterRun {
     pub(super) can_replay: bool,
     /// Whether this command produced the run by shrinking.
     is_shrunk: bool,
+    /// Empty for the run of a case, whose faults are not those that the job declares.
+    obligations: Obligations,
+    untested: Untested,
     /// The files that `run` or `replay` has begun to write.
     outputs: Option<(OutputArgs, Outputs)>,
 }
@@ -84,8 +91,27 @@ impl ClusterRun {
             case,
             can_replay: true,
             is_shrunk: false,
+            obligations: Obligations::default(),
+            untested: Untested::default(),
             outputs,
         }
+    }
+
+    /// Adds the obligations of the run of a seed, which `setup` has drawn from `job`.
+    pub(super) fn with_obligations(mut self, job: &Scenario, setup: &Setup) -> Self {
+        self.obligations = obligations::of_run(job, setup, &self.outcome);
+        // A requirement may be about a sink of another job of the script.
+        let mut policy = Policy::of(&self.context.options);
+        if let Some(script) =
+            job.origin.script().filter(|script| script.script().options.job.is_some())
+        {
+            let is_named = |entry: &str| {
+                entry.split_once(':').is_some_and(|(_, sink)| script.text().contains(sink))
+            };
+            policy.require.retain(|entry| self.obligations.has(entry) || !is_named(entry));
+        }
+        self.untested = self.obligations.untested(None, &policy);
+        self
     }
 
     /// Runs a setup for `run` or `replay`, and records what their options ask for.
@@ -119,10 +145,11 @@ impl ClusterRun {
     pub(super) fn shrunk(
         context: &Arc<Context>,
         case: &Case,
+        files: Files,
         budget: ShrinkBudget,
         on_progress: OnProgress<'_>,
     ) -> std::result::Result<Self, Diagnostic> {
-        let (files, registry) = (Files::of_case(case), &context.registry);
+        let registry = &context.registry;
         let ShrunkCase { case, scenario, topology, outcome, .. } =
             shrink::shrink(case, registry, &|name| files.load(name), budget, on_progress)?;
         files::jar::complete_commands(&scenario, registry);
@@ -145,6 +172,7 @@ impl ClusterRun {
             shrunk: self.case.as_ref().and_then(|case| case.shrunk),
             show_timeline: self.context.options.is_given("timeline"),
             has_usable_case: self.can_replay,
+            untested: Some(&self.untested),
             ..Report::new(&self.scenario, &self.topology, &self.outcome, command)
         }
     }
@@ -181,7 +209,17 @@ impl Run for ClusterRun {
     }
 
     fn case_file(&self) -> Result<String> {
-        Ok(files::case_text(self.case()?, self.context.kind.name()))
+        let mut case = self.case()?;
+        copies::add_to(&mut case, &self.scenario, &self.files, &self.context.registry);
+        Ok(files::case_text(case, self.context.kind.name()))
+    }
+
+    fn row(&self, _: &str) -> RunRow {
+        row::run_row(&self.report("", Terminal::NONE), self.obligations.clone())
+    }
+
+    fn lead_with(&mut self, signature: &Signature) {
+        self.outcome.lead_with(signature, &self.topology);
     }
 
     fn contents(&self, terminal: Terminal) -> Page {
@@ -193,8 +231,8 @@ impl Run for ClusterRun {
     }
 
     fn shrink(&self, budget: ShrinkBudget, on_progress: OnProgress<'_>) -> Result<Box<dyn Run>> {
-        let shrunk = ClusterRun::shrunk(&self.context, &self.case()?, budget, on_progress)?;
-        Ok(Box::new(ClusterRun { files: self.files.clone(), ..shrunk }))
+        let (case, files) = (self.case()?, self.files.clone());
+        Ok(Box::new(ClusterRun::shrunk(&self.context, &case, files, budget, on_progress)?))
     }
 
     fn shrink_summary(&self) -> Option<ShrinkSummary> {

@@ -198,12 +198,13 @@ fn a_campaign_lists_each_sometimes_that_it_never_reaches() {
     let line = "campaign ./pay.toml --seeds 2 -j1 --out ./runs --coverage --set fault=[] \
                 --set topology.settings.variant=probed --set services.vault.variant=probed";
     let text = command(&folder, line);
-    assert!(text.starts_with("failed: `recommit`, `refund`, `several-due` are not reached"));
+    assert!(text.starts_with("inconclusive: pay: `sometimes:recommit` was tested in none of 2"));
+    assert!(text.contains("`sometimes:refund`") && text.contains("`sometimes:several-due`"));
     assert!(text.contains("copy in 2 runs") && text.contains("refund in 0 runs"));
 }
 
 #[test]
-#[should_panic = "`refund` is not reached in the seeds 0..1"]
+#[should_panic = "`sometimes:refund` was not tested: it is not reached"]
 fn a_test_demands_each_sometimes() {
     let folder = folder("demands");
     let settings = ["topology.settings.variant=probed"];

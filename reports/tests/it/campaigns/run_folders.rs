@@ -26,23 +26,22 @@ fn medium_a_corrupt_run_folder_is_read_or_refused() {
         folder.run(&[&["campaign", "--seeds", "0..4", "--no-shrink"][..], &small, more].concat())
     };
     assert_eq!(campaign(&["--out", "run"]).code, Some(0));
-    for file in ["run/rows.jsonl", "run/campaign.json", "run/times.jsonl"] {
+    for file in ["run/campaign.json", "run/totals.json"] {
         let whole = folder.read(file);
         for number in 0..15 {
             folder.write(file, &corrupted(&whole, number));
-            for output in [campaign(&["--resume", "run"]), folder.run(&["merge", "run"])] {
+            let merge = folder.shell("rm -rf all; stormglass merge run -o all");
+            for output in [merge, campaign(&["--resume", "run"])] {
                 let code = output.code.unwrap_or(70);
                 assert!([0, 2, 64].contains(&code), "{file} {number}: {code}\n{}", output.err);
             }
             folder.write(file, &whole);
         }
     }
-    // A row with an unknown seed does not hide the missing seed, which runs again.
-    let rows = folder.read("run/rows.jsonl");
-    folder.write("run/rows.jsonl", &rows.replace("\"seed\":\"2\"", "\"seed\":\"999\""));
-    let again = campaign(&["--resume", "run"]);
-    assert_eq!(again.code, Some(0), "{}", again.err);
-    assert!(folder.read("run/rows.jsonl").contains("\"seed\":\"2\""));
+    // Totals that claim more seeds than they have runs are refused.
+    let totals = folder.read("run/totals.json");
+    folder.write("run/totals.json", &totals.replace("[[0,1,4]]", "[[0,1,4000000000000]]"));
+    assert!(campaign(&["--resume", "run"]).err.contains("its runs do not add up"));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::executable::{EXECUTABLE, Folder};
+use crate::subprocesses::assert_says;
 
 /// A run of this scenario takes days.
 const ENDLESS: &str = r#"
@@ -28,6 +29,19 @@ fn a_signal_does_not_wait_for_the_runs_in_progress() {
     assert_eq!(folder.shell(&format!("kill -TERM {}", child.id())).err, "");
     // A signal that arrives before the handler is installed ends the process without an exit code.
     assert!(matches!(child.wait().unwrap().code(), Some(143) | None));
+}
+
+#[test]
+fn a_seed_that_does_not_end_is_named_and_never_passes() {
+    let folder = Folder::new("seed-timeout");
+    folder.write("endless.toml", ENDLESS);
+    let campaign = "stormglass campaign endless.toml -j1 --seeds 3..20 --seed-timeout 100ms";
+    let output = folder.shell(&format!("{campaign} --max-inconclusive 100% -o out"));
+    assert_says(&output, 2, "runs of endless exceeded --seed-timeout");
+    assert_says(&output, 2, "seed 5 did not end within 0.1 s");
+    assert_says(&output, 2, "run endless.toml --seed 5");
+    // The campaign stops after four, and still waits for a seed that has begun.
+    assert!(matches!(folder.read("out/rows.jsonl").lines().count(), 4 | 5));
 }
 
 #[test]

@@ -72,6 +72,8 @@ fn a_flink_jar_has_all_commands() {
     };
     row.check_commands();
     row.check_studies("right.jar");
+    project.pack("wrong.jar", "pitfalls.CountInField");
+    row.check_fix("cp wrong.jar job.jar", "cp right.jar job.jar");
 }
 
 #[test]
@@ -181,7 +183,7 @@ fn the_first_line_says_where_the_tested_path_ends() {
     let options = format!("{} --input numbers=numbers.txt -- NONE", project.kafka_options());
     let names = ["only up to the input of out", "DeliveryGuarantee.NONE"];
     assert_names(&project.run("right.KafkaCounts", &options), 0, &names);
-    assert_says(&project.run("right.NoRows", ""), 0, "untested, because no sink received a row");
+    assert_says(&project.run("right.NoRows", ""), 2, "no sink received a row");
 }
 
 #[test]

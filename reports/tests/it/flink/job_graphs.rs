@@ -127,12 +127,14 @@ fn a_case_has_no_comment_and_no_option_that_nothing_reads() {
         FROM clicks GROUP BY page";
     let folder = project("excerpt", &[("job.sql", &format!("{CLICKS}{sink}"))]);
     shows(&folder, "run . --var HOOK=private --case run.json", 0, &[]);
+    shows(&folder, "replay run.json", 0, &["same digest"]);
     let sums = "CREATE TABLE c (n BIGINT) WITH ('connector' = 'print');
         INSERT INTO c SELECT COUNT(*) FROM clicks GROUP BY page";
     folder.write("job.sql", &format!("{CLICKS}{sink}; {sums}"));
     shows(&folder, "check . --var HOOK=private --seeds 40 --out o", 1, &[]);
     for (case, code) in [("run.json", 0), ("o/c-ttl.json", 1)] {
         assert!(!folder.read(case).contains("private"), "{}", folder.read(case));
-        shows(&folder, &format!("replay {case}"), code, &["same digest"]);
+        shows(&folder, &format!("replay {case} --recorded"), code, &["same digest"]);
     }
+    shows(&folder, "replay o/c-ttl.json", 1, &["ttl"]);
 }

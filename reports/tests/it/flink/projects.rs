@@ -349,7 +349,7 @@ fn medium_a_project_file_replaces_the_flags() {
         shows(&folder, "replay p.json", 0, &["passed"]);
     }
     let elsewhere = folder.shell("mkdir q; cd q; stormglass replay ../p.json");
-    assert_shows(&elsewhere, 64, &["in.jsonl", "working directory"]);
+    assert_shows(&elsewhere, 0, &["same digest"]);
     shows(&folder, "check p --seeds 40", 0, &["ttl"]);
     shows(&folder, "run p --input clicks=clicks.jsonl", 1, &["out.jsonl"]);
     folder.write("p/stormglass.toml", "\nsample.clicks = 'in.jsonl'");

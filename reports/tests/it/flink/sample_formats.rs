@@ -186,6 +186,6 @@ fn a_pinned_case_names_the_files_that_it_needs() {
     folder.write("job.sql", &format!("CREATE TABLE t {}; {job}", kafka("id BIGINT", "avro")));
     folder.write("c.jsonl", r#"{"id":77}"#);
     folder.shell("stormglass run job.sql --input t=null.avro --expect c=c.jsonl --case a.json");
-    assert_shows(&folder.run(&["pin", "a.json"]), 0, &["c.jsonl, null.avro"]);
+    assert_shows(&folder.run(&["pin", "a.json"]), 0, &["today's job.sql, c.jsonl;"]);
     assert_shows(&folder.run(&["replay", "regressions/a.case.json"]), 1, &["same digest"]);
 }

@@ -414,7 +414,7 @@ fn a_headline_says_that_a_result_was_not_compared() {
     folder.write("counts.jsonl", r#"{"page": "a", "n": 3}"#);
     let run =
         "stormglass run job.sql --set recovery=acking --set expected-rows.counts=counts.jsonl";
-    assert_shows(&folder.shell(run), 0, &["`expected-rows`"]);
+    assert_shows(&folder.shell(run), 2, &["`expect:counts` (the expected rows) was not tested"]);
 }
 
 #[test]

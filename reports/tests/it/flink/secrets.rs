@@ -174,7 +174,8 @@ fn medium_only_a_program_receives_its_secrets() {
         --set 'fault=[]' --logs --case a.json --html a.html --rows rows"#;
     assert_keeps_secrets(&folder, run, 0, "key __SECRET_API_TOKEN__");
     assert!(folder.read("out/rows").contains("\"root\""));
-    assert_keeps_secrets(&folder, "replay a.json", 0, "passed");
-    let again = "stormglass replay a.json --allow-programs";
+    assert_keeps_secrets(&folder, "replay a.json --recorded", 0, "passed");
+    // Without the job, the case runs its copy, which has no secrets.
+    let again = "rm ../job.yaml; stormglass replay a.json --allow-programs";
     assert!(folder.shell(&format!("cd out; {again}")).err.contains("STORM_CONF_DB_PASSWORD"));
 }

@@ -43,7 +43,7 @@ fn a_finding_names_lines_and_columns() {
     assert_short(
         &output,
         1,
-        &["failed: the final table", "aggregation[", "] in line ", "(country="],
+        &["failed: the final table", "aggregation[", "] in line ", "(warehouse=", "likewise in"],
     );
 }
 

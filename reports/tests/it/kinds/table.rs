@@ -189,9 +189,35 @@ impl Row<'_> {
         let first_row = |folder: &str| {
             let row: Value =
                 serde_json::from_str(&self.read(&format!("{folder}/rows.jsonl"))).unwrap();
-            [row["digest"].clone(), row["invariant"].clone()]
+            [row["digest"].clone(), row["failures"][0]["invariant"].clone()]
         };
         assert_eq!(first_row("one"), first_row("two"));
+    }
+
+    /// Finds a bug, pins it and moves the project. Then the pinned case must pass with the fix, and
+    /// fail when the bug is back. `bug` and `fix` are shell lines that edit the files of the job.
+    #[allow(dead_code, reason = "the job of a protocol is its binary, which has no files")]
+    pub(crate) fn check_fix(&self, bug: &str, fix: &str) {
+        let (job, fault) = (self.job, self.fault);
+        let consent = if self.starts_programs { "--allow-programs" } else { "" };
+        self.shell("rm -rf project moved; files=$(ls); mkdir project; cp -r $files project");
+        let run = format!("sg run --fault '{fault}' --case found.case.json {job}");
+        self.cell("run", 1, &format!("cd project; {bug}; {run}"));
+        self.cell(
+            "shrink",
+            1,
+            &format!("cd project; sg shrink found.case.json --runs 12 {consent}"),
+        );
+        let pinned =
+            self.cell("pin", 0, &format!("cd project; sg pin found.min.case.json {consent}"));
+        assert!(pinned.unwrap().contains("it tests today's"));
+        self.shell("mv project moved; rm -f moved/found.* moved/*.csv moved/in.jsonl");
+        self.cell("replay", 0, &format!("cd moved; {fix}; sg replay regressions {consent}"));
+        self.cell(
+            "replay",
+            1,
+            &format!("(cd moved; {bug}); sg replay moved/regressions {consent}"),
+        );
     }
 
     /// Checks the commands that study settings. They take a `job` that is right.

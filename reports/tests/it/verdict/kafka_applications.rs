@@ -51,8 +51,31 @@ impl Project {
         output
     }
 
-    /// Checks the row of a kind in the table. `[line, table]` are the forms of a fault.
-    pub(super) fn check_row(&self, kind: &str, job: &str, keys: &str, [line, table]: [&str; 2]) {
+    /// Returns a shell line that builds the class `Main` into the jar. It calls `class` with a
+    /// fixed argument, which may be empty, so that rebuilding the jar can add or remove a bug.
+    pub(super) fn rebuild(&self, class: &str, argument: &str) -> String {
+        let code = format!(
+            "public class Main {{ public static void main(String[] words) throws Exception {{ \
+             {class}.main(\"{argument}\".isEmpty() ? words \
+             : new String[] {{\"{argument}\"}}); }} }}"
+        );
+        format!(
+            "echo '{code}' > Main.java; PATH=${{JAVA_HOME:+$JAVA_HOME/bin:}}$PATH; \
+             javac -J-XX:TieredStopAtLevel=1 -proc:none -d c \
+             -cp 'c:{0}/3.9.1/*:{0}/storm/*' Main.java; jar cf app.jar -C c .",
+            self.clients
+        )
+    }
+
+    /// Checks the row of a kind in the table. `[line, table]` are the forms of a fault. `editable`
+    /// has the arguments of a job, and the shell lines that put a bug into it and fix it.
+    pub(super) fn check_row(
+        &self,
+        kind: &str,
+        [job, keys]: [&str; 2],
+        [line, table]: [&str; 2],
+        [editable, bug, fix]: [&str; 3],
+    ) {
         let libraries = std::env::var("PYTHONPATH").unwrap_or_default();
         let python = format!("{}/python:{libraries}", self.clients);
         let row = Row {
@@ -67,6 +90,7 @@ impl Project {
             allow: "missing-rows",
             starts_programs: true,
         };
+        Row { job: editable, ..row }.check_fix(bug, fix);
         row.check_commands();
         row.check_studies(job);
     }
@@ -123,7 +147,9 @@ fn a_kafka_jar_has_all_commands() {
         "job = 'app.jar'\nclass = 'Copy'\nclass-path = ['{clients}']\narguments = ['plain']\n\
          {COPIER_KEYS}"
     );
-    project.check_row("kafka-jar", &job, &keys, CRASH_ON_PRODUCE);
+    let editable = format!("app.jar --class Main --class-path '{clients}' {options}");
+    let [bug, fix] = ["plain", ""].map(|argument| project.rebuild("Copy", argument));
+    project.check_row("kafka-jar", [&job, &keys], CRASH_ON_PRODUCE, [&editable, &bug, &fix]);
 }
 
 #[test]
@@ -133,12 +159,14 @@ fn a_kafka_command_has_all_commands() {
     let options = format!("--input in=in.jsonl {EXACTLY_ONCE} --instances 1 --quiet-time 2s");
     let job = format!("--program 'python3 copier.py plain' {options}");
     let keys = format!("program = 'python3 copier.py plain'\nquiet-time = '2s'\n{COPIER_KEYS}");
-    project.check_row("kafka-command", &job, &keys, CRASH_ON_PRODUCE);
+    let editable = format!("--program 'sh app.sh' {options}");
+    let [bug, fix] = ["plain", ""].map(|way| format!("echo exec python3 copier.py {way} > app.sh"));
+    project.check_row("kafka-command", [&job, &keys], CRASH_ON_PRODUCE, [&editable, &bug, &fix]);
 }
 
 #[test]
 #[ignore = "slow: minutes"]
-fn a_campaign_in_real_time_is_not_resumed_once_the_application_fails() {
+fn a_campaign_in_real_time_is_not_resumed_once_the_application_has_changed() {
     let Some(project) = Project::new("kafka-resume", 6) else { return };
     let campaign = format!(
         "campaign --program 'sh app.sh' --input in=in.jsonl {EXACTLY_ONCE} --instances 1 \
@@ -148,7 +176,24 @@ fn a_campaign_in_real_time_is_not_resumed_once_the_application_fails() {
     project.folder.write("app.sh", "exec python3 copier.py");
     assert_says(&project.stormglass(&campaign), 0, "passed");
     project.folder.write("app.sh", "exec python3 copier.py plain");
-    assert_says(&project.stormglass(&campaign), 64, "now gives a different result");
+    assert_says(&project.stormglass(&campaign), 64, "its file app.sh differs");
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn ctrl_c_keeps_the_report_and_the_case_of_a_real_time_failure() {
+    let Some(project) = Project::new("kafka-interrupted", 6) else { return };
+    let output = project.folder.shell(&format!(
+        "export PYTHONPATH='{}/python'
+         '{EXECUTABLE}' campaign -j1 --program 'python3 copier.py plain' --input in=in.jsonl \
+           {EXACTLY_ONCE} --instances 1 --quiet-time 2s --fault '{}' 2> log &
+         until grep -q 'new failure' log || ! kill -0 $!; do sleep 0.1; done
+         kill -INT $!; wait $!; echo $? > .exit-code; ls stormglass-runs",
+        project.clients, CRASH_ON_PRODUCE[0]
+    ));
+    assert_says(&output, 130, "failed: 1 run of copier");
+    assert_says(&output, 130, "replay stormglass-runs/copier-0.case.json");
+    assert!(output.out.ends_with("\ncopier-0.case.json\n"), "{}", output.out);
 }
 
 #[test]

@@ -167,7 +167,8 @@ fn a_script_without_rows_is_untested_unless_none_are_expected() {
         "SELECT k FROM t WHERE v > 0",
     );
     add_records(&folder, [json!({ "k": 1, "w": 1 })], "");
-    expect(&folder, "job.toml", 0, "untested, because no sink received a row");
+    expect(&folder, "job.toml", 2, "`rows` (any output) was not tested: no sink received a row");
+    expect(&folder, "job.toml --allow-untested rows", 0, "without any output");
     expect(&folder, "job.toml --set expected-rows.o=none", 0, EQUALS_BATCH);
 }
 
@@ -248,10 +249,10 @@ fn a_window_that_outlasts_the_run_is_named_if_it_has_rows() {
         GROUP BY TUMBLE(p, INTERVAL '1' MINUTE)";
     let folder = insert("open_window", "", "(n BIGINT) WITH ('connector' = 'print')", query);
     add_records(&folder, [1, 2].map(|v| json!({ "v": v })), "");
-    expect(&folder, "job.toml", 0, "the input is shorter than a processing-time window of");
+    expect(&folder, "job.toml", 2, "the input is shorter than a processing-time window of");
     expect(&folder, "job.toml --set topics.t.rate=90/h", 0, "passed");
     add_records(&folder, [0, 0, 0].map(|v| json!({ "v": v })), "");
-    expect(&folder, "job.toml --set topics.t.rate=90/h", 0, "check the formats, the filters");
+    expect(&folder, "job.toml --set topics.t.rate=90/h", 2, "check the formats, the filters");
 }
 
 #[test]

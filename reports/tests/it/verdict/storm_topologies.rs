@@ -43,7 +43,10 @@ fn a_storm_jar_has_all_commands() {
          class-path = ['{libraries}']\ninput.in = 'in.jsonl'\narguments = ['unanchored']"
     );
     let table = "at = '1s'\ncrash-machine = { who = 'instance-1', down = '15s' }";
-    project.check_row("storm-jar", &job, &keys, ["crash-machine instance-1 at 1s down 15s", table]);
+    let editable = job.replace("FromKafka", "Main").replace(" -- unanchored", "");
+    let [bug, fix] = ["unanchored", "copy"].map(|argument| project.rebuild("FromKafka", argument));
+    let fault = ["crash-machine instance-1 at 1s down 15s", table];
+    project.check_row("storm-jar", [&job, &keys], fault, [&editable, &bug, &fix]);
 }
 
 #[test]

@@ -512,7 +512,10 @@ impl SourceText {
     }
 
     /// Returns a copy with a seed's alternatives applied. The user's overrides take precedence.
-    pub(crate) fn with_drawn(&self, drawn: &[&Alternative]) -> Result<SourceText, Diagnostic> {
+    ///
+    /// # Errors
+    /// If the alternatives do not fit the text.
+    pub fn with_drawn(&self, drawn: &[&Alternative]) -> Result<SourceText, Diagnostic> {
         Document::read(Arc::clone(&self.0.file), drawn, self)
     }
 

@@ -138,7 +138,8 @@ struct Written {
     /// Mean time between two injections, as a Poisson process. Needs `at = "fault-phase"`.
     #[setting(default)]
     poisson: Option<Span>,
-    /// Share of seeds that include the fault.
+    /// Share of seeds that include the fault. With a chance, even "100%", a single run passes
+    /// although the fault misses.
     #[setting(default = FaultSpec::CERTAIN)]
     chance: Share,
 }

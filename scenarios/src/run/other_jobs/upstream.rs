@@ -64,7 +64,7 @@ impl From<InputLog> for Input {
 }
 
 impl Input {
-    fn duration(&self) -> Span {
+    pub(crate) fn duration(&self) -> Span {
         self.upstream
             .as_ref()
             .map_or_else(|| records::duration(&self.log), |upstream| upstream.duration)

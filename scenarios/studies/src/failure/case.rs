@@ -2,8 +2,9 @@
 //!
 //! A case stores the scenario text, the setting overrides, the seed, the fault plan, the planted
 //! bugs, and the expected digest and verdict. Each fault is stored with both its trigger and its
-//! resolved time and target. Input files are not stored, only the digest of their records.
+//! resolved time and target. `job` applies a case to a later version of its job.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_format::secrets::Secrets;
 use stormglass_generators::DrawScenario;
 use stormglass_inputs::file::Loader;
-use stormglass_runner::case_header::CaseHeader;
+use stormglass_runner::case_header::{COMMAND_KEYS, CaseHeader};
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{
@@ -26,6 +27,7 @@ use crate::failure::shrink::Shrinkage;
 use crate::failure::signature::signature;
 use crate::planted_bugs;
 
+pub(super) mod job;
 #[cfg(test)]
 mod tests;
 
@@ -42,6 +44,10 @@ pub struct Case {
     pub source: String,
     /// Settings that change the scenario, as `key=value`.
     pub settings: Vec<String>,
+    /// The keys that the case decides instead of its job: the input, and what the seed drew or
+    /// shrinking changed. Each has the value that the job had, or an empty one if it had none.
+    #[setting(default)]
+    pub overrides: BTreeMap<String, String>,
     /// Planted bugs that were switched on.
     pub bugs: Vec<String>,
     /// Seed and faults.
@@ -49,6 +55,9 @@ pub struct Case {
     /// Digest of the input's records, if they were read from a file.
     #[setting(default)]
     pub input: Option<String>,
+    /// Copies of the input files and the expected rows, by the names that the scenario uses.
+    #[setting(default)]
+    pub files: BTreeMap<String, Lines>,
     /// Sizes before and after shrinking, if the case was shrunk.
     #[setting(default)]
     pub shrunk: Option<Shrinkage>,
@@ -80,16 +89,15 @@ impl Case {
         };
         if !scenario.drew.is_empty() {
             // `settings` already contains the values that the seed drew.
-            settings.push("draw=[]".to_string());
-            if scenario.origin.has_key("random-knobs") {
-                settings.push("random-knobs=0%".to_string());
-            }
+            settings.extend(job::without_draws(scenario));
         }
         Ok(Case {
             header: Case::header_of(outcome),
             scenario: Lines(text),
             source: scenario.origin.source().to_string(),
             settings,
+            overrides: job::overrides_of_run(scenario)?,
+            files: BTreeMap::new(),
             bugs: outcome.bugs.clone(),
             plan: outcome.plan.clone(),
             input: outcome.input.digest.map(|digest| digest.to_string()),
@@ -177,7 +185,9 @@ impl Case {
         // Remove the header's keys from the tree. The tree is read instead of `input`, because it
         // knows the position of each value for error messages.
         if let SettingsTree::Table(entries) = &mut tree.tree {
-            entries.retain(|entry| input.contains_key(&entry.key));
+            entries.retain(|entry| {
+                input.contains_key(&entry.key) && !COMMAND_KEYS.contains(&&*entry.key)
+            });
         }
         Ok(Case { header, ..json::read(&tree, json, source_name)? })
     }

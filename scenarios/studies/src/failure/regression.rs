@@ -23,8 +23,8 @@ pub enum RegressionResult {
     Passed,
     /// An invariant is violated without any planted bug: the bug is back or was never fixed.
     Regressed {
-        /// First violation of the run without planted bugs.
-        violation: Violation,
+        /// The violations of the run without planted bugs; at least one.
+        violations: Vec<Violation>,
     },
     /// The planted bug was reached, but no checker detected it.
     Missed,
@@ -67,8 +67,8 @@ pub fn check(
         }
     }
     let clean = Setup { bugs: Vec::new(), ..setup }.run();
-    if let Some(violation) = clean.violations().first() {
-        return Ok(RegressionResult::Regressed { violation: violation.clone() });
+    if !clean.violations().is_empty() {
+        return Ok(RegressionResult::Regressed { violations: clean.violations().to_vec() });
     }
     let missing = find_unreached(&clean);
     Ok(match (clean.inconclusive_reason(), missing) {

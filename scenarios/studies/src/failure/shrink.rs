@@ -62,7 +62,7 @@ mod rounding;
 mod tests;
 mod text;
 
-use text::ScenarioKeys;
+pub(super) use text::ScenarioKeys;
 
 /// Size of a run.
 #[settings(no_schema)]
@@ -171,7 +171,9 @@ pub fn shrink(
         shrinker.search.best.plan = case.plan.clone();
     }
     shrinker.run_passes(&drawn, &outcome);
-    shrinker.finish(before, earlier_runs)
+    let mut shrunk = shrinker.finish(before, earlier_runs)?;
+    shrunk.case.inherit_overrides(case)?;
+    Ok(shrunk)
 }
 
 /// Replays the case and checks that it still has the recorded failure.

@@ -130,6 +130,7 @@ fn a_trace_changes_nothing_blames_no_right_job_and_finds_the_records_of_rows() {
             }
         }
         let report = Report {
+            untested: None,
             scenario,
             topology,
             outcome: &outcome,

@@ -34,6 +34,7 @@ fn first_line(text: &str, outcome: &RunOutcome) -> String {
     let job =
         setup(&Arc::new(Scenario::parse_with(text, "lifecycle.toml", &["fault=[]"]).unwrap()), 0);
     let report = Report {
+        untested: None,
         scenario: &job.scenario,
         topology: &job.topology,
         outcome,

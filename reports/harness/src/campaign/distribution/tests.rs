@@ -12,5 +12,5 @@ fn the_median_run_is_the_middle_one() {
     assert_eq!(spread(&[]).median(), None);
     assert_eq!(spread(&[1, 2, 3, 4]).median(), Some(2), "half of all have at most this");
     let json = serde_json::to_string(&spread(&[9, 1, 5])).unwrap();
-    assert_eq!(json, r#"{"runs":3,"median":5,"min":1,"max":9}"#);
+    assert_eq!(json, r#"{"1":1,"5":1,"9":1}"#);
 }

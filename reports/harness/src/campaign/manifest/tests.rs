@@ -9,6 +9,7 @@ fn manifest() -> CampaignManifest {
         source: "word-count.toml".to_string(),
         settings: vec!["input.rate=5k/s".to_string()],
         text: "name = \"word-count\"".to_string(),
+        files: vec!["words.csv 01".to_string()],
     };
     CampaignManifest::new(vec![word_count], Vec::new(), "0..9".to_string(), "1/1".to_string())
 }
@@ -38,6 +39,7 @@ fn what_differs_is_told() {
     assert!(
         differs(|m| m.scenarios[0].text.push('#')).contains("definition of word-count differs")
     );
+    assert_eq!(differs(|m| m.scenarios[0].files[0].push('2')), "its file words.csv differs");
     assert!(differs(|m| m.scenarios.clear()).contains("not none"));
     assert!(differs(|m| m.program.push('1')).contains("it was run by stormglass"));
 }

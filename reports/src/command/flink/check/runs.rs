@@ -11,10 +11,11 @@ use stormglass_scenarios::outcome::assumptions::Assumed;
 use stormglass_scenarios::outcome::record_outcomes::{Acceptance, RecordOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::failure::case::Case;
+use stormglass_topologies::Registry;
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Finding, Invariant, Violation};
 
-use crate::files;
+use crate::files::{self, Files};
 use crate::kinds::classify::Kind;
 use crate::report::PagePart;
 use crate::summary::Report;
@@ -55,7 +56,11 @@ pub(crate) struct RunFinding {
 
 impl JobRun {
     /// Simulates the run that `setup` describes, and extracts what `check` reports.
-    pub(super) fn new(setup: Setup) -> Result<JobRun, Diagnostic> {
+    pub(super) fn new(
+        setup: Setup,
+        inputs: &Files,
+        registry: &Registry,
+    ) -> Result<JobRun, Diagnostic> {
         let (outcome, scenario) = (setup.clone().run(), Arc::clone(&setup.scenario));
         let report = Report::of_run(&setup, &outcome, "");
         let names = report.names();
@@ -79,7 +84,9 @@ impl JobRun {
         if !findings.is_empty() {
             let mut part = report.findings(false);
             part.title = format!("The run with seed {} fails", outcome.seed);
-            let case = files::case_text(Case::new(&scenario, &outcome)?, Kind::Sql.name());
+            let mut case = Case::new(&scenario, &outcome)?;
+            files::copies::add_to(&mut case, &scenario, inputs, registry);
+            let case = files::case_text(case, Kind::Sql.name());
             let (job, path) = (scenario.name.clone(), files::case_path(&outcome));
             failure = Some(FailedRun { job, findings, part, case, path });
         }

@@ -22,7 +22,7 @@ use crate::report::Page;
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SavedHazard {
-    job: SavedJob,
+    pub(crate) job: SavedJob,
     case: CheckCase,
     hazard: String,
     /// The remedy. It is saved because it was verified on other cases, which a replay does not run.

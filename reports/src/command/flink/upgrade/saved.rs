@@ -47,7 +47,7 @@ pub(crate) struct UpgradeCase {
 #[serde(deny_unknown_fields)]
 pub(crate) struct SavedUpgrade {
     old: SavedJob,
-    new: SavedJob,
+    pub(crate) new: SavedJob,
     #[serde(skip_serializing_if = "Option::is_none")]
     jobs: Option<[usize; 2]>,
     before_stop: Vec<Arrival>,

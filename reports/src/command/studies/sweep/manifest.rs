@@ -10,7 +10,6 @@ use stormglass_harness::campaign::manifest::SavedJob;
 use stormglass_studies::sweep::SweepRow;
 use stormglass_studies::sweep::grid::Grid;
 
-use super::StoredRow;
 use crate::cli::values;
 use crate::figure::Drawing;
 
@@ -67,7 +66,8 @@ impl Manifest {
         } else if (scenario, grid, seeds) == (&other.scenario, &other.grid, &other.seeds) {
             None
         } else if *command == other.command {
-            Some("its scenario is written differently".to_string())
+            let file = scenario.changed_file(&other.scenario);
+            Some(file.unwrap_or("its scenario is written differently".to_string()))
         } else {
             Some(format!("it belongs to `{command}`"))
         }
@@ -76,7 +76,6 @@ impl Manifest {
 
 impl folder::Manifest for Manifest {
     const KIND: &'static str = "sweep";
-    type Row = StoredRow;
 
     fn version(&self) -> u32 {
         self.version

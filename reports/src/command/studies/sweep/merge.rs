@@ -31,7 +31,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<CommandResult, Error> {
             return Err(Diagnostic::new(&path.display().to_string(), message).into());
         }
     }
-    let _locked = RunFolder::merge(&args.out, &manifest, &args.folders)?;
+    let _locked = RunFolder::merge::<StoredRow>(&args.out, &manifest, &args.folders)?;
     let mut merged_rows = Vec::new();
     folder::read_rows(&args.out, |StoredRow(row), _| {
         merged_rows.push(row);

@@ -1,5 +1,4 @@
-//! Renders the `--coverage` section of a campaign for one scenario. The parent module defines the
-//! counts and their terms.
+//! Renders the `--coverage` section of a campaign for one scenario. `RunCounts` defines the counts.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +9,8 @@ use stormglass_harness::campaign::tally::{InconclusiveGroup, Tally};
 use stormglass_scenarios::outcome::audit::AuditCounts;
 use stormglass_sim::time::Span;
 
-use super::JobCoverage;
 use crate::kinds::cluster::fault_matrix;
+use crate::kinds::cluster::row::RunCounts;
 use crate::page::{Style, Table, Terminal, labelled};
 use crate::text::words::{self, count, percent, plural};
 
@@ -24,7 +23,12 @@ const MAX_NAMED_INPUTS: usize = 20;
 const BAR_WIDTH: u64 = 16;
 
 /// Renders the coverage of a scenario: the injected faults and the observed effects.
-pub(super) fn render(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> String {
+pub(super) fn render(
+    job: &RunCounts,
+    within_reach: &[&str],
+    tally: &Tally,
+    terminal: Terminal,
+) -> String {
     let mut out = String::new();
     let mut line = |label: &str, text: Option<String>| {
         if let Some(text) = text {
@@ -68,7 +72,7 @@ pub(super) fn render(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> St
         line("sometimes", Some(format!("{name} in {}", plural(*runs, "run"))));
     }
     line("probes", Some(format_seen_events(job)));
-    line("never seen", Some(format_unseen_events(job)));
+    line("never seen", Some(format_unseen_events(job, within_reach)));
     for InconclusiveGroup { seeds, first_seed, reason } in &tally.inconclusive_reasons {
         let InconclusiveSummary { cause, why, proofs, .. } = reason;
         let share = percent(*seeds, tally.runs);
@@ -82,8 +86,8 @@ pub(super) fn render(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> St
     if !job.faults.is_empty() {
         out += &format!("\n{}", fault_table(job, tally, terminal));
     }
-    if !job.coverage.is_empty() {
-        out += &format!("\n{}", fault_matrix::render(&job.coverage, terminal));
+    if !tally.fault_phases.is_empty() {
+        out += &format!("\n{}", fault_matrix::render(&tally.fault_phases, terminal));
     }
     out
 }
@@ -122,17 +126,17 @@ fn per_run(
 }
 
 /// Formats the probes that were reached, each with its number of runs.
-fn format_seen_events(job: &JobCoverage) -> String {
+fn format_seen_events(job: &RunCounts) -> String {
     let seen = job.probes.iter().filter(|(_, runs)| **runs > 0);
     join_or_none(seen.map(|(name, runs)| format!("{name} {}", count(*runs))))
 }
 
 /// Formats the reachable probes that were never reached, and the number of unreachable ones.
-fn format_unseen_events(job: &JobCoverage) -> String {
+fn format_unseen_events(job: &RunCounts, within_reach: &[&str]) -> String {
     let unseen_names = |reachable: bool| {
         let unseen = job.probes.iter().filter(|(_, runs)| **runs == 0);
         let names = unseen.map(|(name, _)| name.as_str());
-        names.filter(move |n| job.within_reach.contains(n) == reachable)
+        names.filter(move |n| within_reach.contains(n) == reachable)
     };
     let names = join_or_none(unseen_names(true).map(str::to_string));
     match unseen_names(false).count() {
@@ -147,7 +151,7 @@ fn join_or_none(texts: impl Iterator<Item = String>) -> String {
 }
 
 /// Renders the results for each alternative that the seeds drew.
-fn alternatives_table(job: &JobCoverage, terminal: Terminal) -> String {
+fn alternatives_table(job: &RunCounts, terminal: Terminal) -> String {
     let mut table =
         Table::default().texts(&["drawn", ""]).numbers(&["runs", "passed", "with faults"]);
     for (name, labels) in &job.drew {
@@ -179,7 +183,7 @@ fn coordinator_counts(seeds: &BTreeMap<u16, u64>) -> Option<String> {
 const MAX_FAULT_KINDS: usize = 60;
 
 /// Renders each kind of fault with the number of runs in which it took effect.
-fn fault_table(job: &JobCoverage, tally: &Tally, terminal: Terminal) -> String {
+fn fault_table(job: &RunCounts, tally: &Tally, terminal: Terminal) -> String {
     if job.faults.len() > MAX_FAULT_KINDS {
         let effective = job.faults.values().filter(|kind_counts| kind_counts.effective > 0).count();
         let (total, effective) = (count(job.faults.len() as u64), count(effective as u64));

@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use stormglass_api::planted::PlantedBug;
 use stormglass_format::scenario::Role;
+use stormglass_harness::campaign::tally::Tally;
 use stormglass_scenarios::catalog;
-use stormglass_scenarios::outcome::{Cause, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_studies::planted_bugs;
 use stormglass_topologies::Registry;
@@ -22,36 +22,27 @@ fn failed_run() -> (Setup, RunOutcome) {
     (setup.clone(), setup.run())
 }
 
+fn row(setup: &Setup, outcome: &RunOutcome) -> RunRow {
+    run_row(&Report::of_run(setup, outcome, ""), Obligations::default())
+}
+
 #[test]
-fn a_row_is_read_as_it_was_written() {
+fn a_row_is_one_line_and_its_counts_are_read_from_their_sum() {
     let (setup, outcome) = failed_run();
-    let row = run_row(&outcome, &setup.scenario, &setup.topology);
-    let to_line = |row: &RunRow| serde_json::to_string(row).unwrap() + "\n";
-    let line = to_line(&row);
-    assert_eq!(line.matches('\n').count(), 1);
+    let line = serde_json::to_string(&row(&setup, &outcome)).unwrap();
     assert!(line.starts_with(r#"{"scenario":"flight-delays","seed":"7","verdict":"failed","#));
-    let again: RunRow = serde_json::from_str(&line).unwrap();
-    assert_eq!(again, row);
-    assert_eq!(to_line(&again), line);
-    let inconclusive = Some(InconclusiveSummary {
-        cause: Cause::OutOfBudget.name().to_string(),
-        reason: "outputs-destroyed".to_string(),
-        why: "gone".to_string(),
-        proofs: vec!["all of it".to_string()],
-    });
-    for (verdict, inconclusive) in [(Verdict::Passed, None), (Verdict::Inconclusive, inconclusive)]
-    {
-        let row = RunRow { verdict, inconclusive, violation: None, ..row.clone() };
-        assert_eq!(serde_json::from_str::<RunRow>(&to_line(&row)).unwrap(), row);
-    }
+    let mut tally = Tally::default();
+    (0..3).for_each(|_| tally.add(&mut row(&setup, &outcome)));
+    let sum = RunCounts::deserialize(&tally.counts).unwrap();
+    assert_eq!(sum.coordinators, BTreeMap::from([(outcome.coordinators, 3)]));
+    assert_eq!(sum.suspicions, 3 * outcome.detection.suspicions);
+    assert_eq!(sum.restored_checkpoints.median(), Some(outcome.restored_checkpoints()));
 }
 
 #[test]
 fn a_signature_has_invariant_and_component() {
     let (setup, mut outcome) = failed_run();
-    let signature = |outcome: &RunOutcome| {
-        run_row(outcome, &setup.scenario, &setup.topology).failure().unwrap().clone()
-    };
+    let signature = |outcome: &RunOutcome| row(&setup, outcome).failure().unwrap().clone();
     let first = signature(&outcome);
     assert_eq!((first.invariant.as_str(), first.component.as_str()), ("legal-order", "flights"));
     outcome.findings.violations[0].subject = Subject::Role(Role::Worker);

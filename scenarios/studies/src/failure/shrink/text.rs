@@ -10,12 +10,12 @@ const LEADING_KEYS: [&str; 5] = ["name", "guarantee", "topology", "input", "clus
 const DROPPED_KEYS: [&str; 6] = ["summary", "fault", "chaos", "draw", "buggify", "random-knobs"];
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct ScenarioKeys(pub(super) TreeNode);
+pub(crate) struct ScenarioKeys(pub(super) TreeNode);
 
 impl ScenarioKeys {
     /// Returns the keys of the scenario and its overrides, without [`DROPPED_KEYS`]; `None` if the
     /// scenario was built in Rust.
-    pub(super) fn from_source(origin: &SourceText) -> Option<ScenarioKeys> {
+    pub(crate) fn from_source(origin: &SourceText) -> Option<ScenarioKeys> {
         let entries = origin.document()?.entries().iter();
         let retained = entries.filter(|entry| !DROPPED_KEYS.contains(&entry.key.as_str())).cloned();
         Some(ScenarioKeys(TreeNode::table(retained.collect())))
@@ -59,7 +59,8 @@ impl ScenarioKeys {
         lines.iter().map(|line| format!("{} = {}\n", line.key(), line.written_value())).collect()
     }
 
-    fn lines(&self) -> Vec<Override> {
+    /// Returns one override for each value, in printing order.
+    pub(crate) fn lines(&self) -> Vec<Override> {
         let mut lines = Override::for_each_value(&[], &self.0);
         let rank = |path: &str| {
             let key = path.split('.').next().unwrap_or(path);

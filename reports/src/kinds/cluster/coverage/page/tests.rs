@@ -2,11 +2,10 @@ use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
 use stormglass_harness::campaign::summary::CampaignSummary;
 use stormglass_harness::campaign::tally::PlantedBugCounts;
 use stormglass_scenarios::outcome::Cause;
-use stormglass_sim::units::Share;
 
 use super::*;
-use crate::kinds::cluster::coverage::FaultCounts;
-use crate::kinds::cluster::row::EffectiveFault;
+use crate::kinds::cluster::coverage::JobCoverage;
+use crate::kinds::cluster::row::FaultCounts;
 
 fn no_coverage() -> JobCoverage {
     JobCoverage::new(&stormglass_scenarios::catalog::load("word-count", &[] as &[&str]).unwrap())
@@ -14,13 +13,13 @@ fn no_coverage() -> JobCoverage {
 
 fn summary<'a>(tallies: &[&'a Tally], stop_reason: Option<&str>) -> CampaignSummary<'a> {
     let (tallies, stop_reason) = (tallies.to_vec(), stop_reason.map(String::from));
-    CampaignSummary { tallies, stop_reason, max_inconclusive: Share(0) }
+    CampaignSummary { tallies, stop_reason, ..CampaignSummary::default() }
 }
 
 /// Returns a synthetic tally of 500 seeds.
 fn tally() -> Tally {
     let mut tally = Tally::new("made-up-storm", "0..500".to_string(), Box::new(no_coverage()));
-    let mut job = no_coverage();
+    let mut job = RunCounts::default();
     (tally.runs, tally.passed, tally.failed, tally.disturbed) = (500, 487, 1, 497);
     tally.inconclusive = 12;
     for seed in 0..500u64 {
@@ -48,8 +47,8 @@ fn tally() -> Tally {
         ("crash", ProtocolRole::Worker, 40),
         ("drift-clock", ProtocolRole::Follower, 1_240),
     ] {
-        let phases = ProtocolPhases::INITIAL.all().to_vec();
-        job.coverage.add(&vec![EffectiveFault(action.to_string(), Some(part), phases); times]);
+        let phases = ProtocolPhases::INITIAL.all().map(|phase| (phase.name().to_string(), times));
+        tally.fault_phases.insert(format!("{action} {part}"), phases.into());
     }
     let probes = [("zombie-exit", 120), ("credit-exhausted", 0), ("tree-timed-out", 0)];
     job.probes = probes.map(|(name, runs)| (name.to_string(), runs)).into();
@@ -60,14 +59,14 @@ fn tally() -> Tally {
         proofs: Vec::new(),
     };
     tally.inconclusive_reasons.push(InconclusiveGroup { seeds: 2, first_seed: 41, reason });
-    Tally { coverage: Box::new(job), ..tally }
+    Tally { counts: serde_json::json!(job), ..tally }
 }
 
 #[test]
 fn a_campaign_on_a_page() {
-    let job =
-        JobCoverage { probes: BTreeMap::new(), coordinators: [(1, 3)].into(), ..no_coverage() };
-    let mut fault_free = Tally::new("idle", "0..3".to_string(), Box::new(job));
+    let mut fault_free = Tally::new("idle", "0..3".to_string(), Box::new(no_coverage()));
+    fault_free.counts =
+        serde_json::json!(RunCounts { coordinators: [(1, 3)].into(), ..Default::default() });
     (fault_free.runs, fault_free.passed) = (3, 3);
     (0..3).for_each(|_| fault_free.effective_faults.add(0));
     let faulty = tally();
@@ -129,5 +128,5 @@ fn edge_cases_that_never_arrived_are_named() {
     let runs = BTreeMap::from([("join (delete)".into(), 3), ("sort (equal times)".into(), 0)]);
     let text = super::format_edge_cases(&runs);
     assert_eq!(text.as_deref(), Some("1 of 2 reached; never: sort (equal times)"));
-    assert_eq!(super::format_edge_cases(&no_coverage().edge_cases), None);
+    assert_eq!(super::format_edge_cases(&BTreeMap::new()), None);
 }
