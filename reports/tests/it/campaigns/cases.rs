@@ -139,7 +139,8 @@ fn a_job_without_rows_has_not_fixed_its_case() {
 fn medium_a_failed_run_of_check_or_review_follows_its_fix() {
     for command in ["check job.sql", "review old.sql job.sql"] {
         let folder = project_with_pinned_sum("cases-check");
-        folder.shell("cat tables.sql total.sql > job.sql; cp job.sql old.sql; rm -r regr* *.toml");
+        folder.shell("cat tables.sql total.sql > job.sql; rm -r regressions *.toml");
+        folder.shell("sed s/MAX/SUM/ job.sql > old.sql");
         let data = "--input pay=pay.jsonl --expect total=total.jsonl";
         let output = folder.shell(&format!("stormglass {command} {data} --seeds 2 --out out"));
         assert_says(&output, 1, "total.jsonl");

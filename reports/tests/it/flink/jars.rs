@@ -243,7 +243,7 @@ fn a_paused_writer_of_files_is_named_unless_zombies_are_excluded() {
         project.folder.write(&format!("{zombies}.toml"), &scenario);
     }
     let search = "campaign *.toml --allow-programs --seeds 1 --no-shrink --jobs 1";
-    let names = ["failed: 1 of 2", "zombies-true: invariant `same-rows`", "an old attempt"];
+    let names = ["failed: 1 of 2", "`same-rows` failed at `out: Writer`", "an old attempt"];
     assert_names(&project.stormglass(search), 1, &names);
 }
 
@@ -352,7 +352,7 @@ fn a_case_is_shrunk_in_a_used_jvm_and_repeats_in_a_new_one() {
     assert_names(&replay, 1, &["same digest", "(CountInField)"]);
     let explanation = project.stormglass("explain small.json --allow-programs");
     assert_names(&explanation, 1, &["restarts from that snapshot", "instead of"]);
-    project.folder.shell("mkdir pinned && cp small.json pinned/small.case.json");
+    assert_says(&project.stormglass("pin small.json --into pinned --allow-programs"), 0, "job.jar");
     assert_says(&project.stormglass("replay pinned --allow-programs"), 1, "0 of 1 pinned case");
     project.pack("job.jar", "right.CountInState");
     assert_says(&project.stormglass("replay pinned --allow-programs"), 0, "passed: 1 pinned case");
@@ -391,7 +391,7 @@ fn a_survey_writes_a_scenario_that_follows_timers_and_times_to_live() {
         let expired = project.stormglass("run job.toml --allow-programs --seed 4");
         assert_names(&expired, 0, &["resumes correctly", "expired in an outage of 30s"]);
         project.folder.write("job-samples/visits.records.jsonl", "");
-        assert_says(&run(), 0, "no sink received a row");
+        assert_says(&run(), 2, "no sink received a row");
     }
 }
 
