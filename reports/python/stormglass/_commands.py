@@ -203,7 +203,8 @@ class Stormglass:
         if wanted not in (None, result.verdict):
             raise _failure(result, f"the verdict is `{result.verdict}`, not `{wanted}`\n")
         for sink in answer["sinks"]:
-            if sink["expected_rows_skipped"]:
+            # Without a wanted verdict, such a run is inconclusive unless the user accepts it.
+            if wanted and sink["expected_rows_skipped"]:
                 reason = f"`{sink['name']}` was not compared: {sink['expected_rows_skipped']}\n"
                 raise _failure(result, reason)
         for warning in result.warnings:

@@ -138,9 +138,9 @@ def test_a_run_that_is_inconclusive_fails(client):
         client.run("word-count", options=["--set=limits.events=1000"])
 
 
-def test_a_run_without_rows_warns_unless_none_are_expected(client, script):
+def test_a_run_without_rows_fails_unless_none_are_expected(client, script):
     job = script(query="SELECT * FROM t WHERE id > 1")
-    with pytest.warns(JobWarning, match="no sink got a row|published nothing"):
+    with pytest.raises(Failure, match="no sink received a row"):
         client.run(job, inputs={"t": [{"id": 1}]})
     assert client.run(job, inputs={"t": [{"id": 1}]}, expected={"o": []}).rows == {"o": []}
 
@@ -149,7 +149,7 @@ def test_expected_rows_that_were_not_compared_fail(client):
     settings = ["recovery=acking", "guarantee=at-least-once", "input.csv.limit=2000"]
     options = [f"--set={setting}" for setting in settings] + ["--allow=lost-state"]
     (client.folder / "rows.jsonl").touch()
-    with pytest.raises(Failure, match="`publish` was not compared"):
+    with pytest.raises(Failure, match="`expect:publish` .* was not tested"):
         client.run("flight-delays", expected={"publish": "rows.jsonl"}, options=options)
 
 
