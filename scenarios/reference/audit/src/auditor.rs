@@ -279,7 +279,7 @@ impl Auditor {
         }
     }
 
-    /// Audits an event of a task in `process`. The audit of an operator ends at its first violation.
+    /// Audits an event of a task in `process`. An operator's audit ends at its first violation.
     pub fn on_event(&mut self, process: Option<NodeId>, event: &AuditEvent) {
         if self.violations.iter().all(|earlier| earlier.component != event.component)
             && let Some(operator) = &mut self.operators[usize::from(event.component.0)]
