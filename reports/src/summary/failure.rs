@@ -7,7 +7,7 @@ use stormglass_verdict::finding::{Finding, Invariant, Violation};
 use crate::page::labelled;
 use crate::report::{PagePart, Urgency};
 use crate::summary::report::Report;
-use crate::text::words::{self, count, plural};
+use crate::text::words::{self, Names, count, plural};
 
 /// Maximum number of events shown; earlier ones are omitted.
 const MAX_EVENTS: usize = 12;
@@ -17,6 +17,7 @@ const MAX_EVENTS_IN_SHORT: usize = 4;
 /// Each hazard and threshold stays, because each has its own remedy.
 pub(super) fn fold<'a>(
     violations: impl IntoIterator<Item = &'a Violation>,
+    names: &Names<'_>,
 ) -> Vec<(&'a Violation, String)> {
     let mut folded: Vec<(&Violation, String)> = Vec::new();
     for violation in violations {
@@ -24,7 +25,7 @@ pub(super) fn fold<'a>(
         match folded.iter_mut().find(|(first, _)| first.invariant() == invariant) {
             Some((_, others)) if !matches!(invariant, Invariant::Hazard | Invariant::Threshold) => {
                 *others += if others.is_empty() { "; likewise in " } else { ", " };
-                *others += &violation.signature().component;
+                *others += &names.title(&violation.signature().component);
             }
             _ => folded.push((violation, String::new())),
         }
@@ -34,7 +35,7 @@ pub(super) fn fold<'a>(
 
 /// Renders the section; empty if the run has no violation.
 pub fn section(report: &Report<'_>) -> PagePart {
-    let violations = fold(report.outcome.violations());
+    let violations = fold(report.outcome.violations(), &report.names());
     let [(first, others), rest @ ..] = &violations[..] else { return PagePart::default() };
     let (invariant, names) = (first.invariant(), report.names());
     let verdict = if report.misses_thresholds() { "Missed" } else { "Failed" };

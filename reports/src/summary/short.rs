@@ -74,7 +74,7 @@ impl Report<'_> {
         if is_in_headline && !ordered.is_empty() {
             ordered[..=self.headline_violation()].rotate_right(1);
         }
-        let folded = super::failure::fold(ordered).into_iter();
+        let folded = super::failure::fold(ordered, &names).into_iter();
         for (index, (Violation { finding, at, .. }, others)) in folded.enumerate() {
             if let Some(lines) = self.hazard(finding) {
                 part.lines(lines);
