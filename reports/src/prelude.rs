@@ -66,7 +66,7 @@ pub use stormglass_api::operators::changes::RowKind;
 pub use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
 pub use stormglass_api::operators::pattern::{Pattern, Skip};
 pub use stormglass_api::operators::window::{
-    AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowTrigger,
+    AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, MAX, MIN, SUM, SessionGap, Window, WindowTrigger,
 };
 pub use stormglass_api::state::cell::Ttl;
 pub use stormglass_api::state::{

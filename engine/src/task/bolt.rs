@@ -102,6 +102,10 @@ impl BoltTask {
         let keyed = self.states.keyed.as_mut().map(Arc::make_mut);
         let next = keyed.and_then(|keyed| keyed.first_timer(TimeDomain::Processing));
         let Some(next) = next.or(self.hosted_timer) else { return };
+        if next == END && env.component(task).timing.flushes {
+            // Only a flush fires this timer.
+            return;
+        }
         if self.armed_for.is_none_or(|armed| next < armed) {
             self.armed_for = Some(next);
             let at = Instant(u64::try_from(next).unwrap_or(0).saturating_mul(1_000_000));

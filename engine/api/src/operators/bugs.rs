@@ -22,6 +22,8 @@ crate::planted_bugs! {
         "a late tuple opens its window again, which then emits a second, partial result",
     LATE_FIRING_SKIPPED = "late-firing-skipped" from "a trigger by timers alone":
         "a tuple within the allowed lateness does not update the result of its window",
+    BATCH_WINDOW_KEPT = "batch-window-kept" from "an aggregator that outlives its batch":
+        "a batch window stays open after its batch, so that later tuples of its key get no result",
     UNMATCHED_RIGHT_DROPPED = "unmatched-right-dropped" from "a loop over the left input alone":
         "an outer window join emits nothing for a window without left tuples",
     RIGHT_CHANGE_NOT_JOINED = "right-change-not-joined" from "a look-up in the place of a join":

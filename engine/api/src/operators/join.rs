@@ -40,6 +40,7 @@ use smol_str::SmolStr;
 use super::basic::project;
 use crate::component::ComponentError;
 use crate::operators::window::{LATE, Window, event_time};
+use crate::time::TimeDomain;
 use crate::topology::stream::Declarer;
 use crate::tuple::Tuple;
 use crate::value::Value;
@@ -61,7 +62,7 @@ pub use window::WindowJoin;
 pub struct JoinInput {
     /// Fields of the join key, by which the input is grouped.
     pub keys: Vec<SmolStr>,
-    /// The event-time field, in milliseconds since 1970.
+    /// The event-time field, in milliseconds since 1970. Windows in processing time ignore it.
     pub time: SmolStr,
     /// Fields that are copied to the output row.
     pub fields: Vec<SmolStr>,
@@ -169,11 +170,11 @@ impl Join {
         let names = self.output_fields(&["time"]);
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         declarer.stream(&names).named_stream(LATE, &names);
-        self.declare_inputs(declarer);
+        self.declare_inputs(TimeDomain::Event, declarer);
     }
 
     /// Declares the number of inputs, and the key and fields that each must have.
-    fn declare_inputs(&self, declarer: &mut Declarer) {
+    fn declare_inputs(&self, domain: TimeDomain, declarer: &mut Declarer) {
         let (count, description) = match self.is_self_join {
             true => (1, "1, which it joins with itself"),
             false => (2, "2: first the left input of the join, then the right one"),
@@ -188,7 +189,10 @@ impl Join {
         }
         for (side, JoinInput { keys, time, fields }) in self.inputs.iter().enumerate() {
             declarer.input_key(side..=side, keys);
-            declarer.input_fields(side..=side, &[time]).input_fields(side..=side, fields);
+            if domain == TimeDomain::Event {
+                declarer.input_fields(side..=side, &[time]);
+            }
+            declarer.input_fields(side..=side, fields);
         }
     }
 

@@ -57,7 +57,7 @@ mod sum;
 #[cfg(test)]
 mod tests;
 
-pub use aggregates::{AVERAGE, COLLECT, COUNT, DISTINCT, SUM};
+pub use aggregates::{AVERAGE, COLLECT, COUNT, DISTINCT, MAX, MIN, SUM};
 
 /// Name of the stream on which built-in operators emit late tuples.
 pub const LATE: &str = "late";
@@ -97,6 +97,8 @@ pub enum Assigner {
     },
     /// One window with all tuples of a key.
     Global,
+    /// One window with the tuples that a key has in a batch, see [`Window::batch`].
+    Batch,
     /// A window extends until no tuple has arrived for the gap.
     Session(SessionGap),
 }
@@ -157,6 +159,12 @@ impl Window {
     /// One window per key, which never ends.
     pub const fn global(trigger: WindowTrigger) -> Self {
         Window::new(Assigner::Global, trigger)
+    }
+    /// One window per key and micro-batch, as for Trident's `aggregate` and `join`. It fires when
+    /// its batch ends, and its result has the time [`END`]. With another recovery mechanism, it
+    /// ends when [flush timers](Declarer::flush_timers) fire. It takes no options.
+    pub const fn batch() -> Self {
+        Window::new(Assigner::Batch, WindowTrigger::EndOfStream).processing_time()
     }
     /// Windows of this number of tuples. Their results have the time [`END`].
     pub const fn count(tuples: i64) -> Self {
@@ -231,7 +239,7 @@ impl Window {
     /// Returns start and end of each window of a tuple, newest first. Arithmetic wraps as in Java.
     fn assign(&self, time: i64, gap: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
         let ((start, end), count, slide) = match self.assigner {
-            Assigner::Global => ((BEGINNING, END), 1, 0),
+            Assigner::Global | Assigner::Batch => ((BEGINNING, END), 1, 0),
             Assigner::Session(_) => ((time, time.wrapping_add(gap)), 1, 0),
             Assigner::Sliding { size, slide, offset } => {
                 let slide = slide.max(1);
@@ -264,6 +272,9 @@ impl Window {
         match (&self.assigner, self.trigger) {
             (Assigner::Sliding { size, slide, .. }, _) if *size < 1 || *slide < 1 => {
                 Some("the size and the slide of its windows must be at least `Span::millis(1)`")
+            }
+            (Assigner::Batch, _) if *self != Window::batch() => {
+                Some("its windows end with their batch: use `Window::batch()` without options")
             }
             (_, WindowTrigger::Count(..=0)) => Some("its windows must count at least 1 tuple"),
             _ => None,
@@ -343,6 +354,9 @@ impl WindowOperator {
     fn is_session(&self) -> bool {
         matches!(self.window.assigner, Assigner::Session(_))
     }
+    fn is_batch(&self) -> bool {
+        matches!(self.window.assigner, Assigner::Batch)
+    }
     fn has_trigger_state(&self) -> bool {
         matches!(self.window.trigger, WindowTrigger::Count(_) | WindowTrigger::Continuous(_))
     }
@@ -355,7 +369,7 @@ impl WindowOperator {
     fn bounds(&self, window: &[Value]) -> (i64, i64) {
         let start = window[START].as_int().unwrap_or(BEGINNING);
         let end = match self.window.assigner {
-            Assigner::Global => END,
+            Assigner::Global | Assigner::Batch => END,
             Assigner::Sliding { size, .. } => start.wrapping_add(size),
             Assigner::Session(_) => window[SESSION_END].as_int().unwrap_or(END),
         };
@@ -587,6 +601,7 @@ impl WindowOperator {
         }
         match self.window.domain {
             TimeDomain::Event => declarer.timers(),
+            TimeDomain::Processing if self.is_batch() => declarer.flush_timers(),
             TimeDomain::Processing => declarer.processing_timers(),
         };
     }
@@ -643,6 +658,7 @@ impl WindowOperator {
     /// Fires the windows that are due at `at`, and deletes the expired ones.
     pub(crate) fn on_timer(&self, at: i64, cx: &mut dyn BoltContext) -> WindowEffects {
         let mut effects = WindowEffects::default();
+        let ends_batch = self.is_batch() && !cx.bug(bugs::BATCH_WINDOW_KEPT);
         update_items(&OPEN_WINDOWS, cx, &mut |open| {
             let (mut offset, stride) = (0, self.stride());
             while offset < open.len() {
@@ -651,7 +667,7 @@ impl WindowOperator {
                     self.fire(window, &mut effects);
                 }
                 let (_, end) = self.bounds(window);
-                match end != END && self.window.deletion_time(end) <= at {
+                match ends_batch || end != END && self.window.deletion_time(end) <= at {
                     true => drop(open.drain(offset..offset + stride)),
                     false => offset += stride,
                 }

@@ -79,6 +79,10 @@ pub enum BuiltInAggregate {
     Collect,
     /// [`DISTINCT`](crate::operators::window::DISTINCT).
     Distinct,
+    /// [`MIN`](crate::operators::window::MIN).
+    Min,
+    /// [`MAX`](crate::operators::window::MAX).
+    Max,
 }
 
 /// Implements a user-defined state.

@@ -158,8 +158,8 @@ impl Declarer {
         self
     }
     /// Declares timers in processing time that flush a buffer, as in Flink's mini-batches: all
-    /// timers of a task fire when the first is due, and before each snapshot. A timer must not set
-    /// another one.
+    /// timers of a task fire when the first is due, and before each snapshot. Without barriers
+    /// they fire after each message of tuples. A timer must not set another one.
     pub fn flush_timers(&mut self) -> &mut Self {
         self.timing.flushes = true;
         self.processing_timers()

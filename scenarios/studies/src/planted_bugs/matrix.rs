@@ -174,6 +174,13 @@ const CONSUMER_GROUP: &[&str] = &[
 ];
 /// Some events are behind the watermark, and some also behind the allowed lateness.
 const LATE_EVENTS: &[&str] = &["input.generator.name=late"];
+const BATCH_WINDOWS: &[&str] = &[
+    "recovery=micro-batches",
+    "checkpoint.interval=50ms",
+    "topology.settings.components=[{ name='in', kind='spout', from=['input'] }, \
+     { name='sums', kind='batch-window', from=['in'] }, \
+     { name='publish', kind='sink', from=['sums'] }]",
+];
 /// Two jobs write one topic in transactions.
 const SHARED_TOPIC: &[&str] = &[
     "topology.services.publish=out",
@@ -563,6 +570,8 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(operators::bugs::CLOSED_WINDOW_REOPENED in "operators" with LATE_EVENTS,
         violates OperatorEqualsSpecification),
     bug!(operators::bugs::LATE_FIRING_SKIPPED in "operators" with LATE_EVENTS,
+        violates OperatorEqualsSpecification),
+    bug!(operators::bugs::BATCH_WINDOW_KEPT in "operators" with BATCH_WINDOWS,
         violates OperatorEqualsSpecification),
     bug!(operators::bugs::UNMATCHED_RIGHT_DROPPED in "operators"
         violates OperatorEqualsSpecification),

@@ -130,6 +130,8 @@ pub const OPERATORS: &[BoltKind] = &[
     kind("count-window", 1, Keyed, &[Wide, HasLate, Timed], &[KEYS]),
     kind("sliding-count", 2, Keyed, &[Wide, HasLate, Timed], &[COUNTS, AGGREGATE, NUMBERS]),
     kind("global-window", 1, Keyed, &[Wide, HasLate, Timed], &[EVICTOR, AGGREGATE, KEYS]),
+    kind("batch-window", 2, Keyed, &[Wide, AnyType], &[AGGREGATE, NUMBERS, KEYS]),
+    kind("batch-join", 1, Pair, &[Wide, AnyType, Costly], &[OUTER, SIDES, ROWS, KEYS]),
     kind("pattern", 20, Keyed, &[Wide, HasLate, Timed, NeedsStages, Costly], &[SKIP, EVENTS, KEYS]),
     kind("processing-pattern", 1, Keyed, &[Wide, AnyType, NeedsStages, Costly], &[SKIP]),
     kind("sequence", 1, Keyed, &[Wide, HasLate, Timed, OrderFree], &[]),
@@ -239,6 +241,10 @@ pub(super) fn add_bolt<'b>(
         "sliding-count" => builder.bolt(name, vertex.windows(Window::sliding_count(4, 2)), tasks),
         "global-window" => {
             builder.bolt(name, vertex.windows(Window::global(WindowTrigger::EndOfStream)), tasks)
+        }
+        "batch-window" => builder.bolt(name, vertex.windows(Window::batch()), tasks),
+        "batch-join" => {
+            builder.bolt(name, vertex.join(JoinKind::Full).in_window(Window::batch()), tasks)
         }
         "pattern" => builder.bolt(name, vertex.detect(vertex.columns()), tasks),
         "processing-pattern" => {

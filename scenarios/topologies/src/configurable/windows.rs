@@ -6,7 +6,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass_api::operators::window::{
-    AVERAGE, Assigner, COLLECT, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowTrigger,
+    AVERAGE, Assigner, COLLECT, COUNT, DISTINCT, Evictor, MAX, MIN, SUM, SessionGap, Window,
+    WindowTrigger,
 };
 use stormglass_api::state::Aggregate;
 use stormglass_api::time::TimeDomain;
@@ -67,6 +68,7 @@ pub(super) const AGGREGATE: DrawnOption = drawn! { "aggregate of an operator":
     "average", 3, [AnyType] => "aggregate = 'average'";
     "distinct", 2, [] => "aggregate = 'distinct'";
     "collect", 2, [AnyType, Ordered, Costly] => "aggregate = 'collect'";
+    "extreme", 2, [AnyType] => "aggregate = '<<min|max>>'";
     "of a user", 1, [] => "aggregate = 'highest'";
 };
 
@@ -169,6 +171,8 @@ pub(super) enum AggregateName {
     Average,
     Distinct,
     Collect,
+    Min,
+    Max,
     Highest,
 }
 
@@ -180,6 +184,8 @@ impl AggregateName {
             AggregateName::Average => AVERAGE,
             AggregateName::Distinct => DISTINCT,
             AggregateName::Collect => COLLECT,
+            AggregateName::Min => MIN,
+            AggregateName::Max => MAX,
             AggregateName::Highest => &Highest,
         }
     }

@@ -13,6 +13,7 @@ use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::basic::is_tombstone;
 use crate::operators::bugs;
 use crate::state::ValueState;
+use crate::time::TimeDomain;
 use crate::topology::stream::Declarer;
 use crate::tuple::Tuple;
 use crate::value::Value;
@@ -49,7 +50,7 @@ impl Bolt for TableJoin {
     fn declare(&self, declarer: &mut Declarer) {
         let names = self.join.output_fields(&["time"]);
         declarer.stream(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
-        self.join.declare_inputs(declarer);
+        self.join.declare_inputs(TimeDomain::Event, declarer);
         declarer.state(ROWS[0]).state(ROWS[1]);
         if !self.is_table_table && self.join.kind.is_outer(1) {
             reject_join_kind(self.join.kind, declarer);

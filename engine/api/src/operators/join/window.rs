@@ -5,8 +5,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::any::Any;
 
-use super::Join;
+use super::{Join, JoinInput};
 use crate::component::{Bolt, BoltContext, Outcome};
+use crate::operators::basic::project;
 use crate::operators::bugs;
 use crate::operators::window::{COLLECT, Window, WindowOperator};
 use crate::time::{LateKind, Timer};
@@ -83,16 +84,17 @@ impl Bolt for WindowJoin {
             names.extend(["left".into(), "right".into()]);
         }
         declarer.stream(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>());
-        self.join.declare_inputs(declarer);
+        self.join.declare_inputs(self.windows.window.domain, declarer);
         self.windows.declare(declarer);
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         for side in self.join.sides(tuple) {
-            let input = self.join.read(tuple, side)?;
-            let time_field = &self.join.inputs[side].time;
+            let JoinInput { keys, time: time_field, fields } = &self.join.inputs[side];
+            let (key, fields) = (project(tuple, keys)?, project(tuple, fields)?);
+            let fields = Value::List(Arc::new(fields));
             let (time, now) = self.windows.time_and_watermark(tuple, time_field, cx)?;
-            let item = Value::List(Arc::new([Value::Int(side as i64), input.fields].into()));
+            let item = Value::List(Arc::new([Value::Int(side as i64), fields].into()));
             let gap = self.windows.window.gap(tuple)?;
             let (accepted, effects) = self.windows.insert(time, &item, gap, now, cx);
             if !accepted && time <= now {
@@ -101,7 +103,7 @@ impl Bolt for WindowJoin {
             let emit = |prefix: Vec<Value>, tuples, cx: &mut dyn BoltContext| {
                 self.emit(&prefix, &tuples, cx)
             };
-            self.windows.apply_effects(effects, &input.key, cx, emit);
+            self.windows.apply_effects(effects, &key, cx, emit);
         }
         Ok(())
     }

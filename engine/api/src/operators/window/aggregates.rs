@@ -1,6 +1,7 @@
-//! Built-in aggregate functions: count, sum, average, collect and distinct count.
+//! Built-in aggregate functions: count, sum, average, collect, distinct count, minimum, maximum.
 
 use alloc::sync::Arc;
+use core::cmp::Ordering;
 
 use super::sum;
 use crate::state::{Aggregate, BuiltInAggregate};
@@ -18,6 +19,12 @@ pub const AVERAGE: &dyn Aggregate = &Average;
 pub const COLLECT: &dyn Aggregate = &Collect;
 /// The number of distinct values. Null counts as a value.
 pub const DISTINCT: &dyn Aggregate = &Distinct;
+/// The least value, ignoring nulls; null if there is none. A list is ranked by its first item, so
+/// it can carry the other fields of a row. Of equal values the last wins, as with Trident's
+/// `minBy`.
+pub const MIN: &dyn Aggregate = &Extreme(BuiltInAggregate::Min);
+/// The greatest value, by the rules of [`MIN`].
+pub const MAX: &dyn Aggregate = &Extreme(BuiltInAggregate::Max);
 
 fn is_number(item: &Value) -> bool {
     matches!(item, Value::Int(_) | Value::Float(_) | Value::Null)
@@ -164,5 +171,41 @@ impl Aggregate for Distinct {
             Value::List(values) => Value::Int(values.len() as i64),
             other => other.clone(),
         }
+    }
+}
+
+/// The accumulator is a list of the winning value, or empty.
+#[derive(Debug)]
+struct Extreme(BuiltInAggregate);
+
+/// Returns the part of a value by which it is compared.
+fn rank(value: &Value) -> &Value {
+    value.items().first().unwrap_or(value)
+}
+
+impl Aggregate for Extreme {
+    fn built_in(&self) -> Option<BuiltInAggregate> {
+        Some(self.0)
+    }
+    fn create(&self) -> Value {
+        Value::List(Arc::default())
+    }
+    fn add(&self, winner: &mut Value, item: &Value) {
+        let order = match (rank(item), winner.items().first().map(rank)) {
+            (Value::Null, _) => return,
+            (_, None) => Ordering::Equal,
+            (Value::Int(new), Some(Value::Float(old))) => (*new as f64).total_cmp(old),
+            (Value::Float(new), Some(Value::Int(old))) => new.total_cmp(&(*old as f64)),
+            (new, Some(old)) => new.cmp(old),
+        };
+        if order.is_eq() || order.is_lt() == (self.0 == BuiltInAggregate::Min) {
+            *winner = Value::List(Arc::new([item.clone()].into()));
+        }
+    }
+    fn merge(&self, winner: &mut Value, other: &Value) {
+        other.items().iter().for_each(|item| self.add(winner, item));
+    }
+    fn result(&self, winner: &Value) -> Value {
+        winner.items().first().cloned().unwrap_or(Value::Null)
     }
 }

@@ -109,3 +109,17 @@ fn an_average_leaves_nulls_out() {
     [1.into(), 2.5.into()].iter().for_each(|number| AVERAGE.add(&mut mean, number));
     assert_eq!(AVERAGE.result(&mean), 1.75.into());
 }
+
+#[test]
+fn extremes_skip_nulls_and_take_the_last_of_equals() {
+    let row = |rank: Value, name: &str| Value::List(Arc::new([rank, name.into()].into()));
+    let (low, high) = (row(1.0.into(), "c"), row(2.into(), "a"));
+    let rows =
+        [row(1.into(), "d"), row(2.into(), "b"), low.clone(), high.clone(), row(Value::Null, "e")];
+    for (aggregate, expected) in [(MIN, low), (MAX, high)] {
+        let mut winner = aggregate.create();
+        assert_eq!(aggregate.result(&winner), Value::Null);
+        rows.iter().for_each(|row| aggregate.add(&mut winner, row));
+        assert_eq!(aggregate.result(&winner), expected);
+    }
+}

@@ -1,6 +1,7 @@
 //! Reference implementations of the Rust API's aggregates. They keep running totals, so that a
 //! result after each tuple does not take linear time.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_api::state::{Aggregate, BuiltInAggregate};
@@ -15,6 +16,8 @@ pub struct Totals {
     sum: NumberSum,
     all: Vec<Value>,
     distinct: BTreeSet<Value>,
+    /// The minimum or maximum.
+    extreme: Option<Value>,
     /// The accumulator of a user-defined aggregate. As in Flink, a null accumulator counts as
     /// absent.
     accumulator: Option<Value>,
@@ -38,7 +41,19 @@ impl Totals {
             BuiltInAggregate::Sum | BuiltInAggregate::Average => self.sum.add(&value),
             BuiltInAggregate::Collect => self.all.push(value),
             BuiltInAggregate::Distinct => _ = self.distinct.insert(value),
+            BuiltInAggregate::Min | BuiltInAggregate::Max => self.contest(aggregate, Some(value)),
         }
+    }
+
+    /// Replaces the minimum or maximum, unless it beats the later value.
+    fn contest(&mut self, aggregate: &dyn Aggregate, later: Option<Value>) {
+        let candidates = [later, self.extreme.take()].into_iter().flatten();
+        let ranked = candidates.filter(|value| *sort_key(value) != Value::Null);
+        // Of equal candidates, `min_by` returns the first.
+        self.extreme = match aggregate.built_in() {
+            Some(BuiltInAggregate::Min) => ranked.min_by(compare),
+            _ => ranked.min_by(|a, b| compare(b, a)),
+        };
     }
 
     pub(super) fn append(&mut self, aggregate: &dyn Aggregate, later: Totals) {
@@ -46,6 +61,7 @@ impl Totals {
         self.sum.append(later.sum);
         self.all.extend(later.all);
         self.distinct.extend(later.distinct);
+        self.contest(aggregate, later.extreme);
         match (&mut self.accumulator, later.accumulator) {
             (Some(accumulator), Some(later)) => aggregate.merge(accumulator, &later),
             (None, later) => self.accumulator = later,
@@ -60,11 +76,27 @@ impl Totals {
             Some(BuiltInAggregate::Average) => self.sum.mean(),
             Some(BuiltInAggregate::Collect) => list(self.all.clone()),
             Some(BuiltInAggregate::Distinct) => Value::Int(self.distinct.len() as i64),
+            Some(BuiltInAggregate::Min | BuiltInAggregate::Max) => {
+                self.extreme.clone().unwrap_or(Value::Null)
+            }
             None => {
                 aggregate.result(&self.accumulator.clone().unwrap_or_else(|| aggregate.create()))
             }
         }
     }
+}
+
+fn sort_key(value: &Value) -> &Value {
+    if let [first, ..] = value.items() { first } else { value }
+}
+
+/// Compares values by their sort keys. An integer beside a float counts as a float.
+fn compare(a: &Value, b: &Value) -> Ordering {
+    let promoted = |own: &Value, other: &Value| match (sort_key(own), sort_key(other)) {
+        (Value::Int(number), Value::Float(_)) => Value::Float(*number as f64),
+        (key, _) => key.clone(),
+    };
+    promoted(a, b).cmp(&promoted(b, a))
 }
 
 /// An exact sum.

@@ -10,7 +10,7 @@ use stormglass_api::operators::changes::ToRetract;
 use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
 use stormglass_api::operators::pattern::{Candidate, Pattern, Skip};
 use stormglass_api::operators::window::{
-    AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, SUM, SessionGap, Window, WindowTrigger,
+    AVERAGE, COLLECT, COUNT, DISTINCT, Evictor, MAX, MIN, SUM, SessionGap, Window, WindowTrigger,
 };
 use stormglass_api::state::cell::Ttl;
 use stormglass_api::state::{Aggregate, ValueState};
@@ -85,7 +85,7 @@ impl Trial {
     }
 
     fn aggregate(&mut self) -> (&'static str, &'static dyn Aggregate) {
-        ("number", self.pick(&[COUNT, SUM, AVERAGE, COLLECT, DISTINCT, &Latest]))
+        ("number", self.pick(&[COUNT, SUM, AVERAGE, COLLECT, DISTINCT, MIN, MAX, &Latest]))
     }
 
     fn window(&mut self) -> Window {

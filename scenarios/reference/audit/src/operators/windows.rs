@@ -114,7 +114,7 @@ impl<'a> Windows<'a> {
         };
         let window_at = |start: i64, size| Bounds { start, end: start.wrapping_add(size) };
         let windows = match &self.window.assigner {
-            Assigner::Global => vec![Bounds { start: BEGINNING, end: END }],
+            Assigner::Global | Assigner::Batch => vec![Bounds { start: BEGINNING, end: END }],
             Assigner::Session(SessionGap::Fixed(gap)) => vec![window_at(time, gap.as_millis())],
             Assigner::Session(SessionGap::Field(name, unit)) => {
                 vec![window_at(time, integer(tuple, name).saturating_mul(unit.as_millis()))]
@@ -259,6 +259,7 @@ impl<'a> Windows<'a> {
     /// Returns the time at which a window's state is removed.
     fn forgotten_at(&self, bounds: Bounds) -> Option<i64> {
         match self.window.assigner {
+            Assigner::Batch => Some(END),
             Assigner::Session(_) => self.closes_at(bounds),
             _ => Some(self.closes_at(bounds)?.saturating_add(self.window.retention)),
         }
@@ -275,6 +276,8 @@ impl<'a> Windows<'a> {
 
     /// Fires and removes windows, in the order of time, up to `now`.
     pub(super) fn advance(&self, open: &mut Vec<OpenWindow>, now: i64) -> Vec<Firing> {
+        // Only the end of a batch advances the time of its window.
+        let now = if self.window.assigner == Assigner::Batch { END } else { now };
         let mut firings = Vec::new();
         while let Some(time) = self.due(open).filter(|time| *time <= now) {
             for window in open.iter_mut() {

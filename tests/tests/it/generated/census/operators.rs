@@ -252,6 +252,7 @@ impl UsedOptions {
                 self.add("Window::session");
                 self.add_variant(gap);
             }
+            Assigner::Batch => self.add("Window::batch"),
             Assigner::Global => self.add(match (trigger, evictor) {
                 (WindowTrigger::Count(_), Some(Evictor::Count(_))) => "Window::sliding_count",
                 (WindowTrigger::Count(_), None) if *is_purging => "Window::count",
