@@ -113,7 +113,7 @@ const SYSTEMS: &[System] = &[
         name: "trident",
         handles_case: trident::handles_case,
         run: trident::run,
-        expected: [21, 3, 0],
+        expected: [46, 4, 0],
     },
     System {
         name: "rabbitmq",

@@ -14,6 +14,7 @@ use crate::{Outcome, first_difference};
 
 mod batches;
 mod cluster;
+mod operators;
 
 /// Intended deviation from Trident: see [`BatchTable::roll_back`].
 const UNDO_RULE: &str = "a new attempt of a batch first takes back what the one before has stored";
@@ -83,6 +84,13 @@ fn run_in_cluster(case: &Json) -> Outcome {
 fn output_fields(case: &Json) -> BTreeSet<&str> {
     let rows = case["output"].as_array().into_iter().flatten().filter_map(Json::as_object);
     rows.flat_map(|row| row.keys().map(String::as_str)).collect()
+}
+
+/// Whether some batch attempt has several rows with this name.
+fn has_several_per_batch(case: &Json, name: &str) -> bool {
+    let rows = rows_in(case, "output").iter().filter(|row| row.get(name).is_some());
+    let attempts = Vec::from_iter(rows.map(|row| (&row["batch"], &row["attempt"])));
+    attempts.windows(2).any(|pair| pair[0] == pair[1])
 }
 
 /// Returns the first difference among the first `end` rows of the output.

@@ -12,7 +12,7 @@ use stormglass_cluster::micro_batches::sum_tables::SumTables;
 use stormglass_cluster::model::checkpoint::Barrier;
 use stormglass_cluster::model::sums::{BatchUpdate, Sum};
 
-use super::{kind, output_fields, stored};
+use super::{has_several_per_batch, kind, output_fields, stored};
 
 /// Key of an ungrouped aggregate.
 const GLOBAL_KEY: &str = "$all";
@@ -207,21 +207,34 @@ impl Replayer<'_> {
             self.pass("each")?;
         }
         for name in fields {
-            let recorded = items(&self.case["output"]).find_map(|row| row[name].as_array());
-            let results = match (name, recorded.map(Vec::len)) {
-                ("query", _) => {
+            let results = match name {
+                "query" => {
                     let query = |row: &Row| json!([keys[row.0 as usize], row.1, self.value(row.0)]);
                     rows.iter().map(query).collect()
                 }
-                ("count", _) => parts.iter().map(|part| json!([total(part).records])).collect(),
-                ("aggregates", _) => vec![json!([total(&rows).records, total(&rows).value])],
-                ("sum", Some(1)) => vec![json!([total(&rows).value])],
-                ("sum", _) => sums(&rows).iter().map(|sum| named((sum.0, sum.1.value))).collect(),
+                "aggregates" | "count" | "sum" => self.aggregate(name, parts),
                 _ => continue,
             };
             self.emit(name, results)?;
         }
         Some(())
+    }
+
+    /// Returns the aggregates of a batch by key, by partition or in all, as the case has them.
+    fn aggregate(&self, name: &str, parts: &[Vec<Row>]) -> Vec<Json> {
+        let result = |key: Option<u64>, sum: Sum| {
+            let mut row = Vec::from_iter(key.map(|key| json!(self.keys[key as usize])));
+            row.extend((name != "sum").then(|| json!(sum.records)));
+            row.extend((name != "count").then(|| json!(sum.value)));
+            Json::Array(row)
+        };
+        if items(&self.case["output"]).any(|row| row[name][0].is_string()) {
+            sums(&parts.concat()).into_iter().map(|(key, sum)| result(Some(key), sum)).collect()
+        } else if has_several_per_batch(self.case, name) {
+            parts.iter().map(|part| result(None, total(part))).collect()
+        } else {
+            vec![result(None, total(&parts.concat()))]
+        }
     }
 
     /// Stores the batch and emits the new values.

@@ -3,7 +3,7 @@
 //! A record holds the rows that one step has for one partition. A batch is one fetch of one record,
 //! so each attempt has the same rows. A batch fails by a commit that the sink never confirms.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -19,31 +19,35 @@ use stormglass_cluster::observation::step::StepKind;
 use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_passes, setup_with};
 
-/// Fields of the output that only the cases of this module have.
-const FIELDS: [&str; 5] = ["joined", "max", "spoutEmits", "update", "window"];
-const WINDOW_SIZE: i64 = 3;
-const HOUR_MS: i64 = 3_600_000;
-const ROWS: ListState = ListState::new(0, "rows");
+use super::operators;
+
+/// Fields of the output that only cases without operators have.
+const FIELDS: [&str; 2] = ["spoutEmits", "update"];
 
 thread_local! {
     static CASE: RefCell<Json> = const { RefCell::new(Json::Null) };
     static COMMITS: RefCell<Vec<Commit>> = const { RefCell::new(Vec::new()) };
+    /// The wall clock, in milliseconds, when the first batch was last read.
+    static BEGAN: Cell<i64> = const { Cell::new(0) };
 }
 
 /// The calls of one sink task for one attempt of a batch.
 struct Commit {
     generation: Generation,
     txid: Txid,
+    /// The rank of `txid`, from 1. Trident's ids are consecutive, and ours only ascending.
+    batch: u64,
     /// The rows of each call of `persist`.
     updates: Vec<Vec<Json>>,
-    has_failed: bool,
+    /// The place or row at which the attempt fails, if it does.
+    failure: Option<Json>,
 }
 
-fn items(list: &Json) -> &[Json] {
+pub(super) fn items(list: &Json) -> &[Json] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-fn first_output<'a>(case: &'a Json, field: &str) -> Option<&'a Json> {
+pub(super) fn first_output<'a>(case: &'a Json, field: &str) -> Option<&'a Json> {
     items(&case["output"]).iter().find_map(|row| row.get(field))
 }
 
@@ -52,10 +56,15 @@ fn max_pending(case: &Json) -> Option<u64> {
 }
 
 pub(crate) fn handles_case(case: &Json) -> bool {
-    max_pending(case).is_some() || FIELDS.iter().any(|field| first_output(case, field).is_some())
+    let mut fields = FIELDS.iter().chain(&operators::RESULTS);
+    max_pending(case).is_some() || fields.any(|field| first_output(case, field).is_some())
 }
 
-fn partitions(case: &Json) -> Option<u64> {
+fn has_durations(case: &Json) -> bool {
+    case["parameters"].get("windowSeconds").is_some()
+}
+
+pub(super) fn partitions(case: &Json) -> Option<u64> {
     ["partitions", "spouts"].iter().find_map(|key| case["parameters"][key].as_u64())
 }
 
@@ -64,16 +73,20 @@ fn rows_of(case: &Json, record: Root) -> &Json {
     if partitions(case).is_some() { &rows[usize::from(record.partition().0)] } else { rows }
 }
 
-/// Returns the batch whose first attempt fails, and the place or row at which it does.
-fn failure(case: &Json) -> Option<(u32, Json)> {
-    let text = case["parameters"]["fails"][0].as_str()?;
-    if let Some((batch, place)) = text.split_once("/0@") {
-        return Some((batch.parse().unwrap(), json!(place)));
-    }
-    let (key, number) = text.split_once('=').expect("only first attempts fail");
-    let row = json!([key, number.parse::<i64>().unwrap()]);
-    let step = items(&case["input"]).iter().position(|step| items(&step["rows"]).contains(&row))?;
-    Some((step as u32 + 1, row))
+/// Returns the place or row at which each failing attempt of a batch fails. A slow batch is not a
+/// failure: here every batch is slow enough for its successors to be under way.
+fn failures(case: &Json, batch: u64) -> Vec<Json> {
+    let in_batch = |text: &str| match text.split_once('=') {
+        Some((key, number)) => {
+            let row = json!([key, number.parse::<i64>().unwrap()]);
+            items(&case["input"][batch as usize - 1]["rows"]).contains(&row).then_some(row)
+        }
+        None => {
+            let (_, place) = text.strip_prefix(&format!("{batch}/"))?.split_once('@')?;
+            (place != "slow").then(|| json!(place))
+        }
+    };
+    items(&case["parameters"]["fails"]).iter().filter_map(|text| in_batch(text.as_str()?)).collect()
 }
 
 fn to_json(value: &Value) -> Json {
@@ -89,59 +102,18 @@ struct Steps(Json);
 
 impl Spout for Steps {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["key", "number", "partition", "all"]);
+        declarer.stream(&["key", "number", "partition", "all", "batch"]);
     }
 
     fn next(&mut self, _: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let partition = i64::from(out.position().partition().0);
+        let batch = out.position().offset() as i64 + 1;
+        if batch == 1 && has_durations(&self.0) {
+            BEGAN.set(out.wall_clock() / 1_000_000);
+        }
         for row in items(rows_of(&self.0, out.position())) {
             let (key, number) = (row[0].as_str().unwrap(), row[1].as_i64().unwrap());
-            out.emit(&[key.into(), number.into(), partition.into(), Value::Int(0)]);
-        }
-        Ok(())
-    }
-}
-
-/// An operator on the rows of one batch, as a user writes it: the barrier fires its timers.
-#[derive(Clone, Copy, Debug)]
-enum BatchBolt {
-    Max,
-    Join,
-}
-
-impl Bolt for BatchBolt {
-    fn declare(&self, declarer: &mut Declarer) {
-        let fields: &[&str] = match self {
-            BatchBolt::Max => &["key", "number"],
-            BatchBolt::Join => &["key", "left", "right"],
-        };
-        declarer.stream(fields).state(ROWS).flush_timers();
-    }
-
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        ROWS.add(cx, Value::List(Arc::new(tuple.values.to_vec())));
-        let now = cx.stamp() / 1_000_000;
-        cx.set_processing_timer(now + HOUR_MS);
-        Ok(())
-    }
-
-    fn on_timer(&mut self, _: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let rows: Vec<Vec<Value>> = ROWS.get(cx).map(|row| row.items().to_vec()).collect();
-        cx.clear();
-        match self {
-            BatchBolt::Max => {
-                if let Some(row) = rows.iter().max_by_key(|row| row[1].as_int()) {
-                    cx.emit(&row[..2]);
-                }
-            }
-            BatchBolt::Join => {
-                let side = |side: i64| rows.iter().filter(move |row| row[2] == Value::Int(side));
-                for left in side(0) {
-                    for right in side(1) {
-                        cx.emit(&[left[0].clone(), left[1].clone(), right[1].clone()]);
-                    }
-                }
-            }
+            out.emit(&[key.into(), number.into(), partition.into(), Value::Int(0), batch.into()]);
         }
         Ok(())
     }
@@ -153,20 +125,13 @@ fn topology() -> TopologyBuilder {
     let tasks = partitions(&case).filter(|_| !has_one_task).unwrap_or(1) as u16;
     let mut builder = TopologyBuilder::new("recorded");
     builder.spout("steps", Steps(case.clone()), tasks);
-    if let Some(result) = first_output(&case, "window") {
-        let aggregate = if result[0].is_array() { COLLECT } else { SUM };
-        let window = Window::count(WINDOW_SIZE).processing_time();
-        let bolt = window.aggregate(&["all"], "", ("number", aggregate));
-        builder.bolt("operator", bolt, 1).fields("steps", &["all"]);
-    } else if first_output(&case, "max").is_some() {
-        builder.bolt("operator", BatchBolt::Max, 1).fields("steps", &["all"]);
-    } else if first_output(&case, "joined").is_some() {
-        builder.bolt("operator", BatchBolt::Join, 2).fields("steps", &["key"]);
-    } else {
+    let results = operators::add(&case, BEGAN.get(), &mut builder);
+    if results.is_empty() {
         builder.sink("state", tasks).forward("steps", DEFAULT_STREAM).plain();
-        return builder;
+    } else {
+        let sink = builder.sink("state", 1).plain();
+        results.iter().for_each(|name| _ = sink.shuffle(name));
     }
-    builder.sink("state", 1).shuffle("operator").plain();
     builder
 }
 
@@ -222,16 +187,22 @@ impl SinkWriter for StateWriter {
 
     fn flush(&mut self, checkpoint: CheckpointId, cx: &mut SinkContext) -> bool {
         let (generation, txid) = (cx.id().generation, current_txid(cx));
-        // The ids of the first generation are consecutive.
-        let has_failed = generation == Generation(1)
-            && CASE.with_borrow(failure).is_some_and(|(batch, _)| batch == txid.0);
+        let (batch, failure) = COMMITS.with_borrow(|all| {
+            let earlier = all.iter().map(|commit| commit.txid).filter(|other| *other < txid);
+            let batch = BTreeSet::from_iter(earlier).len() as u64 + 1;
+            let attempts = all.iter().filter(|commit| commit.txid == txid);
+            let attempts = attempts.map(|commit| commit.generation);
+            let attempt = BTreeSet::from_iter(attempts.filter(|other| *other < generation)).len();
+            (batch, CASE.with_borrow(|case| failures(case, batch).get(attempt).cloned()))
+        });
         let calls = std::mem::take(&mut self.updates);
         let row = |record: &SinkRecord| record.values.iter().map(to_json).collect::<Json>();
         let updates = calls.iter().map(|records| records.iter().map(row).collect()).collect();
-        COMMITS.with_borrow_mut(|all| all.push(Commit { generation, txid, updates, has_failed }));
-        if !has_failed {
+        if failure.is_none() {
             cx.send(Write { checkpoint, records: calls.concat() });
         }
+        COMMITS
+            .with_borrow_mut(|all| all.push(Commit { generation, txid, batch, updates, failure }));
         true
     }
 }
@@ -242,13 +213,15 @@ struct Run<'a> {
     reads: Vec<(Generation, Root)>,
     /// The tuples that the sink's tasks have received.
     processed: Vec<(Generation, Root)>,
-    /// The commits of the recorded batches, each with the rank of its id, from 1.
-    commits: Vec<(u64, Commit)>,
+    /// The commits of the recorded batches.
+    commits: Vec<Commit>,
 }
 
 fn run(case: &Json) -> Run<'_> {
     let (steps, partitions) = (items(&case["input"]).len(), partitions(case).unwrap_or(1));
     let (records, pending) = (steps as u64 * partitions, max_pending(case).unwrap_or(1));
+    // With the time that it takes, a batch of such a case then begins about once a second.
+    let pause = if has_durations(case) { "880ms" } else { "0s" };
     let text = format!(
         "name = 'recorded'
          recovery = 'micro-batches'
@@ -257,7 +230,10 @@ fn run(case: &Json) -> Run<'_> {
          topology = {{ name = 'recorded', services.state = 'notes' }}
          services.notes.kind = 'noted-state'
          input = {{ partitions = {partitions}, rate = '10000/s', words.count = {records} }}
-         checkpoint = {{ interval = '5ms', timeout = '2s', max-concurrent = {pending} }}
+         checkpoint.interval = '5ms'
+         checkpoint.min-pause = '{pause}'
+         checkpoint.timeout = '2s'
+         checkpoint.max-concurrent = {pending}
          network.latency = '10ms'
          flow.fetch = 1"
     );
@@ -277,10 +253,8 @@ fn run(case: &Json) -> Run<'_> {
         let data = own.filter(|step| matches!(step.kind, StepKind::Read | StepKind::Tuple { .. }));
         Vec::from_iter(data.map(|step| (step.generation, step.input.0)))
     };
-    let all = COMMITS.take();
-    let ids = BTreeSet::from_iter(all.iter().map(|commit| commit.txid));
-    let ranked = all.into_iter().map(|commit| (ids.range(..=commit.txid).count() as u64, commit));
-    let commits = ranked.filter(|(batch, _)| *batch <= steps as u64).collect();
+    let mut commits = COMMITS.take();
+    commits.retain(|commit| commit.batch <= steps as u64);
     Run { case, reads: steps_of("steps"), processed: steps_of("state"), commits }
 }
 
@@ -302,14 +276,15 @@ impl Run<'_> {
             json!({"batch": batch, "attempt": self.attempt(batch, generation)})
         };
         let mut committed = Vec::new();
-        for (batch, commit) in self.commits.iter().filter(|(_, commit)| !commit.has_failed) {
-            committed.push(json!({"begin": batch}));
+        for commit in self.commits.iter().filter(|commit| commit.failure.is_none()) {
+            // Trident surrounds each call of `persist` with a begin and a commit.
             for rows in &commit.updates {
-                // The number in a row is that of its batch.
-                let row = |row: &Json| json!([row[1], self.attempt(*batch, commit.generation)]);
-                committed.push(json!({"update": Vec::from_iter(rows.iter().map(row))}));
+                let attempt = self.attempt(commit.batch, commit.generation);
+                let update = Vec::from_iter(rows.iter().map(|row| json!([row[4], attempt])));
+                committed.push(json!({"begin": commit.batch}));
+                committed.push(json!({"update": update}));
+                committed.push(json!({"commit": commit.batch}));
             }
-            committed.push(json!({"commit": batch}));
         }
         json!({
             "output": [],
@@ -340,15 +315,17 @@ impl Run<'_> {
             }
         }
         let mut table: BatchTable<String, i64> = BatchTable::new(TableKind::Plain);
-        for (batch, commit) in &self.commits {
-            let mut note = |row: Json| note(*batch, commit.generation, row);
+        for commit in &self.commits {
+            let mut note = |row: Json| note(commit.batch, commit.generation, row);
             for rows in &commit.updates {
                 note(json!({"update": Vec::from_iter(rows.iter().map(pair))}));
-                for row in rows {
-                    note(json!({"max": row, "joined": row, "window": [items(row).last()]}));
+                // An operator's result has a name and a row. A batch fails at its first result.
+                let results = rows.iter().filter(|row| row[1].is_array());
+                for row in results.take(if commit.failure.is_some() { 1 } else { usize::MAX }) {
+                    note(json!({row[0].as_str().unwrap(): row[1]}));
                 }
-                if commit.has_failed {
-                    note(json!({"fails": failure(self.case).map(|(_, place)| place)}));
+                if let Some(place) = &commit.failure {
+                    note(json!({"fails": place}));
                 } else if is_recorded("stores") {
                     table.begin(commit.txid);
                     note(json!({"stores": store(rows, &mut table)}));
@@ -375,6 +352,10 @@ fn store(rows: &[Json], table: &mut BatchTable<String, i64>) -> Json {
 
 /// Returns the lists of results, under the names that they have in the case.
 pub(crate) fn replay(case: &Json) -> Json {
+    if has_durations(case) {
+        // The first run finds the time of the first batch, by which the windows are aligned.
+        run(case);
+    }
     let run = run(case);
     if max_pending(case).is_some() { run.lists() } else { run.output() }
 }
