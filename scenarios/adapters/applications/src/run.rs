@@ -277,6 +277,8 @@ impl<'a> Run<'a> {
                 self.serve();
             }
             (Side::Kafka, None) => self.broker.close(connection),
+            (Side::Instance(instance), Some(_))
+                if self.storm.is_abandoned(instance, connection) => {}
             (_, Some(bytes)) => {
                 self.instances.execute(InstanceCommand::Deliver(connection, bytes.to_vec()))
             }

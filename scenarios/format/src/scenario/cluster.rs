@@ -280,14 +280,20 @@ impl Phases {
 
 impl Profile {
     /// Returns the profile's default restart strategy. Since 1.19, Flink's default with checkpoints
-    /// is `exponential-delay`. Trident notices a lost batch only when it times out.
+    /// is `exponential-delay`. Storm notices a lost batch, or the records of a lost window, only
+    /// when they time out.
     pub(super) fn restart_strategy(self, scenario: &super::Scenario) -> Option<RestartStrategy> {
         match self {
-            Profile::Storm if scenario.recovery == super::RecoveryMechanism::MicroBatches => {
-                let delay = scenario.checkpoint.timeout.min(Span::hours(1));
+            Profile::Storm => {
+                let timeout = match scenario.recovery {
+                    super::RecoveryMechanism::MicroBatches => scenario.checkpoint.timeout,
+                    super::RecoveryMechanism::Replay => scenario.acking.message_timeout,
+                    _ => return None,
+                };
+                let delay = timeout.min(Span::hours(1));
                 Some(RestartStrategy::FixedDelay { attempts: u32::MAX, delay })
             }
-            Profile::Catalog | Profile::Storm => None,
+            Profile::Catalog => None,
             Profile::Flink => RestartStrategy::named("exponential-delay"),
         }
     }

@@ -1,7 +1,7 @@
 //! The same topologies under the same faults, on Storm's workers and on the built-in engine.
 //!
 //! A fault hits random tuples, so each fault is injected into each worker in several runs, and the
-//! effects that occur in any of them are compared.
+//! effects that occur in any of them must be the same.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +17,8 @@ use super::Project;
 
 const RECORDS: usize = 100;
 const SEEDS: u64 = 2;
+/// An engine that lacks an effect of the other gets further seeds, because the effect may be rare.
+const MAX_SEEDS: u64 = 24;
 /// The input takes 20 s. A record that comes after this time has waited for a timeout.
 const DEADLINE: Span = Span::secs(30);
 /// The action of a fault, the key of its length, and that length.
@@ -149,24 +151,35 @@ fn run_built_in(project: &Project, keys: &str, fault: &str, seed: u64) -> Copies
     copies
 }
 
-/// Stores a line for each fault. `aim` gives its time for an application and for a scenario, by
-/// seed.
+/// Asserts that both engines agree, and stores the effects of each fault. `aim` gives its time for
+/// an application and for a scenario, by seed.
 fn compare(way: &str, keys: &str, aim: impl Fn(u64) -> [String; 2]) {
     let Some(project) = super::project(&format!("both-engines-{way}")) else { return };
     let (testbed, mut lines) = (prepare_storm(&project, way), String::new());
     for (action, length_key, length) in FAULTS {
-        let (mut storm, mut built_in) = (BTreeSet::new(), BTreeSet::new());
-        for (seed, worker) in (0..SEEDS).flat_map(|seed| [(seed, 1), (seed, 2)]) {
-            let [point, trigger] = aim(seed);
+        let on_storm = |seed, worker| {
+            let [point, _] = aim(seed);
             let fault = format!("{action} instance-{worker} {point} {length_key} {length}");
-            storm.extend(run_on_storm(&testbed, &fault, seed).effects());
+            run_on_storm(&testbed, &fault, seed).effects()
+        };
+        let on_built_in = |seed, worker| {
+            let [_, trigger] = aim(seed);
             let fault = format!(
                 "{trigger}, {action} = {{ who = 'worker-{worker}', {length_key} = '{length}' }}"
             );
-            built_in.extend(run_built_in(&project, keys, &fault, seed).effects());
+            run_built_in(&project, keys, &fault, seed).effects()
+        };
+        let (mut storm, mut built_in) = (BTreeSet::new(), BTreeSet::new());
+        for (seed, worker) in (0..MAX_SEEDS).flat_map(|seed| [(seed, 1), (seed, 2)]) {
+            if seed < SEEDS || !storm.is_superset(&built_in) {
+                storm.extend(on_storm(seed, worker));
+            }
+            if seed < SEEDS || !built_in.is_superset(&storm) {
+                built_in.extend(on_built_in(seed, worker));
+            }
         }
-        let [storm, built_in] = [storm, built_in].map(|all| Vec::from_iter(all).join(", "));
-        lines += &format!("{action:13} {length:>3}: Storm [{storm}], built-in [{built_in}]\n");
+        assert_eq!(storm, built_in, "Storm and the built-in engine: {way}, {action} {length}");
+        lines += &format!("{action:13} {length:>3}: [{}]\n", Vec::from_iter(storm).join(", "));
     }
     insta::assert_snapshot!(way, lines);
 }
@@ -176,8 +189,11 @@ fn at_a_time(seed: u64) -> [String; 2] {
     [format!("at {millis}ms"), format!("at = '{millis}ms'")]
 }
 
+/// Aims at the instant in which the table has a batch, and the job does not know that yet.
 fn after_a_write(_: u64) -> [String; 2] {
-    ["at 7s on update".into(), "on = { event = 'cut', of = 'totals', since = '7s' }".into()]
+    let sent = "{ event = 'cut', of = 'totals', since = '7s' }";
+    let written = format!("on = {{ event = 'file-written', by = 'sink-system', after = {sent} }}");
+    ["at 7s on update".into(), written]
 }
 
 #[test]
@@ -186,23 +202,20 @@ fn anchored_tuples() {
     compare("copy", "recovery = 'acking'\ntopology.name = 'copy'", at_a_time);
 }
 
-/// After a long partition Storm's old worker still executes the tuples that were held up. The
-/// built-in engine fences them.
+/// The tuples that are held up on their way to a replaced worker are lost.
 #[test]
 #[ignore = "slow: minutes"]
 fn unanchored_tuples() {
     compare("unanchored", "recovery = 'acking'\ntopology.name = 'unanchored'", at_a_time);
 }
 
-/// The built-in engine reads a lost window again at once, and Storm after the message timeout.
+/// The records of a lost window are replayed after the message timeout.
 #[test]
 #[ignore = "slow: minutes"]
 fn windows() {
     compare("window", "recovery = 'replay'\ntopology.name = 'window'", at_a_time);
 }
 
-/// When it is partitioned, Storm's worker has already written its batch; the built-in one has not
-/// yet.
 #[test]
 #[ignore = "slow: minutes"]
 fn batches() {

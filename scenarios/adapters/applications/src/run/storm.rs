@@ -70,6 +70,17 @@ impl StormCluster {
         Trace { living, until, ..self.trace.clone() }
     }
 
+    /// Whether this connection brings tuples to a worker that has been replaced. Its peers have
+    /// closed their sockets by then, and Linux gives up on a closed socket after about a minute.
+    /// The hub has one connection for all peers, which would deliver what a partition has held up.
+    pub(super) fn is_abandoned(&self, instance: usize, connection: u64) -> bool {
+        let (Some(worker), Some(control)) = (self.workers.get(&instance), &self.control) else {
+            return false;
+        };
+        worker.listener == Some(connection)
+            && control.has_replaced(instance, worker.placement.tenure)
+    }
+
     /// Returns the connection of the worker that has a task, as far as the sender knows.
     fn route(&self, sender: usize, task: usize) -> Option<u64> {
         let executors = &self.trace.topology.executors;

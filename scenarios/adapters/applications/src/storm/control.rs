@@ -124,6 +124,13 @@ impl ControlPlane {
         Some(Placement { tenure: (self.world.incarnation(node), *since), workers })
     }
 
+    /// Whether an assignment since `tenure` began has left a worker without executors. The worker
+    /// need not know that yet.
+    pub(crate) fn has_replaced(&self, worker: usize, (_, since): (u32, Generation)) -> bool {
+        let mut assignments = self.world.watcher().0.range(since..);
+        assignments.any(|(_, nodes)| !nodes.contains(&self.workers[worker]))
+    }
+
     /// Injects the fault that `fault` makes for the node of a worker.
     pub(crate) fn inject(&mut self, now: Instant, worker: usize, fault: impl Fn(NodeId) -> Fault) {
         self.advance(now);
@@ -158,6 +165,7 @@ mod tests {
             });
             control.advance(at(120));
             assert_eq!(control.placement(1).unwrap().tenure == before.tenure, continues);
+            assert_eq!(control.has_replaced(1, before.tenure), !continues);
         }
     }
 }

@@ -24,6 +24,17 @@ fn a_strategy_has_flinks_keys() {
 }
 
 #[test]
+fn storm_replays_a_window_after_the_message_timeout() {
+    let strategy = |recovery: &str| {
+        let keys = "guarantee = 'at-least-once'\ncluster.profile = 'storm'\n\
+                    acking.message-timeout = '12s'";
+        with(&format!("recovery = '{recovery}'\n{keys}")).unwrap().restart_strategy
+    };
+    let waits = RestartStrategy::FixedDelay { attempts: u32::MAX, delay: Span::secs(12) };
+    assert_eq!([strategy("replay"), strategy("acking")], [Some(waits), None]);
+}
+
+#[test]
 fn invalid_strategies() {
     insta::assert_snapshot!(wrong("restart-strategy = {}"), @r#"
     mine.toml:4:20: a key is missing
