@@ -403,15 +403,8 @@ impl Report<'_> {
         let partitions = plural(input.partitions.into(), "partition");
         line("input", format!("{records} in {}, {partitions}", words::span(input.duration)));
         if let Some(scale) = input.scale {
-            let real = words::thousandths(flow.records_per_second_milli * scale);
-            let scale = count(scale);
-            line(
-                "scale",
-                format!(
-                    "1:{scale}, so the throughput corresponds to {real} records/s; times and sizes \
-                     are real"
-                ),
-            );
+            let text = "for counts of records and tuples; rates, lag, times and sizes are real";
+            line("scale", format!("1:{} {text}", count(scale)));
         }
         if let Some(topic) = &self.outcome.topic {
             text::describe_topic(topic).into_iter().for_each(|text| line("", text));
@@ -433,7 +426,7 @@ impl Report<'_> {
         // Estimate the backlog of an overloaded job. If it far exceeds the lag, most of it waits
         // inside the job, where the lag does not count it.
         let behind = self.outcome.shortfall.map_or(0.0, |rates| {
-            flow.records as f64 * (1.0 - rates.most as f64 / rates.arrive.max(1) as f64)
+            (flow.records * input.scale.unwrap_or(1)) as f64 * (1.0 - rates.most as f64 / rates.arrive.max(1) as f64)
         });
         if behind > 2.0 * flow.max_lag as f64 {
             line("", "this counts unread records; the backlog grows behind the sources".into());

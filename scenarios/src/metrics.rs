@@ -75,6 +75,8 @@ const STALL_THRESHOLD: Span = Span::secs(10);
 pub(crate) struct Metrics {
     topology: Arc<Topology>,
     log: InputLog,
+    /// Number of real records that a simulated one stands for.
+    pub(crate) scale: u64,
     pub(crate) restarts: RestartTracker,
     /// Compares the run with one without faults, if the recovery time is measured.
     pub(crate) timeliness: Option<Box<Timeliness>>,
@@ -168,6 +170,7 @@ impl Metrics {
         let last_arrival = Instant::ZERO + records::duration(&log);
         Metrics {
             first_index,
+            scale: run.scenario.effective_scale(),
             restarts: RestartTracker::new(run),
             timeliness: None,
             leaders: LeaderMetrics::default(),
@@ -846,10 +849,10 @@ impl Metrics {
             // Saturates if records were skipped, which the checkers report.
             replayed: self.records_read.saturating_sub(new),
             hops: self.hops,
-            records_per_second_milli: milli_per_second(records.saturating_sub(1), reading),
+            records_per_second_milli: milli_per_second(records.saturating_sub(1) * self.scale, reading),
             latency: self.latency.quantiles(),
-            warm_up_lag: self.normal_lag.unwrap_or(0),
-            max_lag: self.max_lag,
+            warm_up_lag: self.normal_lag.unwrap_or(0) * self.scale,
+            max_lag: self.max_lag * self.scale,
             late,
             kernel_events,
         }

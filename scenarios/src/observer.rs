@@ -321,7 +321,7 @@ impl RunObserver {
     pub(crate) fn history(&self, faults: Vec<FaultInterval>) -> Option<RunHistory> {
         let recorder = self.metrics.recorder.as_ref()?;
         Some(RunHistory {
-            series: recorder.series.series(),
+            series: recorder.series.series().in_real_records(self.metrics.scale),
             checkpoints: self.protocols.checkpoints.recorded().to_vec(),
             generations: self.protocols.generations.history.to_vec(),
             lifetimes: recorder.lifetimes.to_vec(),

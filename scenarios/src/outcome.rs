@@ -625,7 +625,8 @@ pub struct LoadFacts {
     pub wait: Span,
 }
 
-/// Throughput and latency of a run.
+/// Throughput and latency of a run. In a scaled run, the rate and the lags are those of the real
+/// job; the other counts are of simulated records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct FlowFacts {
     /// Records that sources read, replays included.

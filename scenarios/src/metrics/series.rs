@@ -10,6 +10,16 @@ pub(crate) const SAMPLE_INTERVAL: Span = Span::millis(100);
 impl TimeSeries {
     /// Maximum number of buckets. Beyond it, neighbouring buckets are merged.
     pub const MAX_BUCKETS: usize = 1_200;
+
+    /// Converts all counts to real records, of which a simulated one stands for `scale`.
+    pub(crate) fn in_real_records(mut self, scale: u64) -> TimeSeries {
+        for Bucket { arrived, read, replayed, hops, visible, lag, .. } in &mut self.buckets {
+            for count in [arrived, read, replayed, hops, visible, lag] {
+                *count *= scale;
+            }
+        }
+        self
+    }
 }
 
 impl Default for TimeSeries {

@@ -26,7 +26,8 @@ pub struct RunHistory {
     pub faults: Vec<FaultInterval>,
 }
 
-/// Throughput, latency and lag, in time buckets of equal width.
+/// Throughput, latency and lag, in time buckets of equal width. In a scaled run, the counts are
+/// those of the real job.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TimeSeries {
     /// Width of a bucket: 100 ms, 500 ms, 1 s, 5 s and so on, so that there are at most

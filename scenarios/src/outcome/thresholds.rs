@@ -38,7 +38,6 @@ impl RunOutcome {
     /// without faults).
     pub fn metric(&self, metric: Metric) -> Option<MetricValue> {
         let (latency, checkpoint) = (&self.flow.latency, &self.checkpoints.duration);
-        let scale = self.input.scale.unwrap_or(1);
         let time = |quantiles: &Quantiles, value| {
             (quantiles.count > 0).then_some(MetricValue::Time(value))
         };
@@ -52,7 +51,7 @@ impl RunOutcome {
             Metric::CheckpointP99 => time(checkpoint, checkpoint.p99),
             Metric::CheckpointMax => time(checkpoint, checkpoint.max),
             Metric::RecoveryTimeMax => self.recovery_time.known().map(MetricValue::Time),
-            Metric::LagMax => Some(MetricValue::Records(self.flow.max_lag * scale)),
+            Metric::LagMax => Some(MetricValue::Records(self.flow.max_lag)),
             Metric::Errors => {
                 Some(MetricValue::Records(self.errors.iter().map(|error| error.times).sum()))
             }
@@ -63,7 +62,7 @@ impl RunOutcome {
             }
             Metric::FailureSymptoms => Some(MetricValue::Records(self.failure_symptoms)),
             Metric::Throughput => {
-                Some(MetricValue::Rate(self.flow.records_per_second_milli * scale))
+                Some(MetricValue::Rate(self.flow.records_per_second_milli))
             }
         }
     }

@@ -327,7 +327,7 @@ fn check_load(run: &TopologyRun, outcome: &mut RunOutcome) {
     if let Some(shortfall) = run.severe_shortfall() {
         // Sources read faster than the job works, until the channels are full.
         let rate = &mut outcome.flow.records_per_second_milli;
-        *rate = (*rate).min(shortfall.most / scenario.effective_scale());
+        *rate = (*rate).min(shortfall.most);
     }
     let has_timeouts =
         !run.cluster.setup.has_faults() && outcome.exceeds_timeout_limits(&scenario.thresholds);

@@ -18,7 +18,8 @@ use super::useful_work;
 #[cfg(test)]
 mod tests;
 
-/// Metrics of one run of a sweep. Times are in nanoseconds of virtual time.
+/// Metrics of one run of a sweep. Times are in nanoseconds of virtual time. Counts of records are
+/// those of the real job, also if the run is scaled.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SweepFacts {
     /// The verdict of the run.
@@ -228,6 +229,7 @@ impl SweepFacts {
         let phases =
             outcome.longest_recovery().map_or([0; 6], |recovery| recovery.phases().map(nanos));
         let time = outcome.time.costliest().map(|costliest| costliest.all).unwrap_or_default();
+        let scale = outcome.input.scale.unwrap_or(1);
         SweepFacts {
             verdict: outcome.verdict,
             has_caveats: !outcome.assumptions.is_empty()
@@ -257,13 +259,13 @@ impl SweepFacts {
             state_bytes: checkpoints.last_bytes,
             in_flight_bytes: checkpoints.in_flight_bytes,
             interval_ns: checkpoints.intervals.last().map(|fact| nanos(fact.interval)),
-            read: flow.read,
-            replayed: flow.replayed,
+            read: flow.read * scale,
+            replayed: flow.replayed * scale,
             rate_milli: flow.records_per_second_milli,
             max_lag: flow.max_lag,
-            duplicates: outcome.duplicates.outputs,
-            late: flow.late,
-            records: flow.records,
+            duplicates: outcome.duplicates.outputs * scale,
+            late: flow.late * scale,
+            records: flow.records * scale,
             network_bytes: resources.network_bytes,
             disk_bytes: resources.disk_bytes,
             cpu_ns: nanos(resources.cpu),
