@@ -5,7 +5,7 @@
 //! plot. The [`Plot`] is computed only from the rows of a sweep.
 //!
 //! In reading order: the types here; `lines` (medians against a number, one line per series);
-//! `shape` (classifies the shape of a line); `phases` (recovery time in its six phases); `work`
+//! `shape` (classifies the shape of a line); `phases` (recovery time in its phases); `work`
 //! (useful work, compared with the formulas); `titles` (titles of line figures); `bars` (variants
 //! side by side); `trade_off` (cost and recovery time); `table` (the numbers, also as CSV).
 

@@ -133,7 +133,7 @@ listen("time", () => {
 });
 
 // Rows of the timeline.
-const PHASES = ["detection", "rescheduling", "restore", "replay", "catch-up", "commit wait"];
+const PHASES = ["detection", "rescheduling", "restore", "stalled", "replay", "catch-up", "commit wait"];
 function drawRecovery() {
   const { y, h } = rows.recovery;
   for (const recovery of D.recoveries) {

@@ -1,4 +1,4 @@
-//! Figure of the recovery time, split into its six phases, against a numeric setting.
+//! Figure of the recovery time, split into its phases, against a numeric setting.
 
 use stormglass_studies::sweep::SweepResults;
 use stormglass_studies::sweep::facts::Measure;
@@ -14,10 +14,11 @@ use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Mark, Panel, Plot, SeriesSty
 mod tests;
 
 /// Measure and bar style of each phase, in chronological order.
-pub(super) const PHASES: [(Measure, Colour, Hatch); 6] = [
+pub(super) const PHASES: [(Measure, Colour, Hatch); 7] = [
     (Measure::Detection, Colour::Vermillion, Hatch::Plain),
     (Measure::Rescheduling, Colour::Purple, Hatch::Crossed),
     (Measure::Restore, Colour::Orange, Hatch::Rising),
+    (Measure::Stalled, Colour::Muted, Hatch::Plain),
     (Measure::Replay, Colour::Blue, Hatch::Plain),
     (Measure::CatchUp, Colour::Sky, Hatch::Falling),
     (Measure::CommitWait, Colour::Green, Hatch::Horizontal),
@@ -29,7 +30,7 @@ pub struct RecoveryBreakdown {
     /// The value of the varied setting, in the unit of its axis.
     pub x: f64,
     /// Median duration of each phase.
-    pub phases: [f64; 6],
+    pub phases: [f64; 7],
     /// Statistics of the whole recovery time.
     pub total: Summary,
 }
@@ -99,6 +100,9 @@ pub(super) fn stacked_panel(
     cells.retain(|(_, cell)| cell.summary(total).samples > 0);
     let (mut layers, mut tops) = (Vec::new(), vec![0.0; cells.len()]);
     for &(part, colour, hatch) in parts {
+        if cells.iter().all(|(_, cell)| cell.centre(part) == 0.0) {
+            continue;
+        }
         let mut points = Vec::new();
         for ((x, cell), top) in cells.iter().zip(&mut tops) {
             let bottom = *top;

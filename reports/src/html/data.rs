@@ -61,7 +61,7 @@ struct PartitionJson {
 struct RecoveryJson {
     title: String,
     began: u64,
-    phases: [u64; 6],
+    phases: [u64; 7],
 }
 
 #[derive(Debug, Serialize)]
@@ -325,7 +325,7 @@ fn fault(fault: &FaultOutcome) -> FaultJson {
     }
 }
 
-/// Returns the stages of a recovery, one per restart.
+/// Returns the stages of a recovery.
 fn recovery_stages(
     report: &Report<'_>,
     recovery: &stormglass_scenarios::outcome::RecoveryFacts,
@@ -337,7 +337,7 @@ fn recovery_stages(
     );
     let beginnings =
         recovery.intervals().filter(|(phase, ..)| *phase == 0).map(|(_, from, _)| from);
-    let stage = |(began, phases): (Instant, &[Span; 6])| RecoveryJson {
+    let stage = |(began, phases): (Instant, &[Span; 7])| RecoveryJson {
         title: title.clone(),
         began: micros(began),
         phases: phases.map(|span| span.as_nanos() / 1_000),

@@ -12,18 +12,19 @@ use crate::text::{recovery as text, words};
 pub(super) const MAX_BAR_WIDTH: usize = 44;
 /// Columns reserved for the fault number before a bar and the note after it.
 const BAR_MARGIN: usize = 44;
-/// Name and bar symbol of each of the six recovery phases.
-pub const PHASES: [(&str, char); 6] = [
+/// Name and bar symbol of each of the seven recovery phases.
+pub const PHASES: [(&str, char); 7] = [
     ("detection", '░'),
     ("rescheduling", '▒'),
     ("restore", '▓'),
+    ("stalled", '·'),
     ("replay", '█'),
     ("catch-up", '▄'),
     ("commit wait", '▁'),
 ];
 /// Names of the phases in style sheets and metrics.
-pub const PHASE_IDS: [&str; 6] =
-    ["detection", "rescheduling", "restore", "replay", "catch-up", "commit-wait"];
+pub const PHASE_IDS: [&str; 7] =
+    ["detection", "rescheduling", "restore", "stalled", "replay", "catch-up", "commit-wait"];
 
 impl Report<'_> {
     pub(crate) fn restarts_section(&self) -> PagePart {
@@ -91,7 +92,7 @@ impl Report<'_> {
         }
         let legend: Vec<String> =
             PHASES.iter().map(|(name, sign)| format!("{sign} {name}")).collect();
-        let entries_per_line = if self.terminal.width() < 86 { 3 } else { PHASES.len() };
+        let entries_per_line = if self.terminal.width() < 98 { 4 } else { PHASES.len() };
         for legend in legend.chunks(entries_per_line) {
             let legend = self.terminal.styled(Style::Dim, &legend.join("   "));
             out.push_str(&format!("         {legend}\n"));
@@ -102,7 +103,7 @@ impl Report<'_> {
 
 /// Draws phases as a bar in which `whole` takes `columns` characters. Rounds the cumulative end of
 /// each phase, so that rounding errors do not add up.
-pub(super) fn bar(phases: &[Span; 6], whole: Span, columns: usize) -> String {
+pub(super) fn bar(phases: &[Span; 7], whole: Span, columns: usize) -> String {
     let mut out = String::new();
     let (mut end, mut drawn) = (0u128, 0);
     for (phase, (_, symbol)) in phases.iter().zip(PHASES) {

@@ -6,7 +6,7 @@ use stormglass_format::scenario::{
 };
 use stormglass_reference_sql::run_oracle::JobOracle;
 use stormglass_scenarios::outcome::results::DeviationCause;
-use stormglass_scenarios::outcome::{Quantiles, Verdict};
+use stormglass_scenarios::outcome::{Quantiles, RecoveryFacts, Verdict};
 use stormglass_sim::time::Span;
 use stormglass_sql_plan::duration_text;
 use stormglass_verdict::checks::CheckKind;
@@ -27,8 +27,8 @@ const TOPOLOGY_LINES: usize = 25;
 const MAX_LISTED_FAULTS: usize = 6;
 const MAX_NAMED_KINDS: usize = 2;
 
-/// Shortest commit wait that is named.
-const NOTABLE_COMMIT_WAIT: Span = Span::secs(10);
+/// Shortest stall or commit wait that is named.
+const NOTABLE_WAIT: Span = Span::secs(10);
 
 impl Report<'_> {
     /// Adds the sections of the short report. Result rows fill what is left of the line budget.
@@ -308,15 +308,15 @@ impl Report<'_> {
                 _ => "delayed no output".into(),
             },
         };
-        let phases = self.outcome.longest_recovery().map(|recovery| recovery.phases());
-        let wait = match phases {
-            Some([.., wait]) if wait < NOTABLE_COMMIT_WAIT => String::new(),
-            Some([.., wait]) if time.known() == Some(wait) => ", all of it commit wait".into(),
-            Some([.., wait]) if time.known().is_some() => {
-                format!(", {} of it commit wait", words::span(wait))
+        let phases = self.outcome.longest_recovery().map(RecoveryFacts::phases);
+        let [_, _, _, stalled, _, _, commit_wait] = phases.unwrap_or_default();
+        let mut wait = String::new();
+        for (length, name) in [(stalled, "stalled"), (commit_wait, "commit wait")] {
+            if length >= NOTABLE_WAIT {
+                let part = if time.known() == Some(length) { "all".into() } else { words::span(length) };
+                wait += &format!(", {part} of it {name}");
             }
-            _ => String::new(),
-        };
+        }
         let fault = recovery::fault_of_longest(self.outcome);
         let mut parts = vec![format!("{longest}{fault}{wait}"), totals];
         parts.extend(recovery::upgrade_notes(self.outcome));

@@ -4,11 +4,13 @@
 //! This is the only place that computes a recovery time. It is a pure function of the faults, the
 //! restarts and the intervals in which the run was late. Overlapping intervals form one recovery.
 
+use std::ops::Range;
+
 use stormglass_format::scenario::UnknownRecovery;
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::{Instant, Span};
 
-use super::timeliness::{LongGap, Overdue, OverdueKind, Timeliness};
+use super::timeliness::{LongGap, MIN_STALL, Overdue, OverdueKind, Timeliness};
 use crate::outcome::{RecoveryFacts, RestartFacts, RestartReason};
 
 #[cfg(test)]
@@ -70,7 +72,15 @@ impl Evidence<'_> {
 impl FaultHistory<'_> {
     pub(crate) fn recoveries(&self, timeliness: &Timeliness) -> Vec<RecoveryFacts> {
         let late = timeliness.late_executions.iter().chain(&timeliness.late_outputs);
-        self.recoveries_from(late.copied(), &timeliness.long_gaps, timeliness.late_work())
+        let mut recoveries =
+            self.recoveries_from(late.copied(), &timeliness.long_gaps, timeliness.late_work());
+        let mut stalls = timeliness.stalls.clone();
+        // No progress ends the last stall of a job that never recovers.
+        stalls.extend(self.unfinished.map(|_| timeliness.last_progress..self.ended));
+        for recovery in &mut recoveries {
+            recovery.stages = stages_with_stalls(recovery, &stalls);
+        }
+        recoveries
     }
 
     /// Builds the recoveries: turns restarts and delays into periods in time order, merges those
@@ -221,14 +231,14 @@ impl FaultHistory<'_> {
 }
 
 impl Period {
-    /// Divides the period among its restarts, and the time of each among the six phases of
-    /// [`RecoveryFacts::stages`]. A restart cuts the phases of the previous one short.
+    /// Divides the period among its restarts, and the time of each among the phases of
+    /// [`RecoveryFacts::stages`], as yet without stalls. A restart cuts the phases of the previous one short.
     /// `caught_up` returns the end of the catch-up between two times.
     fn stages(
         &self,
         restarts: &[&RestartFacts],
         caught_up: impl Fn(Instant, Instant) -> Instant,
-    ) -> Vec<[Span; 6]> {
+    ) -> Vec<[Span; 7]> {
         let mut stages = Vec::new();
         let mut now = self.began;
         let first = restarts.first();
@@ -237,7 +247,8 @@ impl Period {
             now = first.map_or(self.end, |first| first.began);
             let on_time = if first.is_some() { now } else { caught_up(self.began, now) };
             let (catch_up, commit_wait) = (on_time.since(self.began), now.since(on_time));
-            stages.push([Span::ZERO, Span::ZERO, Span::ZERO, Span::ZERO, catch_up, commit_wait]);
+            let none = Span::ZERO;
+            stages.push([none, none, none, none, none, catch_up, commit_wait]);
         }
         for (index, restart) in restarts.iter().enumerate() {
             let limit = restarts.get(index + 1).map_or(self.end, |next| next.began);
@@ -246,7 +257,7 @@ impl Period {
             let on_time = Some(caught_up(restart.end(), limit))
                 .filter(|at| limit == self.end || limit.since(*at) > MIN_TIME_CAUGHT_UP)
                 .unwrap_or(limit);
-            let phase_ends = [detected, restart.decided(), restored, restart.end(), on_time, limit];
+            let phase_ends = [detected, restart.decided(), restored, restored, restart.end(), on_time, limit];
             stages.push(phase_ends.map(|end| {
                 let length = end.min(limit).since(now);
                 now += length;
@@ -261,6 +272,34 @@ impl ActiveFault {
     fn period(&self, end: Instant) -> Period {
         Period { fault: Some(self.number), began: self.at, end }
     }
+}
+
+/// Returns the stages of a recovery, with the stalls taken out of replay, catch-up and commit wait.
+/// The phases of a restart before these already say why nothing happens.
+fn stages_with_stalls(recovery: &RecoveryFacts, stalls: &[Range<Instant>]) -> Vec<[Span; 7]> {
+    let (mut stages, mut previous) = (vec![[Span::ZERO; 7]], 0);
+    let mut add = |phase: usize, length: Span| {
+        if length.is_zero() {
+            return;
+        }
+        if phase < std::mem::replace(&mut previous, phase) {
+            stages.push([Span::ZERO; 7]);
+        }
+        stages.last_mut().expect("there is one from the start")[phase] += length;
+    };
+    for (phase, mut now, length) in recovery.intervals() {
+        let end = now + length;
+        for stall in stalls {
+            let (from, until) = (stall.start.max(now), stall.end.min(end));
+            if phase > RecoveryFacts::STALLED && until.since(from) >= MIN_STALL {
+                add(phase, from.since(now));
+                add(RecoveryFacts::STALLED, until.since(from));
+                now = until;
+            }
+        }
+        add(phase, end.since(now));
+    }
+    stages
 }
 
 /// Sorts periods and merges those that overlap.

@@ -17,6 +17,7 @@
 //! A *neighbourhood* is the span within which arrivals count as simultaneous, and a *bucket* is a
 //! quarter of it.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_api::ids::ComponentId;
@@ -28,6 +29,8 @@ use crate::outcome::RecoveryFacts;
 
 /// Delays up to this length are treated as noise.
 pub(super) const RESOLUTION: Span = Span::millis(100);
+/// Shortest time without progress that counts as a stall.
+pub(super) const MIN_STALL: Span = Span::secs(1);
 /// Records that arrive within this time plus a checkpoint interval count as simultaneous.
 const NEIGHBOURHOOD: Span = Span::secs(10);
 /// Number of buckets of an [`Envelope`] per neighbourhood.
@@ -162,6 +165,12 @@ pub(crate) struct Timeliness {
     late_work: Vec<Overdue>,
     has_transactions: bool,
     pub(super) long_gaps: Vec<LongGap>,
+    /// Intervals in which work was overdue and none of it was done, in chronological order.
+    pub(super) stalls: Vec<Range<Instant>>,
+    /// Last time at which overdue work was done.
+    pub(super) last_progress: Instant,
+    /// Longest time for which a busy task executes nothing new, during a batch or a snapshot.
+    pub(crate) longest_step: Span,
     /// By bucket and sink: latency and arrival of the slowest output that was no repetition.
     slowest: SortedMap<(usize, u16), (Span, Instant)>,
     /// Whether the planted bug `delay-cut-short` is on.
@@ -187,6 +196,9 @@ impl Timeliness {
             late_work: Vec::new(),
             has_transactions: false,
             long_gaps: Vec::new(),
+            stalls: Vec::new(),
+            last_progress: Instant::ZERO,
+            longest_step: Span::ZERO,
             slowest: SortedMap::new(),
             cuts_delays_short: false,
         }
@@ -340,6 +352,7 @@ impl Timeliness {
         };
         let usual = baseline.usual(&baseline.executions[component], bucket, wait);
         if let Some(late) = usual.and_then(|usual| Overdue::detect(arrival, now, usual, wait)) {
+            self.on_progress(late, wait);
             let late = Overdue { kind: OverdueKind::Execution, ..late.not_before(last_failure) };
             late.add_to(&mut self.late_work);
             // With active replication, a lagging copy delays nothing while another copy keeps up.
@@ -347,6 +360,19 @@ impl Timeliness {
                 late.add_to(&mut self.late_executions);
             }
         }
+    }
+
+    /// Records that overdue work was done, and the stall that this ends, if any. After the last
+    /// progress, the work is allowed its usual time again: a commit follows a catch-up only with
+    /// the next checkpoint. `wait` is the part of that time which is spent waiting for a trigger.
+    fn on_progress(&mut self, late: Overdue, wait: Span) {
+        let allowed = late.due.since(late.waiting_since);
+        let expected = late.due.max(self.last_progress + allowed);
+        // A checkpoint or a batch that merely takes longer under a backlog is still progress.
+        if late.done.since(expected) > MIN_STALL + self.longest_step + (allowed - wait.min(allowed)) {
+            self.stalls.push(expected..late.done);
+        }
+        self.last_progress = late.done;
     }
 
     pub(super) fn on_first_output(&mut self, now: Instant, sink: ComponentId, arrival: Instant) {
@@ -420,9 +446,11 @@ impl Timeliness {
             late.add_to(&mut self.late_outputs);
         }
         let usual = arrival.zip(baseline.usual(&baseline.outputs[sink], bucket, wait));
-        if let Some(late) =
-            usual.and_then(|(arrival, usual)| Overdue::detect(arrival, now, usual, wait))
-        {
+        let delayed = usual.and_then(|(arrival, usual)| Overdue::detect(arrival, now, usual, wait));
+        if let Some(late) = delayed.or(overdue) {
+            self.on_progress(late, wait);
+        }
+        if let Some(late) = delayed {
             let late = late.not_before(last_failure);
             late.add_to(&mut self.late_outputs);
             if !is_transaction {

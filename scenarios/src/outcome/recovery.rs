@@ -131,10 +131,10 @@ pub struct RecoveryFacts {
     pub began: Instant,
     /// The generations that were started during it.
     pub generations: Vec<u32>,
-    /// Durations of detection, rescheduling, restore, replay, catch-up and commit wait for each
-    /// restart, in chronological order and without gaps. A delay without a restart is an entry that
-    /// has only the last two.
-    pub stages: Vec<[Span; 6]>,
+    /// Durations of detection, rescheduling, restore, stall, replay, catch-up and commit wait, in
+    /// chronological order and without gaps. A new stage begins whenever the job returns to an
+    /// earlier phase, as with a further restart or a stall.
+    pub stages: Vec<[Span; 7]>,
     /// Whether the input ended during the recovery. With more input it might have lasted longer.
     pub outlasts_input: bool,
     /// The reason, if the end of the recovery is unknown. Its phases then end with the run.
@@ -142,13 +142,17 @@ pub struct RecoveryFacts {
 }
 
 impl RecoveryFacts {
+    /// Index of the phase "stalled", in which the tasks are deployed, but no overdue record is
+    /// processed and no overdue output is published.
+    pub const STALLED: usize = 3;
+
     /// Returns the total time in each phase of the stages.
-    pub fn phases(&self) -> [Span; 6] {
+    pub fn phases(&self) -> [Span; 7] {
         std::array::from_fn(|phase| {
             self.stages.iter().fold(Span::ZERO, |sum, stage| sum + stage[phase])
         })
     }
-    /// Returns each phase of each stage in order: its index (0 to 5), start and length.
+    /// Returns each phase of each stage in order: its index (0 to 6), start and length.
     pub fn intervals(&self) -> impl Iterator<Item = (usize, Instant, Span)> {
         let phases = self.stages.iter().flat_map(|stage| stage.iter().enumerate());
         phases.scan(self.began, |from, (phase, length)| {
@@ -175,6 +179,7 @@ impl Serialize for RecoveryFacts {
             "detection_ns",
             "rescheduling_ns",
             "restore_ns",
+            "stalled_ns",
             "replay_ns",
             "catch_up_ns",
             "commit_wait_ns",

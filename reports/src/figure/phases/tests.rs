@@ -2,7 +2,9 @@ use super::*;
 
 fn recoveries<const N: usize>(x: f64, phases: [f64; N]) -> RecoveryBreakdown {
     let total = phases.iter().sum();
-    let phases = std::array::from_fn(|phase| phases.get(phase).copied().unwrap_or(0.0));
+    // No run stalls.
+    let places = [0, 1, 2, usize::MAX, 3, 4, 5];
+    let phases = places.map(|place| phases.get(place).copied().unwrap_or(0.0));
     let whole = Summary { samples: 9, mean: total, p50: total, ..Summary::default() };
     RecoveryBreakdown { x, phases, total: whole }
 }

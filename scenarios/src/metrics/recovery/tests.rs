@@ -41,12 +41,13 @@ fn history<'a>(faults: &'a [ActiveFault], restarts: &'a [RestartFacts]) -> Fault
     FaultHistory { faults, restarts, restarts_stop: true, finished, input_ended, ended, unfinished }
 }
 
-/// Returns the fault and the seconds per phase of every recovery.
+/// Returns the fault and the seconds per phase of every recovery, without the phase "stalled".
 fn phases(history: FaultHistory<'_>, late: &[Overdue]) -> Vec<(Option<usize>, [i64; 6])> {
     let all = history.recoveries_from(late.iter().copied(), &[], None);
-    all.iter()
-        .map(|recovery| (recovery.fault, recovery.phases().map(|phase| phase.as_millis() / 1_000)))
-        .collect()
+    let seconds = |recovery: &RecoveryFacts| {
+        [0, 1, 2, 4, 5, 6].map(|phase| recovery.phases()[phase].as_millis() / 1_000)
+    };
+    all.iter().map(|recovery| (recovery.fault, seconds(recovery))).collect()
 }
 
 #[test]
@@ -141,7 +142,7 @@ fn the_commit_wait_begins_when_the_tasks_have_caught_up() {
         let work = Vec::from_iter(work.iter().map(|times| late(*times, OverdueKind::Execution)));
         let commit = [late([5, 15, 60], OverdueKind::VeryLateOutput)].into_iter();
         let all = history(faults, restarts).recoveries_from(commit, &[], Some(&work));
-        [4, 5].map(|phase| all[0].phases()[phase].as_millis() / 1_000)
+        [5, 6].map(|phase| all[0].phases()[phase].as_millis() / 1_000)
     };
     let (crash, restarts) = (fault(1, 10, 10), [restart(1, 10), restart(2, 40)]);
     let work = [[10, 10, 20], [40, 41, 45]];
@@ -150,4 +151,15 @@ fn the_commit_wait_begins_when_the_tasks_have_caught_up() {
     assert_eq!(last_two(&[crash, fault(2, 40, 43)], &restarts[..1], &work), [31, 15]);
     assert_eq!(last_two(&[crash, fault(2, 40, 40)], &restarts, &work), [7, 35]);
     assert_eq!(last_two(&[fault(1, 10, 15)], &[], &[[11, 12, 20]]), [10, 40]);
+}
+
+#[test]
+fn a_stall_is_taken_out_of_the_phases_after_the_restore() {
+    let (faults, restarts) = ([fault(1, 10, 10)], [restart(1, 10)]);
+    let output = [late([5, 15, 40], OverdueKind::Output)].into_iter();
+    let recovery = &history(&faults, &restarts).recoveries_from(output, &[], None)[0];
+    let stages = stages_with_stalls(recovery, &[at(10)..at(13), at(20)..at(32)]);
+    let seconds = |stage: &[Span; 7]| stage.map(|phase| phase.as_millis() / 1_000);
+    let expected = [[1, 1, 1, 0, 1, 6, 0], [0, 0, 0, 12, 0, 8, 0]];
+    assert_eq!(Vec::from_iter(stages.iter().map(seconds)), expected);
 }

@@ -36,6 +36,10 @@ pub(crate) fn first_timed_fault(setup: &Setup) -> Option<Instant> {
 pub(crate) fn track_timeliness(run: &mut TopologyRun) {
     let Setup { scenario, topology, bugs, .. } = &*run.cluster.setup;
     let mut timeliness = Timeliness::new(scenario, topology.components().len());
+    let steps = topology.components().iter().map(|component| {
+        component.busy_time() * u64::from(scenario.flow.batch) + component.snapshot_cpu
+    });
+    timeliness.longest_step = steps.max().unwrap_or_default();
     timeliness.cuts_delays_short = bugs.contains(&DELAY_CUT_SHORT);
     run.cluster.world.watcher_mut().metrics.timeliness = Some(Box::new(timeliness));
     run.recovery_measurement = RecoveryMeasurement::WithoutFaults;

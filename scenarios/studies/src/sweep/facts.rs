@@ -51,10 +51,10 @@ pub struct SweepFacts {
     pub restarts: u64,
     /// The number of restarts after a failure, and the sum of their downtimes.
     pub downtime: (u64, u64),
-    /// Durations of the phases of the longest recovery: detection, rescheduling, restore, replay,
-    /// catch-up, commit wait. Their sum is the recovery time. `None` if there were no faults, or
-    /// the recovery time is unknown or was not measured.
-    pub recovery: Option<[u64; 6]>,
+    /// Durations of the phases of the longest recovery: detection, rescheduling, restore, stalled,
+    /// replay, catch-up, commit wait. Their sum is the recovery time. `None` if there were no
+    /// faults, or the recovery time is unknown or was not measured.
+    pub recovery: Option<[u64; 7]>,
     /// Reason why the recovery time is unknown, if it is.
     pub recovery_unknown: Option<UnknownRecovery>,
     /// Number of times a worker was suspected, rightly or wrongly.
@@ -156,6 +156,8 @@ measures! {
     Rescheduling = "rescheduling" in Seconds,
     /// Phase of the longest recovery: until the last task ran with restored state.
     Restore = "restore" in Seconds,
+    /// Phase of the longest recovery: while overdue work made no progress.
+    Stalled = "stalled" in Seconds,
     /// Phase of the longest recovery: until the records since the checkpoint were processed again.
     Replay = "replay" in Seconds,
     /// Phase of the longest recovery: until the tasks were on time again.
@@ -227,7 +229,7 @@ impl SweepFacts {
         let failures = outcome.failovers().into_iter();
         let downtimes: Vec<u64> = failures.map(|restart| nanos(restart.downtime())).collect();
         let phases =
-            outcome.longest_recovery().map_or([0; 6], |recovery| recovery.phases().map(nanos));
+            outcome.longest_recovery().map_or([0; 7], |recovery| recovery.phases().map(nanos));
         let time = outcome.time.costliest().map(|costliest| costliest.all).unwrap_or_default();
         let scale = outcome.input.scale.unwrap_or(1);
         SweepFacts {
@@ -279,15 +281,16 @@ impl Measure {
     /// time or a part of it.
     pub const fn phases(self) -> Option<Range<usize>> {
         Some(match self {
-            Measure::RecoveryTime => 0..6,
+            Measure::RecoveryTime => 0..7,
             Measure::Detection => 0..1,
             Measure::Rescheduling => 1..2,
             Measure::Restore => 2..3,
-            Measure::Replay => 3..4,
-            Measure::CatchUp => 4..5,
-            Measure::CommitWait => 5..6,
+            Measure::Stalled => 3..4,
+ Measure::Replay => 4..5,
+            Measure::CatchUp => 5..6,
+            Measure::CommitWait => 6..7,
             Measure::Down => 0..3,
-            Measure::Arrears => 3..5,
+            Measure::Arrears => 4..6,
             _ => return None,
         })
     }
@@ -337,6 +340,7 @@ impl Measure {
             | Measure::Detection
             | Measure::Rescheduling
             | Measure::Restore
+            | Measure::Stalled
             | Measure::Replay
             | Measure::CatchUp
             | Measure::CommitWait

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stormglass_format::scenario::{Scenario, UnknownRecovery};
-use stormglass_scenarios::outcome::{RecoveryTime, RunOutcome};
+use stormglass_scenarios::outcome::{RecoveryFacts, RecoveryTime, RunOutcome};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_passes, setup};
@@ -46,7 +46,7 @@ fn medium_a_crash_before_the_first_output_takes_as_long_with_any_sink() {
         let outcome = measured(TOO_SHORT, &[&format!("topology.sinks.publish={sink}")]);
         assert!((21.0..24.0).contains(&seconds(&outcome)), "{:#?}", outcome.recoveries);
         // Half-busy tasks repeat 19 s of input in about 10 s.
-        let replay = outcome.recoveries[0].phases()[3];
+        let replay = outcome.recoveries[0].phases()[4];
         assert!(replay > Span::secs(9) && replay < Span::secs(12), "{replay}");
     }
 }
@@ -94,6 +94,32 @@ fn a_fault_without_a_restart_counts_as_far_as_it_delays_outputs() {
     assert!(direct.restarts.is_empty() && (2.0..2.5).contains(&seconds(&direct)));
     let between_checkpoints = measured(SMALL, &[pause, "checkpoint.interval=20s"]);
     assert_eq!(between_checkpoints.recovery_time, RecoveryTime::Known(Span::ZERO));
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_time_without_progress_is_stalled_and_a_plain_restart_is_not() {
+    let cut = "cut = { from = 'worker-1', to = 'worker-2', for = '20s' }";
+    let no_quorum = "crash = { who = 'leader', down = '20s' }";
+    for (fault, sink, stalled) in [
+        (cut, "transactional", 17.0..30.0),
+        (cut, "idempotent", 17.0..30.0),
+        (no_quorum, "transactional", 15.0..23.0),
+        ("crash = { who = 'broker', down = '10s' }", "idempotent", 8.0..13.0),
+        ("crash.who = 'worker-of:count'", "transactional", 0.0..0.001),
+    ] {
+        let outcome = measured(
+            SMALL,
+            &[
+                &format!("fault=[{{ at = '15s', {fault} }}]"),
+                &format!("topology.sinks.publish={sink}"),
+                "network={ tcp-timeout = '15min', keepalive = '2h' }",
+                "checkpoint={ interval = '2s', timeout = '10min' }",
+            ],
+        );
+        let found = outcome.recoveries[0].phases()[RecoveryFacts::STALLED].as_secs_f64();
+        assert!(stalled.contains(&found) && found < seconds(&outcome), "{fault}: {found} s");
+    }
 }
 
 #[test]
@@ -153,7 +179,7 @@ fn tolls(kills: &[u64], setting: &str) -> RunOutcome {
 fn only_the_commit_wait_depends_on_the_sink() {
     let [transactional, idempotent] = ["transactional", "idempotent"]
         .map(|sink| tolls(&[126], &format!("topology.sinks.total-sink={sink}")));
-    let wait = |outcome: &RunOutcome| outcome.recoveries[0].phases()[5].as_secs_f64();
+    let wait = |outcome: &RunOutcome| outcome.recoveries[0].phases()[6].as_secs_f64();
     assert!(wait(&transactional) > 80.0 && wait(&idempotent) == 0.0);
     let caught_up = seconds(&transactional) - wait(&transactional);
     assert!((caught_up - seconds(&idempotent)).abs() < 2.0, "{:#?}", transactional.recoveries);
@@ -165,7 +191,7 @@ fn only_the_commit_wait_depends_on_the_sink() {
 #[ignore = "slow: a few seconds"]
 fn medium_a_later_failover_of_flink_keeps_the_rhythm_of_commits() {
     let outcome = tolls(&[126, 280], "restart-strategy.fixed-delay={ attempts = 99 }");
-    let waits = Vec::from_iter(outcome.recoveries.iter().map(|recovery| recovery.phases()[5]));
+    let waits = Vec::from_iter(outcome.recoveries.iter().map(|recovery| recovery.phases()[6]));
     assert!(waits[0] > Span::secs(80) && waits[1].is_zero(), "{:#?}", outcome.recoveries);
 }
 
