@@ -426,7 +426,8 @@ impl Report<'_> {
         // Estimate the backlog of an overloaded job. If it far exceeds the lag, most of it waits
         // inside the job, where the lag does not count it.
         let behind = self.outcome.shortfall.map_or(0.0, |rates| {
-            (flow.records * input.scale.unwrap_or(1)) as f64 * (1.0 - rates.most as f64 / rates.arrive.max(1) as f64)
+            (flow.records * input.scale.unwrap_or(1)) as f64
+                * (1.0 - rates.most as f64 / rates.arrive.max(1) as f64)
         });
         if behind > 2.0 * flow.max_lag as f64 {
             line("", "this counts unread records; the backlog grows behind the sources".into());

@@ -849,7 +849,10 @@ impl Metrics {
             // Saturates if records were skipped, which the checkers report.
             replayed: self.records_read.saturating_sub(new),
             hops: self.hops,
-            records_per_second_milli: milli_per_second(records.saturating_sub(1) * self.scale, reading),
+            records_per_second_milli: milli_per_second(
+                records.saturating_sub(1) * self.scale,
+                reading,
+            ),
             latency: self.latency.quantiles(),
             warm_up_lag: self.normal_lag.unwrap_or(0) * self.scale,
             max_lag: self.max_lag * self.scale,

@@ -46,6 +46,14 @@ impl Report<'_> {
         PagePart::of_table(format!("Restarts: {}", table.rows.len()), table)
     }
 
+    /// Returns the indices of the phases to list. "stalled" is rare, and lines are short of space.
+    fn shown_phases(&self) -> Vec<usize> {
+        let mut recoveries = self.outcome.recoveries.iter();
+        let has_stall =
+            recoveries.any(|recovery| !recovery.phases()[RecoveryFacts::STALLED].is_zero());
+        (0..PHASES.len()).filter(|phase| has_stall || *phase != RecoveryFacts::STALLED).collect()
+    }
+
     /// Renders the recovery time, and the phases of each recovery.
     pub(crate) fn recoveries_section(&self) -> PagePart {
         let (time, recoveries) = (self.outcome.recovery_time, &self.outcome.recoveries);
@@ -63,14 +71,23 @@ impl Report<'_> {
         for note in text::upgrade_notes(self.outcome) {
             part.paragraph(&note);
         }
-        let phases = PHASES.map(|(name, _)| name);
-        let mut table =
-            Table::default().numbers(&["fault", "began"]).numbers(&phases).numbers(&["total"]);
+        let shown = self.shown_phases();
+        let phases = Vec::from_iter(shown.iter().map(|phase| PHASES[*phase].0));
+        // With all phases, the line has no room for the start, which the list of faults also has.
+        let leading =
+            if shown.len() == PHASES.len() { &["fault"][..] } else { &["fault", "began"] };
+        let mut table = Table::default().numbers(leading).numbers(&phases).numbers(&["total"]);
         for recovery in recoveries {
             table.times.push(Some([recovery.began, recovery.began + recovery.length()]));
             let first = [text::fault_number(recovery.fault), words::instant(recovery.began)];
-            let phases = recovery.phases().map(words::span);
-            table.row(first.into_iter().chain(phases).chain(text::format_time(recovery.time())));
+            let phases = shown.iter().map(|phase| words::span(recovery.phases()[*phase]));
+            table.row(
+                first
+                    .into_iter()
+                    .take(leading.len())
+                    .chain(phases)
+                    .chain(text::format_time(recovery.time())),
+            );
         }
         part.table(table);
         part
@@ -90,9 +107,9 @@ impl Report<'_> {
             let bar = bar(&recovery.phases(), longest, columns);
             out.push_str(&format!("  {fault:>5}  {bar} {note}\n"));
         }
-        let legend: Vec<String> =
-            PHASES.iter().map(|(name, sign)| format!("{sign} {name}")).collect();
-        let entries_per_line = if self.terminal.width() < 98 { 4 } else { PHASES.len() };
+        let shown = self.shown_phases().into_iter().map(|phase| PHASES[phase]);
+        let legend = Vec::from_iter(shown.map(|(name, sign)| format!("{sign} {name}")));
+        let entries_per_line = if self.terminal.width() < 86 { 3 } else { 6 };
         for legend in legend.chunks(entries_per_line) {
             let legend = self.terminal.styled(Style::Dim, &legend.join("   "));
             out.push_str(&format!("         {legend}\n"));

@@ -278,7 +278,8 @@ impl Report<'_> {
         let Quantiles { count: samples, p50, p99, .. } = self.outcome.flow.latency;
         let [p50, p99] = [p50, p99].map(words::span);
         let rate = words::thousandths(self.outcome.flow.records_per_second_milli);
-        let scale = self.outcome.input.scale.map(|scale| format!(" (1 in {} simulated)", count(scale)));
+        let scale =
+            self.outcome.input.scale.map(|scale| format!(" (1 in {} simulated)", count(scale)));
         let load = format!("{rate} records/s{}", scale.unwrap_or_default());
         let latency = format!("p50 {p50}, p99 {p99} at {load}; --verbose shows more");
         let mut effects = Vec::new();
@@ -313,7 +314,8 @@ impl Report<'_> {
         let mut wait = String::new();
         for (length, name) in [(stalled, "stalled"), (commit_wait, "commit wait")] {
             if length >= NOTABLE_WAIT {
-                let part = if time.known() == Some(length) { "all".into() } else { words::span(length) };
+                let part =
+                    if time.known() == Some(length) { "all".into() } else { words::span(length) };
                 wait += &format!(", {part} of it {name}");
             }
         }

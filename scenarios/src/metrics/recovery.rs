@@ -232,8 +232,8 @@ impl FaultHistory<'_> {
 
 impl Period {
     /// Divides the period among its restarts, and the time of each among the phases of
-    /// [`RecoveryFacts::stages`], as yet without stalls. A restart cuts the phases of the previous one short.
-    /// `caught_up` returns the end of the catch-up between two times.
+    /// [`RecoveryFacts::stages`], as yet without stalls. A restart cuts the phases of the previous
+    /// one short. `caught_up` returns the end of the catch-up between two times.
     fn stages(
         &self,
         restarts: &[&RestartFacts],
@@ -257,7 +257,8 @@ impl Period {
             let on_time = Some(caught_up(restart.end(), limit))
                 .filter(|at| limit == self.end || limit.since(*at) > MIN_TIME_CAUGHT_UP)
                 .unwrap_or(limit);
-            let phase_ends = [detected, restart.decided(), restored, restored, restart.end(), on_time, limit];
+            let phase_ends =
+                [detected, restart.decided(), restored, restored, restart.end(), on_time, limit];
             stages.push(phase_ends.map(|end| {
                 let length = end.min(limit).since(now);
                 now += length;

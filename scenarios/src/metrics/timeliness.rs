@@ -352,7 +352,7 @@ impl Timeliness {
         };
         let usual = baseline.usual(&baseline.executions[component], bucket, wait);
         if let Some(late) = usual.and_then(|usual| Overdue::detect(arrival, now, usual, wait)) {
-            self.on_progress(late, wait);
+            self.on_progress(late);
             let late = Overdue { kind: OverdueKind::Execution, ..late.not_before(last_failure) };
             late.add_to(&mut self.late_work);
             // With active replication, a lagging copy delays nothing while another copy keeps up.
@@ -364,12 +364,12 @@ impl Timeliness {
 
     /// Records that overdue work was done, and the stall that this ends, if any. After the last
     /// progress, the work is allowed its usual time again: a commit follows a catch-up only with
-    /// the next checkpoint. `wait` is the part of that time which is spent waiting for a trigger.
-    fn on_progress(&mut self, late: Overdue, wait: Span) {
+    /// the next checkpoint.
+    fn on_progress(&mut self, late: Overdue) {
         let allowed = late.due.since(late.waiting_since);
         let expected = late.due.max(self.last_progress + allowed);
-        // A checkpoint or a batch that merely takes longer under a backlog is still progress.
-        if late.done.since(expected) > MIN_STALL + self.longest_step + (allowed - wait.min(allowed)) {
+        // One missed checkpoint, or one long batch under a backlog, is not a stall.
+        if late.done.since(expected) > MIN_STALL + self.longest_step + allowed {
             self.stalls.push(expected..late.done);
         }
         self.last_progress = late.done;
@@ -448,7 +448,7 @@ impl Timeliness {
         let usual = arrival.zip(baseline.usual(&baseline.outputs[sink], bucket, wait));
         let delayed = usual.and_then(|(arrival, usual)| Overdue::detect(arrival, now, usual, wait));
         if let Some(late) = delayed.or(overdue) {
-            self.on_progress(late, wait);
+            self.on_progress(late);
         }
         if let Some(late) = delayed {
             let late = late.not_before(last_failure);

@@ -61,9 +61,7 @@ impl RunOutcome {
                 Some(MetricValue::Records(self.aborted_checkpoints() - subsumed.unwrap_or(&0)))
             }
             Metric::FailureSymptoms => Some(MetricValue::Records(self.failure_symptoms)),
-            Metric::Throughput => {
-                Some(MetricValue::Rate(self.flow.records_per_second_milli))
-            }
+            Metric::Throughput => Some(MetricValue::Rate(self.flow.records_per_second_milli)),
         }
     }
 }

@@ -286,7 +286,7 @@ impl Measure {
             Measure::Rescheduling => 1..2,
             Measure::Restore => 2..3,
             Measure::Stalled => 3..4,
- Measure::Replay => 4..5,
+            Measure::Replay => 4..5,
             Measure::CatchUp => 5..6,
             Measure::CommitWait => 6..7,
             Measure::Down => 0..3,

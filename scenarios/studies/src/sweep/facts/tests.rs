@@ -8,7 +8,7 @@ fn a_run_gives_one_sample_of_what_it_measured() {
         useful_ppm: 700_000,
         accounted_ns: second,
         time_ppm: [700_000, 20_000, 50_000, 40_000, 30_000, 160_000],
-        recovery: Some([second, 0, second, 2 * second, second, 4 * second]),
+        recovery: Some([second, 0, second, 0, 2 * second, second, 4 * second]),
         wrong_suspicions: 3,
         triggered: 8,
         expired: 2,
