@@ -101,6 +101,11 @@ pub enum Layer {
         /// Only the colour is used.
         look: SeriesStyle,
     },
+    /// Texts beside points, placed so that they do not overlap.
+    Names {
+        /// Each `(x, y)` with its text.
+        names: Vec<((f64, f64), String)>,
+    },
     /// A horizontal line across the panel, labelled at its right end.
     Horizontal {
         /// Position, in the unit of the y axis.
@@ -258,7 +263,7 @@ impl Layer {
                 points.iter().flat_map(|&(_, y, low, high)| [y, low, high]).collect()
             }
             Layer::Horizontal { y, .. } => vec![*y],
-            Layer::Vertical { .. } | Layer::NamedBar { .. } => Vec::new(),
+            Layer::Vertical { .. } | Layer::NamedBar { .. } | Layer::Names { .. } => Vec::new(),
         }
     }
 }

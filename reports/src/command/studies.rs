@@ -3,5 +3,6 @@
 pub mod advise;
 pub mod calibrate;
 pub mod compare;
+pub mod failure;
 pub mod plot;
 pub mod sweep;

@@ -1,7 +1,8 @@
 //! Figure of the cost and the recovery time by checkpoint interval.
 //!
-//! A cell holds the runs of one interval. The figure has two panels of stacked bars, overhead and
-//! recovery time, and shades the range of intervals with the lowest overhead.
+//! A cell holds the runs of one interval. The figure has three panels: the overhead against the
+//! recovery time, and the parts of each as stacked bars. It shades the range of intervals with the
+//! best trade-off, unless the cost of a snapshot is a guess.
 
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{GridAxis, Unit};
@@ -11,7 +12,8 @@ use stormglass_studies::trade_off::NEGLIGIBLE_COST;
 use super::input::{FigureInput, with_readable_name};
 use super::phases::{PHASES, stacked_panel};
 use super::shape::range_text;
-use crate::plot::{Colour, Dash, Hatch, Layer, Panel, Plot, SeriesStyle, quantity};
+use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Panel, Plot, SeriesStyle, quantity};
+use crate::text::words::unless_empty;
 
 pub(super) const MEASURES: [Measure; 5] = [
     Measure::Overhead,
@@ -20,6 +22,8 @@ pub(super) const MEASURES: [Measure; 5] = [
     Measure::DownShare,
     Measure::RecoveryTime,
 ];
+/// Share of the recovery time up to which a difference does not matter.
+const NEGLIGIBLE_DELAY: f64 = 0.1;
 /// The parts of the overhead, each with the style of its bars.
 const COSTS: [(Measure, Colour, Hatch); 3] = [
     (Measure::DownShare, Colour::Vermillion, Hatch::Plain),
@@ -32,6 +36,8 @@ const COSTS: [(Measure, Colour, Hatch); 3] = [
 pub struct Annotations {
     /// The assumptions about failures and load, which start the subtitle.
     pub subtitle: String,
+    /// Whether the job states no cost of a snapshot, so that no interval can be recommended.
+    pub is_guess: bool,
     /// Configured intervals to mark, in seconds, each with its label.
     pub settings: Vec<(&'static str, f64)>,
     /// Optimal intervals according to formulas such as Young's, in seconds, each with its label.
@@ -45,38 +51,71 @@ pub(super) fn cost_panel(axis: &GridAxis, swept: &SweepResults) -> Panel {
     panel
 }
 
-/// Returns the cheapest cell whose runs all pass and recover, and the adjacent such cells whose
-/// extra cost is negligible.
-fn best_range(swept: &SweepResults) -> Vec<(f64, &CellResults)> {
-    let cost = |(_, cell): &(f64, &CellResults)| match cell.unknown_recoveries() {
+/// The runs of one interval, which is in seconds.
+type Cell<'a> = (f64, &'a CellResults);
+
+/// Returns the intervals with the best trade-off. Of those whose runs all pass and recover, and
+/// whose extra cost is negligible, it is the one that recovers soonest and its equal neighbours.
+fn best_range(swept: &SweepResults) -> Vec<Cell<'_>> {
+    let cost = |(_, cell): &Cell<'_>| match cell.unknown_recoveries() {
         None if cell.failed() == 0 => cell.centre(Measure::Overhead),
         _ => f64::INFINITY,
     };
     let cells = swept.along_first_axis();
-    let lowest = cells.iter().map(cost).fold(f64::MAX, f64::min);
-    let mut ranges = cells.split(|cell| cost(cell) > lowest + NEGLIGIBLE_COST);
-    ranges.find(|range| range.iter().any(|cell| cost(cell) == lowest)).unwrap_or_default().to_vec()
+    let cheap = cells.iter().map(cost).fold(f64::MAX, f64::min) + NEGLIGIBLE_COST;
+    let time = |cell: &Cell<'_>| match cost(cell) <= cheap {
+        true => cell.1.centre(Measure::RecoveryTime),
+        false => f64::INFINITY,
+    };
+    let soonest = cells.iter().map(time).fold(f64::MAX, f64::min);
+    let mut ranges = cells.split(|cell| time(cell) > soonest * (1.0 + NEGLIGIBLE_DELAY));
+    ranges.find(|range| range.iter().any(|cell| time(cell) == soonest)).unwrap_or_default().to_vec()
 }
 
-/// States the result. `best` is the best range, and `tried` the number of all intervals.
-fn title(best: &[(f64, &CellResults)], tried: usize) -> String {
-    let centres = |measure| best.iter().map(move |(_, cell)| cell.centre(measure));
-    let cost = quantity(centres(Measure::Overhead).fold(0.0, f64::max), Unit::Share);
-    let recovery = range_text(centres(Measure::RecoveryTime), Unit::Seconds);
-    let intervals = range_text(best.iter().map(|(interval, _)| *interval), Unit::Seconds);
-    if best.is_empty() {
+/// States the result for some intervals: the best ones, or all if the overhead is a guess.
+fn title(cells: &[Cell<'_>], is_guess: bool) -> String {
+    let [cost, recovery] = [Measure::Overhead, Measure::RecoveryTime].map(|measure| {
+        range_text(cells.iter().map(|(_, cell)| cell.centre(measure)), measure.unit())
+    });
+    let intervals = range_text(cells.iter().map(|(interval, _)| *interval), Unit::Seconds);
+    if cells.is_empty() {
         "At no interval tried do all runs pass and recover".into()
-    } else if best.len() == tried {
+    } else if is_guess {
         format!(
-            "All intervals tried, {intervals}, cost about the same: up to {cost} of task time. \
-             Recovery takes {recovery}"
+            "Recovery takes {recovery} at intervals of {intervals}. The overhead is a guess: \
+             measure how long a snapshot blocks a task, and set topology.snapshot-cpu"
         )
     } else {
         format!(
-            "Overhead is lowest (within 1 percentage point) at intervals of {intervals}: up to \
-             {cost} of task time. Recovery then takes {recovery}"
+            "The best trade-off is a checkpoint every {intervals}: the overhead is {cost} of task \
+             time, and recovery takes {recovery}"
         )
     }
+}
+
+/// Returns the overhead against the recovery time, with a named point for each interval.
+fn curve_panel(cells: &[Cell<'_>], best: &[Cell<'_>], annotations: &Annotations) -> Panel {
+    let (mut points, mut names) = (Vec::new(), Vec::new());
+    for (interval, cell) in cells {
+        let point = (cell.centre(Measure::RecoveryTime), cell.centre(Measure::Overhead));
+        let settings = annotations.settings.iter().filter(|(_, setting)| setting == interval);
+        let mut remarks = Vec::from_iter(settings.map(|(name, _)| *name));
+        remarks.extend(best.iter().find(|(other, _)| other == interval).map(|_| "best"));
+        let remarks = unless_empty(" (", &remarks.join(", "), ")");
+        points.push(point);
+        names.push((point, quantity(*interval, Unit::Seconds) + &remarks));
+    }
+    let [x, y] = [Measure::RecoveryTime, Measure::Overhead].map(|measure| {
+        let values = || cells.iter().map(|(_, cell)| cell.centre(measure));
+        let log = Axis::suits_log_scale(values());
+        let label = measure.label().to_string() + if log { " (logarithmic)" } else { "" };
+        // The names need room beyond the outermost points.
+        let padded = values().flat_map(|value| [value / 1.1, value * 1.1]);
+        Axis::covering(&label, measure.unit(), log, padded)
+    });
+    let line = Layer::Line { points, look: SeriesStyle::nth(0), label: String::new() };
+    let title = "Trade-off, with one point for each checkpoint interval".into();
+    Panel { title, x, y, layers: vec![line, Layer::Names { names }] }
 }
 
 pub(super) fn plot(input: &FigureInput<'_>, annotations: &Annotations) -> Plot {
@@ -84,7 +123,8 @@ pub(super) fn plot(input: &FigureInput<'_>, annotations: &Annotations) -> Plot {
     let mut recovery = stacked_panel(axis, swept, Measure::RecoveryTime, &PHASES);
     recovery.title = "Recovery time".into();
     recovery.y.label = "from the failure until outputs are on time again".into();
-    let (mut panels, best) = (vec![cost_panel(axis, swept), recovery], best_range(swept));
+    let mut panels = vec![cost_panel(axis, swept), recovery];
+    let best = if annotations.is_guess { Vec::new() } else { best_range(swept) };
     mark(&mut panels[0], &annotations.formulas, SeriesStyle::line(Colour::Purple, Dash::Dots));
     for panel in &mut panels {
         mark(panel, &annotations.settings, SeriesStyle::line(Colour::Ink, Dash::Short));
@@ -98,12 +138,17 @@ pub(super) fn plot(input: &FigureInput<'_>, annotations: &Annotations) -> Plot {
         panel.layers.push(Layer::Vertical { x: first / margin, look, label: "best range".into() });
         panel.layers.insert(0, Layer::Band { points, look });
     }
-    let subtitle = format!(
-        "{} Bars: means. Lines: 5th to 95th percentile of the seeds. Best range: within one \
-         percentage point of the lowest overhead.",
-        annotations.subtitle.replace('`', "\"")
-    );
-    let (title, notes) = (title(&best, swept.points.len()), input.notes.to_vec());
+    let mut known = swept.along_first_axis();
+    known.retain(|(_, cell)| cell.summary(Measure::RecoveryTime).samples > 0);
+    panels.insert(0, curve_panel(&known, &best, annotations));
+    let mut subtitle = annotations.subtitle.replace('`', "\"")
+        + " Points and bars: means. Lines on bars: 5th to 95th percentile of the seeds.";
+    if !best.is_empty() {
+        subtitle += " Best: within one percentage point of the lowest overhead, and within 10 % \
+                     of the shortest recovery among those.";
+    }
+    let title = title(if annotations.is_guess { &known } else { &best }, annotations.is_guess);
+    let notes = input.notes.to_vec();
     Plot { title, subtitle, legend: Vec::new(), panels, columns: 1, notes }
 }
 

@@ -47,6 +47,20 @@ struct Frame {
     bottom: f64,
 }
 
+impl Frame {
+    /// Returns the rectangle that reaches this far from its centre.
+    fn around((x, y): PixelPos, width: f64, height: f64) -> Frame {
+        Frame { left: x - width, top: y - height, right: x + width, bottom: y + height }
+    }
+
+    fn overlaps(&self, other: &Frame) -> bool {
+        self.left < other.right
+            && other.left < self.right
+            && self.top < other.bottom
+            && other.top < self.bottom
+    }
+}
+
 /// Draws on a back end of plotters, in pixel coordinates.
 struct Pen<B> {
     backend: RefCell<B>,
@@ -251,19 +265,23 @@ impl<B: DrawingBackend> Pen<B> {
             self.layer(layer, &projection, &bars);
         }
         self.line(&[(left, inner.bottom), (right, inner.bottom)], 1.2, AXIS_COLOUR.to_rgba());
+        let mut free_from = f64::MIN;
         for tick in &x_ticks {
             let x = projection.x(tick.value);
             let length = if tick.label.is_empty() { 3.0 } else { 5.0 };
             self.line(&[(x, inner.bottom), (x, inner.bottom + length)], 1.0, AXIS_COLOUR.to_rgba());
-            label(&tick.label, (x, inner.bottom + 9.0), (HPos::Center, VPos::Top));
+            // The ticks of a logarithmic axis crowd together before each power of ten.
+            let half = text_width(&tick.label, LABEL_SIZE, Weight::Regular) / 2.0;
+            if half > 0.0 && x - half >= free_from {
+                label(&tick.label, (x, inner.bottom + 9.0), (HPos::Center, VPos::Top));
+                free_from = x + half + 4.0;
+            }
         }
         let at = ((left + right) / 2.0, inner.bottom + 26.0);
         label(&panel.x.label, at, (HPos::Center, VPos::Top));
         self.vertical_lines(&vertical_labels, &projection);
         self.draw_end_labels(panel, &projection);
-        if labels_bars {
-            self.mark_values(panel, &projection);
-        }
+        self.point_labels(panel, &projection, labels_bars);
     }
 }
 

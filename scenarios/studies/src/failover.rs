@@ -5,8 +5,9 @@
 //! time depends on the age of the last checkpoint and of the last heartbeat, so the failure is
 //! injected at several moments, spread over both intervals.
 //!
-//! `steady` measures the job without faults. Failures are forked from a `shared_run`. `model`
-//! estimates other moments and settings from the simulated ones. Times are in seconds.
+//! `failure` chooses the fault, and `steady` measures the job without it. Failures are forked from
+//! a `shared_run`. `model` estimates other moments and settings from the simulated ones. Times are
+//! in seconds.
 
 #![expect(clippy::disallowed_types, reason = "the cache is shared among runs, outside of them")]
 
@@ -16,9 +17,7 @@ use serde::Serialize;
 use stormglass_api::topology::Topology;
 use stormglass_cluster::cluster::control::CheckpointTimer;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{
-    ActionKind, ClusterSettings, InputSource, Override, Scenario, StateBackend,
-};
+use stormglass_format::scenario::{InputSource, Override, Scenario, StateBackend};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::{
     Cause, ComponentFacts, RecoveryFacts, RestartFacts, RunOutcome, Shortfall,
@@ -26,16 +25,17 @@ use stormglass_scenarios::outcome::{
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::settings::{SettingsTree, TreeNode};
 use stormglass_sim::time::Span;
-use stormglass_sim::units::Names;
 use stormglass_topologies::Registry;
 
 use crate::campaign::{self, Next};
 
+mod failure;
 mod model;
 mod scheduling;
 mod shared_run;
 mod steady;
 
+pub use failure::{Failure, FailureKind};
 pub(crate) use model::{MIN_SYNC_TIME, checkpoint_time, sync_time};
 pub use model::{longest_snapshot, snapshot_time};
 pub(crate) use scheduling::idle;
@@ -54,34 +54,6 @@ pub(crate) const MAX_SECS: f64 = 12.0 * 3_600.0;
 /// Share of the period by which the latest failure precedes the completion of a checkpoint. Runs at
 /// another scale complete it a little earlier or later.
 const LEAD_SHARE: f64 = 0.04;
-
-/// How a worker is lost. A replacement is ready after `cluster.restart-delay`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Names)]
-#[names(what = "a kind of failure", plural = "kinds")]
-pub enum WorkerLoss {
-    /// The process is killed, which closes its connections.
-    Process,
-    /// The machine stops responding, and its disk is lost.
-    Machine,
-}
-
-impl WorkerLoss {
-    /// Returns the kind that is most like the first fault of a scenario.
-    pub fn of(scenario: &Scenario) -> WorkerLoss {
-        match scenario.faults.first().map(|fault| fault.action.kind()) {
-            Some(ActionKind::Crash) => WorkerLoss::Process,
-            _ => WorkerLoss::Machine,
-        }
-    }
-
-    /// Returns the name of this kind of failure in reports, such as "killed worker".
-    pub const fn noun(self) -> &'static str {
-        match self {
-            WorkerLoss::Process => "killed worker",
-            WorkerLoss::Machine => "lost machine",
-        }
-    }
-}
 
 /// Measurements of a job without faults, after its first checkpoint.
 #[derive(Clone, Debug, Serialize)]
@@ -178,7 +150,7 @@ impl Outage {
             CheckpointTimer::FullInterval | CheckpointTimer::FlinkAdaptive
         );
         // A failure can come a little later than a simulated one, and be detected later.
-        let backlog = LEAD_SHARE * steady.period + job.cluster.heartbeat_interval.as_secs_f64();
+        let backlog = LEAD_SHARE * steady.period + detection_period(job).as_secs_f64();
         let delay = backlog * peak_load(job) / steady.spare_capacity();
         if starts_anew && self.commit_wait > steady.checkpoint + delay {
             return self;
@@ -269,8 +241,8 @@ impl TriedSettings {
 pub struct FailoverStudy<'a> {
     /// Resolves the topologies of scenarios by name.
     pub registry: &'a Registry,
-    /// The kind of failure to simulate.
-    pub loss: WorkerLoss,
+    /// The failure to simulate.
+    pub failure: Failure,
     /// Number of parallel simulations; at least one.
     pub(crate) jobs: usize,
     /// Called before each long simulation.
@@ -300,6 +272,12 @@ pub fn bottleneck(scenario: &Scenario) -> (&str, f64) {
 /// have work. Only a run shows other limits: see [`TriedSettings::load`].
 pub fn peak_load(scenario: &Scenario) -> f64 {
     bottleneck(scenario).1.max(scenario.core_load())
+}
+
+/// Returns the period with which the time to detect a failure repeats: that of the heartbeats, or
+/// of the coordinator's check of them.
+pub(crate) fn detection_period(Scenario { cluster, .. }: &Scenario) -> Span {
+    cluster.heartbeat_interval.max(cluster.monitor_interval)
 }
 
 /// Returns the settings with which generated words arrive in all topics for this time.
@@ -391,7 +369,7 @@ fn median(values: impl Iterator<Item = f64>) -> f64 {
 impl SteadyState {
     /// Returns the time of one of the [`MOMENTS`].
     fn moment(&self, index: u64) -> f64 {
-        let window = self.period.max(self.scenario.cluster.heartbeat_interval.as_secs_f64());
+        let window = self.period.max(detection_period(&self.scenario).as_secs_f64());
         self.settled_at + window * (index as f64 + 0.5) / MOMENTS as f64
     }
 
@@ -417,7 +395,7 @@ impl SteadyState {
     }
 
     /// Returns a generous estimate of the recovery time.
-    fn estimate_recovery(&self) -> f64 {
+    fn estimate_recovery(&self, failure: &Failure) -> f64 {
         let Scenario { cluster, topology, .. } = &self.scenario;
         let (flows, load) = (self.scenario.vertex_flows(), peak_load(&self.scenario));
         let per_task = topology
@@ -427,7 +405,9 @@ impl SteadyState {
         let largest = per_task.max().unwrap_or(0);
         let restore =
             cluster.restore_bandwidth.map_or(0.0, |speed| largest as f64 / speed.0 as f64);
-        let restart = cluster.heartbeat_timeout + cluster.restart_delay + cluster.init_time;
+        let replaced =
+            failure.wait(&self.scenario).max(cluster.heartbeat_timeout + cluster.restart_delay);
+        let restart = replaced + cluster.init_time;
         let downtime = restart.as_secs_f64() + restore.max(self.first_checkpoint);
         let cycle = self.period + self.checkpoint;
         // The backlog drains at the spare capacity. The 30 % and the two cycles are a margin.
@@ -466,11 +446,17 @@ impl<'a> FailoverStudy<'a> {
     /// each long one.
     pub fn new(
         registry: &'a Registry,
-        loss: WorkerLoss,
+        failure: impl Into<Failure>,
         jobs: usize,
         on_run: &'a (dyn Fn(&Scenario) + Sync),
     ) -> Self {
-        FailoverStudy { registry, loss, jobs, on_run, scheduling: Mutex::default() }
+        FailoverStudy {
+            registry,
+            failure: failure.into(),
+            jobs,
+            on_run,
+            scheduling: Mutex::default(),
+        }
     }
 
     pub(super) fn setup(&self, scenario: &Scenario) -> Result<Setup, Diagnostic> {
@@ -568,7 +554,7 @@ impl<'a> FailoverStudy<'a> {
         })
     }
 
-    /// Returns the scenario of a failure. The first worker has the busiest task of each vertex.
+    /// Returns the scenario of a failure.
     ///
     /// # Errors
     /// If the scenario is invalid.
@@ -578,24 +564,7 @@ impl<'a> FailoverStudy<'a> {
         at: f64,
         input: f64,
     ) -> Result<Scenario, Diagnostic> {
-        let ClusterSettings { restart_delay, heartbeat_timeout, heartbeat_interval, .. } =
-            scenario.cluster;
-        let mut fault = TreeNode::default();
-        fault.set("at", span(at));
-        if self.loss == WorkerLoss::Process {
-            fault.set("crash.who", "worker-1");
-            return with_fault(scenario, input, Some(fault));
-        }
-        // Neither a TCP timeout nor the machine's return may reveal the failure before the
-        // heartbeat timeout does.
-        let silent = scenario.set_all(&[
-            Override::new("network.tcp-timeout", Span::mins(15)),
-            Override::new("network.keepalive", Span::hours(2)),
-        ])?;
-        fault.set("wipe-and-rejoin.who", "worker-1");
-        fault
-            .set("wipe-and-rejoin.down", restart_delay.max(heartbeat_timeout + heartbeat_interval));
-        with_fault(&silent, input, Some(fault))
+        with_fault(scenario, input, Some(self.failure.fault(scenario, at, input)))
     }
 
     /// Simulates the loss of a worker at a time, with an input that outlasts the recovery.
@@ -605,7 +574,12 @@ impl<'a> FailoverStudy<'a> {
         at: f64,
         shared: &mut Option<SharedRun>,
     ) -> Result<Measurement<Outage>, Diagnostic> {
-        match self.branched_outage(steady, at, input_for(at, steady.estimate_recovery()), shared)? {
+        match self.branched_outage(
+            steady,
+            at,
+            input_for(at, steady.estimate_recovery(&self.failure)),
+            shared,
+        )? {
             Some(outage) => Ok(Ok(outage)),
             None => self.whole_outage(steady, at),
         }
@@ -618,7 +592,7 @@ impl<'a> FailoverStudy<'a> {
         at: f64,
     ) -> Result<Measurement<Outage>, Diagnostic> {
         let scenario = &steady.scenario;
-        let mut allowed = steady.estimate_recovery();
+        let mut allowed = steady.estimate_recovery(&self.failure);
         // The first attempt ends soon after the expected recovery, unless a second restart follows.
         let times = self.scheduling_times(scenario).filter(|_| !scenario.cluster.spread_tasks);
         let mut expected = times.map(|times| {

@@ -17,8 +17,9 @@ use stormglass_sim::time::Span;
 
 use crate::campaign::{self, Next};
 use crate::failover::{
-    ATTEMPTS, FailoverStudy, MAX_LOAD, MAX_SECS, MIN_SYNC_TIME, WorkerLoss, checkpoint_time,
-    completed_checkpoints, longest_snapshot, peak_load, span, sync_time, with_fault,
+    ATTEMPTS, FailoverStudy, FailureKind, MAX_LOAD, MAX_SECS, MIN_SYNC_TIME, checkpoint_time,
+    completed_checkpoints, detection_period, longest_snapshot, peak_load, span, sync_time,
+    with_fault,
 };
 use crate::sweep::facts::Measure;
 use crate::sweep::grid::{Grid, GridAxis};
@@ -42,6 +43,8 @@ const MIN_SPARE: f64 = 0.01;
 const WARM_UP: f64 = 10.0;
 /// Factor by which an input is longer than its estimate.
 const MARGIN: f64 = 1.25;
+/// Number of detection periods in which the checkpoint before a failure is chosen.
+const CYCLES: f64 = 4.0;
 /// Minimum number of simulated records in a run.
 const MIN_RECORDS: f64 = 2_000.0;
 /// Minimum number of simulated records for each task of the widest vertex.
@@ -142,13 +145,14 @@ impl FailoverStudy<'_> {
     /// Returns an estimate of the time from a failure until tasks run again.
     fn downtime(&self, job: &Scenario) -> f64 {
         let cluster = &job.cluster;
-        let detection = match self.loss {
-            WorkerLoss::Process => {
+        let detection = match self.failure.kind {
+            FailureKind::Process => {
                 cluster.heartbeat_interval * u64::from(cluster.heartbeat_failures)
             }
-            WorkerLoss::Machine => cluster.heartbeat_timeout,
+            _ => cluster.heartbeat_timeout,
         };
-        (detection + cluster.restart_delay).as_secs_f64() + self.restore_time(job)
+        let scheduled = self.failure.wait(job).max(detection + cluster.restart_delay);
+        scheduled.as_secs_f64() + self.restore_time(job)
     }
 
     /// Executes a sweep with one failure in each run. The shares of time in its rows are those of
@@ -187,11 +191,9 @@ impl FailoverStudy<'_> {
         let backlog =
             self.downtime(job) + peak_load(job) * (moment * period + checkpoint_time(job));
         let mut allowed = MARGIN * backlog / spare.max(1.0 - MAX_LOAD) + period + WARM_UP;
-        // The first checkpoint includes all state. The phase of the heartbeats is varied
-        // separately.
-        let heartbeat = moment * job.cluster.heartbeat_interval.as_secs_f64();
-        let start = WARM_UP + self.restore_time(job) + period;
-        let (baseline_input, scale) = (start + heartbeat, scale_for(job, start + period + allowed));
+        // The first checkpoint includes all state.
+        let baseline_input = WARM_UP + self.restore_time(job) + period;
+        let scale = scale_for(job, baseline_input + period + allowed);
         let run = |job: Scenario| -> Result<SweepRun, Diagnostic> {
             let job = Arc::new(job.set_all(&[Override::new("scale", scale)])?);
             let mut setup =
@@ -208,7 +210,8 @@ impl FailoverStudy<'_> {
             return Ok(without_result(baseline, UnknownRecovery::BaselineUnfinished));
         }
         period = interval(job).max(last.map_or(0.0, |last| last.end - last.start + pause));
-        let at = last.map_or(baseline_input, |last| last.end) + moment * period;
+        let cycle = detection_period(job).as_secs_f64();
+        let at = last.map_or(baseline_input, |last| last.end) + offset(moment, period, cycle);
         let mut attempts = 1..ATTEMPTS;
         loop {
             let mut failed = run(self.scenario_of(job, at, at + allowed.min(MAX_SECS))?)?;
@@ -231,6 +234,22 @@ impl FailoverStudy<'_> {
             allowed *= REACH;
         }
     }
+}
+
+/// Returns the time from a checkpoint to the failure. That comes at about the share `moment` of a
+/// checkpoint `period`, and also of the detection's `cycle`: otherwise all seeds could have the
+/// same detection time.
+fn offset(moment: f64, period: f64, cycle: f64) -> f64 {
+    let offset = moment * period;
+    // Moments that are equally far from the middle move in opposite directions, keeping their mean.
+    let shift = libm::remainder((moment - 0.5) * (cycle - period), cycle);
+    if period > cycle || period == 0.0 {
+        return if (0.0..period).contains(&(offset + shift)) { offset + shift } else { offset };
+    }
+    // The shift would leave so short a period, so choose the later period that comes nearest to it.
+    let miss = |delay: &f64| libm::remainder(delay - shift, cycle).abs();
+    let delays = (0..=(CYCLES * cycle / period) as u32).map(|periods| f64::from(periods) * period);
+    offset + delays.min_by(|a, b| miss(a).total_cmp(&miss(b))).unwrap_or_default()
 }
 
 /// Returns a multiple of an interval. One that ends in odd milliseconds is rounded to two digits.
@@ -286,4 +305,22 @@ fn extrapolate(baseline: &RunOutcome, period: f64, failed: &RunOutcome, mtbf: Sp
         time
     });
     accounts.max_by_key(TaskTime::overhead_ppm).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_are_spread_over_the_detection_cycle_at_any_period() {
+        for period in [2.0, 8.0, 10.0, 30.0, 60.0] {
+            let offsets = [1.0, 3.0, 5.0].map(|sixths| offset(sixths / 6.0, period, 10.0));
+            for (first, second) in [(0, 1), (1, 2), (0, 2)] {
+                let distance = libm::remainder(offsets[first] - offsets[second], 10.0).abs();
+                assert!(distance > 1.3, "{period}: {offsets:?}");
+            }
+            let age = offsets.iter().map(|offset| offset % period).sum::<f64>() / 3.0;
+            assert!((age - period / 2.0).abs() < 1e-6, "{period}: {offsets:?}");
+        }
+    }
 }

@@ -13,7 +13,7 @@ use stormglass_flink::import::{
 use stormglass_format::scenario::Scenario;
 use stormglass_harness::help::heading;
 use stormglass_sim::time::Span;
-use stormglass_studies::failover::{FailoverStudy, WorkerLoss};
+use stormglass_studies::failover::{FailoverStudy, FailureKind};
 use stormglass_topologies::Registry;
 
 use crate::cli::values;
@@ -99,7 +99,7 @@ pub fn import(args: &ImportArgs, registry: &Registry) -> Result<CommandResult, E
     model.fit_hot_tasks(&job, &draft);
     let scenario = save(&model)?;
     let on_run = &|_: &Scenario| status.show_or_log("import: simulating the job");
-    let study = FailoverStudy::new(registry, WorkerLoss::Process, job_count(args.jobs), on_run);
+    let study = FailoverStudy::new(registry, FailureKind::Process, job_count(args.jobs), on_run);
     let candidate = study.complete(study.probe(scenario)?)?;
     // Rebuild the model with the typical outage that the simulation has measured.
     if let Some(outages) = candidate.outages {

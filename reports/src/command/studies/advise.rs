@@ -17,10 +17,11 @@ use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_studies::advise::{Advice, Adviser, Goals};
 use stormglass_studies::campaign::Next;
-use stormglass_studies::failover::{FailoverStudy, TriedSettings, WorkerLoss};
+use stormglass_studies::failover::{FailoverStudy, FailureKind, TriedSettings};
 use stormglass_studies::sweep::SweepResults;
 use stormglass_topologies::Registry;
 
+use super::failure::FailureArgs;
 use super::plot::{default_seeds, measure, plan_trade_off};
 use crate::cli::script::ScriptArgs;
 use crate::cli::values;
@@ -48,7 +49,7 @@ pub struct AdviseArgs {
     /// A scenario, such as the one that `import flink` writes, a .sql script or a Flink .jar
     pub scenario: Option<String>,
     /// Mean time between failures of the whole cluster, e.g. 2d
-    #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Failures")]
+    #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = heading::FAULTS)]
     pub mtbf: Span,
     /// Longest time from a failure until outputs are on time again
     #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Goals")]
@@ -56,14 +57,12 @@ pub struct AdviseArgs {
     /// Longest time from a record to its visible output, without failures (p99 if no transactions)
     #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = "Goals")]
     pub max_latency: Option<Span>,
-    /// What fails: a `process` is killed, or a `machine` stops responding [default: process if the
-    /// scenario's first fault is `crash`, else machine]
-    #[arg(long, value_name = "KIND", value_parser = values::unit::<WorkerLoss>)]
-    #[arg(help_heading = "Failures", hide_short_help = true)]
-    pub failure: Option<WorkerLoss>,
+    /// The failure to simulate.
+    #[command(flatten)]
+    pub failure: FailureArgs,
     /// Longest pause of a live worker, e.g. by garbage collection
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = values::span)]
-    #[arg(help_heading = "Failures", hide_short_help = true)]
+    #[arg(help_heading = heading::FAULTS, hide_short_help = true)]
     pub pause: Span,
     /// Timeout of the transactions of sinks [default: the scenario's, or Kafka's maximum of 15min]
     #[arg(long, value_name = "TIME", value_parser = values::span)]
@@ -130,7 +129,13 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
             (job, files::Files::Shipped)
         }
     };
-    let goals = args.goals(&given)?;
+    let (goals, injected) = (args.goals(&given)?, args.failure.failure(&given)?);
+    if !matches!(injected.kind, FailureKind::Process | FailureKind::Machine) {
+        let message =
+            format!("`advise` plans for the loss of a worker, not a {}", injected.kind.noun());
+        let problem = Diagnostic::new("--failure", message);
+        return Err(problem.help("write `process` or `machine`, or use `plot`").into());
+    }
     let setup = Setup::new(&Arc::new(given.clone()), registry, &|file| inputs.load(file), 0)?;
     if setup.scenario.recovery != RecoveryMechanism::Checkpoints
         || setup.scenario.checkpoint.adaptive.is_some()
@@ -143,7 +148,6 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
     if let Some(folder) = &args.out {
         crate::command::create_output_folder(folder)?;
     }
-    let loss = args.failure.unwrap_or(WorkerLoss::of(&given));
     // The search needs a model of the job: vertices with rates, costs and state sizes. A job that
     // has code instead is run once to measure them.
     let (status, is_measured) = (StatusLine::start(), given.topology.vertices.is_empty());
@@ -166,13 +170,14 @@ pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, E
             if scenario.faults.is_empty() { "without faults" } else { "and a failure" }
         ))
     };
-    let study = FailoverStudy::new(registry, loss, crate::command::job_count(args.jobs), on_run);
+    let study =
+        FailoverStudy::new(registry, injected, crate::command::job_count(args.jobs), on_run);
     let adviser = Adviser::new(study, goals);
     let advice = adviser.advise(&scenario)?;
     let page = AdvicePage {
         advice: &advice,
         goals,
-        loss,
+        failure: injected,
         is_measured,
         has_operations,
         out: args.out.as_deref(),
@@ -261,6 +266,7 @@ fn to_json(page: &AdvicePage<'_>, report: &Page) -> String {
     });
     crate::command::to_json(&json!({
         "title": report.sentence,
+        "failure": page.failure(),
         "changes": page.changes(),
         "hot_task": page.advice.hot_task,
         "with_transactions": page.advice.with_transactions.as_ref()

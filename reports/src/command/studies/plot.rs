@@ -15,7 +15,7 @@ use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
 use stormglass_studies::advise::as_vertices;
 use stormglass_studies::campaign::Next;
-use stormglass_studies::failover::{FailoverStudy, WorkerLoss};
+use stormglass_studies::failover::FailoverStudy;
 use stormglass_studies::sweep::facts::Measure;
 use stormglass_studies::sweep::grid::{Grid, Unit};
 use stormglass_studies::sweep::useful_work::FormulaParameters;
@@ -26,6 +26,7 @@ use stormglass_verdict::finding::{Finding, Invariant};
 
 use super::advise::numbers::require_positive;
 use super::compare::add_run;
+use super::failure::{FailureArgs, describe_duration};
 use super::sweep::record_progress;
 use super::sweep::show::SweepReport;
 use crate::cli::script::ScriptArgs;
@@ -56,11 +57,9 @@ pub struct PlotArgs {
     /// Mean time between failures [default: that of the job's `poisson` crashes, or 1h]
     #[arg(long, value_name = "TIME", value_parser = values::span, help_heading = heading::FAULTS)]
     pub mtbf: Option<Span>,
-    /// What fails: a `process` is killed, or a `machine` stops responding [default: as for
-    /// `advise`]
-    #[arg(long, value_name = "KIND", value_parser = values::unit::<WorkerLoss>)]
-    #[arg(help_heading = heading::FAULTS)]
-    pub failure: Option<WorkerLoss>,
+    /// The failure to simulate.
+    #[command(flatten)]
+    pub failure: FailureArgs,
     /// Seeds of each point: N or A..B [default: 5, or 3 above 8 workers]
     #[arg(short, long, value_parser = values::seeds, help_heading = heading::FAULTS)]
     pub seeds: Option<Range<u64>>,
@@ -98,9 +97,9 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
     let stated = FormulaParameters::of(&given).map(|formula| failover::span(formula.mtbf));
     let mtbf = args.mtbf.or(stated).unwrap_or(DEFAULT_MTBF);
     require_positive(&[("--mtbf", mtbf.0, "2d")])?;
-    let loss = args.failure.unwrap_or(WorkerLoss::of(&given));
+    let failure = args.failure.failure(&given)?;
     let jobs = crate::command::job_count(args.jobs);
-    let study = FailoverStudy::new(registry, loss, jobs, &|_| {});
+    let study = FailoverStudy::new(registry, failure, jobs, &|_| {});
     let seeds = args.seeds.clone().unwrap_or(default_seeds(&given));
 
     let (mut job, mut notes) = (given.clone(), Vec::new());
@@ -119,6 +118,11 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
         let text = "A simplified job with the rates, costs and peak state size measured in one \
                     run; windows and external services are left out.";
         notes.push(("model", text.to_string()));
+    }
+    if let Some(setting) = failure.assumed_coordinators(&job) {
+        job = job.set_all(&[setting])?;
+        let text = "High availability is assumed (three coordinators): without it, the job ends.";
+        notes.push(("simulated", text.to_string()));
     }
     let (sweep, drawing) = match &preset {
         Some(preset) => {
@@ -142,7 +146,8 @@ pub fn plot(args: &PlotArgs, registry: &Registry) -> Result<CommandResult, Error
         vec!["plot".to_string(), args.scenario.clone()],
         shell::options("figure", &args.figure),
         shell::options("mtbf", [mtbf]),
-        shell::options("failure", [loss.name()]),
+        shell::options("failure", [failure.kind.name()]),
+        shell::options("down", failure.down),
         shell::options("seeds", [format!("{:?}", sweep.seeds)]),
         shell::options("set", &args.settings),
     ];
@@ -224,18 +229,20 @@ pub(super) fn plan_trade_off(
         false => String::new(),
     };
     let subtitle = format!(
-        "One {} every {} (--mtbf); no other faults, rescales or upgrades. The tasks of `{vertex}` \
-         have a mean load of {}, and a snapshot blocks them for {}{elsewhere}{}.",
-        study.loss.noun(),
+        "One {} every {} (--mtbf); no other faults, rescales or upgrades. {} The tasks of \
+         `{vertex}` have a mean load of {}, and a snapshot blocks them for {}{elsewhere}{}.",
+        study.failure.kind.noun(),
         quantity(mtbf.as_secs_f64(), Unit::Seconds),
+        describe_duration(&study.failure, job),
         quantity(load, Unit::Share),
         quantity(snapshot, Unit::Seconds),
-        if assumed.is_some() { " (a guess: set `topology.snapshot-cpu`)" } else { "" },
+        if assumed.is_some() { " (a guess)" } else { "" },
     );
-    let mut annotations = Annotations { subtitle, ..Annotations::default() };
+    let mut annotations =
+        Annotations { subtitle, is_guess: assumed.is_some(), ..Annotations::default() };
     // The formulas of Young and Daly describe a single task, so they apply only if the busiest
     // vertex also has the longest snapshot.
-    if job.recovery.takes_checkpoints() && snapshot == formula.cost {
+    if job.recovery.takes_checkpoints() && snapshot == formula.cost && assumed.is_none() {
         annotations.formulas =
             vec![("Young at this load", formula.young()), ("Daly", formula.daly())];
     }

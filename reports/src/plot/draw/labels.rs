@@ -4,12 +4,30 @@ use plotters::backend::DrawingBackend;
 use plotters::style::Color;
 use plotters::style::text_anchor::{HPos, VPos};
 
-use super::{AXIS_COLOUR, LABEL_SIZE, LINE_HEIGHT, PanelProjection, Pen, PixelPos, text_width};
+use super::{
+    AXIS_COLOUR, Frame, LABEL_SIZE, LINE_HEIGHT, PanelProjection, Pen, PixelPos, text_width,
+};
 use crate::plot::font::Weight;
-use crate::plot::{Layer, Panel, SeriesStyle, quantity};
+use crate::plot::{Colour, Layer, Panel, SeriesStyle, quantity};
 
 /// Gap between the end of a line and its label, in pixels.
 const LABEL_GAP: f64 = 12.0;
+
+/// Places for the label of a point, best first: the side (1 is right), and the offset in pixels.
+const LABEL_PLACES: [(f64, f64); 10] = [
+    (1.0, -9.0),
+    (-1.0, -9.0),
+    (1.0, 0.0),
+    (-1.0, 0.0),
+    (0.0, -14.0),
+    (0.0, -22.0),
+    (1.0, 9.0),
+    (-1.0, 9.0),
+    (0.0, 14.0),
+    (0.0, 26.0),
+];
+/// Number of points of each piece of a line that labels keep clear of.
+const LINE_SAMPLES: u32 = 100;
 
 /// Row height of the legend, in pixels.
 pub(super) const LEGEND_ROW_HEIGHT: f64 = 20.0;
@@ -58,7 +76,10 @@ fn end_labels(panel: &Panel) -> impl Iterator<Item = ((f64, f64), &str, SeriesSt
                 ((x, (low + high) / 2.0), label, look)
             }
             Layer::Horizontal { y, look, label } => ((panel.x.to, *y), label, look),
-            Layer::Band { .. } | Layer::NamedBar { .. } | Layer::Vertical { .. } => return None,
+            Layer::Band { .. }
+            | Layer::NamedBar { .. }
+            | Layer::Vertical { .. }
+            | Layer::Names { .. } => return None,
         };
         (!label.is_empty()).then_some((end, label.as_str(), *look))
     })
@@ -95,7 +116,8 @@ pub(super) fn layout_vertical_labels(panel: &Panel, left: f64, right: f64) -> Ve
         if row == row_limits.len() {
             row_limits.push(0.0);
         }
-        row_limits[row] = pixel_x(x) - 6.0;
+        // The line also passes through all rows below its label.
+        row_limits[..=row].fill(pixel_x(x) - 6.0);
         labels.push((x, label.to_string(), row, look));
     }
     VerticalLabels { rows: row_limits.len(), labels }
@@ -123,16 +145,61 @@ impl<B: DrawingBackend> Pen<B> {
         }
     }
 
-    /// Writes the value beside each mark of a series without a label.
-    pub(super) fn mark_values(&self, panel: &Panel, projection: &PanelProjection<'_>) {
+    /// Writes the names of points and, if `has_values`, the value of each mark of a series without
+    /// a label. Each text takes the first free place around its point; without one it is left out.
+    pub(super) fn point_labels(
+        &self,
+        panel: &Panel,
+        projection: &PanelProjection<'_>,
+        has_values: bool,
+    ) {
+        let (mut texts, mut taken) = (Vec::new(), Vec::new());
         for layer in &panel.layers {
-            let Layer::Marks { points, look, label } = layer else { continue };
-            if label.is_empty() {
-                for &(x, y, ..) in points.iter() {
-                    let at = (projection.x(x) + 7.0, projection.y(y) - 9.0);
-                    let (text, anchor) = (quantity(y, panel.y.unit), (HPos::Left, VPos::Center));
-                    self.text(&text, at, LABEL_SIZE, Weight::Regular, look.colour.dark(), anchor);
+            match layer {
+                Layer::Names { names } => texts.extend_from_slice(names),
+                Layer::Marks { points, label, .. } if has_values && label.is_empty() => {
+                    texts.extend(
+                        points.iter().map(|&(x, y, ..)| ((x, y), quantity(y, panel.y.unit))),
+                    );
                 }
+                Layer::Line { points, .. } => {
+                    for pair in points.windows(2) {
+                        let [from, to] = [pair[0], pair[1]].map(|at| projection.project(at));
+                        taken.extend((0..LINE_SAMPLES).map(|step| {
+                            let share = f64::from(step) / f64::from(LINE_SAMPLES);
+                            let at = (
+                                from.0 + (to.0 - from.0) * share,
+                                from.1 + (to.1 - from.1) * share,
+                            );
+                            Frame::around(at, 1.0, 1.0)
+                        }));
+                    }
+                }
+                Layer::Vertical { x, .. } => {
+                    taken.push(Frame::around((projection.x(*x), 0.0), 1.0, f64::MAX));
+                }
+                _ => {}
+            }
+        }
+        taken.extend(texts.iter().map(|(at, _)| Frame::around(projection.project(*at), 4.0, 4.0)));
+        for (at, text) in texts {
+            let (x, y) = projection.project(at);
+            let half = text_width(&text, LABEL_SIZE, Weight::Regular) / 2.0;
+            let mut places =
+                LABEL_PLACES.iter().map(|(side, dy)| (x + side * (half + 7.0), y + dy));
+            let frame = |at| Frame::around(at, half + 1.0, LABEL_SIZE / 2.0);
+            let Frame { left, right, bottom, .. } = projection.inner;
+            let is_free = |at: &PixelPos| {
+                let label = frame(*at);
+                left <= label.left
+                    && label.right <= right
+                    && label.bottom <= bottom
+                    && !taken.iter().any(|other| other.overlaps(&label))
+            };
+            if let Some(at) = places.find(is_free) {
+                taken.push(frame(at));
+                let (colour, anchor) = (Colour::Ink.dark(), (HPos::Center, VPos::Center));
+                self.text(&text, at, LABEL_SIZE, Weight::Regular, colour, anchor);
             }
         }
     }

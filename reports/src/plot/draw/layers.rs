@@ -52,7 +52,7 @@ impl<B: DrawingBackend> Pen<B> {
                 self.dashed(&path, 1.6, *look);
             }
             // Drawn last, together with their labels.
-            Layer::Vertical { .. } | Layer::NamedBar { .. } => {}
+            Layer::Vertical { .. } | Layer::NamedBar { .. } | Layer::Names { .. } => {}
         }
     }
 

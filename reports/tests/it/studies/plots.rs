@@ -48,11 +48,112 @@ fn a_half_loaded_job_is_as_calculated() {
     let plot = json(&folder, "plot job.toml --mtbf 200s --seeds 1 -o out");
     assert_by_hand(&plot, |t| [1.0 / t + (1.0 + 0.4 * (t / 2.0 + 1.0)) / 200.0, 1.0 + t + 1.0]);
     // Young: sqrt(2 * 1 s * 200 s / 0.4) between two snapshots of 1 s.
-    for part in ["of 20 s to 40 s", "your setting 20 s", "load 32.6 s", "Daly"] {
+    for part in ["checkpoint every 20 s:", "20 s (your setting, best)", "load 32.6 s", "Daly"] {
         assert!(folder.read("out/figure.svg").contains(part), "{part}");
     }
     assert!(folder.read("out/index.html").contains("One killed worker every 200 s"));
     assert!(folder.read("out/points.csv").contains("overhead"));
+}
+
+/// A script with a transactional sink, whose own fault takes a machine down for 10 s.
+const BALANCES: &str = r#"
+    name = "pay"
+    input = { rate = "5/s", partitions = 2, csv = { file = "pay.csv" } }
+    cluster = { workers = 3, coordinators = 3 }
+    checkpoint = { interval = "5s" }
+    fault = [{ at = "50%..80%", crash-machine = { who = "worker", down = "10s" } }]
+    topology.name = "pay"
+    topology.sql = """
+        CREATE TABLE pay (id INT, account STRING, cents BIGINT);
+        SELECT account, SUM(cents) AS balance, COUNT(*) AS n FROM pay GROUP BY account """
+"#;
+
+/// Returns each interval of a plot with the mean of a measure.
+fn means(plot: &Value, measure: &str) -> Vec<(f64, f64)> {
+    let intervals = plot["grid"]["axes"][0]["points"].as_array().unwrap().iter();
+    let mean = |cell: usize| plot["points"][cell]["measures"][measure]["mean"].as_f64().unwrap();
+    let point =
+        |(cell, interval): (usize, &Value)| (interval["number"].as_f64().unwrap(), mean(cell));
+    intervals.enumerate().map(point).collect()
+}
+
+fn assert_says(plot: &Value, field: &str, part: &str) {
+    assert!(plot[field].to_string().contains(part), "{part}: {}", plot[field]);
+}
+
+/// The loss is detected after 5 s, and the next commit comes an interval later. A machine that
+/// returned at once used to cause an earlier commit: 5 s at an interval of 45 s.
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_a_lost_machine_stays_lost_unless_a_time_is_stated() {
+    let folder = folder_with("plot-lost", BALANCES);
+    let rows = (0..200).map(|id| format!("{id},a{},{}\n", id % 20, id * 7));
+    folder.write("pay.csv", &("id,account,cents\n".to_string() + &String::from_iter(rows)));
+    let lost = json(&folder, "plot job.toml --failure machine --seeds 1 -o out");
+    for (interval, recovery) in means(&lost, "recovery-time") {
+        assert!((recovery - 5.0 - interval).abs() < 1.0, "{recovery} s at {interval} s");
+    }
+    assert_says(&lost, "subtitle", "stays away until the job has recovered");
+    assert_says(&lost, "subtitle", "the scenario's fault of 10s is not used");
+    // The job states no cost of a snapshot.
+    assert_says(&lost, "title", "The overhead is a guess: measure");
+    assert!(!folder.read("out/figure.svg").to_lowercase().contains("best"));
+
+    let back = json(&folder, "plot job.toml --down 10s --seeds 1");
+    assert_says(&back, "subtitle", "is back after 10s (--down). ");
+    assert_says(&back, "command", "--down 10s");
+    assert!(means(&back, "recovery-time").last().unwrap().1 < 15.0);
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_a_job_without_another_machine_waits_for_a_replacement() {
+    let folder = folder_with("plot-replaced", HALF_LOADED);
+    let fault = "fault=[{at='9s',crash-machine={who='worker',down='40s'}}]";
+    let plot = json(&folder, &format!("plot job.toml --seeds 1 --set \"{fault}\""));
+    assert_says(
+        &plot,
+        "subtitle",
+        "cannot recover without the lost machine, so it is back after 40s",
+    );
+    assert!(means(&plot, "down").iter().all(|(_, down)| (40.0..43.0).contains(down)), "{plot}");
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_the_failure_can_be_a_partition_or_the_coordinator() {
+    let folder = folder_with("plot-kinds", HALF_LOADED);
+    let flink = "plot job.toml --seeds 1 --mtbf 200s --set cluster.profile=flink \
+                 --set topology.vertices.total.cpu=20ms --set topology.sinks.total-sink=idempotent";
+    // The partition is shorter than the heartbeat timeout, so nothing restarts.
+    let network = "--set network.tcp-timeout=15min --set network.keepalive=2h";
+    let cut = json(&folder, &format!("{flink} {network} --failure partition --down 20s"));
+    assert!(means(&cut, "down").iter().all(|(_, down)| *down == 0.0));
+    assert!(means(&cut, "stalled").iter().all(|(_, stalled)| *stalled > 17.0), "{cut}");
+    let leader = json(&folder, &format!("{flink} --failure coordinator"));
+    assert_says(&leader, "notes", "High availability is assumed");
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_a_scaled_run_reports_the_rate_of_the_real_job() {
+    let job = "name = 'rate'
+        input = { rate = '1k/s', partitions = 2, for = '4min' }
+        thresholds = ['throughput > 900/s']
+        topology.name = 'rate'
+        topology.vertices.read = { tasks = 2, cpu = '10us' }
+        topology.vertices.sum = { tasks = 2, inputs.read = 'hash', cpu = '1ms' }";
+    let folder = folder_with("scaled-rate", job);
+    let is_real = |rate: f64| (950.0..1_050.0).contains(&rate);
+    for command in ["run job.toml", "run job.toml -v"] {
+        let report = folder.shell(&format!("stormglass {command}")).out.replace(',', "");
+        let words = Vec::from_iter(report.split_whitespace());
+        let rates = words.windows(2).filter(|pair| pair[1].starts_with("records/s"));
+        let rates = Vec::from_iter(rates.filter_map(|pair| pair[0].parse().ok()));
+        assert!(!rates.is_empty() && rates.into_iter().all(is_real), "{report}");
+    }
+    let sweep = json(&folder, "sweep job.toml --vary checkpoint.interval=10s,20s --seeds 1");
+    assert!(is_real(means(&sweep, "throughput")[0].1), "{sweep}");
 }
 
 #[test]
@@ -116,6 +217,7 @@ fn a_job_without_a_trade_off_is_refused_with_the_reason() {
         ("--set topology.vertices.total.state=0B --figure recovery-by-state-size", "no state"),
         ("--set recovery=active-replication --set cluster.workers=2", "try --figure"),
         ("--mtbf 0s", "greater than 0"),
+        ("--failure process --down 5s", "--set cluster.restart-delay=5s"),
     ] {
         let output = folder.shell(&format!("stormglass plot job.toml {arguments}"));
         assert!(output.code == Some(64) && output.err.contains(reason), "{output:?}");

@@ -11,8 +11,8 @@ use stormglass_sim::units::Bandwidth;
 
 use super::scheduling::SchedulingSettings;
 use super::{
-    FailoverStudy, LEAD_SHARE, MAX_LOAD, MOMENTS, NoRecovery, Outage, Outages, SteadyState,
-    TriedSettings, WorkerLoss, peak_load, recovers_locally,
+    FailoverStudy, FailureKind, LEAD_SHARE, MAX_LOAD, MOMENTS, NoRecovery, Outage, Outages,
+    SteadyState, TriedSettings, detection_period, peak_load, recovers_locally,
 };
 
 /// Minimum time for which a checkpoint is assumed to stop processing.
@@ -155,10 +155,10 @@ impl FailoverStudy<'_> {
             let size = topology.vertices[name].state.0 as f64;
             (bytes, per_task) = (bytes + size, f64::max(per_task, size / f64::from(flow.tasks)));
         }
-        let download = match (recovers_locally(scenario), self.loss) {
+        let download = match (recovers_locally(scenario), self.failure.kind) {
             _ if state.backend == StateBackend::Remote => 0.0,
-            (true, WorkerLoss::Process) => 0.0,
-            (true, WorkerLoss::Machine) => store_time(scenario, bytes / workers, 1.0),
+            (true, FailureKind::Process) => 0.0,
+            (true, _) => store_time(scenario, bytes / workers, 1.0),
             (false, _) => store_time(scenario, bytes, workers),
         };
         let start = (cluster.deploy_time + cluster.init_time).as_secs_f64().max(MIN_SYNC_TIME);
@@ -230,7 +230,7 @@ impl FailoverStudy<'_> {
         let expected = estimates(worst)[MOMENTS / 2];
         let agrees = |typical: &Outage| {
             let expected = expected.scheduled_after(typical.scheduled, probed.load());
-            let step = probed.scenario.cluster.heartbeat_interval.as_secs_f64() / MOMENTS as f64;
+            let step = detection_period(&probed.scenario).as_secs_f64() / MOMENTS as f64;
             (typical.scheduled - times.at(typical.at)).abs() <= step + TOLERANCE * typical.resumed
                 && (typical.caught_up() - expected.caught_up()).abs() <= TOLERANCE * worst.recovery
         };
@@ -258,8 +258,11 @@ impl Outage {
     pub(super) fn moved(self, at: f64, scheduled: f64, steady: &SteadyState) -> Outage {
         let resumed = scheduled + self.resumed - self.scheduled;
         let catch_up = self.catch_up_factor(steady) * steady.catch_up_time(at, resumed);
-        let commit_wait = match steady.is_transactional {
-            true => (self.recovery - self.resumed - catch_up).rem_euclid(steady.period),
+        // A commit needs a whole checkpoint after the catch-up. There is no wait at all if the
+        // barriers of a checkpoint queue behind the backlog.
+        let until_trigger = self.recovery - self.resumed - catch_up - steady.checkpoint;
+        let commit_wait = match self.commit_wait > 0.0 {
+            true => until_trigger.rem_euclid(steady.period) + steady.checkpoint,
             false => 0.0,
         };
         let recovery = resumed + catch_up + commit_wait;

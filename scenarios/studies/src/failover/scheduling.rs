@@ -8,7 +8,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{ClusterSettings, Override, Scenario};
 use stormglass_sim::time::Span;
 
-use super::{FailoverStudy, MOMENTS, successful_restart, why_not_recovered};
+use super::{FailoverStudy, MOMENTS, detection_period, successful_restart, why_not_recovered};
 
 /// Difference up to which two failures count as scheduled after the same time.
 const RESOLUTION: f64 = 0.02;
@@ -19,6 +19,7 @@ pub(super) struct SchedulingSettings {
     cluster: ClusterSettings,
     restarts: Option<RestartStrategy>,
     has_free_worker: bool,
+    has_one_machine: bool,
 }
 
 impl SchedulingSettings {
@@ -27,7 +28,12 @@ impl SchedulingSettings {
         let slots = (std::mem::take(&mut cluster.workers) - 1).saturating_mul(cluster.slots);
         cluster.restore_bandwidth = None;
         let has_free_worker = scenario.vertex_flows().values().all(|flow| flow.tasks <= slots);
-        SchedulingSettings { cluster, restarts: scenario.restart_strategy, has_free_worker }
+        SchedulingSettings {
+            cluster,
+            restarts: scenario.restart_strategy,
+            has_free_worker,
+            has_one_machine: slots == 0,
+        }
     }
 }
 
@@ -82,7 +88,7 @@ impl FailoverStudy<'_> {
             settings.push(Override::at(&["topology", "snapshot-cpu", name], Span::ZERO));
         }
         let (job, cluster) = (idle(scenario).ok()?.set_all(&settings).ok()?, &scenario.cluster);
-        let heartbeat = cluster.heartbeat_interval.as_secs_f64();
+        let heartbeat = detection_period(scenario).as_secs_f64();
         let running = cluster.deploy_time + cluster.load_time + cluster.init_time + Span::secs(5);
         // Fail after a whole number of heartbeat intervals, once the job is running.
         let beats = libm::ceil(running.as_secs_f64() / heartbeat);
@@ -96,7 +102,7 @@ impl FailoverStudy<'_> {
         times[MOMENTS - 1] = measure(MOMENTS - 1)?;
         // The wait for a new worker can hide the phase of the heartbeats. If it does, the first and
         // the last time agree, and the moments between them need no runs.
-        let detected = (cluster.heartbeat_timeout + cluster.heartbeat_interval).as_secs_f64();
+        let detected = cluster.heartbeat_timeout.as_secs_f64() + heartbeat;
         if times[0] < detected || (times[0] - times[MOMENTS - 1]).abs() > RESOLUTION {
             for (moment, time) in times.iter_mut().enumerate().take(MOMENTS - 1).skip(1) {
                 *time = measure(moment)?;

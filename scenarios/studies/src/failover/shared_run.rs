@@ -90,7 +90,7 @@ mod tests {
     use stormglass_topologies::Registry;
 
     use super::*;
-    use crate::failover::{NoRecovery, WorkerLoss};
+    use crate::failover::{FailureKind, NoRecovery};
 
     const JOB: &str = "name = 'job'
         input = { rate = '10/s', partitions = 2, for = '2min' }
@@ -110,9 +110,9 @@ mod tests {
     fn medium_a_branch_recovers_as_a_whole_run_does() {
         let registry = Registry::default();
         for (loss, setting) in [
-            (WorkerLoss::Machine, "checkpoint.interval=15s"),
-            (WorkerLoss::Process, "checkpoint.interval=1s"),
-            (WorkerLoss::Process, "topology.vertices.sum.sink=idempotent"),
+            (FailureKind::Machine, "checkpoint.interval=15s"),
+            (FailureKind::Process, "checkpoint.interval=1s"),
+            (FailureKind::Process, "topology.vertices.sum.sink=idempotent"),
         ] {
             let study = FailoverStudy::new(&registry, loss, 1, &|_| {});
             let steady = study.steady_state(&job(setting)).unwrap().0.unwrap();
@@ -131,16 +131,17 @@ mod tests {
     #[test]
     fn the_first_input_outlasts_a_recovery_that_snapshots_slow_down() {
         let registry = Registry::default();
-        let study = FailoverStudy::new(&registry, WorkerLoss::Machine, 1, &|_| {});
+        let study = FailoverStudy::new(&registry, FailureKind::Machine, 1, &|_| {});
         let tried = study.probe(job("topology.vertices.sum.snapshot-cpu=7s")).unwrap();
-        let (worst, allowed) = (tried.worst.unwrap(), tried.steady.unwrap().estimate_recovery());
+        let (worst, allowed) =
+            (tried.worst.unwrap(), tried.steady.unwrap().estimate_recovery(&study.failure));
         assert!(worst.recovery < allowed, "{worst:?} {allowed}");
     }
 
     #[test]
     fn a_whole_run_corrects_a_branch() {
         let registry = Registry::default();
-        let study = FailoverStudy::new(&registry, WorkerLoss::Machine, 1, &|_| {});
+        let study = FailoverStudy::new(&registry, FailureKind::Machine, 1, &|_| {});
         let mut tried = study.probe(job("checkpoint.interval=15s")).unwrap();
         let branch = tried.worst.unwrap();
         tried.worst = Ok(Outage { recovery: 1.0, ..branch });
@@ -153,7 +154,7 @@ mod tests {
     #[ignore = "slow: many or long runs"]
     fn a_branch_does_not_hide_a_transaction_that_expires() {
         let registry = Registry::default();
-        let study = FailoverStudy::new(&registry, WorkerLoss::Machine, 1, &|_| {});
+        let study = FailoverStudy::new(&registry, FailureKind::Machine, 1, &|_| {});
         let job = job("sink.transaction-timeout=20s");
         let steady = study.steady_state(&job).unwrap().0.unwrap();
         // The checkpoint completes, and the worker is lost before it commits.

@@ -14,10 +14,12 @@ use stormglass_runner::verdict::{Verdict, decide};
 use stormglass_sim::time::Span;
 use stormglass_studies::advise::{Advice, Goals, Lever, PAUSES, RESERVE, SAFE_LOAD};
 use stormglass_studies::failover::{
-    MAX_LOAD, MOMENTS, NoRecovery, TriedSettings, WorkerLoss, bottleneck, recovers_locally,
+    Failure, FailureKind, MAX_LOAD, MOMENTS, NoRecovery, TriedSettings, bottleneck,
+    recovers_locally,
 };
 use stormglass_studies::sweep::grid::Unit;
 
+use crate::command::studies::failure::describe_duration;
 use crate::page::{Table, Terminal};
 use crate::plot::quantity;
 use crate::report::{Page, PagePart, Urgency};
@@ -30,7 +32,7 @@ pub(super) const KAFKA_TRANSACTION_LIMIT: Span = Span::mins(15);
 pub(super) struct AdvicePage<'a> {
     pub(super) advice: &'a Advice,
     pub(super) goals: Goals,
-    pub(super) loss: WorkerLoss,
+    pub(super) failure: Failure,
     /// Whether the vertices were measured in a run of the job's code.
     pub(super) is_measured: bool,
     pub(super) has_operations: bool,
@@ -43,6 +45,7 @@ impl AdvicePage<'_> {
         let (verdict, label) = decide("", remedies.as_ref().map(|_| (Verdict::Failed, "missed")));
         let mut page = Page::new(verdict, label, self.title());
         page.lead.line("job", self.job());
+        page.lead.line("failure", self.failure());
         page.lead.lines(self.causes());
         page.lead.table_apart(self.comparison());
         page.line(Urgency::Failure, "change", remedies.unwrap_or_default());
@@ -135,9 +138,16 @@ impl AdvicePage<'_> {
                 scenario.topic_places().map(|topic| topic.settings.rate.as_per_second()).sum(),
                 Unit::Number
             ),
-            self.loss.noun(),
+            self.failure.kind.noun(),
             format_duration(self.goals.mtbf.as_secs_f64()),
         )
+    }
+
+    /// Says how long the failure lasts today, and with the advised settings if that differs.
+    pub(super) fn failure(&self) -> String {
+        let [today, advised] = [&self.advice.today, &self.advice.advised]
+            .map(|settings| describe_duration(&self.failure, &settings.scenario));
+        if today == advised { today } else { format!("{today} With the new settings: {advised}") }
     }
 
     /// Returns the table that compares today's settings, the advised ones and the goals.
@@ -411,7 +421,7 @@ impl AdvicePage<'_> {
                 .into(),
         );
         warn(
-            recovers_locally(new) && self.loss == WorkerLoss::Process,
+            recovers_locally(new) && self.failure.kind == FailureKind::Process,
             format!(
                 "Local recovery helps only if the killed task manager is back after {}, before \
                  its tasks move, with the same taskmanager.resource-id and process.working-dir. \

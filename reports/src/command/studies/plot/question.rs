@@ -15,6 +15,7 @@ use stormglass_studies::sweep::grid::{Grid, GridPoint, Unit};
 use stormglass_studies::sweep::variant::Variant;
 use stormglass_studies::trade_off;
 
+use crate::command::studies::failure::describe_duration;
 use crate::figure::{JobAxis, Preset};
 use crate::plot::quantity;
 
@@ -66,7 +67,9 @@ pub(super) fn sweep(
     let mut sweep = Sweep::new(&base, grid, seeds)?;
     sweep.recovery_time = preset.draw.needs_recovery_time();
     if sweep.recovery_time {
-        notes.push(("simulated", format!("One {} in each run.", study.loss.noun())));
+        let (noun, duration) =
+            (study.failure.kind.noun(), describe_duration(&study.failure, &base));
+        notes.push(("simulated", format!("One {noun} in each run. {duration}")));
     }
     notes.extend(preset.job.note.clone().map(|note| ("simulated", note)));
     if let Some(seconds) = preset.job.seconds {
