@@ -3,4 +3,5 @@
 pub(crate) mod advice;
 pub(crate) mod comparisons;
 pub(crate) mod plots;
+pub(crate) mod relations;
 pub(crate) mod sweeps;
