@@ -38,6 +38,7 @@ use crate::coordinator::leader::Leader;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::coordinator::metadata_replica::ReplicaOutput;
 use crate::coordinator::reads::{PendingReads, ReadTarget};
+use crate::kafka_controller::KafkaController;
 
 #[doc(hidden)]
 pub mod bugs;
@@ -63,6 +64,7 @@ mod worker_pool;
 pub struct Coordinator {
     log: MetadataLog,
     reads: PendingReads,
+    kafka: KafkaController,
     /// Job state and leader state; present only while this coordinator leads.
     leading: Option<Box<(Job, Leader)>>,
 }
@@ -73,6 +75,7 @@ impl Coordinator {
         Coordinator {
             log: MetadataLog::new(cluster),
             reads: PendingReads::default(),
+            kafka: KafkaController::default(),
             leading: None,
         }
     }
@@ -166,7 +169,13 @@ impl Coordinator {
             }
             return;
         };
-        leader.on_event(event, &mut Env { cx, log: &mut self.log, job });
+        let env = &mut Env { cx, log: &mut self.log, job };
+        if let Event::Datagram { from, message: Message::Service(envelope) } = &event
+            && let Some(heartbeat) = envelope.body()
+        {
+            return self.kafka.on_heartbeat(*from, heartbeat, env);
+        }
+        leader.on_event(event, env);
     }
 
     /// Processes the replica's outputs until none is left, takes up leadership if elected, and
@@ -226,6 +235,7 @@ impl Coordinator {
 
     fn resign(&mut self, cx: &mut Cx) {
         self.log.clear_queued();
+        self.kafka = KafkaController::default();
         if let Some((mut job, leader)) = self.leading.take().map(|leading| *leading) {
             leader.resign(&mut Env { cx, log: &mut self.log, job: &mut job });
         }
@@ -327,6 +337,8 @@ impl Coordinator {
             if request.client != cx.me() {
                 let (number, answer) = (request.sequence as u32, applied.answer());
                 cx.send(request.client, Message::Answer { number, answer });
+            } else if let Command::AlterPartition { partition, .. } = request.command {
+                self.kafka.on_applied(partition, &self.log.metadata, cx);
             }
         }
     }

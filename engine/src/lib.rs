@@ -24,7 +24,8 @@
 //! # Modules
 //!
 //! * Processes: [`coordinator`], [`supervisor`], [`worker`], [`checkpoint_store`] and [`clients`].
-//!   [`node`] wraps any of them, or a connector's service.
+//!   [`node`] wraps any of them, or a connector's service. The leading coordinator also runs the
+//!   `kafka_controller`.
 //! * Inside a worker: `task` runs a component and keeps its state in a [`state_backend`]. Workers
 //!   send each other messages in the [`wire`] format.
 //! * Fault tolerance: the [`recovery`] mechanisms, and Storm's [`acker`].
@@ -45,6 +46,7 @@ pub mod clients;
 pub mod coordinator;
 #[doc(hidden)]
 pub mod identity_bugs;
+mod kafka_controller;
 pub mod node;
 pub mod recovery;
 pub mod state_backend;

@@ -390,7 +390,10 @@ impl Checkers {
         if let Some(exact) = &mut self.whole_input.exact {
             exact.on_observation(observation);
         }
-        self.recovery.on_observation(&mut self.findings.begin_event(witness));
+        if let Some(observation) = self.common.brokers.as_sinks_see(*observation) {
+            let witness = Witness { observation, ..witness };
+            self.recovery.on_observation(&mut self.findings.begin_event(witness));
+        }
     }
 
     /// Processes a report that does not fit into an observation.
@@ -530,6 +533,9 @@ impl Checkers {
         self.common
             .databases
             .compare(is_complete && self.aborted_at().is_none(), &mut self.findings);
+        if is_complete && self.aborted_at().is_none() {
+            self.common.brokers.check_acknowledged(&mut self.findings);
+        }
         self.recovery.finish(&mut self.findings);
         if self.killed_at().is_some() && !self.recovery.has_finished() {
             self.recovery.check_uncommitted_reads(&mut self.findings);
@@ -580,7 +586,7 @@ impl Checkers {
         self.recovery.pending().is_none()
     }
 
-    /// Whether the run must continue to see a broker's replica get in sync again.
+    /// Whether the run must continue to see a broker's replicas get in sync, or get its records.
     pub(crate) fn awaits_replicas(&self) -> bool {
         self.common.brokers.awaits_replicas()
     }

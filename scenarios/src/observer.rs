@@ -385,7 +385,9 @@ impl RunObserver {
                 | Observation::Aggregated { .. }
                 | Observation::RowKept { .. }
                 | Observation::RowsKept { .. }
-                | Observation::Input(InputEvent::BatchCommitted { .. })
+                | Observation::Input(
+                    InputEvent::BatchCommitted { .. } | InputEvent::Acknowledged { .. }
+                )
                 | Observation::Acking(
                     AckingEvent::Acked { .. }
                         | AckingEvent::Failed { .. }

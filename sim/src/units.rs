@@ -18,6 +18,7 @@ use crate::time::{Instant, Span};
 pub mod serde;
 mod signed;
 
+pub use crate::serde_as_text;
 pub use signed::{Drift, SignedSpan};
 pub use stormglass_derive::Names;
 

@@ -610,6 +610,10 @@ impl<P: Process, W> World<P, W> {
     pub fn is_machine_up(&self, machine: MachineId) -> bool {
         self.kernel.machines.get(usize::from(machine.0)).is_some_and(|m| m.up)
     }
+    /// Whether a fault drops all packets from one machine to another.
+    pub fn is_cut(&self, from: MachineId, to: MachineId) -> bool {
+        self.kernel.net.find_link(from, to).is_some_and(|link| self.kernel.net.is_cut(link))
+    }
     /// Returns the specification of a machine, if it exists.
     pub fn machine(&self, machine: MachineId) -> Option<&MachineSpec> {
         self.kernel.machines.get(usize::from(machine.0)).map(|m| &m.spec)

@@ -29,6 +29,7 @@ use crate::raft::{self, ReplicaId, Term};
 
 pub mod acking;
 pub mod console;
+pub mod controller;
 pub mod fetch;
 pub mod files;
 pub mod lookup;

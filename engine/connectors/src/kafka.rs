@@ -19,7 +19,6 @@ use stormglass_cluster::connector::{Connector, ServiceChecker, ServiceProcess, S
 use stormglass_sim::node::{IoStep, NodeId};
 use stormglass_sim::settings::Ranges;
 use stormglass_sim::settings::check_range;
-use stormglass_sim::settings::settings;
 
 pub mod broker;
 #[doc(hidden)]
@@ -30,36 +29,15 @@ mod layout;
 mod messages;
 pub mod model;
 mod producer;
+mod settings;
 pub mod sink;
 pub(crate) mod source;
 mod state;
 
+pub use settings::{Acks, KafkaSettings};
+
 /// Maximum number of brokers of a service. The in-sync set is a mask of 16 bits.
 const MAX_BROKERS: u16 = 15;
-
-/// Kafka brokers, each of which has a replica of every partition. Transactions time out after
-/// sink.transaction-timeout.
-#[settings]
-#[derive(Clone, Copy, Debug)]
-pub struct KafkaSettings {
-    /// Number of partitions of each sink's topic. If absent, one for each task of the sink. Tasks
-    /// that share a partition delay each other's records until their transactions end.
-    #[setting(default, range = 1..=1_000)]
-    pub partitions: Option<u16>,
-    /// Whether a new leader drops the records that a sink resends (Kafka's `enable.idempotence`).
-    /// Only plain sinks can run without it, and then write duplicates.
-    #[setting(default = true)]
-    pub idempotence: bool,
-    /// Makes the tasks of each spout, or with changelogs all threads, members of a consumer group.
-    /// If absent, each task has fixed partitions, as in Flink.
-    #[setting(default)]
-    pub group: Option<group::ConsumerGroupSettings>,
-}
-
-impl KafkaSettings {
-    /// Name of the kind in scenarios.
-    pub const KIND: &str = "kafka";
-}
 
 impl Connector for KafkaSettings {
     fn steps(&self) -> &'static [IoStep] {
@@ -67,16 +45,28 @@ impl Connector for KafkaSettings {
     }
 
     fn process(&self, setup: &ServiceSetup<'_>) -> Box<dyn ServiceProcess> {
-        Box::new(broker::Broker::new(self.partitions, self.idempotence, self.group, setup))
+        Box::new(broker::Broker::new(*self, setup))
     }
 
     fn check(&self, nodes: u16) -> Result<(), String> {
         check_range("nodes", nodes, 1..=MAX_BROKERS)?;
         self.check_ranges()?;
-        if !self.idempotence && nodes == 1 {
-            return Err("`idempotence = false` has no effect with a single broker, because sinks \
-                        never resend to it; use a named service with `nodes = 3`"
-                .into());
+        check_range("min-insync-replicas", self.min_insync_replicas, 1..=nodes)?;
+        let default = KafkaSettings::default();
+        let for_replicas = [
+            ("idempotence = false", !self.idempotence),
+            ("acks", self.acks != default.acks),
+            (
+                "broker-session-timeout",
+                self.broker_session_timeout != default.broker_session_timeout,
+            ),
+            ("replica-lag-time", self.replica_lag_time != default.replica_lag_time),
+        ];
+        if let Some((key, _)) = for_replicas.iter().find(|(_, is_set)| *is_set && nodes == 1) {
+            return Err(format!(
+                "`{key}` has no effect with a single broker, because no other can take over; use \
+                 a named service with `nodes = 3`"
+            ));
         }
         self.group.as_ref().map_or(Ok(()), group::ConsumerGroupSettings::check)
     }
@@ -120,10 +110,12 @@ impl Connector for KafkaSettings {
         if service.is_some_and(|service| service.name != "sink-system") {
             setup.require(&[Delivery::Transactional, Delivery::Plain, Delivery::Idempotent])?;
         }
-        if !self.idempotence {
-            let explain = |rule| format!("with `idempotence = false` {rule}");
+        if !self.is_idempotent() {
+            let setting =
+                if self.idempotence { "`acks` below \"all\"" } else { "`idempotence = false`" };
+            let explain = |rule| format!("with {setting} {rule}");
             setup.require(&[Delivery::Plain]).map_err(explain)?;
         }
-        Ok(Box::new(sink::TopicWriter::new(setup.delivery, self.partitions)))
+        Ok(Box::new(sink::TopicWriter::new(setup.delivery, *self)))
     }
 }

@@ -3,6 +3,10 @@
 stormglass_api::planted_bugs! {
     DROPPED_WORKER_FORGOTTEN = "dropped-worker-forgotten" from "an earlier version of this engine":
         "the leader does not cancel the tasks of a worker that a rebalance has dropped",
+    UNCLEAN_ELECTION = "unclean-election" from "Kafka's unclean.leader.election.enable":
+        "a broker that is not in sync takes a partition over",
+    BROKER_NEVER_FENCED = "broker-never-fenced" from "KIP-631: sessions expire":
+        "Kafka's controller leaves its partitions to a broker whose heartbeats have stopped",
     HEARTBEAT_BY_SECOND = "heartbeat-by-second" from "storm#8419":
         "a heartbeat is ignored if it arrives in the same second as the previous one",
     RESCALE_AWAITS_CHECKPOINT = "rescale-awaits-checkpoint" from "what FLIP-461 must avoid":

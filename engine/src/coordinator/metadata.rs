@@ -180,6 +180,11 @@ impl Metadata {
         self
     }
 
+    /// Returns the leader and the in-sync replicas of a Kafka partition, once it has them.
+    pub fn leadership(&self, partition: Partition) -> Option<LeaderAndIsr> {
+        self.values.leaders.get(&partition).copied()
+    }
+
     /// Returns the metadata that a later deployment of the job inherits.
     pub fn for_deployment(&self, deployment: usize) -> InheritedMetadata {
         let leaders = self.values.leaders.clone();

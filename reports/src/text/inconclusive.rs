@@ -351,7 +351,7 @@ pub fn describe_proof(proof: &LossProof) -> String {
             describe_destroyed(logs)
         ),
         LossProof::Core { part } => {
-            format!("permanent faults have left the job too few processes of `{part}`")
+            format!("permanent faults have left the job too few working processes of `{part}`")
         }
         LossProof::Checkpoint { checkpoint, file, copies, .. } => format!(
             "no store has an undamaged copy of {file}, which checkpoint {checkpoint} needs: {}",

@@ -524,6 +524,7 @@ impl Scenario {
             + delay
             + checkpointing
             + ack_timeouts
+            + cluster.longest_kafka_outage()
             + window
             + self.changelog.rebalance_pause * 2
     }

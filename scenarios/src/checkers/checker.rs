@@ -208,6 +208,8 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) stable_since: Instant,
     /// Last time at which the network lost packets, or it or a service was congested.
     pub(crate) hindered_at: Instant,
+    /// Whether the only remaining disturbance is a restarted broker that waits for its session.
+    pub(crate) awaits_brokers: bool,
     /// Stores without writes in progress, with the bytes of memory that they hold.
     pub(crate) idle_stores: Vec<(NodeId, u64)>,
     /// Incomplete uploads to object stores.

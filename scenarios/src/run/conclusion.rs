@@ -96,6 +96,13 @@ pub(super) fn outcome(
     check_thresholds(setup, &mut outcome);
     let warnings = warnings::of_run(cluster, progress, event_times, &outcome);
     outcome.warnings.splice(..0, warnings);
+    let mut kafka = run.inspector.kafka.clone();
+    if !progress.has_published_all(cluster)
+        && let Some((_, warning)) = inspect::kafka::permanent_stall(cluster, &run.faults)
+    {
+        kafka.add(warning);
+    }
+    outcome.warnings.extend(kafka.warnings);
     outcome.warnings.extend(inspect::healthy_core::real_engine_warning(
         cluster,
         &run.faults,

@@ -25,6 +25,7 @@ use stormglass_verdict::finding::{ClusterFinding, Subject, Witness};
 use stormglass_verdict::pending::{Obstacle, Pending};
 
 use self::checkpoint_files::FileInspector;
+use self::kafka::KafkaInspector;
 use super::cluster::SimulatedCluster;
 use super::faults::{FaultInjector, FaultState};
 use super::warnings;
@@ -42,6 +43,7 @@ pub(super) mod checkpoint_files;
 pub(super) mod endless;
 pub(super) mod healthy_core;
 pub(super) mod job_limits;
+pub(super) mod kafka;
 pub(super) mod load;
 pub(super) mod loss_proofs;
 pub(super) mod quiet;
@@ -78,6 +80,7 @@ pub(super) struct Inspector {
     /// Last time at which the network was lossy or congested.
     hindered_at: Instant,
     files: FileInspector,
+    pub(super) kafka: KafkaInspector,
     /// Whether inspections are disabled, because the run's verdict is not used.
     pub(super) is_off: bool,
 }
@@ -161,6 +164,10 @@ impl Inspector {
             self.hindered_at = now;
         }
         let all_healthy_since = self.disturbed.values().copied().max().unwrap_or(Instant::ZERO);
+        let quorum_since = quorum_since(cluster, &healthy_since);
+        self.kafka.inspect(cluster, faults, all_healthy_since, quorum_since);
+        let awaits_brokers = all_healthy_since < now && now < self.kafka.back_at;
+        let all_healthy_since = all_healthy_since.max(self.kafka.back_at.min(now));
         let executed = cluster.world.watcher().metrics.work_done();
         let is_idle = executed == self.executed && now.since(all_healthy_since) > IDLE_AFTER;
         self.executed = executed;
@@ -181,7 +188,8 @@ impl Inspector {
         let snapshot = ClusterSnapshot {
             now,
             last_disturbed: &self.disturbed,
-            quorum_since: quorum_since(cluster, &healthy_since),
+            quorum_since,
+            awaits_brokers,
             all_healthy_since,
             stable_since: all_healthy_since.max(faults.healed_at).max(self.hindered_at),
             hindered_at: self.hindered_at,

@@ -14,7 +14,7 @@ use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::observation::Suspicion;
 use stormglass_cluster::probes::Probe;
 use stormglass_connectors::cassandra::model::settings::TableSettings;
-use stormglass_connectors::kafka::KafkaSettings;
+use stormglass_connectors::kafka::{Acks, KafkaSettings};
 use stormglass_connectors::postgres::server::PostgresSettings;
 use stormglass_flink_rules::{DefectEffect, HazardKind, NullCauses, fine_times_of};
 use stormglass_format::UnusedKeys;
@@ -489,8 +489,9 @@ fn unused_kafka_settings(Setup { topology, scenario, .. }: &Setup) -> Vec<Warnin
         if kafka.group.is_some() && is_unread && scenario.stream_groups().next().is_none() {
             warnings.push(warning("group", true));
         }
-        if kafka.partitions.is_some() && topology.sinks().all(|sink| sink.service != Some(id)) {
-            warnings.push(warning("partitions", false));
+        if topology.sinks().all(|sink| sink.service != Some(id)) {
+            warnings.extend(kafka.partitions.map(|_| warning("partitions", false)));
+            warnings.extend((kafka.acks != Acks::All).then(|| warning("acks", false)));
         }
     }
     warnings

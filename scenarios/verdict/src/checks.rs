@@ -156,6 +156,26 @@ named! {
     KafkaKeepsLeader { broker: Name }:
         "Kafka stalls here, too, until {broker} is stopped: it stays the leader while its disk \
         hangs, because only an I/O error takes a log directory offline (KIP-858, KAFKA-8733)",
+    /// A partition has had too few in-sync replicas.
+    KafkaLacksReplicas { service: Name }:
+        "Kafka stalls here, too: with fewer than `services.{service}.min-insync-replicas` in sync, \
+        it refuses `acks=all` and shows no new records",
+    /// A cut between two leaders has held up transaction markers.
+    KafkaMarkersWait { service: Name }:
+        "Kafka stalls here, too: transactions wait for the link between two brokers of \
+        `{service}`, and no leader moves while both reach the controller",
+    /// A broker with the input was fenced without closing its connections.
+    KafkaConsumersWait { service: Name }:
+        "Kafka's consumers wait 30s for a silent leader of `{service}`, and for a fenced one until \
+        it reaches the controller; sources here read from any replica, and can recover sooner",
+    /// A broker was stopped in an orderly way.
+    KafkaShutsDown { service: Name }:
+        "Kafka's controlled shutdown is not simulated: the leaders of `{service}` move only when a \
+        session ends, so the job waits longer than it would",
+    /// A broker was fenced late, because the coordinators had a fault.
+    KafkaControllerShared { service: Name }:
+        "the coordinators are also the controller of `{service}`, so their fault has delayed a \
+        broker's failover; Kafka has controllers of its own",
     /// A job with Flink's profile has continued on fewer workers.
     FlinkLacksSlots { left: u64, needed: u64 }:
         "Flink's default scheduler stalls on {left} of {needed:worker}, unless they have free \

@@ -225,6 +225,10 @@ findings! {
         first: Root }:
         "{task} never published {outputs:output} of checkpoint {checkpoint:#}, which completed in \
         generation {generation:#}; the first comes from {first}",
+    /// Kafka has lost outputs of a sink that did not wait for their replication.
+    AcknowledgedLost { sink: Name, outputs: u64, first: Root }:
+        "Kafka lost {outputs:output} of {sink} that no replica had yet, the first from {first}; \
+        set `acks = \"all\"` for its service",
     /// A checkpoint completed before a non-transactional sink had written the outputs that it
     /// covers.
     OutputsLate { task: TaskId, outputs: u64, checkpoint: CheckpointId }:

@@ -1,5 +1,6 @@
 //! Jobs that read, write and look up rows in external systems.
 
+pub(crate) mod broker_failures;
 pub(crate) mod brokers;
 pub(crate) mod change_capture;
 pub(crate) mod consumer_groups;

@@ -1,7 +1,7 @@
 //! Observations of the input log: retention, injected corruption, replication, and consumer groups.
 
 use stormglass_api::codec::Encode;
-use stormglass_api::ids::{Generation, Partition, Root, TaskId};
+use stormglass_api::ids::{Child, Generation, Partition, Root, TaskId};
 use stormglass_derive::Facts;
 
 /// An event about the input log.
@@ -67,6 +67,22 @@ pub enum InputEvent {
         epoch: u32,
         /// The high watermark: number of committed records.
         end: u64,
+        /// Number of in-sync replicas.
+        replicas: u16,
+    },
+    /// A sink whose `acks` is not "all" takes an output as written, although Kafka can lose it.
+    #[text = "{task} of {generation} takes an output of {root} as written"]
+    Acknowledged {
+        /// The sink task.
+        task: TaskId,
+        /// Generation of the task.
+        generation: Generation,
+        /// Input record at the root of the output's tree.
+        root: Root,
+        /// Position of the output in the tree.
+        child: Child,
+        /// Fingerprint of the output's values.
+        print: u64,
     },
     /// A database's CDC connector has lost changes because of an injected fault. It publishes no
     /// more events.

@@ -33,11 +33,11 @@ use stormglass_sim::node::{ConnId, Event, Lane, NodeId, TimerId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use super::group::ConsumerGroupSettings;
 use super::group::members::HostedMembers;
 use super::joined::TopicContents;
 use super::layout::{COORDINATOR_LOG, LogLayout};
 use super::messages::{MetadataReply, MetadataRequest};
+use super::settings::{Acks, KafkaSettings};
 use super::source::JoinedFetch;
 use super::state::entry::{LogRequest, StateChange};
 use super::state::read_topic::TopicReplicas;
@@ -92,13 +92,8 @@ struct RewindFault {
 }
 
 impl Broker {
-    /// Creates a broker whose sinks' topics have this number of partitions.
-    pub(super) fn new(
-        sink_partitions: Option<u16>,
-        is_idempotent: bool,
-        group: Option<ConsumerGroupSettings>,
-        setup: &ServiceSetup<'_>,
-    ) -> Self {
+    pub(super) fn new(kafka: KafkaSettings, setup: &ServiceSetup<'_>) -> Self {
+        let KafkaSettings { partitions: sink_partitions, group, .. } = kafka;
         let ServiceSetup { cluster, service, input, .. } = *setup;
         let (deployments, count) = (&cluster.deployments, input.partitions.len() as u16);
         let spouts = || {
@@ -133,7 +128,7 @@ impl Broker {
             let layout = Arc::clone(&layout);
             let partition = partition_of(number);
             let is_named = setup.resource() == Resource::Service;
-            let log = LogSettings { layout, number, partition, is_idempotent, is_named };
+            let log = LogSettings { layout, number, partition, kafka, is_named };
             let group = group.filter(|_| number == COORDINATOR_LOG);
             RequestLog::new(
                 logs.input_count() + usize::from(number),
@@ -144,7 +139,7 @@ impl Broker {
             )
         });
         Broker {
-            replicas: is_replicated.then(|| Box::new(ReplicaManager::new(setup, &logs))),
+            replicas: is_replicated.then(|| Box::new(ReplicaManager::new(kafka, setup, &logs))),
             requests: requests.collect(),
             layout,
             drained: alloc::vec![false; logs.input_count()],
@@ -204,6 +199,14 @@ impl Broker {
     /// broker leads.
     pub fn in_sync(&self) -> impl Iterator<Item = (Partition, u32, NodeId)> {
         self.replicas.iter().flat_map(|replicas| replicas.in_sync())
+    }
+
+    /// Returns the brokers that have yet to confirm markers or records that this one has sent them.
+    pub fn awaited_leaders(&self) -> impl Iterator<Item = NodeId> {
+        let led = self.requests.iter().filter(|log| log.is_reported);
+        led.flat_map(|log| log.state.awaited_logs()).filter_map(|number| {
+            self.replicas.as_ref()?.leader_node(self.requests[usize::from(number)].log)
+        })
     }
 }
 
@@ -339,19 +342,15 @@ impl ServiceProcess for Broker {
 }
 
 impl Broker {
-    /// Whether this broker leads the request log with this number, and is not fenced.
-    fn leads(&self, number: usize) -> bool {
-        let leads = |log: &RequestLog| {
-            self.replicas
-                .as_ref()
-                .is_none_or(|replicas| replicas.is_leader(log.log) && !replicas.is_fenced(log.log))
-        };
-        self.requests.get(number).is_some_and(leads)
+    /// Whether this broker leads the request log with this number, and takes requests for it.
+    fn leads(&self, number: usize, cx: &mut Cx) -> bool {
+        let Some(RequestLog { log, .. }) = self.requests.get(number) else { return false };
+        self.replicas.as_ref().is_none_or(|replicas| replicas.takes_requests(*log, cx))
     }
 
     /// Appends a change if this broker leads the log. Otherwise drops it, and its sender retries.
     fn append_as_leader(&mut self, log: u16, change: StateChange, cx: &mut Cx) {
-        if self.logs.is_ready() && self.leads(log.into()) {
+        if self.logs.is_ready() && self.leads(log.into(), cx) {
             self.requests[usize::from(log)].append(change, None, &mut self.logs, cx);
             self.on_appended(cx);
         }
@@ -361,7 +360,7 @@ impl Broker {
     /// takes snapshots and appends empty entries, if they are due.
     fn advance_requests(&mut self, cx: &mut Cx) {
         for number in 0..self.requests.len() {
-            let is_leader = self.leads(number);
+            let is_leader = self.leads(number, cx);
             self.requests[number].advance(is_leader, &mut self.logs, &mut self.replies, cx);
             for request in self.requests[number].outbox.drain(..) {
                 let log_index = self.logs.input_count() + usize::from(request.log);
@@ -378,7 +377,7 @@ impl Broker {
             self.logs.rewrite(cx);
         }
         for number in 0..self.requests.len() {
-            if self.leads(number) && self.requests[number].append_if_due(&mut self.logs, cx) {
+            if self.leads(number, cx) && self.requests[number].append_if_due(&mut self.logs, cx) {
                 self.on_appended(cx);
             }
         }
@@ -457,7 +456,13 @@ impl Broker {
             None if request.client.is_changelog => self.layout.log_of(request.client.task),
             None => COORDINATOR_LOG,
         });
-        let is_leader = self.leads(log);
+        // Records without `acks=all` need no other replica, so even a fenced leader accepts them.
+        let needs_no_replica = |requests: &RequestLog| {
+            requests.state.log.kafka.acks != Acks::All
+                && request.body::<LogRequest>().is_some_and(|sent| sent.log != COORDINATOR_LOG)
+                && self.replicas.as_ref().is_some_and(|replicas| replicas.is_leader(requests.log))
+        };
+        let is_leader = self.leads(log, cx) || self.requests.get(log).is_some_and(needs_no_replica);
         let Some(requests) = self.requests.get_mut(log).filter(|_| is_leader) else {
             self.replies.forget(conn);
             return cx.close(conn);
@@ -533,8 +538,12 @@ impl Broker {
             }
             let logs =
                 fetch.from.iter().filter_map(|(partition, _)| self.logs.index_of(*partition));
-            // Closing the connection makes the client try another broker.
-            if self.is_any_stale(logs, cx.now()) {
+            // Closing the connection makes the client try another broker. The consumers of a fenced
+            // leader get no error, and stay.
+            let seems_fenced = self.replicas.as_ref().is_some_and(|replicas| {
+                logs.clone().any(|log_index| replicas.seems_fenced(log_index, cx.now()))
+            });
+            if !seems_fenced && self.is_any_stale(logs, cx.now()) {
                 self.replies.forget(conn);
                 return cx.close(conn);
             }

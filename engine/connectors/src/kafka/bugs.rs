@@ -5,8 +5,14 @@ stormglass_api::planted_bugs! {
         "the broker appends a record again when its producer retries",
     COMMITTED_BY_LEADER_ALONE = "committed-by-leader-alone" from "Kafka's acks=1":
         "a partition leader counts records as committed before they are replicated",
-    UNCLEAN_ELECTION = "unclean-election" from "Kafka's unclean.leader.election.enable":
-        "a broker that is not in sync takes a partition over",
+    MIN_INSYNC_IGNORED = "min-insync-ignored" from "KIP-966: the high watermark stops, too":
+        "a partition leader commits records with fewer in-sync replicas than the minimum",
+    LAGGING_REPLICA_KEPT = "lagging-replica-kept" from "Kafka's replica.lag.time.max.ms":
+        "a partition leader waits forever for a follower that it cannot reach",
+    FENCED_LEADER_HOLDS_CLIENTS = "fenced-leader-holds-clients" from "Kafka's request.timeout.ms":
+        "a fenced leader lets no request time out, so its clients never look for its successor",
+    ACKED_BEFORE_REPLICATED = "acked-before-replicated" from "Kafka's acks=1":
+        "a partition leader answers a sink with `acks=all` before it has replicated the records",
     COPY_COUNTS_TOO = "copy-counts-too" from "a race between two leaders":
         "with active replication, a source replica's records are committed although another \
          replica committed first",

@@ -1,8 +1,9 @@
-//! The producer of a sink that writes to several brokers, with `acks=all`.
+//! The producer of a sink that writes to several brokers.
 //!
 //! It numbers its requests to each [log](super::layout), and keeps them until they are answered.
-//! While answers are missing, it asks all brokers for the leaders. A new leader gets the requests
-//! again, and drops the duplicates (KIP-98).
+//! It waits for a leader until their connection ends, as it does when a request times out, and then
+//! asks all brokers for the leaders. A new leader gets the requests again, and drops the duplicates
+//! (KIP-98). With `acks=0`, records count as answered when they are sent.
 //!
 //! Each partition of the sink's topic is one replicated *log*, and the transaction coordinator has
 //! another.
@@ -15,7 +16,9 @@ use core::ops::Range;
 use stormglass_cluster::connector::client::ClientEvent;
 use stormglass_cluster::connector::sink::{SinkContext, SinkProgress};
 use stormglass_cluster::model::command::LeaderAndIsr;
-use stormglass_cluster::model::sink_output::{TextRecord, TransactionRecords};
+use stormglass_cluster::model::sink_output::{SinkOutput, TextRecord, TransactionRecords};
+use stormglass_cluster::observation::Observation;
+use stormglass_cluster::observation::input::InputEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::{ColdSort, SortedMap};
 use stormglass_sim::time::Span;
@@ -23,6 +26,7 @@ use stormglass_sim::time::Span;
 use super::layout::{COORDINATOR_LOG, LogLayout};
 use super::messages::{EntryResult, LogReply, MetadataReply, MetadataRequest, SinkRequest};
 use super::model::partitioner::partition_of;
+use super::settings::{Acks, KafkaSettings};
 use super::state::entry::{LogRequest, StateChange, UpsertedRow};
 
 /// Kafka's `retry.backoff.ms` and `retry.backoff.max.ms`.
@@ -34,6 +38,7 @@ const DELIVERY_TIMEOUT: Span = Span::secs(120);
 #[derive(Clone, Debug, Default)]
 pub(super) struct SinkProducer {
     id: u64,
+    acks: Acks,
     /// Number of requests to all logs.
     requests: u32,
     /// Logs of the partitions of the topic.
@@ -68,8 +73,27 @@ struct QueuedRequest {
     progress: Vec<SinkProgress>,
 }
 
+impl QueuedRequest {
+    fn send(&mut self, leader: NodeId, acks: Acks, cx: &mut SinkContext) {
+        cx.send_to(leader, self.request.clone());
+        self.is_answered = acks == Acks::Nobody && self.request.change.plain_outputs().is_some();
+    }
+
+    /// Reports the progress that an answered request completes.
+    fn report(self, acks: Acks, cx: &mut SinkContext) {
+        let (task, generation) = (cx.id().task, cx.id().generation);
+        let at_risk = self.request.change.plain_outputs().filter(|_| acks != Acks::All);
+        for &SinkOutput { root, child, fingerprint: print } in at_risk.unwrap_or_default() {
+            let event = InputEvent::Acknowledged { task, generation, root, child, print };
+            cx.host().observe(Observation::Input(event));
+        }
+        self.progress.into_iter().for_each(|progress| cx.report(progress));
+    }
+}
+
 impl SinkProducer {
-    pub(super) fn connect(partitions: Option<u16>, cx: &mut SinkContext) -> Self {
+    pub(super) fn connect(settings: &KafkaSettings, cx: &mut SinkContext) -> Self {
+        let KafkaSettings { partitions, acks, .. } = *settings;
         let (cluster, task) = (cx.cluster(), cx.id().task);
         let sink = cluster.topology.component_of(task);
         let layout = LogLayout::new(cluster, sink.service.expect("a sink has one"), partitions);
@@ -80,7 +104,7 @@ impl SinkProducer {
             partitions.clone().skip(first).step_by(sink.parallelism.into()).collect();
         let id = cx.host().below(u64::MAX);
         request_metadata(cx);
-        SinkProducer { id, partitions, own_partitions, ..SinkProducer::default() }
+        SinkProducer { id, acks, partitions, own_partitions, ..SinkProducer::default() }
     }
 
     pub(super) fn send(&mut self, request: &SinkRequest, cx: &mut SinkContext) {
@@ -170,23 +194,32 @@ impl SinkProducer {
         self.queue.push_back(QueuedRequest { request, sequence, is_answered: false, progress });
     }
 
-    /// Reports the answered requests, and sends the next ones. Requests to the coordinator and to
-    /// the partitions alternate: a partition is added to the transaction before its records are
-    /// sent, and the records precede the pre-commit.
-    fn advance(&mut self, cx: &mut SinkContext) {
-        while let Some(answered) = self.queue.pop_front_if(|queued| queued.is_answered) {
-            answered.progress.into_iter().for_each(|progress| cx.report(progress));
-            (self.released, self.waited) = (self.released - 1, Span::ZERO);
-        }
+    /// Sends the requests that are due. Requests to the coordinator and to the partitions
+    /// alternate: a partition is added to the transaction before its records are sent, and the
+    /// records precede the pre-commit.
+    fn release(&mut self, cx: &mut SinkContext) {
         let is_for_coordinator = |queued: &QueuedRequest| queued.request.log == COORDINATOR_LOG;
         while let Some(next) = self.queue.get(self.released)
             && is_for_coordinator(next) == is_for_coordinator(&self.queue[0])
         {
-            if let Some(leader) = self.routes.get(&next.request.log).and_then(|route| route.leader)
-            {
-                cx.send_to(leader, next.request.clone());
+            if let Some(leader) = self.leader_of(next) {
+                self.queue[self.released].send(leader, self.acks, cx);
             }
             self.released += 1;
+        }
+    }
+
+    fn leader_of(&self, queued: &QueuedRequest) -> Option<NodeId> {
+        self.routes.get(&queued.request.log)?.leader
+    }
+
+    /// Reports the answered requests, and sends the next ones.
+    fn advance(&mut self, cx: &mut SinkContext) {
+        self.release(cx);
+        while let Some(answered) = self.queue.pop_front_if(|queued| queued.is_answered) {
+            answered.report(self.acks, cx);
+            (self.released, self.waited) = (self.released - 1, Span::ZERO);
+            self.release(cx);
         }
         if !self.queue.is_empty() && !self.has_timer {
             let backoff = self.waited.clamp(MIN_BACKOFF, MAX_BACKOFF);
@@ -213,7 +246,7 @@ impl SinkProducer {
             }
             ClientEvent::Timer(_) if self.waited >= DELIVERY_TIMEOUT => cx.fail(),
             ClientEvent::Timer(_) => {
-                if !self.waited.is_zero() {
+                if self.queue.iter().any(|queued| self.leader_of(queued).is_none()) {
                     request_metadata(cx);
                 }
                 self.has_timer = false;
@@ -243,17 +276,21 @@ impl SinkProducer {
     fn on_metadata(&mut self, leaders: &[(u16, LeaderAndIsr)], cx: &mut SinkContext) {
         for &(log, LeaderAndIsr { epoch, leader, .. }) in leaders {
             let route = self.routes.entry(log).or_default();
-            if epoch < route.leader_epoch || epoch == route.leader_epoch && route.leader.is_some() {
+            if epoch < route.leader_epoch {
                 continue;
             }
             let leader = cx.nodes()[usize::from(leader)];
-            (route.leader, route.leader_epoch) = (Some(leader), epoch);
-            for queued in self.queue.range(..self.released) {
+            route.leader_epoch = epoch;
+            if route.leader.replace(leader) == Some(leader) {
+                continue;
+            }
+            for queued in self.queue.range_mut(..self.released) {
                 if queued.request.log == log && !queued.is_answered {
-                    cx.send_to(leader, queued.request.clone());
+                    queued.send(leader, self.acks, cx);
                 }
             }
         }
+        self.advance(cx);
         cx.close(|broker| self.routes.values().all(|route| route.leader != Some(broker)));
     }
 }

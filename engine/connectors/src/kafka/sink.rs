@@ -30,6 +30,7 @@ use stormglass_cluster::observation::Observation;
 use super::bugs;
 pub use super::messages::{LostTransaction, SinkReply, SinkRequest, TransactionalId};
 use super::producer::SinkProducer;
+use super::settings::KafkaSettings;
 
 /// Number of buffered records at which a transaction's records are sent before its pre-commit.
 const BUFFER_RECORDS: usize = 2_000;
@@ -39,8 +40,7 @@ const ACK_EVERY: u32 = 1_000;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct TopicWriter {
-    /// Number of partitions of the topic, if it is set.
-    partitions: Option<u16>,
+    settings: KafkaSettings,
     /// `None` with a sole broker, and until the sink is opened.
     producer: Option<SinkProducer>,
     /// Transaction of the records since the last flush, if there are any.
@@ -54,9 +54,9 @@ pub(super) struct TopicWriter {
 }
 
 impl TopicWriter {
-    pub(super) fn new(delivery: Delivery, partitions: Option<u16>) -> Self {
+    pub(super) fn new(delivery: Delivery, settings: KafkaSettings) -> Self {
         let sums = (delivery == Delivery::Aggregating).then(Default::default);
-        TopicWriter { sums, partitions, ..TopicWriter::default() }
+        TopicWriter { sums, settings, ..TopicWriter::default() }
     }
 
     /// Sends a request directly to a sole broker, or else through the producer.
@@ -64,7 +64,7 @@ impl TopicWriter {
         if cx.nodes().len() == 1 {
             return cx.send(request);
         }
-        let connect = || SinkProducer::connect(self.partitions, cx);
+        let connect = || SinkProducer::connect(&self.settings, cx);
         self.producer.get_or_insert_with(connect).send(&request, cx);
     }
 

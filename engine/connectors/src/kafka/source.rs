@@ -24,7 +24,9 @@ pub(super) struct TopicSource {
 
 impl TopicSource {
     fn broker(&self, cx: &mut SourceContext) -> NodeId {
-        let first = usize::from(cx.host().me().machine.0);
+        // Begin at the broker that at first leads the task's first partition.
+        let task = cx.id().task;
+        let first = usize::from(task.0 - cx.cluster().topology.component_of(task).first_task.0);
         cx.choose_node(cx.nodes(), first, self.lost_connections)
     }
 }

@@ -41,6 +41,7 @@ use super::model::broker::Topics;
 use super::model::membership::GroupMember;
 use super::model::record::TopicPartition;
 use super::model::settings::BrokerSettings;
+use super::settings::{Acks, KafkaSettings};
 
 pub(super) mod changelog_topics;
 pub(super) mod entry;
@@ -70,7 +71,7 @@ pub(super) struct LogSettings {
     pub(super) number: u16,
     /// Partition number under which the controller knows the log.
     pub(super) partition: Partition,
-    pub(super) is_idempotent: bool,
+    pub(super) kafka: KafkaSettings,
     /// Whether this is a named service, and not `broker` or `sink-system`, in which each job has
     /// its own topics.
     pub(super) is_named: bool,
@@ -238,10 +239,15 @@ impl BrokerState {
         &self.sinks.participants
     }
 
+    /// Returns the logs that have yet to confirm markers or records.
+    pub(super) fn awaited_logs(&self) -> impl Iterator<Item = u16> {
+        let for_markers = self.participants().unwritten().map(|(_, log)| log);
+        for_markers.chain(self.forwards.unconfirmed().map(|(log, ..)| log))
+    }
+
     /// Whether other logs have confirmed all markers and records.
     pub(super) fn is_settled(&self) -> bool {
-        self.participants().unwritten().next().is_none()
-            && self.forwards.unconfirmed().next().is_none()
+        self.awaited_logs().next().is_none()
     }
 
     /// Returns the answer to an applied request of another log, unless it was outdated.
@@ -327,12 +333,14 @@ impl BrokerState {
             self.sequences.retain(|&(task, generation, _), _| is_alive(task, generation));
             self.sinks.markers.ended.retain(|&(task, generation), _| is_alive(task, generation));
         }
-        if sequence > next {
+        // Without `acks=all`, a producer does not know that earlier records were lost.
+        if sequence > next && self.log.kafka.acks == Acks::All {
             return EntryResult { is_refused: true, lost: Vec::new() };
         }
         // With idempotence, a retry is acknowledged without being applied again. Commits are
         // applied again, so that they return their result.
-        let is_retry = sequence < next && self.log.is_idempotent && !entry.change.is_commit();
+        let is_retry =
+            sequence < next && self.log.kafka.is_idempotent() && !entry.change.is_commit();
         let is_partition = self.log.number != COORDINATOR_LOG;
         if is_retry && !(is_partition && reporter.cx.bug(bugs::RETRY_APPENDED_AGAIN)) {
             return EntryResult::default();
@@ -340,7 +348,7 @@ impl BrokerState {
         if let StateChange::Append(_) | StateChange::Upsert(..) | StateChange::Sums(..) =
             entry.change.content()
         {
-            let is_duplicate = sequence < next && !self.log.is_idempotent;
+            let is_duplicate = sequence < next && !self.log.kafka.is_idempotent();
             self.report_batch(offset, entry, is_duplicate, reporter);
             let entry = Arc::new(entry.clone());
             self.unreported.push_back((offset, CommittedWrite::Batch { entry, is_duplicate }));

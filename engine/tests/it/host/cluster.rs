@@ -113,7 +113,11 @@ fn topology(variant: &Variant) -> Topology {
     builder.sink("publish", variant.sink_tasks).shuffle("count").key(&["word"]);
     builder.set_delivery("publish", variant.delivery);
     let mut topology = builder.max_parallelism(4).plain_key_groups().build().expect("it is right");
-    let kafka = KafkaSettings { partitions: Some(1), ..KafkaSettings::default() };
+    let kafka = KafkaSettings {
+        partitions: Some(1),
+        broker_session_timeout: Span::secs(3),
+        ..KafkaSettings::default()
+    };
     let services = [("broker", 1), ("sink-system", variant.sink_brokers)].map(|(name, nodes)| {
         ServiceBinding::new(name, KafkaSettings::KIND, nodes, Arc::new(kafka))
     });

@@ -159,7 +159,10 @@ fn a_submitted_job_can_be_overloaded() {
 #[ignore = "slow: a few seconds"]
 fn medium_a_stuck_job_is_examined_before_its_input_ends() {
     let report = run("days-of-input", "");
-    assert!(report.contains("too few processes") && report.contains("after 1 h"), "{report}");
+    assert!(
+        report.contains("too few working processes") && report.contains("after 1 h"),
+        "{report}"
+    );
 }
 
 #[test]

@@ -378,6 +378,17 @@ impl ClusterSettings {
         self.kind_of(role.name()) == KafkaSettings::KIND
     }
 
+    /// Returns the longest time for which a fault of one of several Kafka brokers holds up clients.
+    pub fn longest_kafka_outage(&self) -> Span {
+        let has_input = self.brokers > 1 && self.is_kafka(Role::Broker);
+        let of_input = has_input.then(|| self.settings_of(Role::Broker));
+        let named = self.named_services().map(|(_, service)| service);
+        let named =
+            named.filter(|service| service.kind == KafkaSettings::KIND && service.nodes > 1);
+        let settings = named.filter_map(|service| KafkaSettings::read(&service.settings.0).ok());
+        settings.chain(of_input).map(|kafka| kafka.longest_outage()).max().unwrap_or_default()
+    }
+
     /// Returns the settings of a role's service, or the defaults if they cannot be read as an `S`.
     /// Invalid settings are reported when the topology is built.
     pub fn settings_of<S: SettingsValue + Default>(&self, role: Role) -> S {

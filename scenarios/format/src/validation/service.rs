@@ -10,7 +10,7 @@ use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::connector::lookup::LookupSetup;
 use stormglass_cluster::connector::sink::SinkSetup;
 use stormglass_connectors::hdfs::name_node::GrowingFileSettings;
-use stormglass_connectors::kafka::KafkaSettings;
+use stormglass_connectors::kafka::{Acks, KafkaSettings};
 use stormglass_sim::settings::check_range;
 use stormglass_sim::settings::suggest;
 use stormglass_sim::units::Text;
@@ -230,6 +230,9 @@ fn check_sink(
     setup: &SinkSetup<'_>,
 ) -> Result<(), String> {
     if RecoveryMechanism::engine_config(scenario).commit_interval().is_some() {
+        if service.settings::<KafkaSettings>().is_some_and(|kafka| kafka.acks != Acks::All) {
+            return Err("the transactions of changelogs need `acks = \"all\"`".to_string());
+        }
         // As in Kafka Streams, outputs are part of the task's own transaction.
         let is_shared = setup.topology.sinks().all(|sink| sink.service == setup.component.service);
         return match service.kind == KafkaSettings::KIND && is_shared {

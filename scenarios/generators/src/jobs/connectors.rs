@@ -171,6 +171,7 @@ pub(super) const SINK: &[ClusterOption] = options! {
 const TOPICS: &str = "{ kind = 'kafka'<<|, partitions = 1|, partitions = 3>>, nodes = <<1|3>> }";
 const BROKERS: &str = "{ kind = 'kafka'<<|, partitions = 2|, partitions = 5>>, nodes = <<2|3|3>> }";
 const REPEATING_BROKERS: &str = "{ kind = 'kafka', nodes = 3, idempotence = false }";
+const UNREPLICATED_ACKS: &str = "{ kind = 'kafka', nodes = 3, acks = '<<1|0>>' }";
 const POSTGRES: &str = "{ kind = 'postgres' }";
 const FILES: &str =
     "{ kind = 'file-sink', roll-size = '<<60B|300B|1MB>>', roll-interval = '<<0s|1s|4s>>' }";
@@ -191,7 +192,11 @@ pub(super) const SINK_SERVICE: &[ClusterOption] = options! {
     "several brokers", 2, "retry-appended-again" if can_move:
         [] => |draft| write_to(draft, &[BROKERS]),
     "no idempotence", 2, "partition-taken-over" if permits_repeats:
-        [] => |draft| write_to(draft, &[REPEATING_BROKERS]),
+        [] => |draft| {
+            // Without `acks=all`, a fault would rightly lose records.
+            let services = [REPEATING_BROKERS, UNREPLICATED_ACKS];
+            write_to(draft, &services[usize::from(never_rewinds(draft))..][..1]);
+        },
     "postgres", 2, "prepared-forgotten" if can_move:
         [] => |draft| write_to_either(draft, POSTGRES, &["services.sink-system.kind = 'postgres'"]),
     "files", 3, "part-not-truncated" if fits_files: [] => |draft| write_to(draft, &[FILES]),

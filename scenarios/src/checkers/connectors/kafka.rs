@@ -4,16 +4,26 @@
 //! After the faults, each partition gets a leader and all replicas return to the in-sync set
 //! (`service-rules`), unless data was destroyed. So the data of a broker that was down is checked.
 //!
+//! A sink without `acks=all` takes its outputs as written before they are visible. The recovery
+//! checkers verify these writes, and this one that they become visible in the end (`no-loss`).
+//!
 //! Does not verify how soon a leader is replaced during a fault, for which no bound is guaranteed.
 
-use stormglass_api::ids::Partition;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use stormglass_api::ids::{Child, Partition, Root, ServiceId, TaskId};
+use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::input::InputEvent;
-use stormglass_format::scenario::Role;
+use stormglass_connectors::kafka::{Acks, KafkaSettings};
+use stormglass_format::budget::Name;
+use stormglass_format::scenario::{Guarantee, Role};
+use stormglass_reference::dataflow::Dataflow;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
-use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
+use stormglass_verdict::finding::{ClusterFinding, Finding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
 use crate::checkers::checker::{
@@ -36,24 +46,82 @@ pub(crate) struct BrokerChecker {
     is_data_destroyed: bool,
     /// Time since which each partition has lacked a replica in every snapshot.
     incomplete_since: SortedMap<Partition, Instant>,
+    awaits_brokers: bool,
+    dataflow: Arc<Dataflow>,
+    may_lose: bool,
+    /// Outputs of the sinks without `acks=all` that are visible, and that are only acknowledged.
+    visible: BTreeSet<Output>,
+    acknowledged: BTreeSet<Output>,
 }
 
+/// The name of a sink, which outlasts a deployment, and a tuple that it writes.
+type Output = (String, Root, Child);
+
 impl BrokerChecker {
-    /// Whether a replica is out of sync although nothing keeps it from returning.
+    /// Whether a replica is out of sync although nothing keeps it from returning, or may yet get
+    /// acknowledged outputs.
     pub(crate) fn awaits_replicas(&self) -> bool {
-        !self.incomplete_since.is_empty()
+        self.awaits_brokers || !self.incomplete_since.is_empty() || !self.acknowledged.is_empty()
+    }
+
+    fn settings(&self, service: Option<ServiceId>) -> Option<&KafkaSettings> {
+        self.dataflow.topology.services().get(service?.index())?.settings()
+    }
+
+    /// Returns the name of a task's sink if that does not wait for replicas.
+    fn sink_at_risk(&self, task: TaskId) -> Option<String> {
+        let sink = self.dataflow.component(task)?;
+        (self.settings(sink.service)?.acks != Acks::All).then(|| sink.name.to_string())
+    }
+
+    /// Returns an observation as the recovery checkers need it: the write of a sink without
+    /// `acks=all` happens when it is acknowledged, and not when it becomes visible.
+    pub(crate) fn as_sinks_see(&mut self, observation: Observation) -> Option<Observation> {
+        match observation {
+            Observation::Input(InputEvent::Acknowledged {
+                task,
+                generation,
+                root,
+                child,
+                print,
+            }) => {
+                let output = (self.sink_at_risk(task)?, root, child);
+                if !self.may_lose && !self.visible.contains(&output) {
+                    self.acknowledged.insert(output);
+                }
+                Some(Observation::Appended { task, generation, root, child, print })
+            }
+            Observation::Appended { task, root, child, .. } => {
+                let Some(sink) = self.sink_at_risk(task) else { return Some(observation) };
+                let output = (sink, root, child);
+                self.acknowledged.remove(&output);
+                self.visible.insert(output);
+                None
+            }
+            _ => Some(observation),
+        }
+    }
+
+    /// Reports the acknowledged outputs that a finished job has waited for in vain.
+    pub(crate) fn check_acknowledged(&self, findings: &mut Findings) {
+        let Some((sink, first, _)) = self.acknowledged.first() else { return };
+        let outputs = self.acknowledged.iter().filter(|(other, ..)| other == sink).count() as u64;
+        let finding =
+            Finding::AcknowledgedLost { sink: Name(sink.clone()), outputs, first: *first };
+        findings.report(Subject::Component(Name(sink.clone())), finding, []);
     }
 
     /// Reports a partition that has lacked an in-sync replica for `RESYNC_TIME` without faults or
     /// commits.
     fn check_replicas_return(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        self.awaits_brokers = snapshot.awaits_brokers;
         let earlier = std::mem::take(&mut self.incomplete_since);
         if self.is_data_destroyed || snapshot.stable_since >= snapshot.now {
             return;
         }
         for (&partition, &(epoch, leader)) in self.leaders.iter() {
             let replicas = snapshot.in_sync.iter().filter(|replica| replica.partition == partition);
-            let in_sync = replicas.filter(|replica| replica.epoch == epoch).count() as u64;
+            let in_sync = replicas.filter(|replica| replica.epoch >= epoch).count() as u64;
             let brokers = self.services.0.iter().find(|brokers| brokers.contains(&leader));
             if brokers.is_none_or(|brokers| in_sync == brokers.len() as u64) {
                 continue;
@@ -80,6 +148,11 @@ impl Checker for BrokerChecker {
             services: run.services.clone(),
             is_data_destroyed: false,
             incomplete_since: SortedMap::new(),
+            awaits_brokers: false,
+            dataflow: Arc::clone(&run.dataflow),
+            may_lose: run.scenario.guarantee == Guarantee::AtMostOnce,
+            visible: BTreeSet::new(),
+            acknowledged: BTreeSet::new(),
         }
     }
 
@@ -88,14 +161,21 @@ impl Checker for BrokerChecker {
     }
 
     fn succeed(&mut self, old: Self, _: &Succession) {
-        *self = Self { services: self.services.clone(), ..old };
+        *self =
+            Self { services: self.services.clone(), dataflow: Arc::clone(&self.dataflow), ..old };
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         let Observation::Input(input_event) = event.observation else { return };
         let broker = event.node;
         let (partition, epoch) = match input_event {
-            InputEvent::Committed { partition, epoch, end } => {
+            InputEvent::Committed { partition, epoch, end, replicas } => {
+                let settings = self.settings(self.services.service_of(broker));
+                if settings.is_some_and(|kafka| replicas < kafka.min_insync_replicas) {
+                    let finding =
+                        ClusterFinding::BelowMinInSync { partition, replicas: replicas.into() };
+                    event.report(BROKER, finding.for_process(broker), []);
+                }
                 if self.committed.get(&partition).is_none_or(|(known, _)| *known < end) {
                     self.committed.insert(partition, (end, **event));
                 }
@@ -129,7 +209,7 @@ impl Checker for BrokerChecker {
         self.check_replicas_return(snapshot, findings);
         for &ReplicaStatus { partition, epoch, broker, records: kept } in &snapshot.in_sync {
             let is_current =
-                self.leaders.get(&partition).is_some_and(|(newest, _)| *newest == epoch);
+                self.leaders.get(&partition).is_some_and(|(newest, _)| *newest <= epoch);
             if let Some(&(committed, witness)) = self.committed.get(&partition)
                 && is_current
                 && kept < committed

@@ -273,6 +273,7 @@ impl PoisonInputChecker {
             | InputEvent::PartitionRevoked { .. }
             | InputEvent::OffsetsRefused { .. }
             | InputEvent::Resumed { .. }
+            | InputEvent::Acknowledged { .. }
             | InputEvent::BatchCommitted { .. }
             | InputEvent::Committed { .. } => {}
             InputEvent::Lost { next, start, .. } => {

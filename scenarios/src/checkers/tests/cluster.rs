@@ -79,6 +79,7 @@ impl History {
                 stable_since: healthy_since,
                 hindered_at: Instant::ZERO,
                 all_healthy_since: healthy_since,
+                awaits_brokers: false,
                 idle_stores: Vec::new(),
                 uploads: Vec::new(),
                 ackers: Vec::new(),
@@ -176,7 +177,10 @@ fn a_replica_in_sync_has_what_is_committed() {
     let found = |epoch, kept| {
         let replica = ReplicaStatus { partition, epoch, broker: STORE, records: kept };
         let mut history = start();
-        history.observe(WORKER, O::Input(InputEvent::Committed { partition, epoch: 2, end: 9 }));
+        history.observe(
+            WORKER,
+            O::Input(InputEvent::Committed { partition, epoch: 2, end: 9, replicas: 3 }),
+        );
         history.inspect_for(1, |look| look.in_sync.push(replica)).violated().first().copied()
     };
     assert_eq!([found(2, 9), found(2, 8)], [None, Some(Invariant::CommittedRecords)]);

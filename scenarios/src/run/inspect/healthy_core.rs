@@ -1,8 +1,6 @@
 //! Finds the healthy core that is left after permanent faults: a worker and a coordinator that can
 //! reach each other and every service that they need. If one exists, the job must finish.
 
-use stormglass_cluster::model::command::LeaderAndIsr;
-use stormglass_connectors::kafka::broker::Broker;
 use stormglass_format::budget::{LossProof, Name, quorum};
 use stormglass_format::scenario::{Profile, Role};
 use stormglass_sim::fault::Fault;
@@ -10,11 +8,12 @@ use stormglass_sim::node::NodeId;
 use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::{Invariant, Violation};
 
+use super::kafka;
 use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::FaultInjector;
 
 /// Whether no permanent fault keeps two processes from working together.
-fn are_connected(faults: &[&Fault], first: NodeId, second: NodeId) -> bool {
+pub(super) fn are_connected(faults: &[&Fault], first: NodeId, second: NodeId) -> bool {
     !faults.iter().any(|fault| match fault {
         Fault::Crash { node } | Fault::Pause { node, .. } => [first, second].contains(node),
         Fault::CrashMachine { machine }
@@ -26,16 +25,6 @@ fn are_connected(faults: &[&Fault], first: NodeId, second: NodeId) -> bool {
         }
         _ => false,
     })
-}
-
-/// Returns the controller's view of each partition that these processes replicate.
-fn partitions(cluster: &SimulatedCluster, nodes: &[NodeId]) -> Vec<LeaderAndIsr> {
-    let Some(controller) = cluster.leader() else { return Vec::new() };
-    let brokers =
-        || nodes.iter().filter_map(|node| cluster.world.process(*node)?.service::<Broker>());
-    let mut leaders = controller.metadata().for_deployment(0).leaders;
-    leaders.retain(|partition, _| brokers().any(|broker| broker.durable_end(*partition).is_some()));
-    leaders.into_values().collect()
 }
 
 /// Returns the workers that belong to a healthy core, or the name of a part that no core has.
@@ -63,7 +52,7 @@ fn core_workers(cluster: &SimulatedCluster, faults: &[&Fault]) -> Result<Vec<Nod
     for service in setup.topology.services() {
         let nodes = layout.service_nodes(&service.name);
         require(&mut leaders, &service.name, &nodes, usize::from(service.is_fenced))?;
-        for partition in partitions(cluster, &nodes) {
+        for partition in kafka::leaders(cluster, &nodes).values() {
             let in_sync = (0..nodes.len()).filter(|broker| partition.is_in_sync(*broker));
             require(&mut workers, &service.name, &Vec::from_iter(in_sync.map(|at| nodes[at])), 1)?;
         }
@@ -77,29 +66,18 @@ fn core_workers(cluster: &SimulatedCluster, faults: &[&Fault]) -> Result<Vec<Nod
     Ok(workers)
 }
 
-/// Returns a proof if permanent faults have left no healthy core.
+/// Returns a proof if permanent faults have left no healthy core, or stall Kafka.
 pub(crate) fn loss_proof(cluster: &SimulatedCluster, faults: &FaultInjector) -> Option<LossProof> {
     if !faults.has_permanent() {
         return None;
     }
-    let faults = Vec::from_iter(faults.permanent());
-    core_workers(cluster, &faults).err().map(|part| LossProof::Core { part })
+    let missing = core_workers(cluster, &Vec::from_iter(faults.permanent())).err();
+    let part = missing.or_else(|| Some(kafka::permanent_stall(cluster, faults)?.0))?;
+    Some(LossProof::Core { part })
 }
 
-/// Returns a broker that leads a partition although its disk hangs.
-fn hanging_leader(cluster: &SimulatedCluster, faults: &[&Fault]) -> Option<NodeId> {
-    let mut stalls = faults.to_vec();
-    stalls.retain(|fault| matches!(fault, Fault::StallDisk { .. }));
-    cluster.setup.topology.services().iter().find_map(|service| {
-        let nodes = cluster.layout.service_nodes(&service.name);
-        let leaders =
-            partitions(cluster, &nodes).into_iter().map(|partition| usize::from(partition.leader));
-        leaders.map(|at| nodes[at]).find(|leader| !are_connected(&stalls, *leader, *leader))
-    })
-}
-
-/// Warns if real Kafka, or the real engine that the job's profile imitates, would stall although
-/// there is a healthy core.
+/// Warns if the real engine that the job's profile imitates would stall although there is a healthy
+/// core.
 pub(crate) fn real_engine_warning(
     cluster: &SimulatedCluster,
     faults: &FaultInjector,
@@ -112,9 +90,6 @@ pub(crate) fn real_engine_warning(
     let workers_left = core_workers(cluster, &faults).ok()?.len() as u64;
     let lacks_progress =
         violations.iter().any(|violation| violation.invariant() == Invariant::Progress);
-    if lacks_progress && let Some(broker) = hanging_leader(cluster, &faults) {
-        return Some(Warning::KafkaKeepsLeader { broker: Name(cluster.layout.name(broker)) });
-    }
     let settings = &cluster.setup.scenario.cluster;
     let tasks = cluster.setup.topology.components().iter().map(|component| component.parallelism);
     let planned = settings.members(Role::Worker).saturating_sub(settings.spares.into());

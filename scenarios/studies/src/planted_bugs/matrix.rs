@@ -127,6 +127,15 @@ const CHANGELOG_BROKERS: &[&str] = &[
     "input={ rate='10/s', words={ count=60, vocabulary=30 } }",
     "fault=[{ at='2s', slow-link={ from='out-1', to='out-2', extra='700ms', for='2s' } }]",
 ];
+const FEW_WORDS: &str = "input={ rate='5/s', words={ count=100, vocabulary=30 } }";
+/// A broker is cut off from the controller for good.
+const FENCED_LEADER: &[&str] = &[
+    FEW_WORDS,
+    "guarantee=at-least-once",
+    "topology={ name='word-count', services.publish='out', sinks.publish='plain' }",
+    "services.out={ kind='kafka', nodes=3, partitions=3 }",
+    "fault=[{ at='20%', cut={ from='out-2', to='leader', for='forever' } }]",
+];
 /// A sink leaves an open transaction on three brokers.
 const SINK_BROKERS: &[&str] = &[
     "topology.services.publish=out",
@@ -322,7 +331,24 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(kafka::bugs::FENCED_SINK_CONTINUES in "paused-writer" violates Progress | NoLoss),
     bug!(services::bugs::ANSWER_DROPPED in "thin-links" violates Progress | NoStall),
     bug!(kafka::bugs::COMMITTED_BY_LEADER_ALONE in "brokers" violates CommittedRecords),
-    bug!(kafka::bugs::UNCLEAN_ELECTION in "out-of-sync" violates CommittedRecords),
+    bug!(coordinator::bugs::UNCLEAN_ELECTION in "out-of-sync" violates CommittedRecords),
+    bug!(coordinator::bugs::BROKER_NEVER_FENCED in "brokers"
+        with &[FEW_WORDS, "fault=[{ at='30%', crash={ who='broker', down='forever' } }]"],
+        violates Progress),
+    bug!(kafka::bugs::LAGGING_REPLICA_KEPT in "brokers"
+        with &[FEW_WORDS,
+            "fault=[{ at='30%', cut={ from='broker-1', to='broker-2', for='forever' } }]"],
+        violates Progress),
+    bug!(kafka::bugs::MIN_INSYNC_IGNORED in "brokers"
+        with &[FEW_WORDS, "services.broker.min-insync-replicas=3"],
+        violates CommittedRecords),
+    bug!(kafka::bugs::FENCED_LEADER_HOLDS_CLIENTS in "word-count"
+        with &[FEW_WORDS, "recovery=changelog", "topology.services.publish=out",
+            "services.out={ kind='kafka', nodes=3 }",
+            "fault=[{ at='20%', cut={ from='out-1', to='leader', for='forever' } }]"],
+        violates Progress),
+    bug!(kafka::bugs::ACKED_BEFORE_REPLICATED in "word-count" with FENCED_LEADER,
+        violates NoLoss),
     bug!(coordinator::bugs::FAILURES_FORGOTTEN in "failures" violates RestartStrategy),
     bug!(coordinator::bugs::RESTARTED_AT_ONCE in "failures" violates RestartStrategy),
     bug!(kafka::bugs::FETCH_AWAITED_FOREVER in "data-storm" violates NoStall),

@@ -177,6 +177,9 @@ findings! {
     ReplicaBehind { partition: Partition, kept: u64, committed: u64 }:
         "counts as in sync for {partition} with {kept:record}, fewer than the {committed:,} \
          committed",
+    /// A leader has committed records with fewer replicas than `min-insync-replicas`.
+    BelowMinInSync { partition: Partition, replicas: u64 }:
+        "committed records of {partition} with {replicas:replica} in sync, fewer than the minimum",
     /// Two brokers lead a partition in the same epoch.
     TwoBrokersLead { partition: Partition, epoch: u32 }:
         "leads {partition} in epoch {epoch}, in which another broker leads it",

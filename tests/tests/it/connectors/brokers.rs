@@ -106,6 +106,8 @@ fn run_on_three_brokers(settings: &[&str]) -> RunOutcome {
 #[ignore = "slow: a few seconds"]
 fn medium_each_kind_of_sink_follows_brokers_that_roll() {
     let fault = "fault=[{ at='20%', rolling-restart={ who='out', down='4s', every='6s' } }]";
+    // Each broker is back in sync before the next one stops.
+    let session = "services.out.broker-session-timeout=3s";
     for [setting, guarantee] in [
         ["topology.sinks.publish=transactional", "guarantee=exactly-once"],
         ["topology.sinks.publish=idempotent", "guarantee=exactly-once"],
@@ -114,7 +116,7 @@ fn medium_each_kind_of_sink_follows_brokers_that_roll() {
         ["recovery=changelog", "guarantee=exactly-once"],
         ["recovery=active-replication", "guarantee=exactly-once"],
     ] {
-        let outcome = run_on_three_brokers(&[setting, guarantee, fault]);
+        let outcome = run_on_three_brokers(&[setting, guarantee, session, fault]);
         assert_eq!(outcome.published["publish"], 200, "{setting}");
     }
 }

@@ -201,14 +201,17 @@ fn a_source_leaves_a_follower_whose_disk_hangs() {
         "cluster.brokers=3",
         "input.partitions=1",
         "topology.parallelism.words=1",
+        // The source begins at the leader, and moves to the next broker.
+        "fault=[{ at = '5s', break-connections = { who = 'broker-1', how = 'reset' } }, \
+         { at = '8s', stall-disk = { who = 'broker-2', for = 'forever' } }]",
     ];
-    assert_passes(&run("stall-disk = { who = 'broker-3', for = 'forever' }", &settings));
+    assert_passes(&setup(&job(&settings), 0).run());
 }
 
 #[test]
 fn kafka_is_said_to_keep_a_leader_whose_disk_hangs() {
     let outcome = run("stall-disk = { who = 'broker-2', for = 'forever' }", &["cluster.brokers=3"]);
-    assert_eq!(outcome.violations()[0].invariant(), Invariant::Progress);
+    assert!(outcome.violations().is_empty() && outcome.inconclusive_reason().is_some());
     let warning = Warning::KafkaKeepsLeader { broker: Name("broker-2".into()) };
     assert!(outcome.warnings.contains(&warning), "{:?}", outcome.warnings);
 }
@@ -217,7 +220,7 @@ fn kafka_is_said_to_keep_a_leader_whose_disk_hangs() {
 fn commits_that_wait_for_a_hanging_disk_are_not_lost() {
     let settings = [EAST, "services.east.partitions=6", "topology.services.publish=east"];
     let outcome = run("stall-disk = { who = 'east-2', for = 'forever' }", &settings);
-    assert_eq!(outcome.violations()[0].invariant(), Invariant::Progress);
+    assert!(outcome.violations().is_empty() && outcome.inconclusive_reason().is_some());
 }
 
 #[test]
@@ -240,9 +243,10 @@ fn a_core_needs_a_replica_in_sync() {
 
 #[test]
 fn a_broker_that_cannot_shrink_its_in_sync_set_is_replaced() {
-    let faults = "fault=[{ at = '8s', crash = { who = 'broker-2', down = 'forever' } }, \
-                  { at = '8s', cut = { from = 'leader', to = 'broker-1', for = 'forever' } }]";
-    assert_passes(&setup(&job(&["cluster.brokers=3", "cluster.coordinators=3", faults]), 0).run());
+    let faults = "fault=[{ at = '8s', crash = { who = 'east-2', down = 'forever' } }, \
+                  { at = '8s', cut = { from = 'leader', to = 'east-1', for = 'forever' } }]";
+    let settings = [EAST, "topology.services.publish=east", "cluster.coordinators=3", faults];
+    assert_passes(&setup(&job(&settings), 0).run());
 }
 
 /// The first broker transfers its partitions to the second, whose only successor is dead.

@@ -3,13 +3,14 @@
 //!
 //! A partition has a leader, to which producers publish, and followers. A record is *committed*
 //! when all in-sync replicas have it on disk; only then is it readable, from any replica (KIP-392).
-//! A replica that is silent or falls behind leaves the in-sync set until it has caught up. If the
-//! leader is silent, only an in-sync replica may take over. A leader that has restarted may have
-//! lost records, so it transfers leadership to another in-sync replica if there is one (KIP-966).
+//! With fewer of them than `min-insync-replicas`, nothing is committed. The leader removes a
+//! replica that falls behind from the in-sync set until it has caught up, by a compare-and-swap at
+//! the controller, so a stale leader cannot remove a replica that it must wait for.
 //!
-//! The coordinators are the controller: their metadata has the leader and the in-sync set. These
-//! change only by compare-and-swap, so a stale leader cannot remove a replica that it must wait
-//! for.
+//! The leading coordinator is the controller. It alone elects leaders, when a broker's heartbeats
+//! to it stop, and brokers learn of new epochs only from it. So a *fenced* leader, which is cut off
+//! from the controller, continues to lead, but has no followers. A leader that has restarted may
+//! have lost records, so it resigns in favour of another in-sync replica if there is one (KIP-966).
 //!
 //! Leaders push their batches, whereas Kafka's followers fetch them. Each message carries the
 //! leader epochs, from which a follower determines where to truncate its log.
@@ -22,9 +23,10 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
-use stormglass_api::ids::Partition;
+use stormglass_api::ids::{Partition, ServiceId};
 use stormglass_cluster::connector::ServiceSetup;
 use stormglass_cluster::context::Cx;
+use stormglass_cluster::message::controller::{BrokerHeartbeat, NewEpochs};
 use stormglass_cluster::message::service::{ClientId, MessageBody};
 use stormglass_cluster::message::{ClientOperation, ClientRequest, Message};
 use stormglass_cluster::model::command::{Command, LeaderAndIsr};
@@ -38,37 +40,26 @@ use stormglass_sim::time::{Instant, Span};
 use super::logs::{BatchImage, BrokerLogs, LogChange};
 use crate::kafka::bugs;
 use crate::kafka::model::log::LeaderEpoch;
+use crate::kafka::settings::{KafkaSettings, REQUEST_TIMEOUT};
 use crate::kafka::state::StateSnapshot;
 
-/// Time after which a responsive replica that has not caught up leaves the in-sync set (Kafka's
-/// `replica.lag.time.max.ms`, default 30 s).
-const MAX_LAG: Span = Span::secs(5);
-/// Time after which a silent broker loses leadership and leaves the in-sync set (Kafka's
-/// `broker.session.timeout.ms`, default 9 s).
-pub(super) const SESSION_TIMEOUT: Span = Span::secs(3);
 /// Time without its leader after which a follower makes its readers try another broker.
 const MAX_STALENESS: Span = Span::secs(30);
-/// Time without an answer from the controller after which a leader stops sending heartbeats, so
-/// that a follower takes over. Kafka's controller fences such a broker.
-const CONTROLLER_TIMEOUT: Span = Span::secs(30);
-/// Time after which a restarted leader continues, if no other replica has taken over.
-const SUCCESSOR_TIMEOUT: Span = Span::secs(30);
-/// Interval between a leader's heartbeats.
+/// Interval between the heartbeats to the controller, and between those of a leader.
 const HEARTBEAT: Span = Span::millis(500);
 /// Maximum time between two resends to a follower that answers but does not advance.
 const MAX_BACKOFF: Span = Span::secs(8);
 /// Time for which a leader batches records for its followers.
 const LINGER: Span = Span::millis(10);
 
-const _: () = assert!(2 * HEARTBEAT.0 < SESSION_TIMEOUT.0, "one lost heartbeat ends no session");
 const _: () = assert!(LINGER.0 < HEARTBEAT.0, "records do not wait for a heartbeat");
 
 /// A datagram from one broker to another.
 #[derive(Debug, Encode)]
 pub(super) enum Replication {
     FromLeader(Vec<LeaderUpdate>),
-    /// The sender's index, and the end of its durable records in each partition.
-    FromFollower(u16, Vec<(Partition, LeaderAndIsr, u64)>),
+    /// The sender's index, and each partition with its epoch and the end of its durable records.
+    FromFollower(u16, Vec<(Partition, u32, u64)>),
     /// A follower has missed a message: its index, the partition and epoch, and its log end.
     Missing(u16, (Partition, u32), u64),
 }
@@ -123,6 +114,8 @@ enum ReplicaRole {
         /// Log end at the election. These records may already be committed, so a replica needs them
         /// to join the in-sync set (KAFKA-7128).
         epoch_start: u64,
+        /// End of the previous leader's [lease](KafkaSettings::lease).
+        takes_requests_at: Instant,
         /// In-sync set of the pending request to the controller. The request may take effect at any
         /// time, so commits also wait for these replicas (KIP-497).
         proposed_isr: u16,
@@ -130,12 +123,13 @@ enum ReplicaRole {
         followers: Vec<Follower>,
     },
     Follower {
+        /// Time of the last message from any leader.
         leader_seen_at: Instant,
         /// Whether the log has been truncated to that of the current leader.
         is_reconciled: bool,
     },
     /// An earlier incarnation was the leader in the current epoch.
-    Resigning { since: Instant },
+    Resigning,
 }
 
 /// A leader's view of one follower.
@@ -168,20 +162,27 @@ impl Follower {
 
 #[derive(Clone, Debug)]
 pub(super) struct ReplicaManager {
+    settings: KafkaSettings,
+    service: ServiceId,
     brokers: Vec<NodeId>,
+    coordinators: Vec<NodeId>,
     /// Index of this broker.
     me: usize,
     partitions: Vec<PartitionReplica>,
     request: PendingRequest,
-    requested_at: Instant,
-    /// Whether the request was older than [`CONTROLLER_TIMEOUT`] at the last tick.
-    lacks_controller: bool,
+    next_heartbeat: Instant,
+    /// Whether the controller has answered a heartbeat. A restarted broker does nothing until then.
+    has_session: bool,
     /// Timer of the next tick, and its time.
     tick: Option<(TimerId, Instant)>,
 }
 
 impl ReplicaManager {
-    pub(super) fn new(setup: &ServiceSetup<'_>, logs: &BrokerLogs) -> Self {
+    pub(super) fn new(
+        settings: KafkaSettings,
+        setup: &ServiceSetup<'_>,
+        logs: &BrokerLogs,
+    ) -> Self {
         let replica = |log_index| PartitionReplica {
             partition: logs.partition(log_index),
             leadership: None,
@@ -189,12 +190,15 @@ impl ReplicaManager {
             committed: 0,
         };
         ReplicaManager {
+            settings,
+            service: setup.service,
             brokers: setup.nodes().into(),
+            coordinators: setup.cluster.coordinators.clone(),
             me: setup.member.into(),
             partitions: (0..logs.count()).map(replica).collect(),
             request: PendingRequest::new(Arc::clone(setup.cluster)),
-            requested_at: Instant::ZERO,
-            lacks_controller: false,
+            next_heartbeat: Instant::ZERO,
+            has_session: false,
             tick: None,
         }
     }
@@ -207,19 +211,54 @@ impl ReplicaManager {
         self.partitions[log_index].leadership
     }
 
-    /// Whether this broker leads a log, and the controller has probably elected a successor.
-    pub(super) fn is_fenced(&self, log_index: usize) -> bool {
-        self.lacks_controller
-            && self.is_leader(log_index)
-            && self.leadership(log_index).is_some_and(|known| known.in_sync.count_ones() > 1)
+    pub(super) fn leader_node(&self, log_index: usize) -> Option<NodeId> {
+        Some(self.brokers[usize::from(self.leadership(log_index)?.leader)])
     }
 
-    /// Whether the readers of a log should try another broker: this one is fenced, has lost the
+    /// Returns the followers for which a commit waits, if this broker leads the log.
+    fn awaited_followers(&self, log_index: usize) -> impl Iterator<Item = &Follower> {
+        let PartitionReplica { role, leadership, .. } = &self.partitions[log_index];
+        self.others().filter_map(move |broker| {
+            let ReplicaRole::Leader { proposed_isr, followers, .. } = role else { return None };
+            let maximal_isr = leadership.as_ref()?.in_sync | proposed_isr;
+            (maximal_isr >> broker & 1 == 1).then(|| &followers[broker])
+        })
+    }
+
+    /// Returns the longest time for which one of those followers has been silent.
+    fn longest_silence(&self, log_index: usize, now: Instant) -> Span {
+        let silences = self.awaited_followers(log_index).map(|known| now.since(known.last_contact));
+        silences.max().unwrap_or_default()
+    }
+
+    fn has_enough_replicas(&self, leadership: LeaderAndIsr, cx: &mut Cx) -> bool {
+        leadership.in_sync.count_ones() >= self.settings.min_insync_replicas.into()
+            || cx.bug(bugs::MIN_INSYNC_IGNORED)
+    }
+
+    /// Whether this broker leads a log, and answers requests that need its replicas neither with
+    /// `NOT_ENOUGH_REPLICAS` nor with `REQUEST_TIMED_OUT`. Once requests have timed out, new ones
+    /// fail at once, because Kafka's clients would find the real leader in their metadata.
+    pub(super) fn takes_requests(&self, log_index: usize, cx: &mut Cx) -> bool {
+        let PartitionReplica { role, leadership, .. } = &self.partitions[log_index];
+        let ReplicaRole::Leader { takes_requests_at, .. } = *role else { return false };
+        takes_requests_at <= cx.now()
+            && leadership.is_some_and(|known| self.has_enough_replicas(known, cx))
+            && (self.longest_silence(log_index, cx.now()) <= REQUEST_TIMEOUT
+                || cx.bug(bugs::FENCED_LEADER_HOLDS_CLIENTS))
+    }
+
+    /// Whether this broker leads a log, and waits for a follower that may have left it.
+    pub(super) fn seems_fenced(&self, log_index: usize, now: Instant) -> bool {
+        self.longest_silence(log_index, now) > self.settings.lease()
+    }
+
+    /// Whether the readers of a log should try another broker: this one cannot commit, has lost the
     /// leader, or is out of sync and lacks committed records (KIP-392).
     pub(super) fn is_stale(&self, log_index: usize, logs: &BrokerLogs, now: Instant) -> bool {
         let replica = &self.partitions[log_index];
         let ReplicaRole::Follower { leader_seen_at, .. } = replica.role else {
-            return self.is_fenced(log_index);
+            return self.longest_silence(log_index, now) > REQUEST_TIMEOUT;
         };
         now.since(leader_seen_at) > MAX_STALENESS || logs.durable_end(log_index) < replica.committed
     }
@@ -253,16 +292,33 @@ impl ReplicaManager {
             ends.push((logs.partition(log_index), logs.log(log_index).end()));
         }
         logs.sync(cx);
-        self.lacks_controller =
-            self.request.is_busy() && cx.now().since(self.requested_at) >= CONTROLLER_TIMEOUT;
-        if !self.lacks_controller {
-            self.others().for_each(|broker| self.replicate(broker, logs, cx));
-        }
+        self.others().for_each(|broker| self.replicate(broker, logs, cx));
         self.ask_controller(cx);
-        self.refresh_leadership(cx);
+        self.send_heartbeat(cx);
         let next = logs.input().next_arrival(&ends, cx.elapsed()).unwrap_or(HEARTBEAT);
         self.schedule_tick((next + LINGER).min(HEARTBEAT), cx);
         true
+    }
+
+    /// Sends a heartbeat to all coordinators if one is due. Only their leader reads it.
+    fn send_heartbeat(&mut self, cx: &mut Cx) {
+        if cx.now() < self.next_heartbeat {
+            return;
+        }
+        self.next_heartbeat = cx.now() + HEARTBEAT;
+        let partitions = self.partitions.iter().map(|replica| {
+            let resigns = matches!(replica.role, ReplicaRole::Resigning);
+            (replica.partition, replica.leadership.map(|known| known.epoch), resigns)
+        });
+        let heartbeat = BrokerHeartbeat {
+            service: self.service.0,
+            broker: self.me as u16,
+            incarnation: cx.incarnation(),
+            session_timeout: self.settings.broker_session_timeout,
+            partitions: partitions.collect(),
+        };
+        let message = Message::service(ClientId::SERVICE, heartbeat);
+        self.coordinators.iter().for_each(|node| cx.send(*node, message.clone()));
     }
 
     /// Whether no controller request is pending, and every follower has caught up on the partitions
@@ -275,7 +331,7 @@ impl ReplicaManager {
                     && self.others().all(|broker| followers[broker].durable_end == Some(end))
             }
             ReplicaRole::Follower { is_reconciled, .. } => *is_reconciled,
-            ReplicaRole::Resigning { .. } => false,
+            ReplicaRole::Resigning => false,
         };
         !self.request.is_busy() && self.partitions.iter().enumerate().all(is_replicated)
     }
@@ -291,7 +347,7 @@ impl ReplicaManager {
                     }
                 }
                 ReplicaRole::Follower { leader_seen_at, .. } => *leader_seen_at += length,
-                ReplicaRole::Resigning { .. } => {}
+                ReplicaRole::Resigning => {}
             }
         }
     }
@@ -367,7 +423,7 @@ impl ReplicaManager {
             let leadership =
                 replica.leadership.filter(|leadership| usize::from(leadership.leader) == leader)?;
             matches!(replica.role, ReplicaRole::Follower { is_reconciled: true, .. })
-                .then(|| (logs.partition(log_index), leadership, logs.durable_end(log_index)))
+                .then(|| (replica.partition, leadership.epoch, logs.durable_end(log_index)))
         });
         let ends: Vec<_> = ends.collect();
         if !ends.is_empty() {
@@ -413,15 +469,9 @@ impl ReplicaManager {
     /// Applies a leader's update to the local replica.
     fn on_update(&mut self, update: &LeaderUpdate, logs: &mut BrokerLogs, cx: &mut Cx) {
         let log_index = logs.index_of(update.partition).expect("all brokers have the same logs");
-        // An earlier incarnation may have known a later epoch than the sender does, so the
-        // controller must answer first.
-        if self.partitions[log_index]
-            .leadership
-            .is_none_or(|known| update.leadership.epoch < known.epoch)
-        {
+        if self.leadership(log_index).is_none_or(|known| known.epoch != update.leadership.epoch) {
             return;
         }
-        self.apply_leadership(log_index, update.leadership, logs, cx);
         let (replica, now) = (&mut self.partitions[log_index], cx.elapsed());
         replica.role = ReplicaRole::Follower { leader_seen_at: cx.now(), is_reconciled: true };
         replica.committed = replica.committed.max(update.high_watermark);
@@ -450,36 +500,31 @@ impl ReplicaManager {
         }
     }
 
-    /// Handles a follower's report of its durable end, which may also reveal a newer epoch.
+    /// Handles a follower's report of its durable end.
     fn on_report(
         &mut self,
         from: usize,
-        (partition, leadership, end): (Partition, LeaderAndIsr, u64),
-        logs: &mut BrokerLogs,
+        (partition, epoch, end): (Partition, u32, u64),
+        logs: &BrokerLogs,
         cx: &mut Cx,
     ) {
         let log_index = logs.index_of(partition).expect("all brokers have the same logs");
-        match (self.partitions[log_index].leadership, &mut self.partitions[log_index].role) {
-            (Some(known), _) if known.epoch < leadership.epoch => {
-                self.apply_leadership(log_index, leadership, logs, cx);
+        let PartitionReplica { role, leadership, .. } = &mut self.partitions[log_index];
+        if let ReplicaRole::Leader { followers, .. } = role
+            && leadership.is_some_and(|known| known.epoch == epoch)
+        {
+            let follower = &mut followers[from];
+            if follower.durable_end.is_none() {
+                follower.sent = end;
+            } else if follower.durable_end < Some(end) {
+                (follower.waiting_since, follower.backoff) = (cx.now(), HEARTBEAT);
             }
-            (Some(known), ReplicaRole::Leader { followers, .. })
-                if known.epoch == leadership.epoch =>
-            {
-                let follower = &mut followers[from];
-                if follower.durable_end.is_none() {
-                    follower.sent = end;
-                } else if follower.durable_end < Some(end) {
-                    (follower.waiting_since, follower.backoff) = (cx.now(), HEARTBEAT);
-                }
-                (follower.durable_end, follower.last_contact) = (Some(end), cx.now());
-                if end >= logs.durable_end(log_index) {
-                    follower.caught_up_at = cx.now();
-                } else if follower.due_gap().is_some() {
-                    self.schedule_tick(Span::ZERO, cx);
-                }
+            (follower.durable_end, follower.last_contact) = (Some(end), cx.now());
+            if end >= logs.durable_end(log_index) {
+                follower.caught_up_at = cx.now();
+            } else if follower.due_gap().is_some() {
+                self.schedule_tick(Span::ZERO, cx);
             }
-            _ => {}
         }
     }
 
@@ -497,15 +542,29 @@ impl ReplicaManager {
             return;
         }
         if usize::from(new.leader) != self.me {
-            replica.role = ReplicaRole::Follower { leader_seen_at: now, is_reconciled: false };
+            let leader_seen_at = match replica.role {
+                ReplicaRole::Follower { leader_seen_at, .. } if before.is_some() => leader_seen_at,
+                _ => now,
+            };
+            replica.role = ReplicaRole::Follower { leader_seen_at, is_reconciled: false };
             return;
         }
         // This broker was the leader before it restarted, and may have lost records.
         if before.is_none() && cx.incarnation() > 1 {
-            replica.role = ReplicaRole::Resigning { since: now };
+            replica.role = ReplicaRole::Resigning;
             return;
         }
         logs.log_mut(log_index).begin_epoch(new.epoch);
+        self.schedule_tick(LINGER, cx);
+        let replica = &mut self.partitions[log_index];
+        let takes_requests_at = match replica.role {
+            // The controller has only removed a follower.
+            ReplicaRole::Leader { .. } => return,
+            ReplicaRole::Follower { leader_seen_at, .. } if before.is_some() => {
+                leader_seen_at + self.settings.lease()
+            }
+            _ => now,
+        };
         let epoch_start = logs.log(log_index).end();
         let follower = Follower {
             durable_end: None,
@@ -518,14 +577,14 @@ impl ReplicaManager {
             backoff: HEARTBEAT,
         };
         let followers = vec![follower; self.brokers.len()];
-        replica.role = ReplicaRole::Leader { epoch_start, proposed_isr: 0, followers };
+        replica.role =
+            ReplicaRole::Leader { epoch_start, takes_requests_at, proposed_isr: 0, followers };
         if new.epoch > 0 {
             cx.probe(Probe::PartitionTakenOver);
             let (partition, epoch, end) =
                 (logs.partition(log_index), new.epoch, logs.durable_end(log_index));
             cx.observe(Observation::Input(InputEvent::TakenOver { partition, epoch, end }));
         }
-        self.schedule_tick(LINGER, cx);
     }
 
     /// Commits the records that all in-sync replicas have on disk, and makes the committed records
@@ -533,13 +592,12 @@ impl ReplicaManager {
     fn advance_high_watermarks(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
         for log_index in 0..self.partitions.len() {
             let (replica, durable_end) = (&self.partitions[log_index], logs.durable_end(log_index));
-            if let (ReplicaRole::Leader { proposed_isr, followers, .. }, Some(leadership)) =
-                (&replica.role, replica.leadership)
+            if let Some(leadership) = replica.leadership
+                && self.is_leader(log_index)
+                && self.has_enough_replicas(leadership, cx)
             {
-                let maximal_isr =
-                    LeaderAndIsr { in_sync: leadership.in_sync | proposed_isr, ..leadership };
-                let ends = self.others().filter(|broker| maximal_isr.is_in_sync(*broker));
-                let ends = ends.map(|broker| followers[broker].durable_end.unwrap_or(0));
+                let ends =
+                    self.awaited_followers(log_index).map(|known| known.durable_end.unwrap_or(0));
                 let mut end = ends.fold(durable_end, u64::min);
                 if end < durable_end && cx.bug(bugs::COMMITTED_BY_LEADER_ALONE) {
                     end = durable_end;
@@ -547,7 +605,9 @@ impl ReplicaManager {
                 if end > replica.committed {
                     self.partitions[log_index].committed = end;
                     let (partition, epoch) = (logs.partition(log_index), leadership.epoch);
-                    cx.observe(Observation::Input(InputEvent::Committed { partition, epoch, end }));
+                    let replicas = leadership.in_sync.count_ones() as u16;
+                    let committed = InputEvent::Committed { partition, epoch, end, replicas };
+                    cx.observe(Observation::Input(committed));
                     self.schedule_tick(LINGER, cx);
                 }
             }
@@ -564,50 +624,31 @@ impl ReplicaManager {
             let (leader, in_sync) = ((log_index % brokers) as u16, (1u16 << brokers) - 1);
             return LeaderAndIsr { epoch: 0, leader, in_sync };
         };
-        // An election also removes the old leader from the in-sync set.
-        let elect = |leader: usize| LeaderAndIsr {
-            epoch: current.epoch + 1,
-            leader: leader as u16,
-            in_sync: current.in_sync & !(1 << current.leader) | 1 << leader,
+        let ReplicaRole::Leader { epoch_start, followers, .. } = &replica.role else {
+            return current;
         };
-        match &replica.role {
-            ReplicaRole::Leader { epoch_start, followers, .. } => {
-                let mut next = current;
-                for broker in self.others() {
-                    let Follower { durable_end, last_contact, caught_up_at, .. } =
-                        followers[broker];
-                    let behind = now.since(caught_up_at);
-                    let has_caught_up = durable_end >= Some(replica.committed.max(*epoch_start));
-                    let is_lost = now.since(last_contact) > SESSION_TIMEOUT || behind > MAX_LAG;
-                    if current.is_in_sync(broker) && is_lost {
-                        cx.probe(Probe::ReplicaOutOfSync);
-                        next.in_sync &= !(1 << broker);
-                    } else if has_caught_up && behind <= HEARTBEAT * 2 {
-                        next.in_sync |= 1 << broker;
-                    }
-                }
-                next
-            }
-            ReplicaRole::Follower { leader_seen_at, .. }
-                if now.since(*leader_seen_at) > SESSION_TIMEOUT
-                    && (current.is_in_sync(self.me) || cx.bug(bugs::UNCLEAN_ELECTION)) =>
+        // Kafka looks for lagging followers twice per lag time.
+        let (max_lag, mut next) = (self.settings.replica_lag_time, current);
+        let checked_at = now - Span::nanos(now.nanos() % (max_lag.as_nanos() / 2));
+        for broker in self.others() {
+            let Follower { durable_end, caught_up_at, .. } = followers[broker];
+            let has_caught_up = durable_end >= Some(replica.committed.max(*epoch_start));
+            if current.is_in_sync(broker)
+                && checked_at.since(caught_up_at) > max_lag
+                && !cx.bug(bugs::LAGGING_REPLICA_KEPT)
             {
-                elect(self.me)
-            }
-            ReplicaRole::Follower { .. } => current,
-            // The only other in-sync replica may be dead. If not, it takes over by itself.
-            ReplicaRole::Resigning { since } if current.in_sync.count_ones() == 2 => {
-                if now.since(*since) > SUCCESSOR_TIMEOUT { elect(self.me) } else { current }
-            }
-            ReplicaRole::Resigning { .. } => {
-                elect(self.others().find(|broker| current.is_in_sync(*broker)).unwrap_or(self.me))
+                cx.probe(Probe::ReplicaOutOfSync);
+                next.in_sync &= !(1 << broker);
+            } else if has_caught_up && now.since(caught_up_at) <= HEARTBEAT * 2 {
+                next.in_sync |= 1 << broker;
             }
         }
+        next
     }
 
     /// Sends the next due change of a leadership to the controller, unless a request is pending.
     fn ask_controller(&mut self, cx: &mut Cx) {
-        if self.request.is_busy() {
+        if self.request.is_busy() || cx.incarnation() > 1 && !self.has_session {
             return;
         }
         for log_index in 0..self.partitions.len() {
@@ -616,24 +657,6 @@ impl ReplicaManager {
             if expected != Some(new) {
                 return self.alter_partition(log_index, expected, new, cx);
             }
-        }
-    }
-
-    /// Reads the leadership of a partition whose leader is silent. This broker may be in sync, or
-    /// even the leader, without knowing it.
-    fn refresh_leadership(&mut self, cx: &mut Cx) {
-        let is_silent = |replica: &PartitionReplica| match replica.role {
-            ReplicaRole::Follower { leader_seen_at, .. } => {
-                cx.now().since(leader_seen_at) > SESSION_TIMEOUT
-            }
-            _ => false,
-        };
-        if let Some(log_index) = self.partitions.iter().position(is_silent)
-            && let Some(known) = self.partitions[log_index].leadership
-            && !self.request.is_busy()
-        {
-            // Expecting no leader makes the swap fail, so the request only reads.
-            self.alter_partition(log_index, None, known, cx);
         }
     }
 
@@ -656,7 +679,6 @@ impl ReplicaManager {
         };
         let number = self.request.next_number(cx);
         let request = ClientRequest { number, operation: ClientOperation::Command(command) };
-        self.requested_at = cx.now();
         self.request.start(request, Instant::FAR, cx);
     }
 
@@ -668,6 +690,12 @@ impl ReplicaManager {
         logs: &mut BrokerLogs,
         cx: &mut Cx,
     ) {
+        if let Message::Service(envelope) = message
+            && let Some(NewEpochs(incarnation, epochs)) = envelope.body()
+            && *incarnation == cx.incarnation()
+        {
+            return self.on_new_epochs(epochs, logs, cx);
+        }
         let Some((request, Some(answer))) = self.request.on_message(from, message, cx) else {
             return;
         };
@@ -682,15 +710,29 @@ impl ReplicaManager {
         if let ReplicaRole::Leader { proposed_isr, .. } = &mut replica.role {
             *proposed_isr = 0;
         }
-        let was_resigning = matches!(replica.role, ReplicaRole::Resigning { .. });
         if replica.leadership.is_none_or(|known| known.epoch <= leadership.epoch) {
             self.apply_leadership(log_index, leadership, logs, cx);
         }
-        if was_resigning && usize::from(leadership.leader) != self.me {
-            // The successor learns of its epoch from this report, which confirms no record.
-            let report =
-                Replication::FromFollower(self.me as u16, vec![(partition, leadership, 0)]);
-            self.send(leadership.leader.into(), report, cx);
+        self.advance_high_watermarks(logs, cx);
+        self.ask_controller(cx);
+    }
+
+    /// Applies the epochs that are newer than the known ones. The first one of a partition must
+    /// come through the controller's log: a deposed controller may report an older epoch than an
+    /// earlier incarnation knew.
+    fn on_new_epochs(
+        &mut self,
+        epochs: &[(Partition, LeaderAndIsr)],
+        logs: &mut BrokerLogs,
+        cx: &mut Cx,
+    ) {
+        self.has_session = true;
+        for &(partition, new) in epochs {
+            if let Some(log_index) = logs.index_of(partition)
+                && self.leadership(log_index).is_some_and(|known| known.epoch < new.epoch)
+            {
+                self.apply_leadership(log_index, new, logs, cx);
+            }
         }
         self.advance_high_watermarks(logs, cx);
         self.ask_controller(cx);
@@ -700,6 +742,7 @@ impl ReplicaManager {
     pub(super) fn on_durable(&mut self, logs: &mut BrokerLogs, cx: &mut Cx) {
         if self.tick.is_none() {
             self.ask_controller(cx);
+            self.send_heartbeat(cx);
             self.schedule_tick(HEARTBEAT, cx);
         }
         self.advance_high_watermarks(logs, cx);

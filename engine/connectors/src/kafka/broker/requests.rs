@@ -32,17 +32,15 @@ use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
 
 use super::logs::{BrokerLogs, to_millis};
-use super::replicas::SESSION_TIMEOUT;
+use crate::kafka::bugs;
 use crate::kafka::group::members::HostedMembers;
 use crate::kafka::group::{GroupReply, GroupRequest};
-use crate::kafka::messages::{LogReply, SinkReply, SinkRequest, TransactionalId};
+use crate::kafka::messages::{EntryResult, LogReply, SinkReply, SinkRequest, TransactionalId};
+use crate::kafka::settings::Acks;
 use crate::kafka::state::BrokerState;
 use crate::kafka::state::entry::{Entry, LogRequest, Reporter, StateChange};
 use crate::kafka::state::shared_topics::ForeignTransaction;
 
-/// Time for which a committed entry proves that its broker still leads. No follower that has the
-/// entry begins an election before then.
-const LEASE: Span = Span(SESSION_TIMEOUT.0 * 9 / 10);
 /// Time after which an unconfirmed marker is sent again.
 const MARKER_RETRY: Span = Span::millis(400);
 /// Maximum delay before forwarded records are resent. The delay doubles with each retry.
@@ -78,7 +76,8 @@ pub(super) struct RequestLog {
     /// Whether this broker leads, and has reported the state at `applied`.
     pub(super) is_reported: bool,
     own_entries: VecDeque<OwnEntry>,
-    /// Connections that have sent requests. They are closed when this broker stops leading.
+    /// Connections that have sent requests, except those of sinks, which need to learn of a new
+    /// leader only if they await an answer. They are closed when this broker stops leading.
     clients: Vec<ConnId>,
     expiry_timer: Option<TimerId>,
     /// Time at which each unconfirmed marker was last sent to its log.
@@ -147,7 +146,8 @@ impl RequestLog {
         cx: &mut Cx,
     ) {
         let client = request.client;
-        if self.is_replicated && !self.clients.contains(&conn) {
+        let is_producer = request.body::<LogRequest>().is_some();
+        if self.is_replicated && !is_producer && !self.clients.contains(&conn) {
             self.clients.push(conn);
         }
         let change = if let Some(request) = request.body::<SinkRequest>() {
@@ -196,7 +196,21 @@ impl RequestLog {
         if !cpu.is_zero() {
             cx.spend(Lane(0), cpu);
         }
+        let acks = self.state.log.kafka.acks;
+        let is_early = change.plain_outputs().is_some()
+            && (acks != Acks::All || is_producer && cx.bug(bugs::ACKED_BEFORE_REPLICATED));
+        if let StateChange::Sequenced { sequence, .. } = change
+            && is_early
+            && acks != Acks::Nobody
+        {
+            let reply =
+                LogReply { log: self.state.log.number, sequence, result: EntryResult::default() };
+            replies.write(conn, Message::service(client, reply), cx);
+        }
         self.append(change, Some((conn, request)), logs, cx);
+        if is_early {
+            self.own_entries.back_mut().expect("it was appended").request = None;
+        }
     }
 
     /// Appends a change as the leader. `request` is answered when the entry is applied. Any change
@@ -254,7 +268,6 @@ impl RequestLog {
         cx: &mut Cx,
     ) {
         if !is_leader {
-            self.own_entries.clear();
             self.disconnect(replies, cx);
         }
         let applied_before = self.applied;
@@ -290,8 +303,10 @@ impl RequestLog {
     /// which proves that this broker is still the leader.
     fn is_late(&self, end: u64, cx: &mut Cx) -> bool {
         let newest = self.own_entries.iter().take_while(|own_entry| own_entry.offset < end).last();
+        // A tenth of the lease allows for the drift of clocks.
+        let lease = self.state.log.kafka.lease().scale(9, 10);
         self.is_replicated
-            && newest.is_some_and(|own_entry| cx.elapsed().since(own_entry.appended_at) > LEASE)
+            && newest.is_some_and(|own_entry| cx.elapsed().since(own_entry.appended_at) > lease)
     }
 
     /// Sends the markers that are due, and answers the commits whose markers are written.
@@ -388,11 +403,13 @@ impl RequestLog {
     fn disconnect(&mut self, replies: &mut Replies, cx: &mut Cx) {
         self.is_reported = false;
         self.foreign = None;
-        self.commit_replies.clear();
+        let requests = self.own_entries.drain(..).filter_map(|own_entry| own_entry.request);
+        self.clients.extend(requests.map(|(conn, _)| conn));
+        self.clients.extend(self.commit_replies.drain(..).map(|(conn, ..)| conn));
         if let Some(members) = &mut self.members {
             members.clear();
         }
-        for conn in self.clients.drain(..) {
+        for conn in ascending(self.clients.drain(..)) {
             replies.forget(conn);
             cx.close(conn);
         }

@@ -174,6 +174,12 @@ impl StateChange {
         if let StateChange::Sequenced { change, .. } = self { change } else { self }
     }
 
+    /// Returns the records of a plain sink, for which alone `acks` can be below "all".
+    pub(crate) fn plain_outputs(&self) -> Option<&[SinkOutput]> {
+        let StateChange::Append(records) = self.content() else { return None };
+        Some(&records.outputs)
+    }
+
     pub(crate) fn is_commit(&self) -> bool {
         matches!(self.content(), StateChange::Commit(_) | StateChange::Recover(_))
     }

@@ -49,7 +49,12 @@ fn replicas_get_in_sync_again() {
     let replicas = NODES.map(|broker| ReplicaStatus { partition, epoch, broker, records: 9 });
     for in_sync in [0, 2, 3] {
         let (mut history, _) = start_service("words", &[]);
-        history.observe_service(&[O::Input(InputEvent::Committed { partition, epoch, end: 9 })]);
+        history.observe_service(&[O::Input(InputEvent::Committed {
+            partition,
+            epoch,
+            end: 9,
+            replicas: 3,
+        })]);
         history.inspect_for(31, |look| look.in_sync = replicas[..in_sync].to_vec());
         assert_eq!(
             [history.checkers.awaits_replicas(), history.violates_rules()],
