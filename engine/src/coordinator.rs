@@ -33,6 +33,7 @@ use stormglass_cluster::raft::types::RaftRefusal;
 use stormglass_cluster::raft::{Entry, EntryBody, RaftSnapshot};
 use stormglass_sim::node::{Event, NodeId};
 
+use crate::coordinator::detector::session::Session;
 use crate::coordinator::env::{Env, Job, MetadataLog};
 use crate::coordinator::leader::Leader;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
@@ -64,6 +65,7 @@ mod worker_pool;
 pub struct Coordinator {
     log: MetadataLog,
     reads: PendingReads,
+    session: Session,
     kafka: KafkaController,
     /// Job state and leader state; present only while this coordinator leads.
     leading: Option<Box<(Job, Leader)>>,
@@ -75,6 +77,7 @@ impl Coordinator {
         Coordinator {
             log: MetadataLog::new(cluster),
             reads: PendingReads::default(),
+            session: Session::default(),
             kafka: KafkaController::default(),
             leading: None,
         }
@@ -115,6 +118,7 @@ impl Coordinator {
     pub(crate) fn on_skip(&mut self, skip: QuietSkip) {
         self.log.replica.skipped += skip.length;
         if let Some((_, leader)) = self.leading.as_deref_mut() {
+            self.session.expires_at += skip.length;
             leader.on_skip(skip);
         }
     }
@@ -138,6 +142,16 @@ impl Coordinator {
             }
             Event::Datagram { from, message: Message::ClientRequest(request) } => {
                 self.on_client_request(from, &request, cx)
+            }
+            Event::Datagram { message: Message::SessionAlive { remaining }, .. } => {
+                self.session = Session::until(self.session.expires_at.max(cx.now() + remaining));
+                if let Some((job, leader)) = self.leading.as_deref_mut() {
+                    leader.on_session_alive(&mut Env { cx, log: &mut self.log, job });
+                }
+            }
+            Event::Posted { message: Message::NimbusDown { duration } } => {
+                cx.observe(Observation::NimbusDown { duration });
+                self.log.nimbus_returns_at = self.log.nimbus_returns_at.max(cx.now() + duration);
             }
             Event::Timer { timer, .. } if self.log.replica.claim_timer(timer) => {}
             event => {
@@ -175,7 +189,13 @@ impl Coordinator {
         {
             return self.kafka.on_heartbeat(*from, heartbeat, env);
         }
+        if !leader.is_standby() && self.session.is_lost(env.log, env.cx.now()) {
+            leader.take_over(env);
+        }
         leader.on_event(event, env);
+        if !leader.is_standby() {
+            self.session = Session::renewed(&self.log, cx.now());
+        }
     }
 
     /// Processes the replica's outputs until none is left, takes up leadership if elected, and
@@ -204,7 +224,11 @@ impl Coordinator {
             }
             let term = self.log.replica.term();
             cx.observe(Observation::Leads { term });
-            let leading = Leader::start(&mut self.log, cx);
+            let standby = self.session.standby(&self.log, cx.now());
+            if standby.is_none() {
+                self.session = Session::renewed(&self.log, cx.now());
+            }
+            let leading = Leader::start(&mut self.log, standby, cx);
             let (job, leader) = &mut **self.leading.insert(Box::new(leading));
             leader.reconcile(&mut Env { cx, log: &mut self.log, job });
         }
@@ -217,6 +241,7 @@ impl Coordinator {
             self.reads.is_empty() || self.log.replica.leader() == Some(cx.me()),
             "a coordinator that does not lead has redirected its readers"
         );
+        self.session.pass_on(&self.log, cx);
         let MetadataLog { replica, metadata, .. } = &mut self.log;
         let compact_early = cx.buggify(BuggifyPoint::LogCompactedEarly);
         replica.compact_if_long(compact_early, || {
@@ -266,6 +291,13 @@ impl Coordinator {
                 return self.on_savepoint_request(*kind, ClientRequestId { client, sequence }, cx);
             }
             ClientOperation::Placement => return,
+            // The operator tries again.
+            ClientOperation::Command(
+                Command::Rebalance { .. }
+                | Command::Activate { .. }
+                | Command::Kill
+                | Command::Cancel,
+            ) if cx.now() < self.log.nimbus_returns_at => return,
             ClientOperation::Call(key, call) => Command::Update { key: *key, call: *call },
             ClientOperation::Command(Command::Rebalance { workers: Some(_), executors })
                 if cx.bug(bugs::REBALANCE_KEEPS_WORKERS) =>

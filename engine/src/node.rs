@@ -66,7 +66,7 @@ impl Node {
     pub fn timer_role(&self, timer: IdleTimer) -> TimerRole {
         match self {
             Node::Coordinator(coordinator) => coordinator.timer_role(timer.token),
-            Node::Supervisor(_) => Supervisor::timer_role(timer.token),
+            Node::Supervisor(supervisor) => supervisor.timer_role(timer.token),
             Node::Worker(worker) => worker.timer_role(timer.token),
             Node::Service(process) => process.timer_role(timer),
             Node::Store(_) | Node::Client(_) | Node::Query(_) => TimerRole::Deadline,

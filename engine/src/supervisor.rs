@@ -7,6 +7,7 @@
 use alloc::sync::Arc;
 
 use stormglass_cluster::cluster::Cluster;
+use stormglass_cluster::cluster::control::ControlPlane;
 use stormglass_cluster::context::{Cx, WorkerImage};
 use stormglass_cluster::message::Message;
 use stormglass_cluster::probes::Probe;
@@ -52,8 +53,15 @@ impl Supervisor {
         Supervisor { cluster, starts_at, is_killed: false }
     }
 
-    pub(crate) const fn timer_role(token: u64) -> TimerRole {
-        TimerRole::Heartbeat.only_if(token == HEARTBEAT)
+    pub(crate) fn timer_role(&self, token: u64) -> TimerRole {
+        // An adopted worker is polled for as long as it lives.
+        let is_poll = self.adopts_workers() && token != BEGIN;
+        TimerRole::Heartbeat.only_if(token == HEARTBEAT || is_poll)
+    }
+
+    /// Whether workers outlive their supervisor, as in `Slot.handleRunning` of Storm 2.8.
+    fn adopts_workers(&self) -> bool {
+        self.cluster.control.plane == ControlPlane::Storm
     }
 
     /// Handles one event from the host: the start, a timer, a worker's exit or a message.
@@ -78,11 +86,13 @@ impl Supervisor {
     }
 
     /// Launches a worker in each slot. Workers left from an earlier incarnation of the supervisor
-    /// are killed first, because it cannot monitor them.
+    /// are killed first, unless it adopts them.
     fn start(&mut self, cx: &mut Cx) {
         let own_port = cx.me().port;
         for port in own_port + 1..=own_port + self.cluster.slots {
-            cx.kill(port);
+            if !self.adopts_workers() {
+                cx.kill(port);
+            }
             self.launch(port, cx);
         }
         self.send_heartbeat(cx);
@@ -98,8 +108,8 @@ impl Supervisor {
         ports.filter(|port| *port != own_port).for_each(|port| cx.kill(port));
     }
 
-    /// Launches a worker, retrying until its slot is free. An orphaned worker that was just killed
-    /// may still occupy the slot, and only its parent would be notified of its exit.
+    /// Launches a worker, retrying until its slot is free. An orphaned worker may still occupy the
+    /// slot, and only its parent would be notified of its exit.
     fn launch(&self, port: u16, cx: &mut Cx) {
         assert!(
             (1..=self.cluster.slots).contains(&port.wrapping_sub(cx.me().port)),
@@ -109,7 +119,9 @@ impl Supervisor {
             return;
         }
         let is_occupied = !cx.launch(port, WorkerImage(self.cluster.clone()));
-        if is_occupied && !cx.bug(bugs::SLOT_LEFT_EMPTY) {
+        let bug =
+            if self.adopts_workers() { bugs::ORPHAN_NOT_WATCHED } else { bugs::SLOT_LEFT_EMPTY };
+        if is_occupied && !cx.bug(bug) {
             self.launch_later(port, cx);
         }
     }

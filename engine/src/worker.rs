@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{Addressee, Generation, TaskId};
 use stormglass_api::time::source_watermarks::{AlignedPartition, PartitionTime};
 use stormglass_api::value::Value;
-use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::cluster::control::{ControlPlane, Scheduler};
 use stormglass_cluster::cluster::regions::FailoverRegions;
 use stormglass_cluster::cluster::{Cluster, ReplacementSettings};
 use stormglass_cluster::connector::client::{ClientEvent, ClientLinks};
@@ -30,7 +30,7 @@ use stormglass_cluster::services::link::Link;
 use stormglass_cluster::store_client::Stores;
 use stormglass_sim::node::{ConnId, Event, Lane, NodeId};
 use stormglass_sim::sorted::{ColdSort, SortedMap};
-use stormglass_sim::time::Span;
+use stormglass_sim::time::{Instant, Span};
 
 use crate::coordinator::rebalance::LoadCounter;
 use crate::recovery::acking;
@@ -103,6 +103,8 @@ pub struct Worker {
     /// Newest generation in which the coordinator has reported that this worker has no tasks.
     unassigned_in: Generation,
     is_finding_leader: bool,
+    /// With Flink's control plane: time of the leader's last sign of life.
+    leader_heard_at: Instant,
     is_code_loaded: bool,
     /// Whether the worker has stopped, and only waits for its machine to go down.
     is_shut_down: bool,
@@ -169,6 +171,7 @@ impl Worker {
             term: Term(0),
             unassigned_in: Generation(0),
             is_finding_leader: false,
+            leader_heard_at: Instant::ZERO,
             is_code_loaded: false,
             is_shut_down: false,
             frames_sent: 0,
@@ -465,8 +468,10 @@ impl Worker {
     fn on_start(&mut self, cx: &mut Cx) {
         let (node, incarnation) = (cx.me(), cx.incarnation());
         cx.observe(Observation::WorkerStarted { node, incarnation });
+        self.leader_heard_at = cx.now();
         self.find_leader(cx);
         cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, Token::Heartbeat.pack());
+        self.watch_leader(cx);
         if self.cluster.checkpoint.are_off() {
             self.report_finished_sources(cx);
         }
@@ -583,7 +588,7 @@ impl Worker {
                 if self.cluster.stores.len() > 1 {
                     self.expire_store_requests(cx);
                 }
-                if self.cluster.control.replacement.has_blocklist {
+                if self.cluster.control.plane == ControlPlane::Own {
                     self.report_unreachable(cx);
                 }
                 self.with_tasks(cx, |tasks, env| {
@@ -591,6 +596,7 @@ impl Worker {
                 });
                 cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, token.pack());
             }
+            Token::LeaderTimeout => self.watch_leader(cx),
             Token::EndOfInput => self.report_finished_sources(cx),
             Token::Load(lane, millis) => restore::load(lane, Span::millis(millis.into()), cx),
             Token::Restored => {
@@ -665,6 +671,7 @@ impl Worker {
                     self.exit_as_zombie(cx);
                 }
             }
+            Message::Leader { .. } => self.leader_heard_at = cx.now(),
             Message::Deploy(deployment) => self.deploy(deployment, cx),
             // Spared tasks (those of healthy regions) outlive generations that fail before they are
             // deployed.

@@ -39,9 +39,9 @@ const ENTRIES: &[CatalogEntry] = entries!["":
 const BUGS: &[CatalogEntry] = entries!["bugs/":
     "acks" "back-pressure" "batches" "deposed" "even" "failures" "figure-eight" "flow" "handover"
     "increments" "input" "lease" "look-ups" "membership" "operators" "out-of-sync" "overtaken"
-    "owners" "paused-writer" "points" "power" "reads" "restoring" "retries" "savepoints" "sellers"
-    "sql-operators" "states" "stopping" "thin-links" "topics" "transfer" "trees" "unknown"
-    "unreadable" "votes"
+    "owners" "paused-writer" "points" "power" "reads" "regions" "restoring" "retries" "savepoints"
+    "sellers" "sql-operators" "states" "stopping" "thin-links" "topics" "transfer" "trees"
+    "unknown" "unreadable" "votes"
 ];
 const FIGURES: &[CatalogEntry] = entries!["figures/":
     "calm" "documents" "flink" "heartbeats" "large-state" "mechanisms" "recovery"

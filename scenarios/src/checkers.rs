@@ -45,8 +45,8 @@ use crate::checkers::connectors::{
 };
 use crate::checkers::control_plane::{
     availability, catch_up, deactivation, false_suspicion, fencing, leader_term, linearizability,
-    membership, missed_failure, operations, permanent_failure, raft, rebalance, restart_delay,
-    restart_reason, stable_leader, task_ownership,
+    membership, missed_failure, operations, permanent_failure, profile, raft, rebalance,
+    restart_delay, restart_reason, stable_leader, task_ownership,
 };
 use crate::checkers::data_plane::{
     clocks, late_tuples, nonces, queryable_state, skipped_records, stall,
@@ -182,6 +182,7 @@ checkers! {
     local_recovery: local_recovery::LocalRecoveryChecker,
     restarts: restart_reason::RestartReasonChecker,
     restart_delay: restart_delay::RestartStrategyChecker,
+    profile: profile::ProfileChecker,
     permanent_failure: permanent_failure::PermanentFailureChecker,
     missed_failure: missed_failure::DetectionChecker,
     leader_term: leader_term::LeaderTermChecker,
@@ -594,6 +595,11 @@ impl Checkers {
     /// Returns the time at which the job failed permanently or was killed, if it did.
     pub(crate) fn aborted_at(&self) -> Option<Instant> {
         self.failure().map(|(at, _)| *at).or(self.killed_at())
+    }
+
+    /// Returns what the control plane of a profile has done.
+    pub(crate) fn profile(&self) -> &profile::ProfileChecker {
+        &self.common.profile
     }
 
     /// Returns the time and cause of the job's permanent failure.

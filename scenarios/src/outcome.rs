@@ -364,6 +364,10 @@ named! {
     RecordsUnaccounted { records: u64 }: "{records:record} cannot be accounted for",
     /// The job failed more often than its restart strategy allows. `last` is the last failure.
     JobFailed { failures: u64, strategy: Name, last: Witness },
+    /// Flink's JobManager has failed, and no standby takes over.
+    JobManagerLost:
+        "the job ended with its JobManager, as on Flink without high availability; set \
+        `high-availability.type` in its configuration, or `cluster.high-availability = true`",
     /// The job before an upgrade did not stop, or has left no readable state.
     NoSavepoint { error: Option<Name> }:
         "the job was not upgraded, because {error|it did not stop with a readable savepoint}",

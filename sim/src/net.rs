@@ -59,6 +59,9 @@ pub struct NetworkSpec {
     /// A connection's first retransmission timeout. It doubles with each loss of the same message,
     /// as in TCP (RFC 6298, 5.5).
     pub retransmit: Span,
+    /// Whether data that a cut or a powered-off machine has held back waits for its next
+    /// retransmission, as on Linux. Otherwise it is sent the moment that the path is back.
+    pub backs_off: bool,
     /// Maximum time for which data may stay unacknowledged before a connection times out.
     pub ack_timeout: Span,
     /// Time after which an end without unacknowledged data times out if its keep-alive probes get
@@ -83,6 +86,7 @@ impl Default for NetworkSpec {
             checksums: true,
             send_buffer: 256 << 10,
             retransmit: Span::millis(200),
+            backs_off: false,
             ack_timeout: Span::secs(15),
             keepalive: None,
         }
@@ -171,6 +175,8 @@ pub(crate) struct Net {
     cuts: u32,
     /// Latest time at which any link healed.
     healed_at: Instant,
+    /// Latest time until which a connection has backed off.
+    pub(crate) last_retransmission: Instant,
     impairments: Vec<ActiveImpairment>,
     /// Time at which the queue of a link drains, for links with a current or recent bandwidth
     /// limit.
@@ -205,6 +211,7 @@ impl Net {
             index: vec![EMPTY; 16],
             cuts: 0,
             healed_at: Instant::ZERO,
+            last_retransmission: Instant::ZERO,
             impairments: Vec::new(),
             queue_ends: SortedMap::new(),
             impaired_until,

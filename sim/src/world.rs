@@ -567,6 +567,11 @@ impl<P: Process, W> World<P, W> {
     pub fn hanging_connections(&self) -> impl Iterator<Item = [NodeId; 2]> {
         self.kernel.conns.hanging()
     }
+    /// Latest time, past or future, at which a connection resumes after it has
+    /// [backed off](crate::net::NetworkSpec::backs_off).
+    pub fn last_retransmission(&self) -> Instant {
+        self.kernel.net.last_retransmission
+    }
     /// Numbers of packets with a flipped bit so far.
     pub fn corrupted(&self) -> CorruptionStats {
         self.kernel.net.corrupted

@@ -5,6 +5,7 @@ import org.apache.flink.configuration.ConfigOption;
 
 /** Prints each option in the given jars with its old names, in the order in which Flink tries them. */
 public class Options {
+    // Other keys without a dot are suffixes, such as `interval` of a metric reporter.
     public static void main(String[] jars) throws Exception {
         var options = new TreeMap<String, Set<String>>();
         for (String jar : jars) {
@@ -18,7 +19,8 @@ public class Options {
                         if (Modifier.isStatic(field.getModifiers())
                                 && field.trySetAccessible()
                                 && field.get(null) instanceof ConfigOption<?> option
-                                && option.key().contains(".")) {
+                                && (option.key().contains(".")
+                                        || option.key().equals("scheduler-mode"))) {
                             var names = options.computeIfAbsent(
                                     option.key(), key -> new LinkedHashSet<>(List.of(key)));
                             option.fallbackKeys().forEach(old -> names.add(old.getKey()));

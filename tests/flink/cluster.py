@@ -96,22 +96,30 @@ def kill_task_manager(job):
 
 
 @contextlib.contextmanager
-def cluster(*sources):
-    """Compiles jobs, and runs three task managers in a temporary working directory."""
+def workspace(*sources):
+    """Compiles jobs in a temporary working directory, and kills all processes at the end."""
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
         if "FLINK_HOME" not in os.environ:
             subprocess.run([sys.executable, "-m", "pip", "install", "-qq", "--target", ".",
                             "apache-flink-libraries==2.3.0"], check=True)
         subprocess.check_call(["javac", "-proc:none", "-cp", CLASSES, "-d", "classes", *sources])
-        Path("config.yaml").write_text(CONFIG.format(rpc=free_port(), rest=REST, folder=folder))
         try:
-            entrypoint = "org.apache.flink.runtime.entrypoint.StandaloneSessionClusterEntrypoint"
-            processes["jm"] = java(entrypoint, "--configDir", ".")
-            for _ in range(3):
-                start_task_manager()
-            yield
+            yield folder
         finally:
-            for process in processes.values():
+            while processes:
+                _, process = processes.popitem()
                 process.kill()
                 process.wait()
+
+
+@contextlib.contextmanager
+def cluster(*sources):
+    """Runs three task managers in a workspace."""
+    with workspace(*sources) as folder:
+        Path("config.yaml").write_text(CONFIG.format(rpc=free_port(), rest=REST, folder=folder))
+        entrypoint = "org.apache.flink.runtime.entrypoint.StandaloneSessionClusterEntrypoint"
+        processes["jm"] = java(entrypoint, "--configDir", ".")
+        for _ in range(3):
+            start_task_manager()
+        yield

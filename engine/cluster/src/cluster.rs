@@ -385,6 +385,10 @@ pub struct ControlSettings {
     pub replacement: ReplacementSettings,
     /// Policy for assigning tasks to workers.
     pub scheduler: Scheduler,
+    /// The engine that is imitated.
+    pub plane: control::ControlPlane,
+    /// When the job shrinks and grows with its workers, if it has Flink's adaptive scheduler.
+    pub adaptive: Option<control::AdaptiveScheduler>,
 }
 
 /// Policy and cost of replacing a lost worker.
@@ -410,9 +414,6 @@ pub struct ReplacementSettings {
     /// Whether tasks stay where they are when lost workers return. Otherwise the job restarts to
     /// spread them again.
     pub tasks_stay: bool,
-    /// Whether tasks and leadership move away from a live process that cannot reach its peers or
-    /// its disk. Neither Flink nor Storm does this.
-    pub has_blocklist: bool,
 }
 
 impl StoreSettings {

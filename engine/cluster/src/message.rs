@@ -14,7 +14,7 @@ use stormglass_api::value::Value;
 use stormglass_derive::Handled;
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::payload::Payload;
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 
 use crate::message::query::Query;
 use crate::model::assignment::SparedTasks;
@@ -69,8 +69,9 @@ pub enum Message {
         /// Whether this incarnation of the worker has tasks in the generation.
         assigned: bool,
     },
-    /// Worker to all coordinators, as a datagram.
-    #[to(monitor)]
+    /// Worker to all coordinators, as a datagram. Flink's workers use their connection to the
+    /// leader while they have one.
+    #[to(monitor, coordinator)]
     Heartbeat {
         /// Generation whose tasks the worker holds; 0 for none.
         generation: Generation,
@@ -90,8 +91,8 @@ pub enum Message {
     #[to(coordinator)]
     Load(Arc<LoadReport>),
     /// Coordinator to worker, as a datagram: the sender is the leader, and the worker should
-    /// connect to it.
-    #[to(worker_socket)]
+    /// connect to it. On the connection, it answers a heartbeat.
+    #[to(worker_socket, worker)]
     Leader {
         /// Raft term of the sender. The highest term wins.
         term: Term,
@@ -493,7 +494,7 @@ pub enum Message {
     #[to(worker, coordinator)]
     Shutdown,
     /// Worker to coordinator, repeatedly: the worker cannot connect to `peer`.
-    #[to(coordinator)]
+    #[to(coordinator, monitor)]
     Unreachable {
         /// The unreachable process, or the worker itself if its disk hangs.
         peer: NodeId,
@@ -517,6 +518,25 @@ pub enum Message {
     LeaveGroup {
         /// Generation in which the thread was a member.
         generation: Generation,
+    },
+    /// Coordinator to the leader, as a datagram: the JobManager is alive, and keeps its session.
+    #[to(monitor)]
+    SessionAlive {
+        /// Time until the session would expire.
+        remaining: Span,
+    },
+    /// Worker to a sole coordinator, as a datagram. A restarted JobManager learns from it how much
+    /// of its predecessor's session has passed.
+    #[to(monitor)]
+    LeaderSilent {
+        /// Time since the last answer of a leader.
+        silence: Span,
+    },
+    /// A fault, posted to a coordinator: Nimbus fails, while ZooKeeper stays up.
+    #[to(monitor)]
+    NimbusDown {
+        /// Time until Nimbus is back.
+        duration: Span,
     },
 }
 

@@ -80,6 +80,9 @@ pub enum Suspicion {
     Shutdown,
     /// A thread of the worker has left the consumer group, because its poll was overdue.
     PollIntervalExceeded,
+    /// With Flink's profile: the worker has dropped its tasks, because it did not hear the leader.
+    #[text = "it lost the leader's heartbeats"]
+    LeaderTimedOut,
 }
 
 /// Reason why a checkpoint was aborted (named after Flink's `CheckpointFailureReason`).
@@ -817,6 +820,34 @@ pub enum Observation {
         task: TaskId,
         /// The generation that deployed the task, and under which it reports.
         since: Generation,
+    },
+    /// With Flink's profile: a worker has cancelled its tasks, because the leader did not answer
+    /// its heartbeats.
+    #[text = "no heartbeat from the leader: the tasks of {generation} fail"]
+    LeaderTimedOut {
+        /// Generation of the tasks.
+        generation: Generation,
+    },
+    /// With Flink's profile: the session of the JobManager has expired. Its successor fails the
+    /// generation.
+    #[text = "the session of the JobManager that ran {generation} has expired"]
+    SessionExpired {
+        /// The current generation.
+        generation: Generation,
+    },
+    /// With Storm's profile: no task can move for a while.
+    #[text = "Nimbus is down for {duration}"]
+    NimbusDown {
+        /// Time until Nimbus is back.
+        duration: Span,
+    },
+    /// With Storm's profile: a supervisor was absent so often that it gets tasks only if no other
+    /// has a slot.
+    #[text = "{supervisor} is blacklisted"]
+    Blacklisted {
+        /// The supervisor.
+        #[name = "supervisor"]
+        node: NodeId,
     },
 }
 

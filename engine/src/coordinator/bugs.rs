@@ -46,4 +46,14 @@ stormglass_api::planted_bugs! {
         "a rebalance ignores the requested number of workers",
     ACTIVATION_ONLY_CONFIRMED = "activation-only-confirmed" from "a reply sent before the commit":
         "the leader confirms an activation or a deactivation without committing it",
+    SESSION_NOT_AWAITED = "session-not-awaited" from "a lease that is not waited for":
+        "with Flink's profile, a standby takes over before the JobManager's session has expired",
+    REGIONS_COUNTED_ONCE = "regions-counted-once" from "an earlier version of this engine":
+        "with Flink's profile, a worker with several regions uses only one restart attempt",
+    SCALED_DOWN_AT_ONCE = "scaled-down-at-once" from "a timeout that is not passed on":
+        "the adaptive scheduler does not wait for missing workers",
+    MOVED_WITHOUT_NIMBUS = "moved-without-nimbus" from "a supervisor that schedules":
+        "with Storm's profile, tasks move to another worker while Nimbus is down",
+    BLACKLIST_NOT_RELEASED = "blacklist-not-released" from "a blacklist without an exception":
+        "with Storm's profile, a blacklisted supervisor gets no tasks although no other is left",
 }

@@ -93,6 +93,10 @@ pub struct JobFacts<'a> {
     /// Whether a restart strategy is configured, so that a failure is counted before the job
     /// restarts.
     pub has_restart_strategy: bool,
+    /// Whether regions were lost that must each use a restart attempt, and have not yet.
+    pub has_uncounted_regions: bool,
+    /// False while Storm's Nimbus is down: supervisors then only restart their workers in place.
+    pub may_move_tasks: bool,
 }
 
 /// Next action of the coordinator.
@@ -114,7 +118,11 @@ pub enum Decision {
 pub fn decide(facts: &JobFacts<'_>) -> Decision {
     match facts.stage {
         Stage::Deciding | Stage::Stopped => Decision::Wait,
-        Stage::Failed(until) if facts.now < until => Decision::Wait,
+        Stage::Failed(_) if facts.has_uncounted_regions => Decision::Fail,
+        Stage::Failed(until) if facts.now < until + slot_wait(facts) => Decision::Wait,
+        Stage::Failed(_) if facts.settings.adaptive.is_some() => reassign(facts),
+        // The request for slots has timed out, and Flink's default scheduler tries again.
+        Stage::Failed(_) if !slot_wait(facts).is_zero() => Decision::Fail,
         Stage::Failed(_) => recover_lost_workers(facts).unwrap_or_else(|| reassign(facts)),
         Stage::Waiting(since) => reassign_if(workers_available(since, facts), facts),
         Stage::Inherited(since) => {
@@ -127,10 +135,12 @@ pub fn decide(facts: &JobFacts<'_>) -> Decision {
             let all_ready = assigned.clone().all(|slot| slot.ready);
             let timeout = Heartbeats::new(since).deadline(&facts.settings.detector).since(since);
             let wait_is_over = all_ready || facts.now.since(since) >= timeout;
+            let is_flink = facts.settings.plane.is_flink();
             // If no worker was lost, only the coordinator failed, which is not counted.
             if wait_is_over
                 && facts.has_restart_strategy
-                && assigned.any(|slot| !slot.same_incarnation)
+                && assigned
+                    .any(|slot| !slot.same_incarnation || is_flink && slot.suspected.is_some())
             {
                 return Decision::Fail;
             }
@@ -142,6 +152,19 @@ pub fn decide(facts: &JobFacts<'_>) -> Decision {
             recover_lost_workers(facts).unwrap_or_else(|| reassign(facts))
         }
         Stage::Running => recover_lost_workers(facts).unwrap_or_else(|| rebalance(facts)),
+    }
+}
+
+/// Returns how long after its restart delay one of Flink's schedulers waits for missing workers.
+fn slot_wait(facts: &JobFacts<'_>) -> Span {
+    let lacks_assigned = facts.slots.iter().any(|slot| slot.assigned && slot.usable && !slot.ready);
+    match facts.settings.adaptive {
+        _ if has_spares(facts) => Span::ZERO,
+        Some(adaptive) => adaptive.wait_for_missing_workers(),
+        None if facts.settings.plane.is_flink() && lacks_assigned => {
+            facts.settings.worker_start_timeout
+        }
+        None => Span::ZERO,
     }
 }
 
@@ -161,8 +184,11 @@ fn recover_lost_workers(facts: &JobFacts<'_>) -> Option<Decision> {
 /// Advances a pending rebalance.
 fn rebalance(facts: &JobFacts<'_>) -> Decision {
     match facts.rebalancing {
+        _ if !facts.may_move_tasks => Decision::Wait,
         None => Decision::Wait,
-        Some(Rebalance::AwaitingWorkers { since }) if workers_available(since, facts) => {
+        Some(Rebalance::AwaitingWorkers { since })
+            if facts.settings.adaptive.is_some() || workers_available(since, facts) =>
+        {
             Decision::Prepare
         }
         Some(Rebalance::AwaitingWorkers { .. }) => Decision::Wait,
@@ -201,8 +227,13 @@ fn reassign_if(condition: bool, facts: &JobFacts<'_>) -> Decision {
 }
 
 fn reassign(facts: &JobFacts<'_>) -> Decision {
-    let ready = facts.slots.iter().filter(|slot| slot.usable && slot.ready).map(|slot| slot.node);
-    let workers: Vec<NodeId> = ready.collect();
+    if !facts.may_move_tasks && facts.slots.iter().any(|slot| slot.assigned && !slot.ready) {
+        return Decision::Wait;
+    }
+    let is_allowed =
+        |slot: &SlotFacts| if facts.may_move_tasks { slot.usable } else { slot.assigned };
+    let ready = facts.slots.iter().filter(|slot| slot.ready && is_allowed(slot));
+    let workers: Vec<NodeId> = ready.map(|slot| slot.node).collect();
     if workers.is_empty() { Decision::Wait } else { Decision::Reassign(workers) }
 }
 

@@ -23,6 +23,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::coordinator::bugs;
 
+pub(crate) mod session;
 #[cfg(test)]
 mod tests;
 

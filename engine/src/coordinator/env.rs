@@ -64,6 +64,8 @@ pub(crate) struct MetadataLog {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) replica: Replica,
     pub(crate) metadata: Metadata,
+    /// With Storm's control plane: the time until which no task can move.
+    pub(super) nimbus_returns_at: Instant,
     /// Number of proposals of this incarnation so far.
     sequence: u32,
     /// Commands that could not be proposed yet, in order.
@@ -79,6 +81,7 @@ impl MetadataLog {
             metadata: Metadata::new(&cluster.supervisors)
                 .with_origin(cluster.origin.as_deref())
                 .inheriting(&cluster.inherited),
+            nimbus_returns_at: Instant::ZERO,
             sequence: 0,
             queued: VecDeque::new(),
             encoded: Vec::new(),

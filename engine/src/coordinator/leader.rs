@@ -17,7 +17,9 @@ use alloc::vec::Vec;
 use stormglass_api::ids::{ControlSender, Generation, TaskId};
 use stormglass_cluster::cluster::CheckpointSettings;
 use stormglass_cluster::cluster::LOAD_WINDOW;
-use stormglass_cluster::cluster::control::RestartStrategy;
+use stormglass_cluster::cluster::control::{
+    CheckpointTimer, ControlPlane, RestartStrategy, TAKEOVER_TIME,
+};
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::{Deployment, Message, not_to, to};
 use stormglass_cluster::model::assignment::Assignment;
@@ -30,12 +32,13 @@ use stormglass_cluster::observation::{Observation, Suspicion};
 use stormglass_cluster::probes::Probe;
 use stormglass_cluster::quiet::{QuietSkip, TimerRole};
 use stormglass_cluster::services::replies::Replies;
-use stormglass_sim::node::{ConnId, Event, NodeId, TimerId};
+use stormglass_sim::node::{CloseReason, ConnId, Event, NodeId, TimerId};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::checkpoint_files::Files;
 use super::decide::{Decision, JobFacts, Rebalance, Stage, decide};
+use super::detector::session::Standby;
 use super::env::{Env, Job, MetadataLog, ResourceLink, TimerKind};
 use super::metadata::ApplyResult;
 use super::restart;
@@ -73,11 +76,20 @@ pub(super) struct Leader {
     cut_off_since: Option<Instant>,
     /// Planted bug: this leader ignores the failures that earlier leaders have counted.
     forgets_failures: bool,
+    /// Present until the session of the previous JobManager has ended. The leader ignores the job.
+    standby: Option<Standby>,
+    /// Number of regions of the current generation whose failure has been counted; `u32::MAX` if
+    /// it has failed as a whole, or under an earlier leader.
+    counted_regions: u32,
 }
 
 impl Leader {
     /// Takes up leadership, starting from the committed metadata.
-    pub(super) fn start(log: &mut MetadataLog, cx: &mut Cx) -> (Job, Leader) {
+    pub(super) fn start(
+        log: &mut MetadataLog,
+        standby: Option<Standby>,
+        cx: &mut Cx,
+    ) -> (Job, Leader) {
         assert!(log.replica.may_lead(), "a leader has applied all that earlier leaders committed");
         let (cluster, now) = (log.cluster.clone(), cx.now());
         let nodes = cluster.stores.iter().chain(cluster.fenced_services().flatten());
@@ -101,12 +113,13 @@ impl Leader {
             interval: cluster.checkpoint.period(),
             unreported_since: Instant::ZERO,
         };
-        let term = log.replica.term();
         let env = &mut Env { cx, log, job: &mut job };
         let mut staffing = WorkerPool::new(LOAD_WINDOW);
         staffing.discover_slots(env);
         let monitor_timer = env.set_timer(cluster.control.monitor_interval, MONITOR);
-        staffing.slots.keys().for_each(|node| env.cx.send(*node, Message::Leader { term }));
+        if standby.is_none() {
+            announce_leader(&staffing, env);
+        }
         let files = Files::new(cluster.stores.len(), now);
         let recovery = recovery::coordinator_recovery(&cluster, now);
         let failures = env.metadata().failures().clone();
@@ -118,6 +131,7 @@ impl Leader {
         }
         let forgets_failures = failures.count > 0 && env.cx.bug(bugs::FAILURES_FORGOTTEN);
         let alignment = WatermarkAlignment::default();
+        let counted_regions = if env.metadata().has_failed() { u32::MAX } else { 0 };
         (
             job,
             Leader {
@@ -128,8 +142,49 @@ impl Leader {
                 monitor_timer,
                 cut_off_since: None,
                 forgets_failures,
+                standby,
+                counted_regions,
             },
         )
+    }
+
+    pub(super) fn is_standby(&self) -> bool {
+        self.standby.is_some()
+    }
+
+    /// Continues in place of a JobManager that still has its session.
+    pub(super) fn on_session_alive(&mut self, env: &mut Env) {
+        if self.standby.take().is_none() {
+            return;
+        }
+        // The workers can register only from now on.
+        let now = env.cx.now();
+        match &mut env.job.stage {
+            Stage::Inherited(since) | Stage::Failed(since) => *since = now.max(*since),
+            _ => {}
+        }
+        announce_leader(&self.staffing, env);
+    }
+
+    /// Fails the generation of a JobManager whose session has expired. A standby restarts the job
+    /// with a new count of failures, as `JobMaster` does in Flink 2.3.
+    pub(super) fn take_over(&mut self, env: &mut Env) {
+        self.standby = None;
+        announce_leader(&self.staffing, env);
+        if matches!(env.job.stage, Stage::Stopped | Stage::Waiting(_) | Stage::Deciding) {
+            return;
+        }
+        env.job.survivors.fail_all();
+        self.counted_regions = u32::MAX;
+        let generation = env.generation();
+        env.cx.observe(Observation::SessionExpired { generation });
+        let plane = env.cluster().control.plane;
+        let has_standby = matches!(plane, ControlPlane::Flink { has_standby: true, .. });
+        let delay = has_standby.then_some(TAKEOVER_TIME);
+        let failures = JobFailures { generation, delay, ..JobFailures::default() };
+        let ended = self.staffing.generation_end(env);
+        env.job.stage = Stage::Deciding;
+        env.propose(Command::Fail { ended, failures });
     }
 
     /// Steps down and closes all connections, so that peers look for the next leader.
@@ -170,6 +225,13 @@ impl Leader {
     pub(super) fn on_event(&mut self, event: Event<Message>, env: &mut Env) {
         env.job.unsent.on_event(&event, env.cx);
         match event {
+            // One of Flink's workers has given up a connection that the leader still has.
+            Event::Datagram { from, message: Message::Heartbeat { .. } }
+                if env.cluster().control.plane.is_flink()
+                    && env.job.workers.contains_key(&from) =>
+            {
+                env.cx.send(from, Message::Leader { term: env.log.replica.term() });
+            }
             Event::Datagram { from, message } => self.on_heartbeat(from, &message, env),
             Event::Received { conn, peer, message } => self.on_message(conn, peer, message, env),
             Event::Opened { conn, .. }
@@ -180,7 +242,7 @@ impl Leader {
                 self.staffing.evict_blocked(env);
             }
             Event::Opened { conn, .. } => self.on_resource_opened(conn, env),
-            Event::Closed { conn, peer, .. } => self.on_closed(conn, peer, env),
+            Event::Closed { conn, peer, reason } => self.on_closed(conn, peer, reason, env),
             Event::Timer { timer, token } => self.on_timer(timer, token, env),
             _ => {}
         }
@@ -197,7 +259,7 @@ impl Leader {
                 // In Flink, a restarted TaskManager has a new id and does not free the slots of the
                 // dead one, so ignore the new process while the slot is held.
                 let is_held = generation == Generation(0) && env.cx.now() < slot.held_until;
-                if !env.job.workers.contains_key(&from) && !is_held {
+                if !env.job.workers.contains_key(&from) && !is_held && self.standby.is_none() {
                     let term = env.log.replica.term();
                     env.cx.send(from, Message::Leader { term });
                 }
@@ -220,16 +282,53 @@ impl Leader {
                     env.propose(Command::Join { supervisor: from });
                 }
             }
-            Message::Raft(_) | Message::ClientRequest(_) | not_to!(monitor) => {}
+            Message::Unreachable { peer } => {
+                self.staffing.blocklist.on_report(from, peer, true, env.cx)
+            }
+            Message::LeaderSilent { silence } => {
+                if let Some(standby) = &mut self.standby {
+                    standby.on_leader_silent(silence, env.log, env.cx.now());
+                }
+            }
+            Message::Raft(_)
+            | Message::ClientRequest(_)
+            | Message::SessionAlive { .. }
+            | Message::NimbusDown { .. }
+            | not_to!(monitor) => {}
         }
     }
 
     fn on_message(&mut self, conn: ConnId, peer: NodeId, message: Message, env: &mut Env) {
         match message {
+            // For Flink, a rebooted machine has another task manager. The old one has died.
+            Message::Register { incarnation, .. }
+                if env.cluster().control.plane.is_flink()
+                    && env.job.workers.contains_key(&peer)
+                    && self.staffing.slots[&peer].incarnation != incarnation =>
+            {
+                env.cx.close(conn);
+                self.staffing.on_disconnected(peer, env);
+                self.reconcile(env);
+            }
             Message::Register { incarnation, generation, running } => {
+                // Tasks that were lost while Flink's JobManager was away count as failures.
+                if env.cluster().control.plane.is_flink()
+                    && matches!(env.job.stage, Stage::Inherited(_))
+                    && generation == Generation(0)
+                {
+                    let is_same = granted_incarnation(env.log, peer) == Some(incarnation);
+                    let reason =
+                        if is_same { Suspicion::LeaderTimedOut } else { Suspicion::Reincarnated };
+                    self.staffing.suspect_registered(peer, reason, env);
+                }
                 let running = if running { generation } else { Generation(0) };
                 self.on_register(conn, peer, incarnation, running, env);
             }
+            Message::Heartbeat { .. } if env.cluster().control.plane.is_flink() => {
+                self.on_heartbeat(peer, &message, env);
+                env.send(Some(conn), Message::Leader { term: env.log.replica.term() });
+            }
+            Message::Heartbeat { .. } => {}
             Message::Deployed { generation } => self.on_deployed(peer, generation, env),
             Message::Restoring { generation } if generation == env.generation() => {
                 if let Some(since) = env.job.deploying.get_mut(&peer) {
@@ -298,7 +397,7 @@ impl Leader {
         self.recovery.resume(action, env);
     }
 
-    fn on_closed(&mut self, conn: ConnId, peer: NodeId, env: &mut Env) {
+    fn on_closed(&mut self, conn: ConnId, peer: NodeId, reason: CloseReason, env: &mut Env) {
         self.staffing.blocklist.on_probe_ended(conn, false, env.cx.now());
         if let Some(index) = env.job.resources.iter().position(|link| link.conn == Some(conn)) {
             let resource = &mut env.job.resources[index];
@@ -308,7 +407,11 @@ impl Leader {
             }
             env.set_timer(RECONNECT_DELAY, RECONNECT_RESOURCE | index as u64);
         } else if env.job.workers.get(&peer) == Some(&conn) {
-            self.staffing.on_disconnected(peer, env);
+            match reason == CloseReason::Closed && env.cluster().control.plane.is_flink() {
+                // A live worker has given up its tasks, so its slots are free at once.
+                true => self.staffing.suspect(peer, Suspicion::LeaderTimedOut, env),
+                false => self.staffing.on_disconnected(peer, env),
+            }
             self.reconcile(env);
         }
     }
@@ -490,6 +593,12 @@ impl Leader {
     /// Runs the periodic checks: failure detection, recovery, file replication and load.
     fn on_monitor_timer(&mut self, env: &mut Env) {
         let (now, detector) = (env.cx.now(), env.cluster().control.detector);
+        if self
+            .standby
+            .is_some_and(|standby| standby.is_over(now) || env.cx.bug(bugs::SESSION_NOT_AWAITED))
+        {
+            self.take_over(env);
+        }
         let mut suspects = Vec::new();
         for (node, slot) in self.staffing.slots.iter() {
             let silent = slot.heartbeats.is_suspect(&detector, now);
@@ -515,9 +624,10 @@ impl Leader {
         self.files.check_replicas(env);
         self.staffing.check_load(env);
         self.staffing.needs_scale_check |= self.staffing.blocklist.expire(now);
+        self.staffing.check_supervisors(env);
         self.staffing.check_scale_out(env);
         self.reconcile(env);
-        if env.cluster().control.replacement.has_blocklist {
+        if env.cluster().control.plane == ControlPlane::Own {
             self.transfer_if_cut_off(env);
         }
     }
@@ -540,6 +650,9 @@ impl Leader {
 
     /// Collects the facts, runs [`decide`], and starts the resulting action.
     pub(super) fn reconcile(&mut self, env: &mut Env) {
+        if self.is_standby() {
+            return;
+        }
         // Thousands of workers may register at startup: collect the facts only once all have.
         let start_timeout = env.cluster().control.worker_start_timeout;
         if let Stage::Waiting(since) = env.job.stage
@@ -562,11 +675,21 @@ impl Leader {
         if slots.iter().any(|slot| !slot.usable) && env.cx.bug(bugs::DEPARTED_STILL_USED) {
             slots.iter_mut().for_each(|slot| slot.usable = true);
         }
+        let mut settings = env.cluster().control;
+        if let (Some(adaptive), Stage::Failed(_)) = (&mut settings.adaptive, env.job.stage)
+            && env.cx.bug(bugs::SCALED_DOWN_AT_ONCE)
+        {
+            adaptive.scale_down_wait = Some(Span::ZERO);
+        }
+        let is_nimbus_down = env.cx.now() < env.log.nimbus_returns_at;
+        let may_move_tasks = !is_nimbus_down || env.cx.bug(bugs::MOVED_WITHOUT_NIMBUS);
         let facts = JobFacts {
             now: env.cx.now(),
             stage: env.job.stage,
             slots: &slots,
-            settings: &env.cluster().control,
+            settings: &settings,
+            may_move_tasks,
+            has_uncounted_regions: self.uncounted_regions(env) > 0,
             rebalancing: self.staffing.rebalancing,
             checkpoints_failed: env.job.checkpoints_failed,
             has_restart_strategy: env.cluster().restart.is_some(),
@@ -582,14 +705,21 @@ impl Leader {
             Decision::Prepare => {
                 assert!(env.is_running(), "only a running generation is rebalanced");
                 env.cx.probe(Probe::Rebalanced);
-                let since = env.cx.now();
+                // The adaptive scheduler waits for a periodic checkpoint (FLIP-461).
+                let checkpoint = env.cluster().checkpoint;
+                let waits = settings.adaptive.is_some()
+                    && checkpoint.timer != CheckpointTimer::FullInterval
+                    && !checkpoint.are_off();
+                let since = env.cx.now() + env.job.interval * u64::from(waits);
                 self.staffing.rebalancing = Some(Rebalance::AwaitingCheckpoint { since });
-                env.cx.detail(&Detail::CheckpointRequested);
-                self.recovery.request_checkpoint(env);
+                if !waits {
+                    env.cx.detail(&Detail::CheckpointRequested);
+                    self.recovery.request_checkpoint(env);
+                }
             }
             Decision::Fail => self.count_failure(env),
             Decision::Reassign(_) if self.staffing.awaits_session(&slots, env) => {}
-            Decision::Reassign(workers) => self.reassign(&workers, env),
+            Decision::Reassign(workers) => self.reassign(&workers, may_move_tasks, env),
         }
     }
 
@@ -603,12 +733,30 @@ impl Leader {
         }
     }
 
+    /// Returns the number of lost regions that have not used an attempt yet. Flink 2.3 reports the
+    /// failure of each region to the restart strategy.
+    fn uncounted_regions(&self, env: &Env) -> u32 {
+        let cluster = env.cluster();
+        let counts_regions = cluster.control.plane.is_flink()
+            && cluster.regions.are_several()
+            && cluster.restart.is_some_and(|strategy| strategy.counts_regions());
+        match counts_regions {
+            true => self.staffing.lost_regions(env).saturating_sub(self.counted_regions),
+            false => 0,
+        }
+    }
+
     /// Proposes to count a failure of the generation, as the restart strategy determines.
     fn count_failure(&mut self, env: &mut Env) {
+        let mut regions = self.uncounted_regions(env);
         assert!(
-            !matches!(env.job.stage, Stage::Deciding | Stage::Failed(_) | Stage::Stopped),
-            "a generation's failure is counted once"
+            !matches!(env.job.stage, Stage::Deciding | Stage::Stopped),
+            "one decision is replicated at a time, until the job stops"
         );
+        self.counted_regions += regions;
+        if regions > 1 && env.cx.bug(bugs::REGIONS_COUNTED_ONCE) {
+            regions = 1;
+        }
         let Some(strategy) = env.cluster().restart else { return };
         let forgotten = JobFailures::default();
         let known = env.log.metadata.failures();
@@ -622,6 +770,7 @@ impl Leader {
             strategy: &strategy,
             history: if core::mem::take(&mut self.forgets_failures) { &forgotten } else { known },
             generation: env.generation(),
+            regions: regions.max(1),
             now,
             random: env.cx.random(),
         };
@@ -653,7 +802,7 @@ impl Leader {
     }
 
     /// Schedules the tasks on `workers`, and proposes the result as the next generation.
-    fn reassign(&mut self, workers: &[NodeId], env: &mut Env) {
+    fn reassign(&mut self, workers: &[NodeId], may_move_tasks: bool, env: &mut Env) {
         assert!(env.job.stage != Stage::Deciding, "one decision is replicated at a time");
         assert!(env.job.stage != Stage::Stopped, "a stopped job gets no new generation");
         if env.cluster().restart.is_some()
@@ -665,7 +814,12 @@ impl Leader {
                 "the restart strategy counts each failure"
             );
         }
-        let Some((tasks, executors)) = self.staffing.assign(workers, env) else { return };
+        let Some((mut tasks, mut executors)) = self.staffing.assign(workers, env) else { return };
+        let mut goal_version = env.metadata().goal().version;
+        if let Some(current) = env.metadata().assignment().filter(|_| !may_move_tasks) {
+            (tasks, executors) = (current.tasks.clone(), current.executors.clone());
+            goal_version = current.goal_version;
+        }
         assert_eq!(
             tasks.len(),
             usize::from(env.cluster().topology.tasks()),
@@ -674,7 +828,6 @@ impl Leader {
         let used = workers.iter().filter(|node| tasks.contains(node));
         let workers = used.map(|node| (*node, self.staffing.slots[node].incarnation)).collect();
         let generation = env.metadata().next_generation(env.cluster().inherited.deployment);
-        let goal_version = env.metadata().goal().version;
         let ended = self.staffing.generation_end(env);
         env.job.stage = Stage::Deciding;
         env.propose(Command::Grant { generation, goal_version, ended, workers, tasks, executors });
@@ -685,7 +838,7 @@ impl Leader {
         assert_eq!(assignment.generation, env.generation(), "the granted generation is current");
         assert!(!env.metadata().has_failed(), "a new generation has not failed");
         self.recovery.on_generation_replaced(assignment, env);
-        env.job.checkpoints_failed = false;
+        (env.job.checkpoints_failed, self.counted_regions) = (false, 0);
         let lost = self.staffing.on_granted(assignment, env);
         env.job.stage = Stage::Fencing;
         for node in lost {
@@ -876,6 +1029,12 @@ impl Leader {
             self.reconcile(env);
         }
     }
+}
+
+/// Tells all workers to connect to this leader.
+fn announce_leader(workers: &WorkerPool, env: &mut Env) {
+    let term = env.log.replica.term();
+    workers.slots.keys().for_each(|node| env.cx.send(*node, Message::Leader { term }));
 }
 
 /// Sends workers the activation status of their sources, if it was ever changed.

@@ -437,7 +437,7 @@ impl Metadata {
     }
 
     fn fail(&mut self, ended: GenerationEnd, failures: JobFailures) -> ApplyResult {
-        if !self.is_current(failures.generation) || self.is_stopped {
+        if failures.generation != self.generation() || self.is_stopped {
             return ApplyResult::Refused;
         }
         self.record_generation_end(ended);

@@ -1,9 +1,11 @@
 //! Restart strategies: whether and when a failed job restarts, as a pure function of its failures.
 //!
-//! The rules follow `RestartBackoffTimeStrategy` and its implementations in Flink 2.3. A generation
-//! counts as one failure, however many of its workers or tasks are lost. The failure history is
-//! part of the replicated metadata, so a new leader continues to count. As in Flink, the time
-//! between failures is measured by the leaders' wall clocks.
+//! The rules follow `RestartBackoffTimeStrategy` and its implementations in Flink 2.3. The failure
+//! history is part of the replicated metadata. As in Flink, the time between failures is measured
+//! by the leaders' wall clocks.
+//!
+//! In our own engine a generation fails once, and a new leader continues to count. With Flink's
+//! control plane each lost region is a failure, and a new JobManager starts to count anew.
 
 use alloc::vec::Vec;
 
@@ -21,6 +23,8 @@ pub struct FailureFacts<'a> {
     pub history: &'a JobFailures,
     /// The generation that has failed.
     pub generation: Generation,
+    /// Number of failures to count; at least 1.
+    pub regions: u32,
     /// Current time by the leader's wall clock.
     pub now: Instant,
     /// A random number, for the jitter.
@@ -29,9 +33,9 @@ pub struct FailureFacts<'a> {
 
 /// Counts a failure, and decides whether and when the job restarts.
 pub fn decide(facts: &FailureFacts<'_>) -> JobFailures {
-    let FailureFacts { strategy, history, generation, now, random } = *facts;
+    let FailureFacts { strategy, history, generation, regions, now, random } = *facts;
     let mut times = Vec::from([now]);
-    let mut count = history.count.saturating_add(1);
+    let mut count = history.count.saturating_add(regions);
     let delay = match *strategy {
         RestartStrategy::FixedDelay { attempts, delay } => (count <= attempts).then_some(delay),
         RestartStrategy::FailureRate {
@@ -40,7 +44,7 @@ pub fn decide(facts: &FailureFacts<'_>) -> JobFailures {
             delay,
         } => {
             let recent = history.times.iter().copied().filter(|time| now.since(*time) <= interval);
-            times = recent.chain([now]).collect();
+            times = recent.chain((0..regions).map(|_| now)).collect();
             (times.len() <= max_failures as usize).then_some(delay)
         }
         RestartStrategy::ExponentialDelay {

@@ -22,6 +22,7 @@ use stormglass_sim::sorted::ascending;
 
 use crate::coordinator::schedule::request::{executors_per_slot, integer_divided};
 
+pub(super) mod blacklist;
 pub(super) mod blocklist;
 mod even;
 pub mod load;

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::ids::{Generation, TaskId};
 use stormglass_cluster::cluster::REBALANCE;
-use stormglass_cluster::cluster::control::Scheduler;
+use stormglass_cluster::cluster::control::{ControlPlane, Scheduler};
 use stormglass_cluster::model::assignment::Assignment;
 use stormglass_cluster::model::command::GenerationEnd;
 use stormglass_cluster::observation::{Observation, Suspicion};
@@ -24,6 +24,7 @@ use super::detector::Heartbeats;
 use super::env::{Env, MetadataLog};
 use super::rebalance::{self, LoadMeter};
 use super::schedule;
+use super::schedule::blacklist::{ABSENT_AFTER, Blacklist};
 use super::schedule::blocklist::Blocklist;
 use crate::coordinator::bugs;
 use crate::supervisor;
@@ -35,6 +36,7 @@ pub(super) struct WorkerPool {
     supervisors: SortedMap<NodeId, Heartbeats>,
     pub(super) meter: LoadMeter,
     pub(super) blocklist: Blocklist,
+    blacklist: Blacklist,
     /// Progress of the pending rebalance, if any.
     pub(super) rebalancing: Option<Rebalance>,
     /// Whether uneven load caused the pending rebalance.
@@ -46,6 +48,8 @@ pub(super) struct WorkerPool {
     pub(super) needs_scale_check: bool,
     /// Time at which this leader saw the current generation start to run.
     running_since: Option<Instant>,
+    /// Time since which the adaptive scheduler could spread the tasks, but waits.
+    can_grow_since: Option<Instant>,
 }
 
 /// State of the worker in one slot.
@@ -73,11 +77,13 @@ impl WorkerPool {
             supervisors: SortedMap::new(),
             meter: LoadMeter::new(window),
             blocklist: Blocklist::default(),
+            blacklist: Blacklist::default(),
             rebalancing: None,
             is_load_rebalance: false,
             is_scale_out: false,
             needs_scale_check: false,
             running_since: None,
+            can_grow_since: None,
         }
     }
 
@@ -106,10 +112,45 @@ impl WorkerPool {
         record_heartbeat(heartbeats, sent, env);
     }
 
+    /// Counts the supervisors that miss a scheduling round of Storm's Nimbus.
+    pub(super) fn check_supervisors(&mut self, env: &mut Env) {
+        let now = env.cx.now();
+        if env.cluster().control.plane != ControlPlane::Storm || now < env.log.nimbus_returns_at {
+            return;
+        }
+        self.blacklist.expire(now);
+        for (&node, heartbeats) in self.supervisors.iter() {
+            let is_absent = now.since(heartbeats.last_heartbeat())
+                >= ABSENT_AFTER.max(supervisor::heartbeat_interval(env.cluster()) * 2);
+            if is_absent && self.blacklist.on_absent(node.machine, now) {
+                env.cx.observe(Observation::Blacklisted { node });
+            }
+        }
+    }
+
+    /// Returns the number of failover regions that the suspected workers have lost. A task that
+    /// fails takes only its own region with it.
+    pub(super) fn lost_regions(&self, env: &Env) -> u32 {
+        let Some(assignment) = env.metadata().assignment() else { return 0 };
+        let mut regions = Vec::new();
+        for (node, slot) in self.slots.iter() {
+            let is_missing =
+                matches!(env.job.stage, Stage::Inherited(_)) && !env.job.workers.contains_key(node);
+            let lost = match slot.suspected {
+                Some((_, Suspicion::TaskFailed)) => 1,
+                None if !is_missing => continue,
+                _ => usize::MAX,
+            };
+            let tasks = assignment.tasks_of(*node).take(lost);
+            regions.extend(tasks.map(|task| env.cluster().regions.of(task)));
+        }
+        ascending(regions).len() as u32
+    }
+
     /// Clears all suspicions for a newly granted generation. Returns the assigned workers that were
     /// lost while the grant was being replicated.
     pub(super) fn on_granted(&mut self, assignment: &Assignment, env: &Env) -> Vec<NodeId> {
-        (self.rebalancing, self.running_since) = (None, None);
+        (self.rebalancing, self.running_since, self.can_grow_since) = (None, None, None);
         (self.is_load_rebalance, self.is_scale_out) = (false, false);
         self.meter.reset(assignment.generation);
         let mut lost = Vec::new();
@@ -228,7 +269,9 @@ impl WorkerPool {
 
     /// Whether no worker is suspected and no rebalance is pending.
     pub(super) fn is_stable(&self) -> bool {
-        self.rebalancing.is_none() && self.slots.values().all(|slot| slot.suspected.is_none())
+        self.rebalancing.is_none()
+            && self.can_grow_since.is_none()
+            && self.slots.values().all(|slot| slot.suspected.is_none())
     }
 
     pub(super) fn on_skip(&mut self, length: Span) {
@@ -321,6 +364,7 @@ impl WorkerPool {
         {
             return;
         }
+        let can_grow_since = self.can_grow_since.take().unwrap_or(env.cx.now());
         let mut ready = usable_slots(env.log);
         ready.retain(|node| env.job.workers.contains_key(node));
         if ready.len() <= assignment.workers.len() {
@@ -333,6 +377,17 @@ impl WorkerPool {
             self.is_scale_out = false;
             return;
         }
+        if let Some(adaptive) = env.cluster().control.adaptive {
+            let has_all = !adaptive.reactive && ready.len() >= default_worker_count(env.log).into();
+            let stable_at =
+                can_grow_since + if has_all { Span::ZERO } else { adaptive.scale_up_wait };
+            let cooled_at = self.running_since.unwrap_or_default() + adaptive.cooldown;
+            if env.cx.now() < stable_at.max(cooled_at) {
+                (self.is_scale_out, self.needs_scale_check) = (false, true);
+                self.can_grow_since = Some(can_grow_since);
+                return;
+            }
+        }
         env.cx.probe(Probe::Spread);
         self.rebalancing = Some(Rebalance::AwaitingWorkers { since: env.cx.now() });
     }
@@ -344,6 +399,11 @@ impl WorkerPool {
         workers: &[NodeId],
         env: &mut Env,
     ) -> Option<(Vec<NodeId>, Vec<TaskId>)> {
+        if workers.iter().all(|worker| self.blacklist.contains(*worker))
+            && env.cx.bug(bugs::BLACKLIST_NOT_RELEASED)
+        {
+            return None;
+        }
         let (tasks, executors) = self.plan(workers, env.log);
         let current = env.metadata().assignment();
         let is_unchanged =
@@ -363,8 +423,12 @@ impl WorkerPool {
     /// Runs the scheduler over `workers`. Returns, for each task, its worker and the first task of
     /// its executor.
     fn plan(&self, workers: &[NodeId], log: &MetadataLog) -> (Vec<NodeId>, Vec<TaskId>) {
-        let workers = &self.blocklist.allowed(workers)[..];
         let (topology, goal) = (&log.cluster.topology, log.metadata.goal());
+        let requested = goal.workers.unwrap_or_else(|| default_worker_count(log));
+        let mut workers = self.blocklist.allowed(workers);
+        let has_tasks = |worker| granted_incarnation(log, worker).is_some();
+        self.blacklist.filter(&mut workers, requested.into(), has_tasks);
+        let workers = &workers[..];
         let components = topology.components().iter().map(|component| {
             let initial = log.cluster.executors.get(&component.id);
             let executors = goal.executors.get(&component.id).or(initial).copied();
@@ -383,7 +447,7 @@ impl WorkerPool {
             self.is_scale_out && log.cluster.control.scheduler == Scheduler::SlotSharing;
         let request = schedule::ScheduleRequest {
             slots: workers,
-            workers: goal.workers.unwrap_or_else(|| default_worker_count(log)),
+            workers: requested,
             executors: &executors,
             current: current.filter(|_| !spreads_slots).map(|current| current.tasks.as_slice()),
             edges: &schedule::edges(topology),

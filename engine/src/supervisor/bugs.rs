@@ -6,4 +6,6 @@ stormglass_api::planted_bugs! {
     OTHER_WORKERS_KILLED = "other-workers-killed" from "`pkill` on a shared machine":
         "the supervisor of a killed topology keeps killing other topologies' workers on its \
          machine",
+    ORPHAN_NOT_WATCHED = "orphan-not-watched" from "a supervisor that waits only for its children":
+        "with Storm's profile, a worker that a supervisor has adopted is not restarted",
 }

@@ -39,6 +39,8 @@ pub(crate) enum Token {
     Heartbeat,
     /// Search again for the leading coordinator.
     FindLeader,
+    /// The leader may have been silent for the heartbeat timeout.
+    LeaderTimeout,
     /// Reconnect to the store with this index.
     Reconnect(u16, Generation),
     /// Resend requests that an object store throttled.
@@ -65,6 +67,7 @@ impl Token {
             Token::Task(timer, task, generation) => pack(timer as u64, task.0, generation),
             Token::Heartbeat => pack(3, 0, Generation(0)),
             Token::FindLeader => pack(4, 0, Generation(0)),
+            Token::LeaderTimeout => pack(9, 0, Generation(0)),
             Token::Reconnect(store, generation) => pack(5, store, generation),
             Token::Resend(generation) => pack(13, 0, generation),
             Token::Load(lane, millis) => pack(25, lane.0, Generation(millis)),
@@ -84,6 +87,7 @@ impl Token {
             3 => Token::Heartbeat,
             4 => Token::FindLeader,
             5 => Token::Reconnect(number, generation),
+            9 => Token::LeaderTimeout,
             13 => Token::Resend(generation),
             15 => Token::Restored,
             16 => Token::Initialized(generation),

@@ -17,4 +17,6 @@ stormglass_api::planted_bugs! {
         "a worker drops a corrupt message, and continues to read from the same connection",
     REPLAYED_FRAME_TAKEN = "replayed-frame-taken" from "an encryption without a replay window":
         "a worker accepts a replayed message",
+    TASKS_OUTLIVE_LEADER = "tasks-outlive-leader" from "a timeout on one side only":
+        "with Flink's profile, a worker keeps its tasks although the leader is silent",
 }

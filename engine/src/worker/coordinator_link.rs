@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_api::planted::BuggifyPoint;
+use stormglass_cluster::cluster::control::ControlPlane;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::observation::Observation;
@@ -20,13 +21,45 @@ use crate::worker::{MAIN, RECONNECT_DELAY, Worker, bugs};
 const END_OF_INPUT_INTERVAL: Span = Span::millis(200);
 
 impl Worker {
-    pub(crate) fn send_heartbeat(&self, cx: &mut Cx) {
+    pub(crate) fn send_heartbeat(&mut self, cx: &mut Cx) {
         if cx.buggify(BuggifyPoint::HeartbeatSkipped) {
             return;
         }
         let heartbeat = self.heartbeat_message(cx);
+        if self.cluster.control.plane.is_flink() {
+            // Flink's heartbeats are calls over TCP, so a retransmission delays them, too.
+            if let Some(control) = &mut self.control {
+                return control.send(heartbeat, cx);
+            }
+            if let [coordinator] = self.cluster.coordinators[..] {
+                let silence = cx.now().since(self.leader_heard_at);
+                cx.send(coordinator, Message::LeaderSilent { silence });
+            }
+        }
         for coordinator in &self.cluster.coordinators {
             cx.send(*coordinator, heartbeat.clone());
+        }
+    }
+
+    /// Drops the tasks and the connection if the leader has been silent for the heartbeat timeout,
+    /// as `TaskExecutor.disconnectJobManagerConnection` does in Flink 2.3. Sets the next check.
+    pub(crate) fn watch_leader(&mut self, cx: &mut Cx) {
+        let ControlPlane::Flink { heartbeat_timeout, .. } = self.cluster.control.plane else {
+            return;
+        };
+        let silence = cx.now().since(self.leader_heard_at);
+        if silence < heartbeat_timeout {
+            cx.set_timer(MAIN, heartbeat_timeout - silence, Token::LeaderTimeout.pack());
+            return;
+        }
+        cx.set_timer(MAIN, heartbeat_timeout, Token::LeaderTimeout.pack());
+        if !self.regions.is_empty() && !cx.bug(bugs::TASKS_OUTLIVE_LEADER) {
+            cx.observe(Observation::LeaderTimedOut { generation: self.generation() });
+            self.cancel(&Default::default(), cx);
+        }
+        if let Some(mut control) = self.control.take() {
+            control.close(cx);
+            self.find_leader(cx);
         }
     }
 
@@ -103,7 +136,7 @@ impl Worker {
             Some(old) => old.close(cx),
             None => {}
         }
-        self.term = term;
+        (self.term, self.leader_heard_at) = (term, cx.now());
         cx.observe(Observation::Follows { term });
         self.control = Some(Link::connect(leader, cx));
     }

@@ -117,7 +117,11 @@ impl Worker {
             let due = self.health.unreachable.entry(peer).or_insert(cx.now() + REPORT_INTERVAL);
             if *due <= cx.now() {
                 *due = cx.now() + REPORT_INTERVAL;
-                control.send(Message::Unreachable { peer }, cx);
+                match peer == cx.me() {
+                    // A thread that hangs on the disk can hold up the connection.
+                    true => cx.send(control.node, Message::Unreachable { peer }),
+                    false => control.send(Message::Unreachable { peer }, cx),
+                }
             }
         }
     }

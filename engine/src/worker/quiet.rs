@@ -45,7 +45,9 @@ impl Worker {
         match (Token::unpack(token), self.cluster.recovery.acking()) {
             // A worker whose supervisor has left the cluster searches for a leader forever, so the
             // search must not prevent a skip.
-            (Token::Heartbeat | Token::FindLeader, _) => TimerRole::Heartbeat,
+            (Token::Heartbeat | Token::FindLeader | Token::LeaderTimeout, _) => {
+                TimerRole::Heartbeat
+            }
             (Token::EndOfInput, _) => TimerRole::Poll,
             (Token::Client(task, ..), _) => {
                 source(task).map_or(TimerRole::Deadline, Source::reader_timer_role)
@@ -69,6 +71,7 @@ impl Worker {
     }
 
     pub(crate) fn on_skip(&mut self, skip: QuietSkip) {
+        self.leader_heard_at += skip.length;
         if let Some(counter) = &mut self.load_stats {
             counter.on_skip(skip.length);
         }

@@ -194,6 +194,11 @@ fn test_of(
         Fencing | SingleOwner | NoNeedlessRestart | RestartStrategy => {
             when(true, outcome.restarts.len() as u64, "the job never restarted")
         }
+        EngineProfile => {
+            let has_profile =
+                scenario.cluster.profile != stormglass_format::scenario::Profile::Catalog;
+            when(has_profile, outcome.restarts.len() as u64, "the job never restarted")
+        }
         Detection | FairSuspicion => {
             when(true, outcome.detection.suspicions, "no worker was suspected")
         }

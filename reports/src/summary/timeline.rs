@@ -204,7 +204,10 @@ const fn mark(observation: &Observation) -> Mark {
     use Observation as O;
     match observation {
         O::WorkerStarted { .. } | O::ServiceReturned { .. } => Mark("soft", '+', "process starts"),
-        O::Suspected { .. } => Mark("ink", '?', "process suspected"),
+        O::Suspected { .. }
+        | O::LeaderTimedOut { .. }
+        | O::SessionExpired { .. }
+        | O::Blacklisted { .. } => Mark("ink", '?', "process suspected"),
         O::ZombieExit { .. } => Mark("soft", 'z', "zombie exits"),
         O::Granted { .. } => Mark("restore", 'G', "generation assigned"),
         O::Running { .. } => Mark("restore", 'R', "generation running"),

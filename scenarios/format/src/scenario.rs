@@ -43,7 +43,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use stormglass_api::operators::audit::KeySample;
-use stormglass_cluster::cluster::control::{CheckpointTimer, RestartStrategy};
+use stormglass_api::topology::Topology;
+use stormglass_cluster::cluster::control::RestartStrategy;
+use stormglass_cluster::cluster::regions::FailoverRegions;
 use stormglass_cluster::cluster::wire::WireSettings;
 use stormglass_cluster::cluster::{
     AckingSettings, ChangelogSettings, CheckpointSettings, FlowSettings, MicroBatchSettings,
@@ -66,12 +68,12 @@ mod alternative;
 mod assumption;
 mod audit;
 mod cluster;
-mod control;
 mod document;
 mod fault;
 mod input;
 mod operation;
 mod overrides;
+mod profile;
 mod recovery;
 mod script;
 mod service;
@@ -85,10 +87,9 @@ pub use alternative::DrawSpec;
 pub use assumption::Assumption;
 pub use audit::AuditScope;
 pub use cluster::{
-    CalibrationFacts, ClusterSettings, DiskSettings, Failover, LimitSettings, NetworkSettings,
-    Phases, Profile, QuerySettings,
+    CalibrationFacts, ClockSettings, ClusterSettings, DetectorKind, DiskSettings, Failover,
+    LimitSettings, NetworkSettings, Phases, QuerySettings,
 };
-pub use control::{ClockSettings, DetectorKind};
 pub use document::{
     FileReader, STUB_KEY, ScenarioBase, SourceText, first_topic, parse_shipped, to_toml,
 };
@@ -111,6 +112,7 @@ pub use input::topic::TopicPlace;
 pub use input::{Burst, InputSettings, InputSource, MAX_RECORDS, Medium};
 pub use operation::{JobIdentity, Operation, OperationSpec, Redeployment, StartFrom, StopMode};
 pub use overrides::{Alternative, Override, fault_overrides};
+pub use profile::Profile;
 pub use recovery::RecoveryMechanism;
 pub use script::{
     MAX_SCRIPT_INTERVAL, ScenarioScript, TableOrigin, default_faults, flink_version, folder_of,
@@ -504,11 +506,23 @@ impl Scenario {
         1 + u64::from(batches && self.micro_batches.spout == SpoutKind::Transactional)
     }
 
+    /// Returns the sets of tasks that restart together.
+    pub fn failover_regions(&self, topology: &Topology) -> FailoverRegions {
+        match (self.cluster.failover, self.recovery) {
+            (Failover::Region, RecoveryMechanism::Checkpoints) => {
+                FailoverRegions::pipelined(topology)
+            }
+            _ => FailoverRegions::default(),
+        }
+    }
+
     /// Returns the worst-case duration of a failover and a checkpoint with these settings.
     fn max_recovery_time(&self, replay_window: Span) -> Span {
         let Scenario { cluster, checkpoint, acking, .. } = self;
-        let failover =
-            cluster.heartbeat_timeout + cluster.worker_start_timeout + cluster.deploy_timeout;
+        let failover = cluster.heartbeat_timeout
+            + cluster.worker_start_timeout
+            + cluster.deploy_timeout
+            + cluster.standby_time();
         let delay = self.restart_strategy.map_or(Span::ZERO, |strategy| strategy.longest_delay());
         let interval = checkpoint
             .adaptive
@@ -547,9 +561,7 @@ impl TreeForm for Scenario {
         let profile = from.find("cluster.profile").map(Profile::read).transpose()?;
         let layered = profile.map(|profile| {
             let mut layered = from.clone();
-            let cluster = layered.child("cluster");
-            *cluster =
-                cluster.clone().with_defaults(&ClusterSettings::for_profile(profile).write());
+            profile.add_defaults(&mut layered);
             layered
         });
         let from = layered.as_ref().unwrap_or(from);
@@ -559,11 +571,8 @@ impl TreeForm for Scenario {
         }
         scenario.restart_strategy =
             scenario.restart_strategy.or_else(|| profile?.restart_strategy(&scenario));
-        if profile == Some(Profile::Flink)
-            && scenario.recovery == RecoveryMechanism::Checkpoints
-            && from.find("checkpoint.timer").is_none()
-        {
-            scenario.checkpoint.timer = CheckpointTimer::Flink;
+        if from.find("checkpoint.timer").is_none() {
+            scenario.checkpoint.timer = scenario.cluster.profile.checkpoint_timer(&scenario);
         }
         if from.find("sink.transaction-timeout").is_none() {
             // Raise the default timeout so that a long checkpoint interval needs no other key. A

@@ -11,6 +11,7 @@ pub(crate) mod membership;
 pub(crate) mod missed_failure;
 pub(crate) mod operations;
 pub(crate) mod permanent_failure;
+pub(crate) mod profile;
 pub(crate) mod raft;
 pub(crate) mod rebalance;
 pub(crate) mod restart_delay;

@@ -157,6 +157,7 @@ impl DetectionMetrics {
                 Suspicion::Reincarnated
                     | Suspicion::TaskFailed
                     | Suspicion::Shutdown
+                    | Suspicion::LeaderTimedOut
                     | Suspicion::PollIntervalExceeded
             ) {
                 self.false_suspicions += 1;

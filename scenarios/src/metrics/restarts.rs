@@ -58,6 +58,8 @@ pub(crate) struct RestartTracker {
     /// Time at which a new leader took over since the last grant, and the workers whose heartbeats
     /// it has not received.
     takeover: Option<(Instant, Vec<NodeId>)>,
+    /// The previous and the current leader.
+    leaders: [Option<NodeId>; 2],
     /// Times of operator requests that have not caused a restart, the latest first.
     requests: Vec<Instant>,
     /// Time and worker count of the last grant.
@@ -143,7 +145,8 @@ impl RestartTracker {
         let scenario = &run.scenario;
         let mut requests = run.rebalance_times.clone();
         requests.cold_sort_by(|a, b| b.cmp(a));
-        let silence = scenario.cluster.heartbeat_timeout.max(scenario.network.tcp_timeout);
+        let silence =
+            scenario.cluster.heartbeat_timeout.max(scenario.network.to_services().tcp_timeout);
         RestartTracker {
             requests,
             partitions: run.log.partitions.len(),
@@ -208,7 +211,11 @@ impl RestartTracker {
             Observation::CheckpointUnreadable { .. } => {
                 add_failure(FailureKind::CheckpointUnreadable, None);
             }
+            Observation::SessionExpired { .. } => {
+                add_failure(FailureKind::NewLeader, self.leaders[0])
+            }
             Observation::Leads { .. } => {
+                self.leaders = [self.leaders[1], Some(at.node)];
                 let tasks = generations.history.last().into_iter().flat_map(|last| &last.tasks);
                 let workers = ascending(tasks.map(|(_, node)| *node));
                 // After several elections, keep the time of the first leader that could have

@@ -98,7 +98,12 @@ pub(crate) fn add_machines<W: Watcher<Node>>(
         let (rack, zone) = layout.rack_and_zone(id).map_or((0, 0), |(rack, zone)| {
             (layout.first_machine + rack, layout.first_machine + zone)
         });
-        let spec = machine_spec(scenario);
+        // Flink's connections to the JobManager have heartbeats instead.
+        let has_heartbeats = scenario.cluster.control_plane().is_flink()
+            && layout.machines_of(Role::Coordinator).contains(&id);
+        let is_server = !workers.contains(&id.0) && !has_heartbeats;
+        let request_timeout = network.request_timeout.filter(|_| is_server);
+        let spec = MachineSpec { request_timeout, ..machine_spec(scenario) };
         world.add_machine(MachineSpec { rack, zone, clock_ppm, wall_offset, nic, ..spec });
     }
 }
@@ -219,6 +224,7 @@ pub fn network_spec(scenario: &Scenario) -> NetworkSpec {
         duplicate_ppm: network.duplicate.0,
         ack_timeout: network.tcp_timeout,
         keepalive: Some(network.keepalive),
+        backs_off: network.back_off,
         send_buffer: send_buffer.0,
         ..NetworkSpec::default()
     }

@@ -108,6 +108,7 @@ pub(super) fn outcome(
         &run.faults,
         &outcome.findings.violations,
     ));
+    outcome.warnings.extend(inspect::profile::warnings(cluster, &run.faults, &outcome));
     sink_rows::add_files(cluster, progress, &mut outcome);
     if let Some(reason) = scenario.unsimulated_reason() {
         outcome

@@ -11,7 +11,7 @@ use stormglass_cluster::message::console::{CaptureFault, ConsoleMessage, Console
 use stormglass_engine::node::Node;
 use stormglass_format::budget::Name;
 use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Resolved, Trigger};
-use stormglass_format::scenario::{ActionKind, Harm, ProtocolPhases, ProtocolRole, Shutdown};
+use stormglass_format::scenario::{ActionKind, Harm, ProtocolPhases, ProtocolRole, Role, Shutdown};
 use stormglass_sim::fault::{ArmedId, Fault, Links};
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::ColdSort;
@@ -136,8 +136,14 @@ impl FaultInjector {
         }
     }
 
-    /// Postpones the healing time while armed faults still hit.
+    /// Postpones the healing time while armed faults still hit, and while TCP has not recovered.
     pub(super) fn sample_armed(&mut self, cluster: &SimulatedCluster) {
+        if cluster.setup.scenario.network.back_off && !self.states.is_empty() {
+            self.healed_at = self.healed_at.max(cluster.world.last_retransmission());
+            if cluster.world.hanging_connections().next().is_some() {
+                self.healed_at = self.healed_at.max(cluster.world.now());
+            }
+        }
         // A permanent cut drops messages forever, and those drops can be counted for a later cut of
         // the same link.
         let has_permanent = self.has_permanent();
@@ -178,7 +184,18 @@ impl FaultInjector {
             cluster.world.post(node, Message::Console(console));
         }
         let mut steps = fault_steps::of_action(cluster, &action, node, context).unwrap_or_default();
-        if action.is_permanent() {
+        let settings = &cluster.setup.scenario.cluster;
+        let is_coordinator = matches!(cluster.layout.role_of(node), Some((Role::Coordinator, _)));
+        if was_up && is_coordinator && settings.strikes_only_nimbus(&action) {
+            let duration = action.duration().copied().unwrap_or(settings.restart_delay);
+            self.states[fault].has_hit |=
+                cluster.world.post(node, Message::NimbusDown { duration });
+            // Without Nimbus no task moves, so its permanent loss can stop the job.
+            self.states[fault]
+                .permanent
+                .extend(action.is_permanent().then_some(Fault::Crash { node }));
+            steps.clear();
+        } else if action.is_permanent() {
             steps.retain(|(_, step)| !is_repair(step));
             let expanded = steps.iter().flat_map(|(_, step)| cluster.expand_domain(step));
             let of_all_jobs =

@@ -46,6 +46,7 @@ pub(super) mod job_limits;
 pub(super) mod kafka;
 pub(super) mod load;
 pub(super) mod loss_proofs;
+pub(super) mod profile;
 pub(super) mod quiet;
 pub(super) mod repetition;
 pub(super) mod state_tables;
@@ -226,7 +227,7 @@ impl Inspector {
         now: Instant,
     ) {
         let turnover = cluster.world.lifecycle_changes();
-        let keepalive = cluster.setup.scenario.network.keepalive;
+        let keepalive = cluster.setup.scenario.network.to_services().keepalive;
         let is_active = |(planned, state): &(&PlannedFault, &FaultState)| {
             let after = match planned.action.kind() {
                 // A silently broken connection is detected by its keepalive probes.

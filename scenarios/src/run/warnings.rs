@@ -120,6 +120,17 @@ pub(super) fn of_run(
         let timeout = setup.scenario.sink.transaction_timeout;
         warnings.push(Warning::TransactionsExpired { count, timeout });
     }
+    if count > 0 && setup.scenario.recovery.takes_checkpoints() && outcome.findings.is_empty() {
+        let timeout = setup.scenario.sink.transaction_timeout;
+        let outages = outcome
+            .restarts
+            .iter()
+            .map(|restart| restart.detection + restart.rescheduling + restart.restore);
+        let outage = outages.max().filter(|outage| *outage > timeout);
+        warnings
+            .extend(outage.map(|outage| Warning::OutageExceedsTransactions { outage, timeout }));
+    }
+    warnings.extend(ignored_acks(setup));
     let count = cluster.world.watcher().metrics.restarts_for(Suspicion::PollIntervalExceeded);
     if let Some((service, group)) = setup.scenario.stream_groups().next()
         && count > 0
@@ -133,6 +144,24 @@ pub(super) fn of_run(
         (bug, times) => Warning::BugNotNoticed { bug, times },
     }));
     warnings
+}
+
+/// Warns about sinks of a script that ask for fewer acknowledgements than their brokers give.
+fn ignored_acks(Setup { scenario, topology, .. }: &Setup) -> Vec<Warning> {
+    let outputs = scenario.origin.script().into_iter().flat_map(|parsed| parsed.script().outputs());
+    let warning = |sink: &str, acks: &str| {
+        let service = topology.service(topology.find(sink)?.service?);
+        let is_replicated = scenario.cluster.services.get(&*service.name)?.nodes > 1;
+        let waits_for_all =
+            service.settings::<KafkaSettings>()?.acks == KafkaSettings::default().acks;
+        (is_replicated && waits_for_all && acks == "1").then(|| Warning::SettingInapplicable {
+            setting: Name("properties.acks".into()),
+            condition: Name(format!("`services.{}.acks = 1`, which can lose rows", service.name)),
+        })
+    };
+    outputs
+        .filter_map(|output| warning(output.sink, output.target?.option("properties.acks")?))
+        .collect()
 }
 
 /// Warns about operations that missed the protocol step with which they were meant to coincide.

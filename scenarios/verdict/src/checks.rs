@@ -138,12 +138,23 @@ named! {
     TransactionsExpired { count: u64, timeout: Span }:
         "{count:transaction} exceeded `sink.transaction-timeout` ({timeout}), so tasks dropped \
         their state and restored it from the changelog",
+    /// Transactions have expired during a restart, and none of them happened to be pre-committed.
+    OutageExceedsTransactions { outage: Span, timeout: Span }:
+        "the job was down for {outage}, beyond its transaction timeout ({timeout}): the same \
+        failure just after a checkpoint loses rows; try `crash worker on checkpoint-completed`",
     /// Threads of a job with changelogs left their consumer group, as after Kafka's
     /// `max.poll.interval.ms`.
     GroupLeft { count: u64, service: Name, interval: Span }:
         "processing a poll exceeded `services.{service}.group.max-poll-interval` ({interval}), so \
         tasks left the group and restored their state in {count:rebalance}; raise it, or lower \
         `flow.fetch`",
+    /// The real engine is known to behave differently under a fault that took effect.
+    ProfileDiffers { engine: Name, fault: Option<u64>, difference: UserText }:
+        "{engine} differs from this run{fault: under fault *|}: {difference}",
+    /// A standby has taken over from Flink's JobManager, and nothing says that the cluster has one.
+    HighAvailabilityAssumed:
+        "high availability is assumed, because there are several coordinators; without it the job \
+        ends with its JobManager (`high-availability.type`, `cluster.high-availability`)",
     /// A job with Flink's profile stalls under a permanent fault that heartbeats do not reveal.
     FlinkKeepsWorker { left: u64 }:
         "Flink stalls here, too, with {left:worker} left: it deploys to a faulty machine again \
@@ -176,7 +187,7 @@ named! {
     KafkaControllerShared { service: Name }:
         "the coordinators are also the controller of `{service}`, so their fault has delayed a \
         broker's failover; Kafka has controllers of its own",
-    /// A job with Flink's profile has continued on fewer workers.
+    /// A job with Flink's profile waits for workers that are lost for good.
     FlinkLacksSlots { left: u64, needed: u64 }:
         "Flink's default scheduler stalls on {left} of {needed:worker}, unless they have free \
         slots or new ones start; its adaptive scheduler continues (FLIP-160)",

@@ -18,6 +18,9 @@ pub struct MachineSpec {
     pub disk: DiskSpec,
     /// Bandwidth of the NIC in each direction, in bytes per second; `None` is unlimited.
     pub nic: Option<u64>,
+    /// Upper limit of both timeouts of each connection to or from this machine, like the request
+    /// timeout that the clients of a server have on top of TCP's.
+    pub request_timeout: Option<Span>,
     /// Rate of the clocks relative to true time, in parts per million; above -1,000,000.
     pub clock_ppm: i32,
     /// Reading of the wall clock at time zero.
@@ -33,6 +36,7 @@ impl Default for MachineSpec {
             rack: 0,
             disk: DiskSpec::default(),
             nic: None,
+            request_timeout: None,
             clock_ppm: 0,
             wall_offset: Span::ZERO,
         }

@@ -352,6 +352,15 @@ impl<P: Process> Kernel<P> {
         self.conn(id).silent || !(self.is_reachable(from, to) && self.is_reachable(to, from))
     }
 
+    /// Returns a connection's timeouts for unacknowledged data and for keep-alive probes.
+    fn timeouts(&mut self, id: u64) -> (Span, Option<Span>) {
+        let (from, to) = self.route(id, 0);
+        let machines = [from, to].into_iter().filter_map(|id| self.machines.get(usize::from(id.0)));
+        let limit = machines.filter_map(|machine| machine.spec.request_timeout).min();
+        let limited = |timeout: Span| limit.map_or(timeout, |limit| limit.min(timeout));
+        (limited(self.net.spec.ack_timeout), self.net.spec.keepalive.map(limited))
+    }
+
     /// Starts or cancels the timeout of a pipe's writer.
     ///
     /// The writer waits for acknowledgements of its data or, when idle, of its keep-alive probes
@@ -359,8 +368,7 @@ impl<P: Process> Kernel<P> {
     /// returns a reset.
     fn update_timeout(&mut self, id: u64, pipe: usize) {
         let stuck = self.is_stuck(id, pipe);
-        let (spec, now) = (&self.net.spec, self.now);
-        let (timeout, keepalive) = (spec.ack_timeout, spec.keepalive);
+        let (now, (timeout, keepalive)) = (self.now, self.timeouts(id));
         let conn = self.conn(id);
         let waits = conn.ends[pipe].phase != Phase::Gone;
         let unanswered = stuck || conn.ends[1 - pipe].phase == Phase::Gone;
@@ -393,7 +401,7 @@ impl<P: Process> Kernel<P> {
     pub(crate) fn on_pipe_timeout(&mut self, id: u64, pipe: usize) -> Delivery<MessageOf<P>> {
         let alarm = self.conns.get(id)?.pipes[pipe].timeout.take()?;
         self.acknowledge(id, pipe);
-        let (now, timeout) = (self.now, self.net.spec.ack_timeout);
+        let (now, (timeout, _)) = (self.now, self.timeouts(id));
         let conn = self.conn(id);
         let oldest = conn.pipes[pipe].oldest_departure();
         let expired = alarm.is_keepalive || oldest.is_some_and(|oldest| oldest + timeout <= now);

@@ -5,6 +5,7 @@ pub(crate) mod data_plane;
 pub(crate) mod jobs;
 pub(crate) mod memory;
 pub(crate) mod production;
+mod profiles;
 pub(crate) mod quiet_time;
 pub(crate) mod scale;
 pub(crate) mod two_clusters;

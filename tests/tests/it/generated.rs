@@ -116,6 +116,30 @@ fn contention_for_the_rows_of_a_table_is_overload() {
     run_saved("replays-outlast-the-trial", 0, Some("overloaded"));
 }
 
+/// A task hangs on its disk in the middle of a message to the leader, so that the worker's report
+/// of that disk must take another way.
+#[test]
+#[ignore = "slow: a few seconds"]
+fn medium_tasks_leave_a_disk_that_hangs_and_fails() {
+    run_saved("stalled-disk-after-an-upgrade", 7_002_601, None);
+}
+
+/// Records that a consumer group has moved to another task are not in flight for ever.
+#[test]
+#[ignore = "slow: two days of input"]
+fn records_that_another_task_has_acknowledged_are_done() {
+    run_saved("silent-after-activation", 7_002_878, None);
+}
+
+#[test]
+fn active_replicas_refuse_state_with_their_clock() {
+    let text = include_str!("../../cases/generated/copies-read-their-clocks.toml");
+    let setup = Scenario::parse(text, "general.toml").and_then(|scenario| {
+        Setup::new(&Arc::new(scenario), &Registry::default(), &catalog::file, 0)
+    });
+    assert!(setup.err().unwrap().to_string().contains("keeps the processing time of rows"));
+}
+
 /// A file of 4,000 records arrives at once, before slow bolts with 4 credits.
 #[test]
 fn a_barrier_does_not_wait_behind_a_large_fetch() {

@@ -28,6 +28,63 @@ pub enum Scheduler {
     SlotSharing,
 }
 
+/// The engine whose control plane the coordinators, supervisors and workers imitate.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ControlPlane {
+    /// A new leader adopts the running tasks. Tasks and leadership move away from a live process
+    /// that cannot reach its peers or its disk, which neither Flink nor Storm does.
+    Own,
+    /// Storm 2.8: supervisors adopt their workers, and Nimbus blacklists absent supervisors.
+    Storm,
+    /// Flink 2.3: no task outlives its JobManager.
+    Flink {
+        /// A worker drops its tasks after this time without an answer from the leader.
+        heartbeat_timeout: Span,
+        /// Time for which a silent JobManager keeps the leadership.
+        session_timeout: Span,
+        /// Whether a standby takes over after that time. Otherwise the job ends.
+        has_standby: bool,
+    },
+}
+
+impl ControlPlane {
+    /// Whether this is Flink's control plane.
+    pub const fn is_flink(self) -> bool {
+        matches!(self, ControlPlane::Flink { .. })
+    }
+}
+
+/// Time from the end of a JobManager's session until its standby deploys the job: it reads the job
+/// graph, and waits for slots. Measured with Flink 2.3.0 by `tests/flink/faults.py`.
+pub const TAKEOVER_TIME: Span = Span::secs(1);
+
+/// Flink's adaptive scheduler: after a failure the job continues on the workers that are left, and
+/// it spreads over those that return at the next checkpoint.
+#[settings]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct AdaptiveScheduler {
+    /// Whether the job is in reactive mode, where it never has as many workers as it wants.
+    #[setting(default = false)]
+    pub reactive: bool,
+    /// Time after the restart delay for which a job waits for missing workers. If absent, 10s, or
+    /// none in reactive mode.
+    #[setting(default, draw = "'500ms'|'3s'", when = "fault")]
+    pub scale_down_wait: Option<Span>,
+    /// Time for which a job that can grow waits for more workers, unless it has all that it wants.
+    #[setting(default = Span::secs(60), draw = "'1s'", when = "fault")]
+    pub scale_up_wait: Span,
+    /// Minimum time that a job runs before it grows.
+    #[setting(default = Span::secs(30), draw = "'0s'|'1s'", when = "fault")]
+    pub cooldown: Span,
+}
+
+impl AdaptiveScheduler {
+    /// Returns the wait for missing workers, with the defaults of Flink 2.3's `AdaptiveScheduler`.
+    pub fn wait_for_missing_workers(&self) -> Span {
+        self.scale_down_wait.unwrap_or(if self.reactive { Span::ZERO } else { Span::secs(10) })
+    }
+}
+
 /// Rule for when periodic checkpoints are triggered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Names)]
 #[names(what = "a checkpoint timer", plural = "timers")]
@@ -170,6 +227,12 @@ impl RestartStrategy {
     #[inline]
     pub fn named(name: &str) -> Option<RestartStrategy> {
         RestartStrategy::read(&name.into()).ok()
+    }
+
+    /// Whether each failed region uses an attempt. `exponential-delay` merges the failures that
+    /// occur before its restart (FLIP-364).
+    pub const fn counts_regions(&self) -> bool {
+        matches!(self, RestartStrategy::FixedDelay { .. } | RestartStrategy::FailureRate { .. })
     }
 
     /// Returns the longest delay that this strategy can impose.

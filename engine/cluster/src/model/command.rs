@@ -110,8 +110,8 @@ pub enum Command {
         /// The operation to apply.
         call: RegisterOp,
     },
-    /// Records the failure of the current generation. Refused if the generation is not current or
-    /// has already failed, or if the job has ended.
+    /// Records a failure of the current generation, which may have several before it is replaced.
+    /// Refused if the generation is not current, or if the job has ended.
     Fail {
         /// Outcome of the failed generation.
         ended: GenerationEnd,

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use stormglass_sim::time::Span;
 use stormglass_sql_formats::table::Table;
 use stormglass_sql_formats::table::description::{ChangelogMode, TableConnector, TableDescription};
+use stormglass_sql_functions::column::Role;
 use stormglass_sql_functions::datetime::MAX_DELAY_MS;
 use stormglass_sql_functions::expression::{Expression, MAX_EXPRESSION_SIZE};
 use stormglass_sql_functions::types::SqlType;
@@ -173,6 +174,21 @@ impl Insert {
                 Operator::Group { ttl, .. } => ttl.is_some_and(|ttl| !ttl.is_zero()),
                 _ => false,
             })
+    }
+
+    /// Whether an operator keeps the processing time of rows in its state, without a timer.
+    pub fn stores_processing_time(&self) -> bool {
+        self.relation.any(&|node| match &node.operator {
+            Operator::Over { order, frame, .. } => {
+                let is_proctime =
+                    |column: usize| node.inputs[0].columns[column].role == Role::Proctime;
+                !frame.by_rows
+                    && frame.preceding.is_some()
+                    && order.iter().any(|by| is_proctime(by.column))
+            }
+            Operator::Match(spec, _) => !spec.is_event_time,
+            _ => false,
+        })
     }
 
     /// Whether `ON CONFLICT` keeps the first row of a key, for which it waits for the watermark.

@@ -10,6 +10,8 @@ use stormglass_sim::time::{Instant, Span};
 use super::{Decision, JobFacts, Rebalance, SlotFacts, Stage, decide};
 
 const SETTINGS: ControlSettings = ControlSettings {
+    plane: stormglass_cluster::cluster::control::ControlPlane::Own,
+    adaptive: None,
     heartbeat_interval: Span::secs(1),
     detector: Detector::Fixed { timeout: Span::secs(5) },
     monitor_interval: Span::millis(500),
@@ -19,7 +21,6 @@ const SETTINGS: ControlSettings = ControlSettings {
     replacement: ReplacementSettings {
         init_time: Span::ZERO,
         tasks_stay: false,
-        has_blocklist: true,
         spares: 0,
         heartbeat_failures: 0,
         deploy_cpu: Span::ZERO,
@@ -78,6 +79,8 @@ fn returned(number: u16, reason: Suspicion) -> SlotFacts {
 fn facts(seconds: u64, stage: Stage, slots: &[SlotFacts]) -> JobFacts<'_> {
     let (now, settings) = (at(100 + seconds), &SETTINGS);
     JobFacts {
+        has_uncounted_regions: false,
+        may_move_tasks: true,
         now,
         stage,
         slots,

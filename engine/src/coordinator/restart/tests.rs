@@ -16,7 +16,8 @@ fn delays(strategy: &RestartStrategy, failures: &[u64], random: u64) -> Vec<Opti
     let mut delay = |(generation, second): (u32, &u64)| {
         let now = Instant(second * 1_000_000_000);
         let generation = Generation(generation);
-        let facts = FailureFacts { strategy, history: &history, generation, now, random };
+        let facts =
+            FailureFacts { strategy, history: &history, generation, regions: 1, now, random };
         history = decide(&facts);
         assert_eq!(JobFailures::decode(&history.encode()).as_ref(), Some(&history));
         history.delay

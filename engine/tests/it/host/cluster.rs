@@ -238,6 +238,8 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
             deploy_timeout: Span::secs(6),
             replacement: ReplacementSettings::default(),
             scheduler: variant.scheduler,
+            plane: stormglass_cluster::cluster::control::ControlPlane::Own,
+            adaptive: None,
         },
         origin: None,
         checkpoint: CheckpointSettings {

@@ -126,8 +126,7 @@ fn medium_the_failure_can_be_a_partition_or_the_coordinator() {
     let flink = "plot job.toml --seeds 1 --mtbf 200s --set cluster.profile=flink \
                  --set topology.vertices.total.cpu=20ms --set topology.sinks.total-sink=idempotent";
     // The partition is shorter than the heartbeat timeout, so nothing restarts.
-    let network = "--set network.tcp-timeout=15min --set network.keepalive=2h";
-    let cut = json(&folder, &format!("{flink} {network} --failure partition --down 20s"));
+    let cut = json(&folder, &format!("{flink} --failure partition --down 20s"));
     assert!(means(&cut, "down").iter().all(|(_, down)| *down == 0.0));
     assert!(means(&cut, "stalled").iter().all(|(_, stalled)| *stalled > 17.0), "{cut}");
     let leader = json(&folder, &format!("{flink} --failure coordinator"));

@@ -84,12 +84,10 @@ impl Job {
                 format!("topology.vertices.sum.state={}MB", megabytes * 3),
             ),
         };
-        // Only the catalog's own TCP timeout would come before the longer heartbeat timeout.
         let text = format!(
             "name = 'job'
             guarantee = '{guarantee}'
             cluster = {{ profile = '{profile}', workers = {}, spares = {spares} }}
-            network = {{ tcp-timeout = '15min', keepalive = '2h' }}
             checkpoint = {{ interval = '{interval}s', timeout = '10min' }}
             phases.faults = '0%..100%'
             input.rate = '4/s'

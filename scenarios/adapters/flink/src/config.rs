@@ -135,8 +135,15 @@ impl FlinkConfig {
 
     /// Returns the key under which an option is set: its own, or else a deprecated one.
     pub fn written_key(&self, option: &str) -> Option<&'static str> {
-        let mut keys =
-            table::keys_in(self.version).find(|keys| keys.clone().next() == Some(option))?;
+        let keys_in =
+            |version| table::keys_in(version).find(|keys| keys.clone().next() == Some(option));
+        // An option that a later release has renamed is set under one of its old names.
+        let mut keys = keys_in(self.version).or_else(|| {
+            keys_in(FlinkVersion::V2_3).map(|mut keys| {
+                keys.next();
+                keys
+            })
+        })?;
         keys.find(|key| self.entries.contains_key(*key))
     }
 

@@ -50,6 +50,7 @@ fn samples(option: &FlinkOption) -> [&'static str; 2] {
         (_, ValueType::Choice(names)) => [names[names.len() - 1], names[0]],
         (_, ValueType::TimeZone) => ["Asia/Tokyo", "Europe/Berlin"],
         (_, ValueType::RestartStrategy) => ["fixed-delay", "none"],
+        (_, ValueType::HighAvailability) => ["zookeeper", "NONE"],
         (_, ValueType::StateBackend) => ["rocksdb", "forst"],
     }
 }
@@ -58,6 +59,8 @@ fn samples(option: &FlinkOption) -> [&'static str; 2] {
 fn preconditions(option: &FlinkOption) -> Vec<(&'static str, &'static str)> {
     match (option.key, &option.effect) {
         (_, Effect::RestartParameter(strategy)) => vec![(table::RESTART_STRATEGY, strategy)],
+        (key, _) if key.starts_with("jobmanager.adaptive-") => vec![(table::SCHEDULER, "adaptive")],
+        (table::LEASE_DURATION, _) => vec![(table::HIGH_AVAILABILITY, "kubernetes")],
         (table::ALIGNED_TIMEOUT, _) => vec![(table::UNALIGNED, "true")],
         (table::INCREMENTAL, _) => vec![(table::STATE_BACKEND, "rocksdb")],
         ("table.exec.mini-batch.enabled", _) => {
@@ -110,6 +113,27 @@ fn a_script_has_the_checkpoint_timer_of_its_flink() {
         let keys = ScenarioScript::own_scenario("job.sql", &format!("{set}{JOB}"));
         let scenario = Scenario::from_tree(keys, "job.sql", &[setting.into()]).unwrap();
         assert_eq!(scenario.checkpoint.timer.to_string(), expected, "{set}{setting}");
+    }
+}
+
+#[test]
+fn the_scheduler_and_high_availability_come_from_their_options() {
+    let wait = |config: &Options<'_>| {
+        let adaptive = load(config, &[]).cluster.adaptive;
+        adaptive.map(|adaptive| adaptive.wait_for_missing_workers().as_millis())
+    };
+    let timeout = ("jobmanager.adaptive-scheduler.resource-stabilization-timeout", "3 s");
+    let reactive = ("scheduler-mode", "reactive");
+    assert_eq!(wait(&[timeout]), None);
+    assert_eq!(wait(&[("jobmanager.scheduler", "adaptive")]), Some(10_000));
+    assert_eq!(wait(&[reactive]), Some(0));
+    assert_eq!(wait(&[reactive, timeout]), Some(3_000));
+    for (kind, survives, session) in
+        [("NONE", false, 60), ("zookeeper", true, 60), ("kubernetes", true, 15)]
+    {
+        let cluster = load(&[("high-availability", kind)], &[]).cluster;
+        assert_eq!(cluster.survives_coordinator(), survives);
+        assert_eq!(cluster.session_timeout.as_millis(), session * 1_000);
     }
 }
 

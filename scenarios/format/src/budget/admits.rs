@@ -48,6 +48,11 @@ pub fn check_budget(
     candidate: &PlannedFault,
 ) -> Result<(), BudgetExceeded> {
     let harm = candidate.action.kind().harm();
+    if !scenario.cluster.survives_coordinator() && may_end_session(scenario, candidate) {
+        let reason = "without high availability the job ends with its JobManager".to_string();
+        let (role, guarantee) = (Role::Coordinator, BudgetGuarantee::MayStop);
+        return Err(BudgetExceeded { harm, role, guarantee, reason });
+    }
     for &role in target_roles(candidate) {
         let has_replicas = has_enough_replicas(scenario, plan, candidate, role);
         let BudgetCell { guarantee, reason } =
@@ -66,6 +71,15 @@ pub fn check_budget(
         }
     }
     Ok(())
+}
+
+/// Whether a fault can end a coordinator's process, which also exits when its disk fails, or can
+/// depose it for longer than its session.
+fn may_end_session(scenario: &Scenario, fault: &PlannedFault) -> bool {
+    let is_harmless = scenario.cluster.coordinators.max == 1
+        && matches!(fault.action.kind().harm(), Harm::Delay | Harm::WallClock | Harm::ClockDrift);
+    matches!(fault.action, PlannedAction::PowerLoss { .. })
+        || !is_harmless && target_roles(fault).contains(&Role::Coordinator)
 }
 
 /// Returns the roles that the fault's target may have.
@@ -151,7 +165,7 @@ fn repair_time(scenario: &Scenario) -> Span {
     let checkpoint = &scenario.checkpoint;
     let replaced =
         (checkpoint.interval + checkpoint.timeout) * (u64::from(checkpoint.retained) + 1);
-    replaced + scenario.store.lost_after + scenario.network.tcp_timeout
+    replaced + scenario.store.lost_after + scenario.network.to_services().tcp_timeout
 }
 
 /// Checks that the coordinators' clocks stay within the drift bound that a Raft lease assumes.

@@ -1,10 +1,10 @@
-//! Settings of the cluster, its network and its disks. The engine declares its own settings, such
-//! as `CheckpointSettings` and `FlowSettings`.
+//! Settings of the cluster, its network, disks and clocks. The engine declares its own settings,
+//! such as `CheckpointSettings` and `FlowSettings`.
 
 use std::collections::BTreeMap;
 
 use stormglass_cluster::cluster::control::MIN_PERIOD;
-use stormglass_cluster::cluster::control::{RestartStrategy, Scheduler};
+use stormglass_cluster::cluster::control::{AdaptiveScheduler, Scheduler};
 use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_sim::settings::POSITIVE;
 use stormglass_sim::settings::SettingsValue;
@@ -12,7 +12,7 @@ use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
 use stormglass_sim::units::{Bandwidth, Between, Names, Share, Size};
 
-use super::{DetectorKind, Role, ServiceSpec, Target, Time};
+use super::{Profile, Role, ServiceSpec, Target, Time};
 
 /// Maximum number of stores. Each is one bit in the set of a file's holders.
 const MAX_STORES: u16 = 64;
@@ -23,17 +23,29 @@ const MIN_TIMEOUT: Span = Span::millis(100);
 /// Minimum send buffer size. Control messages that do not fit are dropped.
 const MIN_SEND_BUFFER: Size = Size(4 << 10);
 
-/// A set of defaults for [`ClusterSettings`].
+/// Failure detector for workers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
-#[names(what = "a profile", plural = "profiles")]
-pub enum Profile {
-    /// A worker is suspected after 5 s without a heartbeat: a modern cluster.
-    Catalog,
-    /// Storm's defaults (`conf/defaults.yaml`): a heartbeat timeout of 30 s, checked every 10 s.
-    Storm,
-    /// The defaults of a Flink 1.20 session cluster, with the costs measured for a small job:
-    /// heartbeats every 10 s, a restart strategy, slot sharing and failover by region.
-    Flink,
+#[names(what = "a detector", plural = "detectors")]
+pub enum DetectorKind {
+    /// A fixed timeout: `cluster.heartbeat-timeout`.
+    Fixed,
+    /// The phi-accrual detector, which rates a gap by the heartbeats so far (Hayashibara et al.
+    /// 2004): `cluster.phi-threshold`.
+    Phi,
+}
+
+/// The clocks of the machines.
+#[settings]
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ClockSettings {
+    /// Maximum rate error of a machine's clocks, faster or slower than true time; drawn for
+    /// each machine.
+    #[setting(default = Share(0), draw = "'2%'", range = Share(0)..=Share::percent(50))]
+    pub drift: Share,
+    /// Maximum time by which a machine's wall clock is ahead of true time at the start; drawn
+    /// for each machine.
+    #[setting(default = Span::ZERO, draw = "'1s'")]
+    pub offset: Span,
 }
 
 /// The tasks that restart after a failure (Flink's `jobmanager.execution.failover-strategy`).
@@ -52,7 +64,8 @@ pub enum Failover {
 #[settings]
 #[derive(Clone, PartialEq, Debug)]
 pub struct ClusterSettings {
-    /// Selects the defaults of the other keys of this table.
+    /// The engine whose control plane is simulated. It also selects the defaults of `cluster` and
+    /// `network`.
     #[setting(default = Profile::Catalog, structural)]
     pub profile: Profile,
     /// Number of worker machines, each with one supervisor.
@@ -62,7 +75,7 @@ pub struct ClusterSettings {
     #[setting(default = 1, range = 1..=1_000)]
     pub slots: u16,
     /// Number of coordinators, at most 7. Each seed draws one number from a range such as
-    /// "1..7".
+    /// "1..7". With the profile of Flink or Storm, two get a third for ZooKeeper's quorum.
     #[setting(default = Between::just(1), range = 1..=Self::MAX_COORDINATORS)]
     pub coordinators: Between<u16>,
     /// Number of clients that continuously read and write the replicated metadata to test its
@@ -125,6 +138,18 @@ pub struct ClusterSettings {
     /// with Flink's adaptive scheduler. Flink's default scheduler leaves them where they are.
     #[setting(default = true)]
     pub spread_tasks: bool,
+    /// With profile = "flink": its adaptive scheduler. `failover` is then "full" and `spread-tasks`
+    /// is true by default.
+    #[setting(default, when = "profile=flink")]
+    pub adaptive: Option<AdaptiveScheduler>,
+    /// With profile = "flink": whether the job outlives its JobManager. If absent, it does with
+    /// several coordinators.
+    #[setting(default, structural)]
+    pub high_availability: Option<bool>,
+    /// With profile = "flink": time after which a standby takes over from a silent JobManager.
+    #[setting(default = Span::secs(60), draw = "'2s'|'8s'", when = "fault, profile=flink")]
+    #[setting(range = POSITIVE)]
+    pub session_timeout: Span,
     /// A supervisor restarts a dead worker after this time.
     #[setting(default = Span::secs(1), draw = "'10ms'|'3s'", when = "fault")]
     pub restart_delay: Span,
@@ -213,6 +238,14 @@ pub struct NetworkSettings {
     /// An idle connection is reset when the other end could not be reached for this time.
     #[setting(default = Span::secs(30), draw = "'3s'", range = POSITIVE)]
     pub keepalive: Span,
+    /// Time after which clients give up a silent connection to a broker, a store or another
+    /// service, like Kafka's `request.timeout.ms`. It limits `tcp-timeout` and `keepalive` there.
+    #[setting(default, draw = "'2s'", when = "fault", range = MIN_TIMEOUT..)]
+    pub request_timeout: Option<Span>,
+    /// Whether TCP doubles its wait after each lost segment, from 200ms up to 2min, so that a stall
+    /// outlasts its cause. Otherwise data flows again the moment that a link heals.
+    #[setting(default = false, when = "fault")]
+    pub back_off: bool,
     /// Number of bytes that a connection accepts in each direction before they are acknowledged
     /// (`SO_SNDBUF`); one message always fits. A process keeps the rest and writes it later.
     #[setting(default = Size(256 << 10))]
@@ -270,6 +303,21 @@ pub struct LimitSettings {
     pub memory: Option<Size>,
 }
 
+impl NetworkSettings {
+    /// Returns the settings of connections to services, whose timeouts `request-timeout` limits.
+    #[must_use]
+    pub fn to_services(&self) -> NetworkSettings {
+        let limited = |timeout: Span| self.request_timeout.map_or(timeout, |max| max.min(timeout));
+        let (tcp_timeout, keepalive) = (limited(self.tcp_timeout), limited(self.keepalive));
+        NetworkSettings { tcp_timeout, keepalive, ..self.clone() }
+    }
+
+    /// Returns the longest time until one end notices that a connection is dead.
+    pub fn detection_time(&self) -> Span {
+        self.tcp_timeout.max(self.keepalive)
+    }
+}
+
 impl Phases {
     /// Returns the window in which faults are injected, relative to the start of the run, for an
     /// input of the given duration.
@@ -278,66 +326,7 @@ impl Phases {
     }
 }
 
-impl Profile {
-    /// Returns the profile's default restart strategy. Since 1.19, Flink's default with checkpoints
-    /// is `exponential-delay`. Storm notices a lost batch, or the records of a lost window, only
-    /// when they time out.
-    pub(super) fn restart_strategy(self, scenario: &super::Scenario) -> Option<RestartStrategy> {
-        match self {
-            Profile::Storm => {
-                let timeout = match scenario.recovery {
-                    super::RecoveryMechanism::MicroBatches => scenario.checkpoint.timeout,
-                    super::RecoveryMechanism::Replay => scenario.acking.message_timeout,
-                    _ => return None,
-                };
-                let delay = timeout.min(Span::hours(1));
-                Some(RestartStrategy::FixedDelay { attempts: u32::MAX, delay })
-            }
-            Profile::Catalog => None,
-            Profile::Flink => RestartStrategy::named("exponential-delay"),
-        }
-    }
-}
-
 impl ClusterSettings {
-    /// Returns the defaults of a profile.
-    pub fn for_profile(profile: Profile) -> ClusterSettings {
-        let catalog = ClusterSettings::default();
-        match profile {
-            Profile::Catalog => catalog,
-            Profile::Storm => ClusterSettings {
-                profile,
-                heartbeat_timeout: Span::secs(30),
-                monitor_interval: Span::secs(10),
-                restart_delay: Span::secs(3),
-                worker_start_timeout: Span::secs(120),
-                deploy_timeout: Span::secs(120),
-                ..catalog
-            },
-            // `heartbeat.interval`, `heartbeat.timeout`, `heartbeat.rpc-failure-threshold` and
-            // `slot.request.timeout` are the defaults of Flink 1.20 (`HeartbeatManagerOptions`,
-            // `JobManagerOptions`). The costs were measured with Flink 1.20.5: a new task manager
-            // gets tasks after 3.7 s, slot allocation takes 130 ms, restoring an almost empty state
-            // 200 ms, class loading 270 ms, and two tasks restore 505 MB in 1.5 s.
-            Profile::Flink => ClusterSettings {
-                profile,
-                heartbeat_interval: Span::secs(10),
-                heartbeat_timeout: Span::secs(50),
-                heartbeat_failures: 2,
-                failover: Failover::Region,
-                scheduler: Scheduler::SlotSharing,
-                spread_tasks: false,
-                restart_delay: Span::millis(3_700),
-                worker_start_timeout: Span::secs(300),
-                deploy_timeout: Span::secs(300),
-                deploy_time: Span::millis(330),
-                load_time: Span::millis(270),
-                restore_bandwidth: Some(Bandwidth(170_000_000)),
-                ..catalog
-            },
-        }
-    }
-
     /// Maximum number of coordinators. Seven survive three simultaneous failures. More would slow
     /// down every decision and are not used in practice.
     pub const MAX_COORDINATORS: u16 = 7;

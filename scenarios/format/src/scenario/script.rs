@@ -338,6 +338,12 @@ impl ScenarioScript {
                 Effect::Barriers(_) => has_barriers,
                 _ => true,
             };
+            // Only Flink's control plane has these.
+            let names =
+                ["cluster.adaptive", "cluster.high-availability", "cluster.session-timeout"];
+            if names.iter().any(|name| key.starts_with(name)) {
+                keys.set("cluster.profile", "flink");
+            }
             if applies {
                 keys.set(key, value);
             }

@@ -543,7 +543,7 @@ fn check_queries(scenario: &Scenario, topology: &Topology) -> Result<(), Invalid
     invalid("queries.component", message, suggest(component, keyed, "keyed components"))
 }
 
-/// Rejects processing-time timers and expiring state under active replication. Replicas must behave
+/// Rejects state that depends on the clock under active replication. Replicas must behave
 /// identically, because one changelog has the transactions of all, but their clocks differ.
 fn check_replica_clocks(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     if scenario.recovery != RecoveryMechanism::ActiveReplication {
@@ -562,10 +562,16 @@ fn check_replica_clocks(scenario: &Scenario, topology: &Topology) -> Result<(), 
         }
     }
     let Some(parsed) = scenario.origin.script() else { return Ok(()) };
-    match parsed.script().job.inserts.iter().find(|insert| insert.has_ttl()) {
-        Some(insert) => refuse(&format!("INSERT INTO {}", insert.sink), "has a time to live"),
-        None => Ok(()),
+    for insert in &parsed.script().job.inserts {
+        let name = format!("INSERT INTO {}", insert.sink);
+        if insert.has_ttl() {
+            return refuse(&name, "has a time to live");
+        }
+        if insert.stores_processing_time() {
+            return refuse(&name, "keeps the processing time of rows");
+        }
     }
+    Ok(())
 }
 
 /// Rejects manual acks without acking, where a tuple counts as processed once it is executed.

@@ -118,7 +118,20 @@ impl Scenario {
         rule(self.writes_changes(), "incremental checkpoints or changelogs", "VERTEX.changes");
         let has_phi = cluster.detector == DetectorKind::Phi;
         rule(has_phi, "the detector \"phi\"", "cluster.phi-threshold");
-        rule(!has_phi, "the detector \"fixed\"", "cluster.heartbeat-timeout");
+        rule(
+            !has_phi || cluster.control_plane().is_flink(),
+            "the detector \"fixed\"",
+            "cluster.heartbeat-timeout",
+        );
+        let is_flink = cluster.control_plane().is_flink();
+        rule(
+            is_flink,
+            "the profile \"flink\"",
+            "cluster.high-availability cluster.session-timeout cluster.adaptive",
+        );
+        rule(cluster.survives_coordinator(), "high availability", "cluster.session-timeout");
+        let growth = "cluster.adaptive.scale-up-wait cluster.adaptive.cooldown";
+        rule(cluster.spread_tasks, "`cluster.spread-tasks`", growth);
         rule(cluster.zones > 1, "several `cluster.zones`", "network.between-zones");
         let debloats = self.flow.buffers.is_some_and(|buffers| buffers.debloat);
         rule(debloats, "`debloat`", "flow.buffers.debloat-target");

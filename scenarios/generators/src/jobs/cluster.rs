@@ -491,7 +491,8 @@ const CHECKPOINTS: &[ClusterOption] = options! {
 const LIMITS: &[ClusterOption] = options! {
     "none", 2: [],
     "random knobs", 1: ["random-knobs = '20%'"],
-    "defaults of another engine", 1: ["cluster.profile = '<<storm|flink>>'"],
+    "defaults of another engine", 1:
+        ["cluster.profile = '<<storm|flink>>'", "cluster.high-availability = true"],
     "short checkpoints", 2, "failures-not-tolerated": [
         "checkpoint.timeout = '3s'",
         "disk.sync = '200us'",

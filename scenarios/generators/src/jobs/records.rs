@@ -49,6 +49,8 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Vec<&'static str> {
 /// Gives the topic under `key` this number of records, and the rate at which they arrive within
 /// `seconds`.
 pub(super) fn set_size(draft: &mut Draft<'_>, key: &str, records: u64, seconds: u64) {
+    // The numbers of the records to keep were chosen for the earlier size.
+    draft.job.settings.remove(&format!("{key}.keep"));
     draft.set(&format!("{key}{RECORD_COUNT}"), records);
     draft.set(&format!("{key}.rate"), format!("'{}/h'", records * 3_600 / seconds));
 }

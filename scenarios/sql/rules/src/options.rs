@@ -125,6 +125,12 @@ impl FlinkOptions {
         self.value(table::UNALIGNED).is_true() && !self.is_at_least_once()
     }
 
+    /// Whether the job has the adaptive scheduler, which reactive mode implies.
+    pub fn is_adaptive(&self) -> bool {
+        self.value(table::SCHEDULER).is("adaptive")
+            || self.value(table::SCHEDULER_MODE).is("reactive")
+    }
+
     /// Whether the values of other options leave this one without effect.
     pub fn is_void(&self, option: &FlinkOption) -> bool {
         self.void_reason(option).is_some()
@@ -134,12 +140,26 @@ impl FlinkOptions {
         let value = self.value(option.key);
         let is_on_disk =
             matches!(self.value(table::STATE_BACKEND).name(), Some("embedded" | "remote"));
+        let is_on_kubernetes = self.value(table::HIGH_AVAILABILITY).is("kubernetes");
         let needs = |key, value| Some(format!("it needs '{key}' = '{value}'"));
         match (option.key, &option.effect) {
             (_, Effect::RestartParameter(strategy))
                 if !self.value(table::RESTART_STRATEGY).is(strategy) =>
             {
                 needs(table::RESTART_STRATEGY, *strategy)
+            }
+            (_, Effect::Scenario(key))
+                if key.starts_with("cluster.adaptive.") && !self.is_adaptive() =>
+            {
+                needs(table::SCHEDULER, "adaptive")
+            }
+            (table::SESSION_TIMEOUT, _)
+                if is_on_kubernetes || self.value(table::HIGH_AVAILABILITY).is("none") =>
+            {
+                needs(table::HIGH_AVAILABILITY, "zookeeper")
+            }
+            (table::LEASE_DURATION, _) if !is_on_kubernetes => {
+                needs(table::HIGH_AVAILABILITY, "kubernetes")
             }
             (table::STATE_TTL, _) if self.value(table::RUNTIME_MODE).is("batch") => {
                 Some("state does not expire in batch mode".into())

@@ -39,7 +39,7 @@ impl Checker for ObsoleteFileChecker {
     fn new(run: &RunDescription) -> Self {
         let max_completions = u32::from(run.scenario.checkpoint.max_concurrent) + SPARE_COMPLETIONS;
         ObsoleteFileChecker {
-            tcp_timeout: run.scenario.network.tcp_timeout,
+            tcp_timeout: run.scenario.network.to_services().tcp_timeout,
             max_completions,
             watched: None,
         }

@@ -68,7 +68,7 @@ impl Checker for QueueAckChecker {
         let network = &run.scenario.network;
         QueueAckChecker {
             dataflow: Arc::clone(&run.dataflow),
-            max_delay: network.tcp_timeout.max(network.keepalive) + Span::secs(1),
+            max_delay: network.to_services().detection_time() + Span::secs(1),
             held: BTreeMap::new(),
             positions: SortedMap::new(),
             followed: None,

@@ -25,6 +25,8 @@ const SLACK: Span = Span::secs(1);
 pub(crate) struct DetectionChecker {
     /// Maximum time without a heartbeat; `None` if the detector is adaptive.
     max_silence: Option<Span>,
+    /// Time for which a new leader may be a standby.
+    standby_time: Span,
     clock_ppm: u32,
     leader: Option<NodeId>,
     generation: Generation,
@@ -44,6 +46,7 @@ impl Checker for DetectionChecker {
         let fixed = cluster.detector == DetectorKind::Fixed;
         DetectionChecker {
             max_silence: fixed.then_some(max_silence),
+            standby_time: cluster.standby_time(),
             clock_ppm: run.clock_ppm,
             ..Default::default()
         }
@@ -88,8 +91,9 @@ impl Checker for DetectionChecker {
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let (Some(max_silence), Some(leader)) = (self.max_silence, self.leader) else { return };
         // Allow for a leader clock that runs slow.
-        let with_drift = max_silence.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000);
-        let max_silence = with_drift * if self.is_inherited { 2 } else { 1 };
+        let allowed =
+            if self.is_inherited { max_silence * 2 + self.standby_time } else { max_silence };
+        let max_silence = allowed.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000);
         let healthy_since = snapshot.healthy_since(leader).max(snapshot.quorum_since);
         let silent = self.last_heartbeat.iter().find(|(_, last)| {
             let since = last.at.max(healthy_since);

@@ -73,6 +73,7 @@ impl Checker for PermanentFailureChecker {
             Observation::Suspected { .. }
             | Observation::TaskFailed { .. }
             | Observation::JobFailed { .. }
+            | Observation::LeaderTimedOut { .. }
             | Observation::WorkerStarted { incarnation: 2.., .. } => {
                 self.last_cause = Some(event.at)
             }

@@ -4,6 +4,8 @@
 //! The time of a failure is only known to be between its first symptom and the decision, and the
 //! wall clocks of leaders may differ. Where this matters, every possible result is accepted.
 //!
+//! With Flink's profile, each lost region counts, and a new JobManager starts to count anew.
+//!
 //! Does not verify: that a failure is counted (the leader asserts it before each restart), or that
 //! the job does restart (see `progress`).
 //!
@@ -11,17 +13,23 @@
 //! `FailureRateRestartBackoffTimeStrategy`, `ExponentialDelayRestartBackoffTimeStrategy` and
 //! `NoRestartBackoffTimeStrategy`.
 
+use std::ops::RangeInclusive;
+
 use stormglass_api::ids::Generation;
-use stormglass_cluster::cluster::control::RestartStrategy;
+use stormglass_cluster::cluster::control::{RestartStrategy, TAKEOVER_TIME};
 use stormglass_cluster::observation::Observation;
 use stormglass_format::budget::Name;
+use stormglass_sim::sorted::ascending;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::CheckedEvent;
 
+use self::regions::LostRegions;
 use super::false_suspicion::is_early;
 use crate::checkers::checker::{Checker, FaultEffects, RunDescription};
 use crate::outcome::Why;
+
+mod regions;
 
 /// Maximum duration of a restart decision, during which more workers may be suspected.
 const SLACK: Span = Span::secs(1);
@@ -39,8 +47,12 @@ pub(crate) struct RestartStrategyChecker {
     since: Instant,
     /// First symptom of a failure in the current generation.
     cause: Option<Witness>,
-    /// Earliest and latest possible time of each failure.
-    failures: Vec<(Instant, Instant)>,
+    /// Earliest and latest possible time of each decision, and the failures that it may count.
+    failures: Vec<((Instant, Instant), RangeInclusive<u32>)>,
+    regions: LostRegions,
+    has_standby: bool,
+    /// Whether the next decision is that of a JobManager's successor.
+    has_session_expired: bool,
     /// Possible values of the strategy's failure counter.
     possible_counts: Vec<u32>,
     /// Delay chosen after the last failure.
@@ -84,6 +96,8 @@ impl Checker for RestartStrategyChecker {
             clock_ppm: run.clock_ppm,
             clock_offset: run.scenario.clock.offset,
             possible_counts: vec![0],
+            regions: LostRegions::new(run),
+            has_standby: run.scenario.cluster.survives_coordinator(),
             ..Default::default()
         }
     }
@@ -96,12 +110,14 @@ impl Checker for RestartStrategyChecker {
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        self.regions.on_observation(&event.observation);
         match event.observation {
             Observation::TaskFailed { generation, .. } if generation != self.generation => {}
             Observation::TaskFailed { .. }
             | Observation::Suspected { .. }
             | Observation::JobFailed { .. } => _ = self.cause.get_or_insert(**event),
-            Observation::Leads { .. } => self.since = event.at,
+            Observation::Leads { .. } => (self.since, self.has_session_expired) = (event.at, false),
+            Observation::SessionExpired { .. } => self.has_session_expired = true,
             Observation::FailureCounted { delay, .. } => self.on_failure_counted(delay, event),
             Observation::Granted { generation, .. } => self.on_granted(generation, event),
             _ => {}
@@ -132,9 +148,15 @@ impl RestartStrategyChecker {
         let Some(strategy) = self.strategy else { return };
         let from = self.cause.map_or(self.since, |cause| cause.at);
         let failure = (from, event.at);
-        let allowed = self.allowed_decisions(&strategy, failure);
+        let counted = self.regions.take_uncounted();
+        let is_takeover = std::mem::take(&mut self.has_session_expired);
+        let delay = self.has_standby.then_some((TAKEOVER_TIME, TAKEOVER_TIME));
+        let allowed = match is_takeover {
+            true => vec![AllowedDecision { failure_count: 0, delay }],
+            false => self.allowed_decisions(&strategy, failure, counted.clone()),
+        };
         let matching = allowed.iter().filter(|decision| decision.allows(chosen_delay));
-        let counts: Vec<u32> = matching.map(|decision| decision.failure_count).collect();
+        let counts = ascending(matching.map(|decision| decision.failure_count));
         if counts.is_empty() {
             let expected =
                 allowed.first().and_then(|decision| decision.delay).map(|(least, _)| least);
@@ -144,12 +166,16 @@ impl RestartStrategyChecker {
             event.report(Subject::COORDINATOR, finding.for_process(event.node), self.cause);
         }
         self.possible_counts = counts;
-        self.failures.push(failure);
+        self.failures.push((failure, counted));
         (self.delay, self.decision) = (chosen_delay.unwrap_or_default(), Some(**event));
-        if chosen_delay.is_none() {
+        if is_takeover {
+            self.failures.clear();
+            self.permanent_failure =
+                chosen_delay.is_none().then_some((event.at, Why::JobManagerLost));
+        } else if chosen_delay.is_none() {
             let strategy = Name(strategy.name().to_string());
             let last = self.cause.unwrap_or(**event);
-            let failures = self.failures.len() as u64;
+            let failures = self.failures.iter().map(|(_, counted)| u64::from(*counted.end())).sum();
             self.permanent_failure = Some((event.at, Why::JobFailed { failures, strategy, last }));
         }
     }
@@ -159,6 +185,7 @@ impl RestartStrategyChecker {
         &self,
         strategy: &RestartStrategy,
         (from, to): (Instant, Instant),
+        counted: RangeInclusive<u32>,
     ) -> Vec<AllowedDecision> {
         let slack = SLACK + self.clock_offset;
         let slack = slack + to.since(Instant::ZERO).scale(self.clock_ppm.into(), 1_000_000);
@@ -167,7 +194,10 @@ impl RestartStrategyChecker {
             let least = from.since(last).as_nanos().saturating_sub(slack.as_nanos());
             (Span::nanos(least), to.since(first) + slack)
         };
-        let next_counts = self.possible_counts.iter().map(|count| count + 1);
+        let next_counts = self
+            .possible_counts
+            .iter()
+            .flat_map(|count| counted.clone().map(move |new| count + new));
         match *strategy {
             RestartStrategy::NoRestart {} => {
                 vec![AllowedDecision { failure_count: 1, delay: None }]
@@ -180,10 +210,13 @@ impl RestartStrategyChecker {
                 failure_rate_interval: interval,
                 delay,
             } => {
-                let ages = || self.failures.iter().map(|failure| time_since(*failure));
-                let certain = ages().filter(|(_, longest)| *longest <= interval).count() as u32;
-                let possible = ages().filter(|(least, _)| *least <= interval).count() as u32;
-                let counts = certain + 1..=possible + 1;
+                let (mut certain, mut possible) = counted.clone().into_inner();
+                for (failure, earlier) in &self.failures {
+                    let (least, longest) = time_since(*failure);
+                    certain += earlier.start() * u32::from(longest <= interval);
+                    possible += earlier.end() * u32::from(least <= interval);
+                }
+                let counts = certain..=possible;
                 counts.map(|n| AllowedDecision::limited(n, Some(most), (delay, delay))).collect()
             }
             RestartStrategy::ExponentialDelay {
@@ -197,7 +230,7 @@ impl RestartStrategyChecker {
                 let restart = |(first, last): &(Instant, Instant)| {
                     time_since((*first + self.delay, *last + self.delay))
                 };
-                let since_restart = self.failures.last().map(restart);
+                let since_restart = self.failures.last().map(|(failure, _)| restart(failure));
                 let (least, longest) = since_restart.unwrap_or_default();
                 // The counter resets once the job has run for `threshold`. If that is uncertain,
                 // allow both outcomes.

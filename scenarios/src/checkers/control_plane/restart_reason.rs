@@ -87,9 +87,10 @@ impl Checker for RestartReasonChecker {
             Observation::Suspected { node, .. } => {
                 self.has_reason |= self.assigned.as_ref().is_none_or(|nodes| nodes.contains(&node))
             }
-            Observation::JobFailed { .. } | Observation::CheckpointUnreadable { .. } => {
-                self.has_reason = true
-            }
+            Observation::JobFailed { .. }
+            | Observation::CheckpointUnreadable { .. }
+            | Observation::SessionExpired { .. }
+            | Observation::LeaderTimedOut { .. } => self.has_reason = true,
             Observation::Leads { .. } => self.has_reason |= self.has_commit_phase,
             Observation::Assigned { node, .. } => {
                 if let Some(nodes) = &mut self.assigned {

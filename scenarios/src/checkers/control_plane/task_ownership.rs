@@ -53,7 +53,7 @@ impl Checker for SingleOwnerChecker {
         SingleOwnerChecker {
             heartbeat_timeout,
             running: None,
-            tcp_timeout: run.scenario.network.tcp_timeout,
+            tcp_timeout: run.scenario.network.to_services().tcp_timeout,
             granted: Generation(0),
             claims: SortedMap::new(),
         }

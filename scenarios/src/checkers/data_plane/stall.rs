@@ -48,7 +48,7 @@ impl Checker for StallChecker {
         StallChecker {
             max_idle: MAX_IDLE + batch_time * 2,
             poll: flow.poll,
-            reconnect_time: network.tcp_timeout.max(network.keepalive) + cluster.monitor_interval,
+            reconnect_time: network.to_services().detection_time() + cluster.monitor_interval,
             ..Self::default()
         }
     }
@@ -63,6 +63,7 @@ impl Checker for StallChecker {
             Observation::Granted { .. }
             | Observation::Suspected { .. }
             | Observation::JobFailed { .. }
+            | Observation::LeaderTimedOut { .. }
             | Observation::FailureCounted { .. }
             | Observation::Stopped { .. }
             | Observation::Killed { .. } => self.running = None,

@@ -109,8 +109,9 @@ pub(crate) struct AckingChecker {
     /// since their assignment and that have not failed.
     assigned: SortedMap<(TaskId, Partition), BTreeSet<u64>>,
     dead_letters: SortedMap<ComponentId, BTreeSet<Root>>,
-    /// Time at which each unacknowledged record was last read.
-    read_times: BTreeMap<(TaskId, Root), Instant>,
+    /// The task and the time of the last read of each record that its spout has not acknowledged.
+    /// In a consumer group, a record can move to another task.
+    read_times: BTreeMap<(u16, Root), (TaskId, Instant)>,
     /// By source task: the number of pending records that were read in this generation.
     pending: Vec<u64>,
     max_pending: u32,
@@ -293,7 +294,7 @@ impl AckingChecker {
             AckingEvent::Acked { task, generation, root } => {
                 let is_current = generation == self.generation;
                 if is_current {
-                    self.read_times.remove(&(task, root));
+                    self.read_times.remove(&(self.component_of(task), root));
                     self.release_pending(task);
                 }
                 let record = (self.component_of(task), root);
@@ -314,7 +315,9 @@ impl AckingChecker {
                     }
                     self.release_pending(task);
                 }
-                let since = self.read_times.get(&(task, root)).filter(|_| timed_out).copied();
+                let read = self.read_times.get(&(self.component_of(task), root));
+                let since =
+                    read.filter(|(reader, _)| timed_out && *reader == task).map(|(_, at)| *at);
                 let Some(since) = since.filter(|_| generation == self.generation) else { return };
                 let waited = event.at.since(since);
                 if waited < self.min_timeout {
@@ -324,7 +327,7 @@ impl AckingChecker {
                 }
                 // Another task may receive it from a queue.
                 if self.shares_queue(task) {
-                    self.read_times.remove(&(task, root));
+                    self.read_times.remove(&(self.component_of(task), root));
                 }
             }
             AckingEvent::Kept { component, next } => {
@@ -719,7 +722,7 @@ impl RecoveryChecker for AckingChecker {
             }
             if is_read {
                 self.required.on_read(self.component_of(task), root, generation);
-                self.read_times.insert((task, root), at);
+                self.read_times.insert((self.component_of(task), root), (task, at));
                 self.check_replay_start(task, root, findings);
                 let pending = &mut self.pending[usize::from(task.0)];
                 *pending += 1;

@@ -8,7 +8,6 @@ use stormglass_api::state_table::Key;
 use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
 use stormglass_cluster::cluster::deployments::{Deployments, InheritedMetadata};
-use stormglass_cluster::cluster::regions::FailoverRegions;
 use stormglass_cluster::cluster::{
     CheckpointSettings, Cluster, ControlSettings, ReplacementSettings, SinkSystemSettings,
     StoreSettings, control,
@@ -26,8 +25,8 @@ use stormglass_engine::clients::query::QueryWorkload;
 use stormglass_flink_rules::sink_buffer;
 use stormglass_format::plan::{Plan, PlannedOperation};
 use stormglass_format::scenario::{
-    self, Alignment, DetectorKind, Guarantee, KeyedStateSettings, Medium, Operation,
-    RecoveryMechanism, Role, Scenario, StartFrom, StateBackend, StopMode,
+    Alignment, DetectorKind, Guarantee, KeyedStateSettings, Medium, Operation, RecoveryMechanism,
+    Role, Scenario, StartFrom, StateBackend, StopMode,
 };
 use stormglass_sim::node::{MachineId, NodeId};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
@@ -106,12 +105,7 @@ pub(super) fn cluster(
         auto_commits,
         sink_buffers: buffers.collect(),
         restart: scenario.restart_strategy,
-        regions: match (scenario.cluster.failover, scenario.recovery) {
-            (scenario::Failover::Region, RecoveryMechanism::Checkpoints) => {
-                FailoverRegions::pipelined(topology)
-            }
-            _ => FailoverRegions::default(),
-        },
+        regions: scenario.failover_regions(topology),
         directory: layout.directory().into(),
         shared_topics: layout.shared_topics.clone(),
     }
@@ -197,13 +191,14 @@ fn control(Scenario { cluster, disk, network, .. }: &Scenario) -> ControlSetting
             deploy_cpu: cluster.deploy_time,
             first_deploy_cpu: cluster.load_time,
             init_time: cluster.init_time,
-            has_blocklist: cluster.profile == scenario::Profile::Catalog,
             tasks_stay: !cluster.spread_tasks,
             restore_rate: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
             changelog_read_rate: Some(disk.bandwidth.0),
             link_rate: network.worker_bandwidth.or(network.bandwidth).map(|bandwidth| bandwidth.0),
         },
         scheduler: cluster.scheduler,
+        plane: cluster.control_plane(),
+        adaptive: cluster.adaptive.filter(|_| cluster.control_plane().is_flink()),
     }
 }
 

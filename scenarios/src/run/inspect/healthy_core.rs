@@ -66,12 +66,35 @@ fn core_workers(cluster: &SimulatedCluster, faults: &[&Fault]) -> Result<Vec<Nod
     Ok(workers)
 }
 
+/// Returns a warning if permanent faults have left Flink's default scheduler fewer workers than the
+/// job had.
+pub(crate) fn missing_slots(cluster: &SimulatedCluster, faults: &FaultInjector) -> Option<Warning> {
+    let settings = &cluster.setup.scenario.cluster;
+    if settings.profile != Profile::Flink || settings.adaptive.is_some() || !faults.has_permanent()
+    {
+        return None;
+    }
+    // A worker has its slots for as long as its heartbeats reach a coordinator.
+    let mut faults = Vec::from_iter(faults.permanent());
+    faults.retain(|fault| !matches!(fault, Fault::StallDisk { .. }));
+    let coordinators = cluster.layout.nodes(Role::Coordinator);
+    let mut left = cluster.layout.nodes(Role::Worker);
+    left.retain(|worker| coordinators.iter().any(|node| are_connected(&faults, *worker, *node)));
+    let assigned = &cluster.newest_metadata()?.assignment()?.workers;
+    let needed = settings.members(Role::Worker).saturating_sub(settings.spares.into()).into();
+    let is_stuck = assigned.iter().any(|(worker, _)| !left.contains(worker));
+    let left = left.len() as u64;
+    (is_stuck && (1..needed).contains(&left)).then_some(Warning::FlinkLacksSlots { left, needed })
+}
+
 /// Returns a proof if permanent faults have left no healthy core, or stall Kafka.
 pub(crate) fn loss_proof(cluster: &SimulatedCluster, faults: &FaultInjector) -> Option<LossProof> {
     if !faults.has_permanent() {
         return None;
     }
     let missing = core_workers(cluster, &Vec::from_iter(faults.permanent())).err();
+    let missing = missing
+        .or_else(|| missing_slots(cluster, faults).map(|_| Name(Role::Worker.name().into())));
     let part = missing.or_else(|| Some(kafka::permanent_stall(cluster, faults)?.0))?;
     Some(LossProof::Core { part })
 }
@@ -91,9 +114,6 @@ pub(crate) fn real_engine_warning(
     let lacks_progress =
         violations.iter().any(|violation| violation.invariant() == Invariant::Progress);
     let settings = &cluster.setup.scenario.cluster;
-    let tasks = cluster.setup.topology.components().iter().map(|component| component.parallelism);
-    let planned = settings.members(Role::Worker).saturating_sub(settings.spares.into());
-    let needed = u64::from(planned.min(tasks.max()?.into()));
     // Heartbeats reveal the other faults.
     faults.retain(|fault| matches!(fault, Fault::Cut { .. } | Fault::StallDisk { .. }));
     let core = core_workers(cluster, &faults).ok()?;
@@ -104,9 +124,6 @@ pub(crate) fn real_engine_warning(
     match settings.profile {
         Profile::Storm if is_stuck => Some(Warning::StormKeepsWorker { left: workers_left }),
         Profile::Flink if is_stuck => Some(Warning::FlinkKeepsWorker { left: workers_left }),
-        Profile::Flink if workers_left < needed => {
-            Some(Warning::FlinkLacksSlots { left: workers_left, needed })
-        }
         _ => None,
     }
 }

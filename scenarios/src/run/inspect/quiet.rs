@@ -196,7 +196,8 @@ impl QuietTime {
         });
         let timeouts = [
             cluster.heartbeat_timeout * 2,
-            network.keepalive + network.tcp_timeout,
+            // A longer timeout of TCP is a pending event, which rules out a skip by itself.
+            network.to_services().keepalive + network.to_services().tcp_timeout,
             scenario.store.lost_after * 3,
         ];
         let poll = scenario.simulated_flow().poll;

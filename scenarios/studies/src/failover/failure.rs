@@ -88,7 +88,8 @@ impl Failure {
     pub fn assumed_coordinators(&self, Scenario { cluster, .. }: &Scenario) -> Option<Override> {
         let is_fatal = self.kind == FailureKind::Coordinator
             && cluster.profile == Profile::Flink
-            && cluster.coordinators.min == 1;
+            && cluster.coordinators.min == 1
+            && cluster.high_availability.is_none();
         is_fatal.then(|| Override::new("cluster.coordinators", u64::from(HIGHLY_AVAILABLE)))
     }
 
@@ -100,7 +101,8 @@ impl Failure {
             FailureKind::Process => false,
             FailureKind::Coordinator => cluster.coordinators.min < HIGHLY_AVAILABLE,
             _ if cluster.spares >= cluster.slots => false,
-            _ if cluster.workers == 1 || cluster.scheduler == Scheduler::SlotSharing => true,
+            _ if cluster.workers == 1 => true,
+            _ if cluster.scheduler == Scheduler::SlotSharing && cluster.adaptive.is_none() => true,
             _ => {
                 let mut smaller = job.clone();
                 smaller.cluster.workers -= 1;

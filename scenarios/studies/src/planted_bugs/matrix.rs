@@ -47,6 +47,27 @@ const HANGING_STORE: &[&str] = &[
     "input={ rate='5/s', words={ count=100, vocabulary=30 } }",
     "fault=[{ at='30%', stall-disk={ who='store', for='forever' } }]",
 ];
+/// Flink's workers give up their leader before its standby takes over.
+const FLINK: &[&str] = &["cluster={ profile='flink', workers=2, coordinators=3, \
+    heartbeat-interval='500ms', heartbeat-timeout='3s', session-timeout='8s' }"];
+/// Flink's adaptive scheduler loses a machine.
+const ADAPTIVE: &[&str] = &[
+    "cluster={ profile='flink', workers=2, heartbeat-interval='500ms', heartbeat-timeout='3s', \
+     adaptive={} }",
+    "fault=[{ at='20%', crash-machine={ who='worker', down='25s' } }]",
+];
+/// Storm loses a machine while Nimbus is down.
+const NO_NIMBUS: &[&str] = &[
+    "cluster={ profile='storm', coordinators=1, heartbeat-timeout='3s', monitor-interval='1s' }",
+    "fault=[{ at='20%', crash={ who='leader', down='15s' } }, \
+     { at='25%', crash-machine={ who='worker', down='20s' } }]",
+];
+/// Storm's only supervisor is away long enough to be blacklisted. Then its worker dies.
+const ONE_SUPERVISOR: &[&str] = &[
+    "cluster={ profile='storm', workers=1, monitor-interval='1s' }",
+    "fault=[{ at='20%', crash={ who='supervisor', down='20s' } }, \
+     { at='80%', crash.who='worker' }]",
+];
 /// State is rebuilt from the input.
 const REPLAY: &[&str] = &["draw=[]", "guarantee=at-least-once", "recovery=replay"];
 /// Disables the scenario's random choices, which leaves a quorum of three nodes.
@@ -351,6 +372,18 @@ pub(super) const ROWS: &[Bug] = &[
         violates NoLoss),
     bug!(coordinator::bugs::FAILURES_FORGOTTEN in "failures" violates RestartStrategy),
     bug!(coordinator::bugs::RESTARTED_AT_ONCE in "failures" violates RestartStrategy),
+    bug!(coordinator::bugs::SESSION_NOT_AWAITED in "failures" with FLINK, violates EngineProfile),
+    bug!(worker::bugs::TASKS_OUTLIVE_LEADER in "failures" with FLINK, violates EngineProfile),
+    bug!(coordinator::bugs::REGIONS_COUNTED_ONCE in "regions"
+        with &["restart-strategy.fixed-delay.attempts=3"],
+        violates RestartStrategy),
+    bug!(coordinator::bugs::SCALED_DOWN_AT_ONCE in "failures" with ADAPTIVE,
+        violates EngineProfile),
+    bug!(coordinator::bugs::MOVED_WITHOUT_NIMBUS in "failures" with NO_NIMBUS,
+        violates EngineProfile),
+    bug!(supervisor::bugs::ORPHAN_NOT_WATCHED in "failures" with ONE_SUPERVISOR, violates Progress),
+    bug!(coordinator::bugs::BLACKLIST_NOT_RELEASED in "failures" with ONE_SUPERVISOR,
+        violates Progress),
     bug!(kafka::bugs::FETCH_AWAITED_FOREVER in "data-storm" violates NoStall),
     bug!(worker::bugs::INPUT_UNNOTICED in "back-pressure" violates NoStall),
     bug!(checkpoint_store::bugs::ROT_OVERLOOKED in "replicated" violates DurableFiles),

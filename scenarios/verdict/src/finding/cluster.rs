@@ -97,6 +97,14 @@ findings! {
         "restarted the job {waited} after its failure, as generation {generation:#}; the delay of \
         its restart strategy is {delay}",
 
+    [EngineProfile]
+    /// The leader did not wait as long as the profile's engine does.
+    ActedEarly { action: Name, waited: Span, least: Span }:
+        "{action} after {waited}; the engine of its profile waits {least}",
+    /// A worker of Flink did not notice that it has no leader.
+    TasksOutliveLeader { timeout: Span }:
+        "keeps its tasks although it has had no leader for the heartbeat timeout of {timeout}",
+
     [CheckpointSchedule]
     /// A periodic checkpoint began before the interval or the pause was over.
     TriggeredEarly { checkpoint: CheckpointId, waited: Span, setting: Name, least: Span }:

@@ -64,6 +64,8 @@ pub enum Invariant {
     NoNeedlessRestart,
     /// a job that has failed restarts with the attempts and delays of its restart strategy
     RestartStrategy,
+    /// with a profile, the control plane waits and gives up as that of Flink or Storm does
+    EngineProfile,
     /// a worker that lost its tasks soon stops claiming them
     SingleOwner,
     /// tasks run only on workers of supervisors that are members

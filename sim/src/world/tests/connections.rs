@@ -96,6 +96,22 @@ fn a_cut_holds_what_is_in_flight_and_healing_sends_it_again_in_order() {
     }
 }
 
+/// On Linux, a connection with a timeout of 200 ms retransmits after 0.2, 0.6, 1.4, ... seconds.
+#[test]
+fn with_back_off_data_waits_for_its_next_retransmission() {
+    for (cut, resumes) in [(1, 1_400), (20, 25_400), (75, 102_200), (250, 324_600)] {
+        let network = NetworkSpec::uniform(Span::millis(1), Span::millis(1));
+        let network = NetworkSpec { backs_off: true, ack_timeout: Span::mins(15), ..network };
+        let mut lab = lab_with(network, caller, quiet);
+        lab.run_until(Instant(2_500_000));
+        lab.cut(MA, MB, true, Span::secs(cut));
+        lab.run_until(ms(resumes));
+        assert_eq!(lab.received(B), Vec::<u64>::new());
+        lab.run_until(ms(resumes + 5));
+        assert_eq!(lab.received(B), numbers(20));
+    }
+}
+
 #[test]
 fn the_cut_says_how_many_messages_it_met() {
     let mut lab = lab(caller, quiet);

@@ -13,6 +13,9 @@ use crate::node::{CloseReason, ConnId, Event, MachineId, MessageOf, Process};
 use crate::time::{Instant, Span};
 use crate::world::kernel::{Envelope, Kernel};
 
+/// Longest time between two retransmissions (Linux's `TCP_RTO_MAX`).
+const MAX_RETRANSMIT: Span = Span::secs(120);
+
 impl<P: Process> Kernel<P> {
     /// Resets both ends of a connection and drops everything in flight.
     pub(super) fn abort_connection(&mut self, id: u64, departs: Instant) {
@@ -183,9 +186,31 @@ impl<P: Process> Kernel<P> {
     /// Sends what a connection has held back, if it can, and updates its timers.
     fn refresh_conn(&mut self, id: u64) {
         for pipe in 0..2 {
+            if self.net.spec.backs_off {
+                self.await_retransmission(id, pipe);
+            }
             self.flush(id, pipe);
             self.schedule_writable_check(id, pipe);
         }
+    }
+
+    /// Delays the held segments of a pipe whose path is back until their sender tries again. The
+    /// sender has doubled its wait after each loss (RFC 6298, 5.5), so a stall outlasts its cause.
+    fn await_retransmission(&mut self, id: u64, pipe: usize) {
+        let (from, to) = self.route(id, pipe);
+        if self.conn(id).silent || !self.is_reachable(from, to) {
+            return;
+        }
+        let (now, mut wait) = (self.now, self.net.spec.retransmit);
+        let Some(first) = self.conn(id).pipes[pipe].held.front_mut() else { return };
+        let mut retry = first.departs;
+        while retry < now {
+            retry += wait;
+            wait = MAX_RETRANSMIT.min(wait * 2);
+        }
+        // Later segments never overtake the first.
+        first.extra_latency = retry.since(now.max(first.departs));
+        self.net.last_retransmission = self.net.last_retransmission.max(retry);
     }
 
     fn conns_of_machine(&self, machine: MachineId) -> Vec<u64> {
@@ -213,7 +238,11 @@ impl<P: Process> Kernel<P> {
                 let end = conn.ends[side];
                 if end.node.machine == machine && end.phase == Phase::Gone {
                     conn.pipes[side].broken = false;
-                    self.reset(id, side);
+                    // A peer that backs off gets the reset in reply to its next retransmission.
+                    let retransmits = !conn.pipes[1 - side].held.is_empty();
+                    if !(retransmits && self.net.spec.backs_off) {
+                        self.reset(id, side);
+                    }
                 }
             }
             self.refresh_conn(id);

@@ -169,7 +169,7 @@ fn a_leader_without_replicas_and_controller_is_not_blamed_on_the_job() {
     assert_stalls_like_kafka(&outcome, "out", &Warning::KafkaLacksReplicas { service: out() });
 }
 
-/// Predicted before it was measured with `tests/real/kafka.py`. Kafka 4.4.0 took 8.5 s for the
+/// Predicted before it was measured with `tests/kafka/faults.py`. Kafka 4.4.0 took 8.5 s for the
 /// follower, 20.7 s for the leader, and 9.8 s for the transaction coordinator.
 #[test]
 fn short_faults_take_as_long_as_in_kafka() {

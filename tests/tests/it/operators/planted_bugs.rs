@@ -10,7 +10,8 @@ use stormglass_verdict::finding::Invariant;
 fn medium_each_is_caught_beside_a_sum_of_floats_a_tie_and_a_time_to_live() {
     let scenario = scenario("operators", &["input.generator.name=late"]);
     assert_passes(&setup(&scenario, 0).run());
-    for &bug in bugs::ALL {
+    // Only micro-batches have batch windows, for which the matrix of bugs has another job.
+    for &bug in bugs::ALL.iter().filter(|bug| **bug != bugs::BATCH_WINDOW_KEPT) {
         let violated = (0..4).find_map(|seed| {
             let outcome = Setup { bugs: vec![bug], ..setup(&scenario, seed) }.run();
             outcome.violations().first().map(|violation| violation.invariant())

@@ -116,8 +116,6 @@ impl JobNumbers {
         keys.set("checkpoint.timeout", Span::mins(10));
         keys.set("network.bandwidth", store.print());
         keys.set("network.worker-bandwidth", bandwidth.print());
-        keys.set("network.tcp-timeout", Span::mins(15));
-        keys.set("network.keepalive", Span::hours(2));
         keys.set("disk.bandwidth", "1000GB/s");
         keys.set("cluster.profile", "flink");
         keys.set("cluster.workers", workers);

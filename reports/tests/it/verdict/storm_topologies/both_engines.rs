@@ -133,7 +133,6 @@ fn run_built_in(project: &Project, keys: &str, fault: &str, seed: u64) -> Copies
          guarantee = 'at-least-once'
          input = {{ partitions = 1, rate = '5/s', csv.file = 'in.csv' }}
          cluster = {{ profile = 'storm', workers = 2, coordinators = 3 }}
-         network.tcp-timeout = '15min'
          fault = [{{ {fault} }}]
          {keys}"
     );

@@ -85,10 +85,6 @@ fn warnings(job: &FlinkJob<'_>, vertices: &[VertexComparison<'_>]) -> Vec<Import
     if job.get("/checkpoints/config")["state_changelog_enabled"] == true {
         warnings.push(ImportWarning::NotSimulated("state changelog"));
     }
-    if job.config.loaded().any(|(key, _)| ["jobmanager.scheduler", "scheduler-mode"].contains(&key))
-    {
-        warnings.push(ImportWarning::NotSimulated("choice of a scheduler"));
-    }
     let differs =
         |share: &Compared<f64>| Some((share.real? - share.simulated?).abs() > MAX_BUSY_DIFFERENCE);
     for vertex in vertices.iter().filter(|vertex| vertex.records_per_s.real > Some(0.0)) {

@@ -466,8 +466,6 @@ impl JobModel {
         }
         let why = "the store is no bottleneck; otherwise set network.bandwidth";
         self.assume("disk.bandwidth", Bandwidth(100_000_000_000), why);
-        self.set("network.tcp-timeout", Span::mins(15), "default of TCP on Linux");
-        self.set("network.keepalive", Span::hours(2), "default of TCP on Linux");
         self.set("disk.sync", Span::micros(100), "its time is a part of the async duration");
     }
 

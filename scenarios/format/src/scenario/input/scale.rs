@@ -169,7 +169,7 @@ impl Scenario {
         let state: u64 = self.topology.vertices.values().map(|vertex| vertex.state.0).sum();
         // A packet occupies a link for 20 to 100 ms, and queueing at the store must not cause TCP
         // timeouts.
-        let limit = (slowest as f64 * network.tcp_timeout.as_secs_f64() / 8.0) as u64
+        let limit = (slowest as f64 * network.to_services().tcp_timeout.as_secs_f64() / 8.0) as u64
             / u64::from(self.cluster.workers);
         let packet = (state / PACKETS).clamp(slowest / 50, slowest / 10).min(limit).max(packet.0);
         (Size(packet), network.send_buffer.max(Size(packet.saturating_mul(3))))

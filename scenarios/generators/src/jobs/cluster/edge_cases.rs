@@ -100,6 +100,33 @@ pub(super) const ENGINE_CASES: &[ClusterOption] = options! {
         "fault += { at = 'fault-phase', crash = { who = 'supervisor-1', down = '100ms' } }",
         "fault += { at = 'fault-phase', crash = { who = 'supervisor-2', down = '100ms' } }",
     ],
+    "the JobManager is lost", 1, "session-not-awaited": [
+        "cluster.profile = 'flink'",
+        "cluster.coordinators = 3",
+        "cluster.heartbeat-interval = '500ms'",
+        "cluster.heartbeat-timeout = '3s'",
+        "cluster.session-timeout = '<<2s|8s>>'",
+        "fault += { at = 'fault-phase', <<crash.who = 'leader'|pause = { who = 'leader', for = \
+         '1s..10s' }|isolate = { who = 'leader', for = '1s..10s' }>> }",
+    ],
+    "the adaptive scheduler loses a machine", 1, "scaled-down-at-once": [
+        TWO_WORKERS,
+        "cluster.profile = 'flink'",
+        "cluster.high-availability = true",
+        "cluster.heartbeat-interval = '500ms'",
+        "cluster.heartbeat-timeout = '3s'",
+        "cluster.adaptive = { scale-down-wait = '2s', scale-up-wait = '1s', cooldown = '1s' }",
+        "fault += { at = '20%..40%', crash-machine = { who = 'worker', down = '5s..12s' } }",
+    ],
+    "Storm loses its daemons", 1, "moved-without-nimbus": [
+        "cluster.profile = 'storm'",
+        "cluster.coordinators = 1",
+        "cluster.monitor-interval = '1s'",
+        "cluster.heartbeat-timeout = '3s'",
+        "fault += { at = '20%', crash = { who = 'leader', down = '5s..20s' } }",
+        "fault += { at = '25%', crash = { who = 'supervisor-1', down = '100ms..25s' } }",
+        "fault += { at = '30%..60%', crash.who = 'worker-1' }",
+    ],
     "trees time out in a shared executor", 6, "tick-per-task" if has_parallel_trees: [
         ONE_SLOT,
         TWO_WORKERS,

@@ -56,6 +56,10 @@ pub(super) fn add_permanent(draft: &mut Draft<'_>) {
     if (draft.allowed)(feature) {
         draft.job.offered.insert(feature);
         draft.job.features.insert(feature);
+        // Flink's default scheduler would wait for the lost workers.
+        if draft.accepted().cluster.profile == Profile::Flink {
+            draft.set("cluster.adaptive.reactive", "true");
+        }
         let keys = format!("faults = '1..4', fail-stop = {is_fail_stop}");
         draft.add("chaos", &format!("{{ permanent = {{ {keys} }} }}"));
     }

@@ -48,7 +48,7 @@ impl FlinkOptions {
     pub fn checkpoint_timer(&self) -> &'static str {
         match self.version {
             FlinkVersion::V1_20 => "flink-random",
-            _ if self.value(table::SCHEDULER).is("adaptive") => "flink-adaptive",
+            _ if self.is_adaptive() => "flink-adaptive",
             _ => "flink",
         }
     }
@@ -80,7 +80,19 @@ impl FlinkOptions {
             (table::HEARTBEAT_INTERVAL | table::HEARTBEAT_TIMEOUT, Unset) if has_heartbeats => {
                 GivenOption::default_of(option).map_or(Unset, |default| default.value)
             }
+            // The adaptive scheduler always restarts the whole job.
+            (table::SCHEDULER, _) if self.is_adaptive() => Name("full".into()),
+            (table::SCHEDULER, _) => Unset,
+            (table::SCHEDULER_MODE, value) if self.is_adaptive() => Flag(value.is("reactive")),
+            (table::SESSION_TIMEOUT | table::LEASE_DURATION, _) if self.is_void(option) => Unset,
+            (key, _) if key.starts_with("jobmanager.adaptive-") && !self.is_adaptive() => Unset,
+            // Flink 1.20 grows as soon as it has cooled down.
+            (table::SCALE_UP_WAIT, _) if self.version == FlinkVersion::V1_20 => {
+                Duration(Span::ZERO)
+            }
+            (table::LEASE_DURATION, Unset) => Duration(Span::secs(15)),
             (_, Unset) => Unset,
+            (table::HIGH_AVAILABILITY, value) => Flag(!value.is("none")),
             (table::CHECKPOINT_INTERVAL, _) => self.checkpoint_interval().map_or(Unset, Duration),
             (table::MAX_CONCURRENT, _) if self.is_unaligned() => Whole(1),
             (table::UNALIGNED, _) if self.is_unaligned() => Name("unaligned".into()),
@@ -94,9 +106,6 @@ impl FlinkOptions {
                 table::HEARTBEAT_INTERVAL | table::HEARTBEAT_TIMEOUT | table::BUFFER_TIMEOUT,
                 Duration(span),
             ) => Duration(span.max(Span::millis(1))),
-            // The adaptive scheduler always restarts the whole job.
-            (table::SCHEDULER, value) if value.is("adaptive") => Name("full".into()),
-            (table::SCHEDULER, _) => Unset,
             // A remote backend needs no key to be incremental.
             (table::INCREMENTAL, _) if !self.value(table::STATE_BACKEND).is("embedded") => {
                 Flag(false)

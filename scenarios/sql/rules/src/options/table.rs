@@ -60,6 +60,12 @@ pub const HEARTBEAT_INTERVAL: &str = "heartbeat.interval";
 pub const HEARTBEAT_TIMEOUT: &str = "heartbeat.timeout";
 pub const HEARTBEAT_FAILURES: &str = "heartbeat.rpc-failure-threshold";
 pub const SCHEDULER: &str = "jobmanager.scheduler";
+pub const SCHEDULER_MODE: &str = "scheduler-mode";
+pub const SCALE_UP_WAIT: &str =
+    "jobmanager.adaptive-scheduler.executing.resource-stabilization-timeout";
+pub const HIGH_AVAILABILITY: &str = "high-availability.type";
+pub const SESSION_TIMEOUT: &str = "high-availability.zookeeper.client.session-timeout";
+pub const LEASE_DURATION: &str = "high-availability.kubernetes.leader-election.lease-duration";
 pub const BUFFER_TIMEOUT: &str = "execution.buffer-timeout.interval";
 pub const PARALLELISM: &str = "parallelism.default";
 pub const TABLE_PARALLELISM: &str = "table.exec.resource.default-parallelism";
@@ -145,6 +151,26 @@ pub static OPTIONS: &[FlinkOption] = &[
         Choice(&["Default", "Ng", "Adaptive", "AdaptiveBatch"]),
         Scenario("cluster.failover"),
     ),
+    row(
+        "slot.request.timeout",
+        Duration { min_millis: 1 },
+        Scenario("cluster.worker-start-timeout"),
+    ),
+    row(SCHEDULER_MODE, Choice(&["REACTIVE"]), Scenario("cluster.adaptive.reactive")),
+    row(
+        "jobmanager.adaptive-scheduler.submission.resource-stabilization-timeout",
+        TIME,
+        Scenario("cluster.adaptive.scale-down-wait"),
+    ),
+    row(
+        "jobmanager.adaptive-scheduler.executing.cooldown-after-rescaling",
+        TIME,
+        Scenario("cluster.adaptive.cooldown"),
+    ),
+    row(SCALE_UP_WAIT, TIME, Scenario("cluster.adaptive.scale-up-wait")),
+    row(HIGH_AVAILABILITY, ValueType::HighAvailability, Scenario("cluster.high-availability")),
+    row(SESSION_TIMEOUT, Duration { min_millis: 1 }, Scenario("cluster.session-timeout")),
+    row(LEASE_DURATION, Duration { min_millis: 1 }, Scenario("cluster.session-timeout")),
     row(BUFFER_TIMEOUT, TIME, Scenario("flow.flush")).or("100 ms"),
     // Network buffers. Setting any of these limits channels by bytes, so none has a default.
     row(SEGMENT_SIZE, Size, Scenario("flow.buffers.size")),

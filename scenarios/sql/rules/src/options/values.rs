@@ -25,6 +25,8 @@ pub enum ValueType {
     RestartStrategy,
     /// The name of a backend, or the class of its factory.
     StateBackend,
+    /// The name of a service for high availability, or the class of its factory.
+    HighAvailability,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -104,6 +106,13 @@ impl ValueType {
             ValueType::RestartStrategy => {
                 restart_strategy(&lower).map(|name| OptionValue::Name(name.into()))
             }
+            ValueType::HighAvailability => {
+                let name = ["none", "zookeeper", "kubernetes"]
+                    .into_iter()
+                    .find(|name| lower.contains(name));
+                name.or(lower.ends_with("factory").then_some("custom"))
+                    .map(|name| OptionValue::Name(name.into()))
+            }
             ValueType::StateBackend => {
                 let backends: &[_] = match version {
                     FlinkVersion::V1_20 => &["hashmap", "rocksdb", "filesystem", "jobmanager"],
@@ -166,6 +175,7 @@ impl ValueType {
             ValueType::RestartStrategy => {
                 "none, fixed-delay, failure-rate or exponential-delay".into()
             }
+            ValueType::HighAvailability => "NONE, ZOOKEEPER or KUBERNETES".into(),
             ValueType::StateBackend => "hashmap, rocksdb or forst".into(),
         }
     }

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Compares Stormglass's predictions of broker faults with real Kafka processes on loopback.
 
-Usage: kafka.py KAFKA_JARS STORMGLASS [--predict]
+Usage: faults.py KAFKA_JARS STORMGLASS [--predict]
 
 KAFKA_JARS is a folder with the jars of a broker: the `libs` of a release, or what
 `tests/kafka/jars.sh FOLDER kafka_2.13 4.4.0` downloads. All predictions are printed before Kafka
-starts; `--predict` stops there. A run takes about five minutes, and is not part of CI.
+starts; `--predict` stops there. A run takes about ten minutes, and is not part of CI.
 
 Kafka runs as one controller and three brokers, with its default timeouts. A producer writes five
 records per second, and a `read_committed` consumer reads them. The recovery time lasts from the
@@ -45,6 +45,9 @@ FAULTS = [
     Fault("a follower is paused for 30 s", "pause", "follower", 30, 1, False),
     Fault("a leader is paused for 20 s", "pause", "leader", 20, 1, False),
     Fault("the coordinator is killed, and restarts after 1 s", "crash", "coordinator", 1, 6, True),
+    Fault("a follower is killed, and restarts after 20 s", "crash", "follower", 20, 1, False),
+    Fault("a leader is killed, and restarts after 25 s", "crash", "leader", 25, 1, False),
+    Fault("the coordinator is paused for 5 s", "pause", "coordinator", 5, 6, True),
 ]
 SIMULATED = {"coordinator": "out-1", "leader": "out-2", "follower": "out-3"}
 
