@@ -13,7 +13,7 @@ use crate::cli::values;
 /// The failure that each run has.
 #[derive(Clone, Debug, Args)]
 pub struct FailureArgs {
-    /// What fails: process or machine; for `plot` also coordinator or partition
+    /// Failure: process or machine; for `plot` also coordinator or partition
     ///
     /// A partition cuts one worker off. [default: process if the first fault is `crash`, else
     /// machine]

@@ -19,7 +19,7 @@ use super::healthy_core::are_connected;
 use crate::run::cluster::SimulatedCluster;
 use crate::run::faults::{FaultInjector, FaultState};
 
-/// What the inspections of a run have found.
+/// Findings of the inspections of Kafka during a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KafkaInspector {
     pub(crate) warnings: Vec<Warning>,

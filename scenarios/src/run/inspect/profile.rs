@@ -1,4 +1,5 @@
-//! Warns where a run with a profile assumes something, or differs from the real engine.
+//! Warns where a run with a profile assumes something, or differs from the real engine. The profile
+//! lists the differences that follow from a fault alone; those that depend on the run are here.
 
 use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Failover, Profile};

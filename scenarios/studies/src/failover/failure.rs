@@ -15,7 +15,7 @@ use super::{MAX_LOAD, detection_period, span};
 /// Fewest coordinators that elect a new leader when they lose one.
 const HIGHLY_AVAILABLE: u16 = 3;
 
-/// What fails.
+/// The process, machine or link that a study makes fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Names)]
 #[names(what = "a kind of failure", plural = "kinds")]
 pub enum FailureKind {
@@ -52,7 +52,7 @@ impl FailureKind {
 /// The failure of each run of a study.
 #[derive(Clone, Copy, Debug)]
 pub struct Failure {
-    /// What fails.
+    /// The kind of failure.
     pub kind: FailureKind,
     /// Duration that the user has asked for.
     pub down: Option<Span>,
