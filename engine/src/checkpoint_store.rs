@@ -29,6 +29,7 @@ use stormglass_cluster::model::file_names::{CHECKPOINT_DIR, PARTIAL_DIR, id_of, 
 use stormglass_cluster::model::files::{Discard, FileId, FileReadError};
 use stormglass_cluster::observation::files::FileEvent;
 use stormglass_cluster::observation::{Observation, Resource};
+use stormglass_cluster::probes::Probe;
 use stormglass_cluster::services::fence::Fence;
 use stormglass_cluster::services::read_retry::{RereadResult, SuspectRead};
 use stormglass_cluster::services::replies::Replies;
@@ -219,6 +220,7 @@ impl Store {
             // The copy request is from an older generation. Reply anyway: its coordinator may also
             // lead the newer generation, and would keep waiting for the copy.
             Message::Copy(copy) => {
+                cx.probe(Probe::StaleCopy);
                 let done = Message::Copied { id: copy.file.id, to: copy.to, durable: false };
                 self.replies.write(conn, done, cx);
             }
@@ -290,6 +292,7 @@ impl Store {
             };
             let result = match suspect.map(|data| SuspectRead::check(before, &data)) {
                 Some(RereadResult::Retry(misread)) => {
+                    cx.probe(Probe::FileReread);
                     return self.read(purpose, Some(misread), cx);
                 }
                 Some(RereadResult::Differs) => Err(DiskError::Io),

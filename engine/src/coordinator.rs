@@ -16,7 +16,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use stormglass_api::codec::Decode;
-use stormglass_api::ids::TaskId;
+use stormglass_api::ids::{CheckpointId, TaskId};
 use stormglass_api::planted::{BugSwitches, BuggifyPoint};
 use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::context::Cx;
@@ -88,9 +88,23 @@ impl Coordinator {
         &self.log.metadata
     }
 
-    /// Raft membership according to the local log; `None` while the log is being loaded.
-    pub fn membership(&self) -> Option<&raft::Membership> {
-        self.log.replica.membership()
+    /// Returns the state of Raft; `None` while the log is being loaded.
+    pub fn raft(&self) -> Option<&raft::Raft> {
+        self.log.replica.raft()
+    }
+
+    /// Whether this coordinator leads, and waits for workers to deploy their tasks.
+    pub fn is_deploying(&self) -> bool {
+        self.leading.as_deref().is_some_and(|(job, _)| job.stage == decide::Stage::Deploying)
+    }
+
+    /// Returns the oldest checkpoint that this coordinator waits for as the leader.
+    pub fn oldest_checkpoint(&self) -> Option<CheckpointId> {
+        let (job, leader) = self.leading.as_deref()?;
+        leader
+            .recovery
+            .oldest_checkpoint(self.metadata())
+            .filter(|_| job.stage == decide::Stage::Running)
     }
 
     /// Returns the number of checkpoints in progress, if this coordinator leads a running job.

@@ -122,6 +122,7 @@ impl Supervisor {
         let bug =
             if self.adopts_workers() { bugs::ORPHAN_NOT_WATCHED } else { bugs::SLOT_LEFT_EMPTY };
         if is_occupied && !cx.bug(bug) {
+            cx.probe(Probe::SlotOccupied);
             self.launch_later(port, cx);
         }
     }

@@ -524,7 +524,10 @@ impl Worker {
         let Some(index) = self.region_of(conn) else { return };
         let region = &mut self.regions[index];
         if let Some(position) = region.links.client_index(conn) {
-            let (client, _) = region.links.clients.open.remove(position);
+            let (client, link) = region.links.clients.open.remove(position);
+            if !link.is_open {
+                self.on_connect_failed(peer, cx);
+            }
             return self.on_client_event(client, ClientEvent::Disconnected { from: peer }, cx);
         }
         let generation = region.generation;
@@ -548,6 +551,8 @@ impl Worker {
 
     fn on_reply(&mut self, from: NodeId, message: &Arc<Envelope>, cx: &mut Cx) {
         self.health.silent_heartbeats.remove(&from);
+        self.health.unanswered_since.remove(&from);
+        self.regions.iter_mut().for_each(|region| _ = region.links.clients.awaited.remove(&from));
         if message.client != ClientId::SERVICE {
             self.on_client_event(message.client, ClientEvent::Reply { from, message }, cx);
         }
@@ -590,6 +595,7 @@ impl Worker {
                 }
                 if self.cluster.control.plane == ControlPlane::Own {
                     self.report_unreachable(cx);
+                    self.report_unanswered(cx);
                 }
                 self.with_tasks(cx, |tasks, env| {
                     tasks.iter_mut().try_for_each(|task| task.runtime.reserve_memory(env))
@@ -681,7 +687,7 @@ impl Worker {
             {
                 drop(self.cancel(&spared, cx));
             }
-            Message::Cancel { .. } => {}
+            Message::Cancel { .. } => cx.probe(Probe::StaleOrder),
             Message::Shutdown => self.on_shutdown(cx),
             Message::StartSources { generation } => self.on_start_sources(generation, cx),
             Message::Credit(credits) => self.on_credit(&credits, cx),
@@ -711,7 +717,7 @@ impl Worker {
                     Ok(())
                 });
             }
-            Message::Activate { .. } => {}
+            Message::Activate { .. } => cx.probe(Probe::StaleOrder),
             Message::Records(records) => {
                 let (task, generation) = (records.task, records.generation);
                 self.with_task(task, generation, cx, |task, env| task.on_records(&records, env));
@@ -752,6 +758,7 @@ impl Worker {
     /// Reports that tasks which the coordinator expects to survive a regional restart are no longer
     /// running.
     fn report_spared_lost(&mut self, generation: Generation, cx: &mut Cx) {
+        cx.probe(Probe::SparedTasksLost);
         if let Some(control) = &mut self.control {
             control.send(Message::FailureReport { generation, peer: cx.me(), task: None }, cx);
         }
@@ -800,9 +807,12 @@ impl Worker {
     fn deploy(&mut self, deployment: Arc<Deployment>, cx: &mut Cx) {
         let assignment = deployment.assignment.clone();
         if assignment.generation <= self.generation() {
-            return;
+            return cx.probe(Probe::StaleOrder);
         }
         let skipped_generation = assignment.generation.0 > self.generation().0 + 1;
+        if skipped_generation && !self.regions.is_empty() {
+            cx.probe(Probe::GenerationSkipped);
+        }
         let mut tasks = self.cancel(&deployment.spared, cx);
         self.regions.iter_mut().for_each(|region| region.assignment = assignment.clone());
         let recovery = &self.cluster.recovery;
@@ -859,7 +869,7 @@ impl Worker {
         let mut stores = Stores::connect(&self.cluster, cx);
         stores.suspicion.clone_from(&self.health.store_suspicion);
         let clients = ClientLinks { silent: self.silent_services(), ..ClientLinks::default() };
-        let links = Links { peers, stores, clients };
+        let links = Links { peers, stores, clients, failed_task: None };
         self.regions.push(Region {
             assignment: assignment.clone(),
             generation: assignment.generation,
@@ -968,9 +978,10 @@ impl Worker {
         cx: &mut Cx,
         f: impl FnOnce(&mut Task, &mut Env) -> TaskResult,
     ) {
-        if let Some((index, position)) = self.task_index(task, generation) {
-            self.with_region(index, cx, |tasks, env| tasks[position].handle(f, env));
-        }
+        let Some((index, position)) = self.task_index(task, generation) else {
+            return cx.probe(Probe::StaleTaskMessage);
+        };
+        self.with_region(index, cx, |tasks, env| tasks[position].handle(f, env));
     }
 
     /// Returns the index of a task's region and its index there, if it is local and of this
@@ -1027,6 +1038,9 @@ impl Worker {
 
 /// Advances the message timeout of an executor's source tasks, and schedules the next tick.
 fn on_timeout_tick(executor: TaskId, tasks: &mut [Task], env: &mut Env) -> TaskResult {
+    if env.cx.are_timeouts_suspended() {
+        return Ok(());
+    }
     let lane = env.lane(executor);
     let is_on_lane = |task: &Task, env: &Env| env.lane(task.runtime.id) == lane;
     let sources = tasks.iter().filter(|task| is_on_lane(task, env)).count();

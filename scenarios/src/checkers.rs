@@ -510,6 +510,12 @@ impl Checkers {
         self.findings.report(subject, finding, []);
     }
 
+    /// As `report`, at a time after the last observation.
+    pub(crate) fn report_at(&mut self, now: Instant, subject: Subject, finding: Finding) {
+        self.findings.now = now;
+        self.report(subject, finding);
+    }
+
     /// Starts recording the oracle's expected rows for a trace, and its steps too unless
     /// `is_brief`.
     pub(crate) fn keep_expectations(&mut self, is_brief: bool) {
@@ -590,6 +596,11 @@ impl Checkers {
     /// Whether the run must continue to see a broker's replicas get in sync, or get its records.
     pub(crate) fn awaits_replicas(&self) -> bool {
         self.common.brokers.awaits_replicas()
+    }
+
+    /// Whether a healthy coordinator lagged at the last cluster snapshot.
+    pub(crate) fn has_lagging_coordinator(&self) -> bool {
+        self.common.catch_up.has_lagging_member
     }
 
     /// Returns the time at which the job failed permanently or was killed, if it did.

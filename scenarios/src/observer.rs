@@ -19,6 +19,7 @@ use stormglass_cluster::observation::hdfs::GrowingFileEvent;
 use stormglass_cluster::observation::input::InputEvent;
 use stormglass_cluster::observation::wire::WireEvent;
 use stormglass_cluster::observation::{CheckpointStep, Observation};
+use stormglass_cluster::probes::Probe;
 use stormglass_cluster::raft::RaftPoint;
 use stormglass_cluster::services::locks::{HeldBack, LockWait};
 use stormglass_connectors::postgres::checker::SharedTableReport;
@@ -27,6 +28,7 @@ use stormglass_external::SubprocessFailure;
 use stormglass_format::plan::{PlannedFault, Resolved, Trigger};
 use stormglass_format::scenario::{EventKind, EventSubject, ProtocolPhases, Target};
 use stormglass_sim::fault::Fault;
+use stormglass_sim::node::Event;
 use stormglass_sim::node::{IoStep, NodeId};
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
@@ -39,6 +41,7 @@ use crate::checkers::checker::{Frequent, RunDescription};
 use crate::metrics::Metrics;
 use crate::outcome::recording::{FaultInterval, RunHistory};
 use crate::outcome::rows::RowRecorder;
+use crate::outcome::steps::{ProtocolStep, StepKind};
 use crate::protocol_state::ProtocolTracker;
 use crate::run::host::HostRun;
 use crate::trace::recorder::TraceRecorder;
@@ -64,6 +67,8 @@ const EVENT_KINDS: usize = EventKind::ALL.len();
 const NEVER: u64 = u64::MAX;
 /// Maximum number of observations kept for a timeline; later ones are dropped.
 const MAX_CONTROL_EVENTS: usize = 100_000;
+/// Maximum number of protocol steps that a run keeps. The oldest are dropped.
+const MAX_STEPS: usize = 1_000_000;
 
 #[derive(Clone, Debug)]
 pub(crate) struct RunObserver {
@@ -110,6 +115,9 @@ pub(crate) struct RunObserver {
     pub(crate) panicked_task: Option<TaskId>,
     /// Control-plane observations, if requested.
     pub(crate) control_events: Option<Vec<(Stamp, Observation)>>,
+    /// The period in which `steps` are kept, if requested.
+    pub(crate) step_period: Option<Between<Instant>>,
+    pub(crate) steps: Vec<ProtocolStep>,
     /// All observations since the driver last drained this buffer, if requested.
     pub(crate) buffered: Option<Vec<(Stamp, Observation)>>,
     /// Reads the queue of a sink, if it is the input of another run.
@@ -210,6 +218,8 @@ impl RunObserver {
             last_executed: None,
             panicked_task: None,
             control_events: None,
+            step_period: None,
+            steps: Vec::new(),
             buffered: None,
             queue: None,
             rows: None,
@@ -373,45 +383,35 @@ impl RunObserver {
     #[inline]
     fn record_control_event(&mut self, at: Stamp, observation: &Observation) {
         let Some(events) = &mut self.control_events else { return };
-        let is_high_volume = matches!(
-            observation,
-            Observation::Ended { .. }
-                | Observation::Answered { .. }
-                | Observation::RowSaved { .. }
-                | Observation::PreCommitted { .. }
-                | Observation::Published { .. }
-                | Observation::Appended { .. }
-                | Observation::Upserted { .. }
-                | Observation::Aggregated { .. }
-                | Observation::RowKept { .. }
-                | Observation::RowsKept { .. }
-                | Observation::Input(
-                    InputEvent::BatchCommitted { .. } | InputEvent::Acknowledged { .. }
-                )
-                | Observation::Acking(
-                    AckingEvent::Acked { .. }
-                        | AckingEvent::Failed { .. }
-                        | AckingEvent::Unanchored { .. }
-                        | AckingEvent::RowUsed { .. }
-                        | AckingEvent::StateHeld { .. }
-                )
-                | Observation::Queue(_)
-                | Observation::Table(_)
-                | Observation::GrowingFile(GrowingFileEvent::Located { .. })
-                | Observation::Wire(WireEvent::Sealed { .. })
-                | Observation::Assigned { .. }
-                | Observation::Spared { .. }
-                | Observation::Applied { .. }
-                | Observation::Invoked { .. }
-                | Observation::Responded { .. }
-                | Observation::Raft(
-                    RaftPoint::Appended { .. }
-                        | RaftPoint::Persisted { .. }
-                        | RaftPoint::Committed { .. }
-                )
-        );
+        let is_high_volume = is_per_record(observation)
+            || matches!(
+                observation,
+                Observation::Assigned { .. }
+                    | Observation::Spared { .. }
+                    | Observation::Applied { .. }
+                    | Observation::Invoked { .. }
+                    | Observation::Responded { .. }
+                    | Observation::Raft(
+                        RaftPoint::Appended { .. }
+                            | RaftPoint::Persisted { .. }
+                            | RaftPoint::Committed { .. }
+                    )
+            );
         if !is_high_volume && events.len() < MAX_CONTROL_EVENTS {
             events.push((at, *observation));
+        }
+    }
+
+    /// Stores a protocol step, if requested.
+    fn record_step(&mut self, at: Stamp, kind: impl FnOnce() -> Option<StepKind>) {
+        if self.step_period.is_some_and(|period| (period.min..=period.max).contains(&at.time))
+            && let Some(kind) = kind()
+        {
+            if self.steps.len() == MAX_STEPS {
+                self.steps.drain(..MAX_STEPS / 2);
+            }
+            let phases = self.phases(at.time);
+            self.steps.push(ProtocolStep { at: at.time, node: at.node, phases, kind });
         }
     }
 
@@ -481,6 +481,43 @@ fn trigger_condition(
     }
 }
 
+/// Whether an observation recurs with each record, key or heartbeat.
+fn is_per_record(observation: &Observation) -> bool {
+    matches!(
+        observation,
+        Observation::Executed { .. }
+            | Observation::Staged { .. }
+            | Observation::GroupCut { .. }
+            | Observation::OperatorCut { .. }
+            | Observation::Heard { .. }
+            | Observation::Accepted { .. }
+            | Observation::Ended { .. }
+            | Observation::Answered { .. }
+            | Observation::RowSaved { .. }
+            | Observation::PreCommitted { .. }
+            | Observation::Published { .. }
+            | Observation::Appended { .. }
+            | Observation::Upserted { .. }
+            | Observation::Aggregated { .. }
+            | Observation::RowKept { .. }
+            | Observation::RowsKept { .. }
+            | Observation::Input(
+                InputEvent::BatchCommitted { .. } | InputEvent::Acknowledged { .. }
+            )
+            | Observation::Acking(
+                AckingEvent::Acked { .. }
+                    | AckingEvent::Failed { .. }
+                    | AckingEvent::Unanchored { .. }
+                    | AckingEvent::RowUsed { .. }
+                    | AckingEvent::StateHeld { .. }
+            )
+            | Observation::Queue(_)
+            | Observation::Table(_)
+            | Observation::GrowingFile(GrowingFileEvent::Located { .. })
+            | Observation::Wire(WireEvent::Sealed { .. })
+    )
+}
+
 impl Watcher<Node> for RunObserver {
     fn on_observation(&mut self, at: Stamp, observation: &Observation) -> Watch {
         if let Some(other) = self.submitted_observer(at.node) {
@@ -500,6 +537,9 @@ impl Watcher<Node> for RunObserver {
         self.count += 1;
         if let Some(buffered) = &mut self.buffered {
             buffered.push((at, *observation));
+        }
+        if self.step_period.is_some() && !is_per_record(observation) {
+            self.record_step(at, || Some(StepKind::Observed(*observation)));
         }
         let batch = std::slice::from_ref(observation);
         // Dispatch the frequent observations here once, instead of in each consumer.
@@ -598,6 +638,14 @@ impl Watcher<Node> for RunObserver {
         let (kind, subject, is_repeat) = (EventKind::from(step), EventSubject::default(), false);
         self.next_by_kind[kind as usize] != NEVER
             && self.fire_on_event(at, Some(kind), subject, is_repeat) != Watch::Continue
+    }
+
+    fn on_probe(&mut self, at: Stamp, probe: Probe) {
+        self.record_step(at, || Some(StepKind::Probe(probe)));
+    }
+
+    fn on_delivery(&mut self, at: Stamp, event: &Event<Message>) {
+        self.record_step(at, || StepKind::of_event(event));
     }
 
     fn is_audited(&self) -> bool {

@@ -47,6 +47,7 @@ pub mod recording;
 mod recovery;
 pub mod results;
 pub mod rows;
+pub mod steps;
 mod thresholds;
 mod upgrade;
 
@@ -196,6 +197,9 @@ pub struct RunOutcome {
     /// requested.
     #[serde(skip)]
     pub control_events: Vec<(Stamp, Observation)>,
+    /// The steps that `RecordOptions::steps` asks for.
+    #[serde(skip)]
+    pub steps: Vec<steps::ProtocolStep>,
     /// For each entry of `upgrades`: the topology that it replaced.
     #[serde(skip)]
     pub old_topologies: Vec<FindingTopology>,

@@ -424,7 +424,7 @@ impl Run {
     }
 
     /// Whether the run ends now: at a violation with `fail_fast`, after an upgrade that could not
-    /// start, when input is lost, or when all jobs are over.
+    /// start, when a job is cut short, or when all jobs are over.
     fn is_over(&self) -> bool {
         let observer = self.observer();
         let mut observers = observer.submitted.iter().chain([observer]);
@@ -434,12 +434,12 @@ impl Run {
         };
         *fail_fast && observers.any(|observer| observer.checkers.violations().iter().any(ends_run))
             || self.first.cluster.setup.old_run().is_some_and(|old| !old.facts.has_started)
-            || self.has_lost_input()
+            || self.is_cut_short()
             || self.submitted.are_over() && self.first.is_over()
     }
 
-    fn has_lost_input(&self) -> bool {
-        self.first.has_lost_input() || self.submitted.has_lost_input()
+    fn is_cut_short(&self) -> bool {
+        self.first.is_cut_short() || self.submitted.is_cut_short()
     }
 
     /// Runs to the end and returns the outcome. A panic in the engine or in user code is a
@@ -495,7 +495,7 @@ impl Run {
             // The world stopped in the middle of a handler, so the final checks would raise false
             // alarms.
             None if self.first.cluster.world.exceeded().is_some() => Ok(self.cut_short(None)),
-            None if self.has_lost_input() => {
+            None if self.is_cut_short() => {
                 let mut outcome = self.cut_short(None);
                 self.submitted.merge_violations(&self.first.cluster, &mut outcome);
                 Ok(outcome)
@@ -683,9 +683,12 @@ impl Run {
         for task in (1..=cluster.setup.topology.tasks()).map(TaskId) {
             let task_waits =
                 cluster.current_workers().find_map(|(_, worker)| worker.waits_of(task));
-            waits.extend(
-                task_waits.unwrap_or(vec![Wait::Deployment]).into_iter().map(|wait| (task, wait)),
-            );
+            let mut task_waits = task_waits.unwrap_or(vec![Wait::Deployment]);
+            if task_waits.is_empty() && cluster.brokers().any(|broker| broker.has_batches_for(task))
+            {
+                task_waits.push(Wait::Delivery);
+            }
+            waits.extend(task_waits.into_iter().map(|wait| (task, wait)));
         }
         waits
     }

@@ -589,6 +589,11 @@ pub trait Context<P: Protocol> {
     /// Calls code outside the simulation through the watcher, which writes the answer into `call`.
     /// The answer must be a function of the calls so far. A crashed process gets no answer.
     fn call_outside(&mut self, _call: &mut dyn core::any::Any) {}
+    /// Whether a last-resort timeout must not fire, after
+    /// [`World::suspend_timeouts`](crate::world::World::suspend_timeouts).
+    fn are_timeouts_suspended(&self) -> bool {
+        false
+    }
     /// The factor of [`World::speed_up`](crate::world::World::speed_up), normally 1.
     fn speed(&self) -> u64 {
         1

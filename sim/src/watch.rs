@@ -1,6 +1,6 @@
 //! Watchers, which receive the observations of a world.
 
-use crate::node::{IoStep, MessageOf, NodeId, ObservationOf, Process};
+use crate::node::{Event, IoStep, MessageOf, NodeId, ObservationOf, ProbeOf, Process};
 use crate::time::Instant;
 
 /// Time and origin of an observation.
@@ -40,6 +40,10 @@ pub trait Watcher<P: Process> {
     }
     /// Receives a message that a process has accepted and [shows](crate::node::Context::show).
     fn on_message(&mut self, _at: Stamp, _message: &MessageOf<P>) {}
+    /// Receives each event before its handler runs, while the world records causality.
+    fn on_delivery(&mut self, _at: Stamp, _event: &Event<MessageOf<P>>) {}
+    /// Receives a [probe](crate::node::Context::probe) that a process has reached.
+    fn on_probe(&mut self, _at: Stamp, _probe: ProbeOf<P>) {}
     /// Receives an I/O step, except those of the blocking disk API. Returns whether the run pauses
     /// after the step's handler, as with [`Watch::Yield`].
     fn on_io(&mut self, _at: Stamp, _step: IoStep) -> bool {

@@ -125,6 +125,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             last_advance: (Instant::ZERO, 0),
             meter: WorkMeter::UNLIMITED,
             speed: 1,
+            are_timeouts_suspended: false,
         };
         World { kernel, watcher, describes_events: false, last_event: None, causal_log: None }
     }
@@ -459,6 +460,9 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         if let Some(log) = &mut self.causal_log {
             cold_path();
             log.record_delivery(me, &event);
+            let (incarnation, number) = (owner.incarnation, kernel.events);
+            self.watcher
+                .on_delivery(Stamp { time: now, node: me, incarnation, event: number }, &event);
         }
         let mut cx = HandlerContext {
             kernel,
@@ -523,6 +527,12 @@ impl<P: Process, W> World<P, W> {
     pub fn reseed(&mut self, n: u64) {
         self.kernel.reseed(n);
     }
+    /// Asks processes to ignore their last-resort timeouts from now on. Meant for a clone, to see
+    /// whether its work ends without them.
+    pub fn suspend_timeouts(&mut self) {
+        self.kernel.are_timeouts_suspended = true;
+    }
+
     /// Makes all later CPU, disk and network work `factor` times as fast. Timers and faults keep
     /// their times. Meant for experiments on a clone, because a replay would not include the
     /// change.

@@ -48,6 +48,8 @@ pub struct JobCounts {
     pub failures: BTreeMap<u64, JobFailure>,
     /// Audit counts of all jobs, whatever their verdict.
     pub audit: AuditCounts,
+    /// Number of passing jobs that reach each probe of the engine.
+    pub jobs_by_probe: BTreeMap<&'static str, usize>,
     offered: BTreeSet<Feature>,
     /// Features of the jobs that passed or failed.
     checked: BTreeSet<Feature>,
@@ -168,7 +170,10 @@ fn has_fired(probe: &str, outcome: &RunOutcome) -> bool {
         })
 }
 
-fn checked_outcome(setup: Setup, audit: &mut AuditCounts) -> Result<RunOutcome, JobFailure> {
+pub(crate) fn checked_outcome(
+    setup: Setup,
+    audit: &mut AuditCounts,
+) -> Result<RunOutcome, JobFailure> {
     let (places, topology) = (ClusterLayout::new(&setup.scenario), Arc::clone(&setup.topology));
     let (names, outcome) =
         (Names { places, topology: &topology, trace: None, script: None }, setup.run());
@@ -234,6 +239,9 @@ impl JobCounts {
         self.audit += audit;
         if let Ok(outcome) = &verdict {
             self.edge_cases.extend(outcome.edge_cases.keys());
+            for (probe, times) in &outcome.probes {
+                *self.jobs_by_probe.entry(probe).or_default() += usize::from(*times > 0);
+            }
         }
         self.published += u64::from(
             verdict

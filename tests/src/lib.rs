@@ -8,10 +8,12 @@
 //! The tools of `cargo xtask`:
 //!
 //! * [`refresh`] regenerates checked-in files, among them the [`covering_array`] of generated jobs.
+//! * [`corpus`] grows the jobs that come first in `general`.
 //! * [`self_test`] searches for the planted bugs, and [`pins`] keeps a seed that catches each.
 //! * [`differential`] runs generated scripts on our engine and on Flink, and compares them.
 //! * [`mutants`] runs mutation tests with the engine changes that [`mutation`] generates.
 
+pub mod corpus;
 pub mod covering_array;
 pub mod differential;
 pub mod divergence;

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Parser;
+use stormglass_tests::corpus::{self, CorpusArgs};
 use stormglass_tests::differential::command::{DiffFlinkArgs, diff_flink};
 use stormglass_tests::mutants::{self, MutantsArgs};
 use stormglass_tests::refresh::{self, RefreshArgs};
@@ -13,6 +14,7 @@ use stormglass_tests::self_test::{self, SelfTestArgs};
 #[command(bin_name = "cargo xtask")]
 enum Tool {
     Refresh(RefreshArgs),
+    Corpus(CorpusArgs),
     SelfTest(SelfTestArgs),
     DiffFlink(DiffFlinkArgs),
     Mutants(MutantsArgs),
@@ -21,6 +23,7 @@ enum Tool {
 fn main() -> ExitCode {
     let result = match Tool::parse() {
         Tool::Refresh(args) => refresh::run(args),
+        Tool::Corpus(args) => corpus::run(&args),
         Tool::SelfTest(args) => self_test::run(&args),
         Tool::DiffFlink(args) => diff_flink(&args),
         Tool::Mutants(args) => mutants::measure(args),

@@ -45,16 +45,22 @@ pub fn run(args: &SelfTestArgs) -> Fallible<()> {
     if bugs.is_empty() {
         bugs.extend(planted_bugs::ALL);
     }
+    let (seeds, mut reaching) = (args.seeds.clone().unwrap_or(SEEDS), BTreeMap::new());
     if let Some(name) = &args.scenario {
         let name: &str = catalog::load(name, &[""; 0])?.name.leak();
         for bug in &mut bugs {
             *bug = Bug { scenario: name, settings: &[], ..*bug };
         }
+        reaching = seeds_by_bug(name, seeds.clone());
     }
     let search = BugSearch::default();
     let results = map_in_parallel(&bugs, |bug| {
-        let result = search.run(bug, args.seeds.clone().unwrap_or(SEEDS));
         let name = bug.planted.name();
+        // Not every bug is counted while it is off, so one that no seed reaches gets all seeds.
+        let result = match reaching.get(name) {
+            Some(reaching) => search.run(bug, Vec::clone(reaching)),
+            None => search.run(bug, seeds.clone()),
+        };
         match &result {
             Ok(Some(Catch { seed, invariant })) => {
                 println!(
@@ -72,6 +78,21 @@ pub fn run(args: &SelfTestArgs) -> Fallible<()> {
         0 => Ok(()),
         missed => Err(format!("{missed} of {} planted bugs are missed", bugs.len()).into()),
     }
+}
+
+/// Returns the seeds of a scenario that reach the code of each bug. The others cannot catch it.
+fn seeds_by_bug(name: &str, seeds: Range<u64>) -> BTreeMap<&'static str, Vec<u64>> {
+    let (template, seeds) = (scenario(name, &[]), Vec::from_iter(seeds));
+    let reached = map_in_parallel(&seeds, |seed| {
+        setup(&template, *seed).recording(|record| record.disabled_bugs = true).run().bug_occasions
+    });
+    let mut reaching = BTreeMap::<_, Vec<u64>>::new();
+    for (seed, bugs) in seeds.into_iter().zip(reached) {
+        for (bug, _) in bugs.into_iter().filter(|(_, times)| *times > 0) {
+            reaching.entry(bug).or_default().push(seed);
+        }
+    }
+    reaching
 }
 
 /// A seed that catches a planted bug.
@@ -108,11 +129,15 @@ impl BugSearch {
     ///
     /// # Errors
     /// If the bug is missed, or a seed that counts also fails without it.
-    pub fn run(&self, bug: &Bug, seeds: Range<u64>) -> Result<Option<Catch>, String> {
+    pub fn run(
+        &self,
+        bug: &Bug,
+        seeds: impl IntoIterator<Item = u64>,
+    ) -> Result<Option<Catch>, String> {
         let is_harmless = bug.harmless.is_some();
         let mut reached = 0;
         let mut unexpected = BTreeMap::new();
-        for seed in seeds.take(if is_harmless { HARMLESS_SEEDS } else { usize::MAX }) {
+        for seed in seeds.into_iter().take(if is_harmless { HARMLESS_SEEDS } else { usize::MAX }) {
             let outcome = setup_with_bug(bug, seed).run();
             if outcome.reached.iter().any(|(_, times)| *times > 0) {
                 reached += 1;

@@ -399,6 +399,8 @@ pub struct ReplacementSettings {
     /// Number of failed heartbeat calls for which a disconnected worker keeps its slots. A new
     /// generation may be assigned to those slots, and then fails.
     pub heartbeat_failures: u16,
+    /// Time until the leader suspects a worker that a peer has reported as lost.
+    pub peer_report_delay: Span,
     /// CPU time of a worker for each deployment.
     pub deploy_cpu: Span,
     /// Additional CPU time of a worker process for its first deployment.

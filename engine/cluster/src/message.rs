@@ -195,7 +195,7 @@ pub enum Message {
         part: Arc<SnapshotHandle>,
     },
     /// Worker to coordinator: a task cannot take its snapshot for a checkpoint.
-    #[to(coordinator, coordination, barriers_coordinator)]
+    #[to(coordinator, coordination, barriers_coordinator, bolts_coordinator)]
     Decline {
         /// The declined checkpoint.
         checkpoint: CheckpointId,

@@ -113,6 +113,9 @@ pub enum AbortReason {
     /// Another coordinator has taken over. No process reports this, because none may know it.
     #[text = "its coordinator lost leadership"]
     LeaderLost,
+    /// A worker has reconnected, and its trigger or its acknowledgements may be lost.
+    #[text = "a worker lost its connection to the coordinator"]
+    Disconnected,
 }
 
 /// Steps of a checkpoint at a task, other than taking the snapshot. A step is reported after its

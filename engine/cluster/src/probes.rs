@@ -4,6 +4,9 @@
 use stormglass_sim::units::Names;
 
 /// Rare situations of a correct run. A campaign counts in how many seeds each occurred.
+///
+/// Each branch that handles something stale, late, truncated, retried or superseded has a probe,
+/// because the corpus of generated jobs is chosen to reach them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Names)]
 #[names(what = "a rare situation", plural = "rare situations")]
 pub enum Probe {
@@ -141,9 +144,181 @@ pub enum Probe {
     OffsetCommitRefused,
     /// A query of state, or a request to a distributed table, was not answered in time.
     RequestTimedOut,
+    /// A decision of the leader was outdated when it was applied.
+    StaleDecision,
+    /// A worker reported a failure of a generation that has already ended.
+    StaleFailureReport,
+    /// A worker finished a deployment that the leader had given up.
+    LateDeployment,
+    /// A deployment timed out.
+    DeploymentExpired,
+    /// A deployment outlasted its timeout, because workers reported progress.
+    DeploymentExtended,
+    /// A worker was lost while its assignment was being replicated.
+    LostDuringGrant,
+    /// A worker came back without its tasks before the leader had suspected it.
+    RestartUnnoticed,
+    /// A worker reconnected to its leader, and kept its tasks.
+    WorkerReconnected,
+    /// The leader cancelled tasks of a worker that is no longer assigned.
+    ObsoleteTasksCancelled,
+    /// A new leader found a job that waits for its restart.
+    FailureInherited,
+    /// A failure or a changed cluster made a pending rebalance useless.
+    RebalanceSuperseded,
+    /// Tasks kept running through the restart of other regions.
+    TasksSpared,
+    /// A worker had lost tasks that were meant to keep running.
+    SparedTasksLost,
+    /// A worker ignored the leader of an older term.
+    StaleLeaderIgnored,
+    /// A worker registered with tasks that have lost a connection.
+    RegisteredBroken,
+    /// A worker ignored an order of the leader for another generation.
+    StaleOrder,
+    /// A message arrived for a task that has been replaced.
+    StaleTaskMessage,
+    /// A worker with tasks missed a whole generation.
+    GenerationSkipped,
+    /// A supervisor found an earlier worker in a slot.
+    SlotOccupied,
+    /// A client repeated a request to the coordinators.
+    RequestRetried,
+    /// A client ignored the redirect of an earlier attempt.
+    LateRedirect,
+    /// A source ignored the trigger of a checkpoint.
+    StaleTrigger,
+    /// A barrier of an obsolete checkpoint arrived.
+    LateBarrier,
+    /// A checkpoint was aborted while a task collected its in-flight data.
+    SnapshotAborted,
+    /// A savepoint was aborted.
+    SavepointAborted,
+    /// A savepoint was requested while the job did not run.
+    SavepointPostponed,
+    /// A checkpoint was aborted while a task's snapshot was not durable yet.
+    UploadAborted,
+    /// An upload failed at a store, and was repeated.
+    UploadRetried,
+    /// An upload lost its connection to the store.
+    UploadInterrupted,
+    /// An upload left a store that does not answer.
+    UploadMoved,
+    /// A store received part of an upload that it no longer knows.
+    UploadUnknown,
+    /// A store answered an upload that had been aborted or repeated.
+    LateUploadResult,
+    /// An object store throttled a request, which was repeated.
+    RequestThrottled,
+    /// A restore lost its connection to the store.
+    DownloadInterrupted,
+    /// A store could not supply a file to a restore.
+    DownloadRetried,
+    /// A store received the order to copy a file for an older generation.
+    StaleCopy,
+    /// A file looked corrupt, and was read again.
+    FileReread,
+    /// A sink failed while it opened, and tried again.
+    SinkReopened,
+    /// A sink committed the transactions of several checkpoints at once.
+    CommitsCombined,
+    /// A checkpoint was aborted after a sink had prepared its transaction.
+    TransactionCarriedOver,
+    /// Records arrived for a transaction that had already ended.
+    LateTransactionWrite,
+    /// A broker acknowledged a repeated request without applying it again.
+    ProducerRetryRecognised,
+    /// The leader of a partition sent records to a follower again.
+    ReplicationResent,
+    /// A stateful bolt received a step of an older transaction.
+    StaleStep,
+    /// A running task lost the broker of its changelog, and looked for the next.
+    ChangelogReconnected,
+    /// A task sent its unconfirmed changelog transactions again.
+    TransactionsResent,
+    /// A task received input batches from its topic again.
+    BatchesRepeated,
+    /// A task became a standby with uncommitted changes.
+    StandbyDirty,
+    /// A replica received a message of an older term.
+    RaftStaleTerm,
+    /// A replica ignored a candidate, because it had heard from a leader.
+    RaftVoteIgnored,
+    /// A replica refused its vote.
+    RaftVoteRefused,
+    /// A vote arrived after its election had ended.
+    RaftLateVote,
+    /// A candidate could no longer win its election.
+    RaftElectionLost,
+    /// A leader learned of a newer term.
+    RaftLeaderDeposed,
+    /// A leader stepped down, because no quorum replied.
+    RaftQuorumLost,
+    /// A new term began while replies waited for the disk.
+    RaftRepliesDropped,
+    /// A new leader found an unfinished membership change.
+    RaftChangeInherited,
+    /// A leader refused a request because of an unfinished membership change.
+    RaftChangeRefused,
+    /// A leader stepped down, because it is no longer a voter.
+    RaftLeaderRemoved,
+    /// A follower's window of unacknowledged entries was full.
+    RaftWindowFull,
+    /// An append overtook an earlier one.
+    RaftAppendBuffered,
+    /// A late append had only entries that the follower has compacted.
+    RaftAppendCompacted,
+    /// A late append had only entries that the follower already has.
+    RaftAppendRepeated,
+    /// A leader sent unacknowledged entries again.
+    RaftAppendRetried,
+    /// A follower had an entry of another term before an append.
+    RaftLogsConflict,
+    /// A follower removed entries that conflict with its leader's.
+    RaftEntriesReplaced,
+    /// A follower removed a membership change from its log.
+    RaftMembershipUndone,
+    /// A quorum had entries of an older term, and none of the leader's term.
+    RaftOldTermReplicated,
+    /// An outdated reply arrived while the leader probed or sent a snapshot.
+    RaftLateReply,
+    /// A rejection answered no outstanding append.
+    RaftStaleRejection,
+    /// A follower had lost entries that it had acknowledged.
+    RaftEntriesLost,
+    /// A leader sent chunks of a snapshot again.
+    RaftSnapshotResent,
+    /// A follower's log already covered a snapshot.
+    RaftSnapshotCovered,
+    /// A follower received chunks of two snapshots.
+    RaftSnapshotSuperseded,
+    /// A follower had lost the chunks of a snapshot.
+    RaftSnapshotRestarted,
+    /// A snapshot replaced uncommitted entries of a follower.
+    RaftSnapshotDropsEntries,
+    /// A chunk of a snapshot arrived out of order.
+    RaftChunkReordered,
+    /// A read waited until the leader had committed in its term.
+    RaftReadDeferred,
+    /// A pending read was requested again.
+    RaftReadRetried,
+    /// A leader stepped down with pending reads.
+    RaftReadLost,
+    /// A transfer of leadership timed out.
+    RaftTransferExpired,
 }
 
 impl Probe {
+    /// Returns a sentence that describes the situation.
+    pub const fn description(self) -> &'static str {
+        Self::DOCS[self as usize]
+    }
+
+    /// Whether the probe belongs to Raft. Those are declared last.
+    pub fn is_raft(self) -> bool {
+        self >= Probe::RaftStaleTerm
+    }
+
     /// Probes that can only fire after a fault, an overload or a restart.
     pub const FAILURE_SYMPTOMS: &[Probe] = &[
         Probe::CheckpointDeclined,

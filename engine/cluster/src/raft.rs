@@ -31,6 +31,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
 use crate::cluster::control::ConsensusSettings;
+use crate::probes::Probe;
 use crate::raft::log::Log;
 use crate::raft::membership::MembershipHistory;
 use crate::raft::output::bug;
@@ -178,7 +179,9 @@ impl Raft {
                     self.count_vote(from, granted, now, out);
                 }
             }
-            MessageKind::Vote { transfer, .. } if self.ignores_vote(transfer, now) => {}
+            MessageKind::Vote { transfer, .. } if self.ignores_vote(transfer, now) => {
+                out.push(RaftOutput::Probe(Probe::RaftVoteIgnored));
+            }
             kind => {
                 if term > self.term {
                     self.adopt_term(term, now, out);
@@ -196,6 +199,7 @@ impl Raft {
 
     /// "If a server receives a request with a stale term number, it rejects the request" (3.3).
     fn reject_stale(&mut self, from: ReplicaId, kind: &MessageKind, out: &mut Vec<RaftOutput>) {
+        out.push(RaftOutput::Probe(Probe::RaftStaleTerm));
         match kind {
             MessageKind::Vote { .. } => {
                 self.reply(from, MessageKind::VoteReply { granted: false }, out)
@@ -260,10 +264,9 @@ impl Raft {
             }
             MessageKind::EntriesLost { last } => self.on_entries_lost(from, last, out),
             MessageKind::TimeoutNow => self.on_timeout_now(now, out),
-            MessageKind::VoteReply { .. }
-            | MessageKind::PreVote { .. }
-            | MessageKind::PreVoteReply { .. }
-            | MessageKind::Stale => {}
+            MessageKind::VoteReply { .. } => out.push(RaftOutput::Probe(Probe::RaftLateVote)),
+            MessageKind::PreVote { .. } | MessageKind::PreVoteReply { .. } | MessageKind::Stale => {
+            }
         }
     }
 
@@ -360,6 +363,11 @@ impl Raft {
     #[must_use]
     pub fn last_index(&self) -> Index {
         self.log.last()
+    }
+    /// Returns the size in bytes of the snapshot that a follower behind the log would receive.
+    #[must_use]
+    pub fn snapshot_size(&self) -> u64 {
+        self.log.snapshot().map_or(0, |snapshot| snapshot.data.len() as u64)
     }
     /// Returns the active membership.
     #[must_use]

@@ -10,6 +10,7 @@
 use alloc::vec::Vec;
 use core::slice;
 
+use crate::probes::Probe;
 use stormglass_api::ids::Generation;
 use stormglass_sim::node::{ConnId, Lane, NodeId};
 use stormglass_sim::payload::Payload;
@@ -115,6 +116,7 @@ impl Stores {
                 && upload.route.iter().any(|store| silent.contains(*store))
                 && open_count > usize::from(self.settings.replication)
             {
+                cx.probe(Probe::UploadMoved);
                 upload.route.clear();
                 has_expired = true;
             }
@@ -313,6 +315,7 @@ impl Stores {
             self.backoff_rounds += 1;
             cx.set_timer(Lane(0), cx.work_time(Span::millis(after)), timer_token);
         }
+        cx.probe(Probe::RequestThrottled);
         self.throttled.push(request.clone());
     }
 
@@ -343,12 +346,14 @@ impl Stores {
         self.backoff_rounds = 0;
         let is_current = |upload: &Upload| upload.file().id == id && upload.pipeline() == pipeline;
         let Some(index) = self.uploads.iter().position(is_current) else {
+            cx.probe(Probe::LateUploadResult);
             return UploadStatus::Pending;
         };
         let mut upload = self.uploads.remove(index);
         if durable {
             return UploadStatus::Durable;
         }
+        cx.probe(Probe::UploadRetried);
         upload.on_pipeline_failed(stores);
         self.start(&mut upload, cx);
         if upload.head().is_none() && self.are_enough_open() {
@@ -368,6 +373,7 @@ impl Stores {
         self.throttled.clear();
         self.reads.remove(&store);
         for upload in self.uploads.iter_mut().filter(|upload| upload.head() == Some(store)) {
+            cx.probe(Probe::UploadInterrupted);
             upload.on_pipeline_failed(Replicas::default());
         }
         self.start_waiting(cx);

@@ -18,6 +18,7 @@ use stormglass_cluster::model::file_names::{partial_path, path_of};
 use stormglass_cluster::model::files::Replicas;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::files::FileEvent;
+use stormglass_cluster::probes::Probe;
 use stormglass_cluster::store_client::pipeline::WriteId;
 use stormglass_sim::node::{ConnId, DiskOp, DiskTicket};
 use stormglass_sim::payload::Payload;
@@ -207,6 +208,7 @@ impl Store {
             }
             // The upload was abandoned, or began in an earlier incarnation.
             None => {
+                cx.probe(Probe::UploadUnknown);
                 let stores = Replicas::one(self.own_index(cx));
                 self.reply_put_done(conn, name, Err(stores), cx);
             }

@@ -16,7 +16,7 @@ use stormglass_cluster::message::store::PutPacket;
 use stormglass_cluster::model::assignment::SparedTasks;
 use stormglass_cluster::model::file_names::{CHECKPOINT_DIR, id_of, partial_path, path_of};
 use stormglass_cluster::model::files::Replicas;
-use stormglass_cluster::probes::Site;
+use stormglass_cluster::probes::{Probe, Site};
 use stormglass_cluster::store_client::pipeline::WriteId;
 use stormglass_sim::node::{ConnId, DiskOp, DiskTicket, FileName};
 use stormglass_sim::sorted::SortedMap;
@@ -99,6 +99,7 @@ impl Store {
         }
         let Some(write) = self.writes.active.get(&name) else {
             // This incarnation has not received the earlier packets.
+            cx.probe(Probe::UploadUnknown);
             let stores = Replicas::one(self.own_index(cx));
             return self.reply_put_done(conn, name, Err(stores), cx);
         };

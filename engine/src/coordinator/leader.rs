@@ -126,6 +126,7 @@ impl Leader {
         if env.metadata().has_failed()
             && let Some(delay) = failures.delay
         {
+            env.cx.probe(Probe::FailureInherited);
             // This machine's clock cannot tell how much of the delay has passed, so wait all of it.
             restart_after(delay, env);
         }
@@ -270,6 +271,7 @@ impl Leader {
                     && granted_incarnation(env.log, from).is_none()
                     && !env.cx.bug(bugs::DROPPED_WORKER_FORGOTTEN)
                 {
+                    env.cx.probe(Probe::ObsoleteTasksCancelled);
                     let cancel = Message::Cancel { generation, spared: Default::default() };
                     env.send(env.job.workers.get(&from).copied(), cancel);
                 }
@@ -460,6 +462,7 @@ impl Leader {
             // The proposed decision was stale. Reassess the current generation as a new leader
             // would.
             (ApplyResult::Refused, Command::Grant { .. } | Command::Fail { .. }) => {
+                env.cx.probe(Probe::StaleDecision);
                 env.job.stage = match env.metadata().is_stopped() {
                     true => Stage::Stopped,
                     false => Stage::Inherited(env.cx.now()),
@@ -503,7 +506,7 @@ impl Leader {
         let Some(slot) = self.staffing.slots.get_mut(&peer) else { return };
         let restarted = granted.is_some_and(|granted| granted != incarnation);
         let runs_generation = granted == Some(incarnation) && running == current;
-        env.job.workers.insert(peer, conn);
+        let has_reconnected = env.job.workers.insert(peer, conn) != Some(conn);
         self.staffing.needs_scale_check = true;
         slot.incarnation = incarnation;
         (slot.running, slot.is_unreachable) = (running, false);
@@ -513,7 +516,7 @@ impl Leader {
         }
         // A worker that a peer has reported as lost stays suspected: reconnecting does not bring
         // back the lost tuples.
-        if runs_generation && !slot.is_reported_lost {
+        if runs_generation && slot.reported_lost.is_none() {
             slot.suspected = None;
         }
         let inherited = matches!(env.job.stage, Stage::Inherited(_));
@@ -538,10 +541,20 @@ impl Leader {
             env.send(Some(conn), Message::Cancel { generation: current, spared });
         }
         if undetected_restart {
+            env.cx.probe(Probe::RestartUnnoticed);
             self.staffing.suspect_registered(peer, Suspicion::Reincarnated, env);
-        } else if assigned && !runs_generation && env.is_running() {
-            // The worker lost its connection and its tasks before the leader noticed.
+        } else if assigned
+            && !runs_generation
+            && (env.is_running() || has_reconnected && env.job.stage == Stage::Deploying)
+        {
+            // The worker lost its connection, and with it its tasks or its deployment, before the
+            // leader noticed.
+            env.cx.probe(Probe::RestartUnnoticed);
             self.staffing.suspect_registered(peer, Suspicion::ConnectionLost, env);
+        } else if has_reconnected && runs_generation && env.is_running() {
+            env.cx.probe(Probe::WorkerReconnected);
+            let action = self.recovery.on_reconnected(env);
+            self.perform_action(action, env);
         }
         self.reconcile(env);
     }
@@ -578,7 +591,7 @@ impl Leader {
         // After a failure tasks are cancelled, so lost connections are expected.
         let is_ending = env.job.stage == Stage::Deciding || env.metadata().has_failed();
         if generation != env.generation() || is_ending {
-            return;
+            return env.cx.probe(Probe::StaleFailureReport);
         }
         // The peer's own connection to the leader may soon reveal more: decide at the next monitor
         // tick.
@@ -586,7 +599,9 @@ impl Leader {
         // If the unreachable peer is not a worker, the reporter is treated as lost.
         let accused = if slots.contains_key(&peer) { peer } else { reporter };
         if let Some(slot) = slots.get_mut(&accused) {
-            slot.is_reported_lost = true;
+            let delay = env.log.cluster.control.replacement.peer_report_delay;
+            let due = env.cx.now() + if accused == reporter { Span::ZERO } else { delay };
+            slot.reported_lost = Some(slot.reported_lost.map_or(due, |earlier| earlier.min(due)));
         }
     }
 
@@ -605,13 +620,14 @@ impl Leader {
             if slot.is_unreachable && (silent || now >= slot.held_until) {
                 suspects.push((*node, Suspicion::ConnectionLost));
             }
-            if !(silent || slot.is_reported_lost) || !env.job.workers.contains_key(node) {
+            let is_reported_lost = slot.reported_lost.is_some_and(|due| now >= due);
+            if !(silent || is_reported_lost) || !env.job.workers.contains_key(node) {
                 continue;
             }
             let never_heard = silent && !slot.heartbeats.has_heartbeat();
             if silent && !(never_heard && env.cx.bug(bugs::SILENT_FROM_START)) {
                 suspects.push((*node, Suspicion::HeartbeatTimeout));
-            } else if slot.is_reported_lost && slot.suspected.is_none() {
+            } else if is_reported_lost && slot.suspected.is_none() {
                 // A live worker registers again immediately; until then it gets no tasks.
                 suspects.push((*node, Suspicion::ConnectionLost));
             }
@@ -842,6 +858,7 @@ impl Leader {
         let lost = self.staffing.on_granted(assignment, env);
         env.job.stage = Stage::Fencing;
         for node in lost {
+            env.cx.probe(Probe::LostDuringGrant);
             self.staffing.suspect_registered(node, Suspicion::ConnectionLost, env);
         }
         let generation = env.generation();
@@ -935,7 +952,7 @@ impl Leader {
     /// Records that a worker has deployed its tasks, and starts the generation once all have.
     fn on_deployed(&mut self, peer: NodeId, generation: Generation, env: &mut Env) {
         if generation != env.generation() || env.job.stage != Stage::Deploying {
-            return;
+            return env.cx.probe(Probe::LateDeployment);
         }
         env.job.deploying.remove(&peer);
         if !env.job.deploying.is_empty() {
@@ -980,7 +997,8 @@ impl Leader {
     /// within the timeout. If some of them have stopped sending heartbeats, only those are
     /// suspected, because the others may be waiting for them.
     fn on_deploy_timeout(&mut self, generation: Generation, env: &mut Env) {
-        if generation != env.generation() || env.job.stage != Stage::Deploying {
+        let is_deploying = generation == env.generation() && env.job.stage == Stage::Deploying;
+        if !is_deploying || env.cx.are_timeouts_suspended() {
             return;
         }
         assert!(!env.job.deploying.is_empty(), "deployment ends with the last worker");
@@ -989,10 +1007,12 @@ impl Leader {
         let has_time_left = now.since(since) < control.deploy_timeout;
         let ignores_progress = has_time_left && env.cx.bug(bugs::RESTORE_TIMES_OUT);
         if has_time_left && !ignores_progress {
+            env.cx.probe(Probe::DeploymentExtended);
             let remaining = control.deploy_timeout - now.since(since);
             env.set_timer(remaining, DEPLOY_TIMEOUT | u64::from(generation.0));
             return;
         }
+        env.cx.probe(Probe::DeploymentExpired);
         let late = env.job.deploying.iter();
         let is_late =
             |since: Instant| ignores_progress || now.since(since) >= control.deploy_timeout;

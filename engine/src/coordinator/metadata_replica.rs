@@ -129,9 +129,9 @@ impl Replica {
         self.recovery_ticket = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
     }
 
-    /// Returns the membership according to the local log; `None` while the log is being read.
-    pub fn membership(&self) -> Option<&raft::Membership> {
-        self.raft.as_ref().map(raft::Raft::membership)
+    /// Returns the state of Raft; `None` while the log is being read.
+    pub fn raft(&self) -> Option<&Raft> {
+        self.raft.as_ref()
     }
 
     /// The term; 0 while the log is being read.
@@ -338,6 +338,7 @@ impl Replica {
         if (valid_len < bytes.len() || is_compaction)
             && let RereadResult::Retry(misread) = SuspectRead::check(previous, log)
         {
+            cx.probe(Probe::FileReread);
             let file = self.file.clone();
             self.reread = Some((cx.disk(MAIN, DiskOp::Read { file }), misread));
             return Ok(());
@@ -412,6 +413,7 @@ impl Replica {
                     return Some(ReplicaOutput::ReadReady(request));
                 }
                 RaftOutput::ReadLost { request } => return Some(ReplicaOutput::ReadLost(request)),
+                RaftOutput::Probe(probe) => cx.probe(probe),
                 RaftOutput::BugReached(bug) => drop(cx.bug(bug)),
             }
         }

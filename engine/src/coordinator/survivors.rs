@@ -9,6 +9,7 @@ use stormglass_cluster::cluster::Cluster;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::model::assignment::{Assignment, SparedTasks};
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 
@@ -71,6 +72,7 @@ impl Survivors {
         });
         self.spared = self.healthy.clone();
         for (task, since) in self.spared.iter() {
+            cx.probe(Probe::TasksSpared);
             cx.observe(Observation::Spared { generation: new.generation, task, since });
         }
     }

@@ -60,8 +60,9 @@ pub(super) struct Slot {
     pub(super) running: Generation,
     pub(super) heartbeats: Heartbeats,
     pub(super) suspected: Option<(Instant, Suspicion)>,
-    /// Whether a peer lost its connection to this worker in the current generation.
-    pub(super) is_reported_lost: bool,
+    /// If a peer lost its connection to this worker in the current generation: the time from which
+    /// the leader acts on that.
+    pub(super) reported_lost: Option<Instant>,
     /// Time until which the slot still counts as available after its connection was lost.
     pub(super) held_until: Instant,
     /// Whether the connection is lost, and the worker is suspected at `held_until`.
@@ -97,7 +98,7 @@ impl WorkerPool {
                 running: Generation(0),
                 heartbeats: Heartbeats::new(now),
                 suspected: None,
-                is_reported_lost: false,
+                reported_lost: None,
                 held_until: Instant::ZERO,
                 is_unreachable: false,
                 session_end: Instant::ZERO,
@@ -155,7 +156,7 @@ impl WorkerPool {
         self.meter.reset(assignment.generation);
         let mut lost = Vec::new();
         for (node, slot) in self.slots.iter_mut() {
-            slot.is_reported_lost = false;
+            slot.reported_lost = None;
             slot.suspected = None;
             let granted = assignment.workers.iter().find(|(worker, _)| worker == node);
             let connected = env.job.workers.contains_key(node);
@@ -223,7 +224,7 @@ impl WorkerPool {
     pub(super) fn suspect_registered(&mut self, node: NodeId, reason: Suspicion, env: &mut Env) {
         let assigned = granted_incarnation(env.log, node).is_some();
         let Some(slot) = self.slots.get_mut(&node) else { return };
-        slot.is_reported_lost &= assigned;
+        slot.reported_lost.take_if(|_| !assigned);
         let stage = env.job.stage;
         if !assigned || slot.suspected.is_some() || stage == Stage::Stopped {
             return;
@@ -235,6 +236,7 @@ impl WorkerPool {
         env.job.survivors.fail_worker(node, &env.log.cluster);
         if core::mem::take(&mut self.is_load_rebalance) | core::mem::take(&mut self.is_scale_out) {
             // A failed generation must be replaced even if there is no better assignment.
+            env.cx.probe(Probe::RebalanceSuperseded);
             self.rebalancing = None;
         }
         env.cx.observe(Observation::Suspected { node, reason });
@@ -252,7 +254,9 @@ impl WorkerPool {
             !allowed.contains(node) && granted_incarnation(env.log, *node).is_some()
         });
         for (node, slot) in self.slots.iter_mut() {
-            slot.is_reported_lost |= ready.contains(node);
+            if ready.contains(node) {
+                slot.reported_lost = Some(Instant::ZERO);
+            }
         }
     }
 
@@ -415,6 +419,9 @@ impl WorkerPool {
         let is_not_wider = self.is_scale_out && current.is_some_and(adds_no_worker);
         let is_useless = is_unchanged || is_not_wider && !env.cx.bug(bugs::SPREAD_IN_VAIN);
         self.rebalancing = None;
+        if is_useless {
+            env.cx.probe(Probe::RebalanceSuperseded);
+        }
         self.is_load_rebalance &= !is_useless;
         self.is_scale_out &= !is_useless;
         (!is_useless).then_some((tasks, executors))

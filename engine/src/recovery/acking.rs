@@ -190,7 +190,14 @@ impl TaskRecovery for AckingTask {
                     Role::Source(_) | Role::Sink(_) => None,
                 };
                 let TaskRuntime { uploads, outbox, .. } = runtime;
-                return Ok(steps.on_checkpoint_tuple(step, states, uploads, outbox, env));
+                let is_unblocked = steps.on_checkpoint_tuple(step, states, uploads, outbox, env);
+                // A rollback can bring back timers that have fired.
+                if let Role::Bolt(bolt) = &mut runtime.role
+                    && env.component(runtime.id).timing.has_processing_timers
+                {
+                    bolt.arm_timer(runtime.id, !steps.may_execute(), env);
+                }
+                return Ok(is_unblocked);
             }
             Message::Acks(acks) if self.steps.is_some() => {
                 acks.acks.iter().for_each(|ack| runtime.outbox.on_joined_ack(ack));

@@ -28,6 +28,7 @@ use stormglass_cluster::message::{Data, Message};
 use stormglass_cluster::model::snapshot::Snapshot;
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::observation::acking::AckingEvent;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::probes::Probe;
 use stormglass_sim::time::Span;
 
@@ -112,6 +113,9 @@ impl ChangelogTask {
             && (runtime.progress.as_ref().is_some_and(ChangelogProgress::is_dirty)
                 || matches!(&runtime.role, Role::Bolt(bolt) if bolt.states.keyed.as_deref()
                     .is_some_and(|state| !state.clone().take_changes().is_empty())));
+        if dirty {
+            env.cx.probe(Probe::StandbyDirty);
+        }
         let retained =
             runtime.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
                 let (consumed, received) = (progress.consumed.batches, progress.next_batch);
@@ -134,6 +138,7 @@ impl ChangelogTask {
         let Some(progress) = runtime.progress.as_ref().filter(|_| runtime.is_ready()) else {
             return env.changelog_client(runtime.id).fail_job();
         };
+        env.cx.probe(Probe::ChangelogReconnected);
         let (standby, local) = (self.is_standby, env.cluster.state.backend.is_local());
         let retained = Some(RetainedTaskState {
             incarnation: progress.incarnation,
@@ -273,6 +278,22 @@ impl ChangelogTask {
 }
 
 impl TaskRecovery for ChangelogTask {
+    fn wait(&self, runtime: &TaskRuntime) -> Option<Wait> {
+        if self.has_left_group {
+            return Some(Wait::Restart);
+        }
+        if self.subscription.is_some() || self.is_reconnecting {
+            return Some(Wait::Subscription);
+        }
+        let progress = runtime.progress.as_ref()?;
+        let (number, is_sent) = match progress.unconfirmed.front() {
+            Some(oldest) => (oldest.number, true),
+            None if progress.opened_at.is_some() => (progress.transactions, false),
+            None => return None,
+        };
+        Some(Wait::Transaction { number, is_sent })
+    }
+
     /// Subscribes, after the rebalance pause if the task stays here. Stateless tasks need no
     /// standby.
     fn deploy(&mut self, runtime: &mut TaskRuntime, env: &mut Env) {
@@ -372,6 +393,7 @@ impl TaskRecovery for ChangelogTask {
         if is_starting || has_reconnected {
             // Resend the unconfirmed transactions; the sink system recognizes duplicates.
             for transaction in &progress.unconfirmed {
+                env.cx.probe(Probe::TransactionsResent);
                 self.send(task, ChangelogRequest::Commit(transaction.clone()), env);
             }
         }
@@ -386,6 +408,9 @@ impl TaskRecovery for ChangelogTask {
         let resumed = runtime.outbox.is_stalled() && !is_paused;
         runtime.outbox.set_topic_full(is_paused);
         let already_received = progress.next_batch.saturating_sub(read.first_batch) as usize;
+        if already_received > 0 && !read.batches.is_empty() {
+            env.cx.probe(Probe::BatchesRepeated);
+        }
         progress.next_batch = progress.next_batch.max(read.first_batch + read.batches.len() as u64);
         if let Some(inputs) = runtime.inputs() {
             for data in read.batches.iter().skip(already_received) {
@@ -505,6 +530,7 @@ fn is_source(role: &Role) -> bool {
 /// tracks the timeout itself, because it sends each transaction as a whole.
 fn has_expired(runtime: &TaskRuntime, env: &Env) -> bool {
     let opened_at = runtime.progress.as_ref().and_then(|progress| progress.opened_at);
+    let opened_at = opened_at.filter(|_| !env.cx.are_timeouts_suspended());
     opened_at.is_some_and(|at| env.cx.elapsed().since(at) > env.cluster.sink.transaction_timeout)
 }
 

@@ -18,6 +18,7 @@ use stormglass_cluster::model::checkpoint::{Barrier, CheckpointKind};
 use stormglass_cluster::model::command::{ClientRequestId, Request};
 use stormglass_cluster::model::files::FileId;
 use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::observation::wait::Wait;
 use stormglass_cluster::quiet::TimerRole;
 use stormglass_sim::time::Span;
 
@@ -55,10 +56,17 @@ pub(crate) trait CoordinatorRecovery:
     fn on_message(&mut self, _: Message, _: &mut CoordinatorEnv) -> CoordinatorAction {
         CoordinatorAction::Nothing
     }
+    /// Called when a worker with running tasks has reconnected. Messages may have been lost.
+    fn on_reconnected(&mut self, _: &mut CoordinatorEnv) -> CoordinatorAction {
+        CoordinatorAction::Nothing
+    }
     /// Handles a timer that the mechanism has set.
     fn on_timer(&mut self, token: u64, env: &mut CoordinatorEnv) -> CoordinatorAction;
     fn open_checkpoints(&self, _: &Metadata) -> usize {
         0
+    }
+    fn oldest_checkpoint(&self, _: &Metadata) -> Option<CheckpointId> {
+        None
     }
     /// Whether no checkpoint is requested or in progress.
     fn is_idle(&self) -> bool {
@@ -105,6 +113,10 @@ pub(crate) type Woken = bool;
 /// Task half of a recovery mechanism. `runtime` is the task's runtime: its component, channels and
 /// files.
 pub(crate) trait TaskRecovery: TaskRecoveryClone + fmt::Debug + Send + Sync {
+    /// Returns what the task waits for because of the mechanism itself.
+    fn wait(&self, _: &TaskRuntime) -> Option<Wait> {
+        None
+    }
     /// Starts loading the initial state of a new task, which becomes ready once the state is there.
     fn deploy(&mut self, runtime: &mut TaskRuntime, env: &mut Env);
     /// Restores the task once all files of its snapshot are read. Returns false if the snapshot

@@ -129,7 +129,7 @@ impl BoltTask {
     }
 
     /// Asserts that a machine timer is set for the earliest processing-time timer. Exempts timers
-    /// that come from a flush, a rollback or a changelog, which are armed with the next batch.
+    /// that come from a flush or a changelog, which are armed with the next batch.
     pub(crate) fn assert_timer_is_armed(&mut self, task: TaskId, env: &Env) {
         let timing = &env.component(task).timing;
         let arms_at_once = env.cluster.recovery.has_barriers() && !timing.flushes;

@@ -35,6 +35,8 @@ pub(crate) struct Links {
     pub(crate) peers: Vec<Link>,
     pub(crate) stores: Stores,
     pub(crate) clients: ClientLinks,
+    /// A task that has failed. The report of that can be lost with the control connection.
+    pub(crate) failed_task: Option<TaskId>,
 }
 
 impl Links {
@@ -240,6 +242,7 @@ impl<'a, 'b> Env<'a, 'b> {
 
     /// Reports that this process cannot run a task.
     pub(crate) fn report_failed(&mut self, task: TaskId) {
+        self.links.failed_task = Some(task);
         self.report_broken(self.cx.me(), Some(task));
     }
 

@@ -22,6 +22,7 @@ use stormglass_cluster::message::store::{Get, GetDone, PacketNumber};
 use stormglass_cluster::model::checkpoint::CompletedCheckpoint;
 use stormglass_cluster::model::files::{FileId, FileReadError, FileRef, Replicas};
 use stormglass_cluster::model::snapshot::Snapshot;
+use stormglass_cluster::probes::Probe;
 use stormglass_sim::node::Lane;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::ascending;
@@ -119,6 +120,7 @@ impl FileDownload {
     /// that mistakes this for data loss.
     pub(crate) fn on_store_lost(&mut self, store: u16, env: &mut Env) -> bool {
         for file in self.files.iter_mut().filter(|file| file.requested_from == Some(store)) {
+            env.cx.probe(Probe::DownloadInterrupted);
             file.requested_from = None;
             file.packets.clear();
             file.order = env.links.stores.read_order(&file.file);
@@ -157,6 +159,7 @@ impl FileDownload {
         env: &mut Env,
     ) -> DownloadStatus {
         let file = self.files.iter_mut().find(|file| file.file.id == id).expect("it was asked for");
+        env.cx.probe(Probe::DownloadRetried);
         file.packets.clear();
         file.requested_from = None;
         if error == FileReadError::Unknown {

@@ -259,6 +259,9 @@ impl SnapshotUploads {
     pub(crate) fn abort(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         let is_own = |id: FileId| id.writer().is_some_and(|(task, _)| task == self.task);
         env.links.stores.abort_uploads(|id| is_own(id) && id.checkpoint() == Some(checkpoint));
+        if self.pending.iter().any(|waiting| waiting.checkpoint == checkpoint) {
+            env.cx.probe(Probe::UploadAborted);
+        }
         self.pending.retain(|waiting| waiting.checkpoint != checkpoint);
         self.release_memory(env);
     }

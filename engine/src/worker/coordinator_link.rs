@@ -8,6 +8,7 @@ use stormglass_cluster::cluster::control::ControlPlane;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::observation::Observation;
+use stormglass_cluster::probes::Probe;
 use stormglass_cluster::raft::Term;
 use stormglass_cluster::services::link::Link;
 use stormglass_sim::node::NodeId;
@@ -128,7 +129,7 @@ impl Worker {
     /// open, so a heartbeat is written to detect that.
     pub(crate) fn on_leader(&mut self, leader: NodeId, term: Term, cx: &mut Cx) {
         if term < self.term && !cx.bug(bugs::DEPOSED_LEADER_FOLLOWED) {
-            return;
+            return cx.probe(Probe::StaleLeaderIgnored);
         }
         let heartbeat = self.heartbeat_message(cx);
         match &mut self.control {
@@ -158,16 +159,25 @@ impl Worker {
     /// are.
     pub(crate) fn register(&mut self, cx: &mut Cx) {
         let (incarnation, generation) = (cx.incarnation(), self.generation());
-        // The job does not count as running if it has permanently lost a connection, if its sources
+        // The job does not count as running if it has lost a task or a connection, if its sources
         // have stopped for a savepoint, or if it has spared tasks (which kept running through a
         // regional restart). A new coordinator knows neither the savepoint nor the spared tasks.
         let running = self.is_running()
             && self.regions.iter().all(|region| {
                 let stopped = region.tasks.iter().any(|task| task.runtime.has_stopped());
-                let intact = region.links.is_intact();
+                let intact = region.links.is_intact() && region.links.failed_task.is_none();
                 !region.is_spared() && !stopped && (intact || cx.bug(bugs::BROKEN_JOB_ADOPTED))
             });
+        if self.has_broken_link() {
+            cx.probe(Probe::RegisteredBroken);
+        }
         if let Some(control) = &mut self.control {
+            // The leader must know of a failure before it decides about the generation.
+            let mut current = self.regions.iter().filter(|region| region.generation == generation);
+            if let Some(task) = current.find_map(|region| region.links.failed_task) {
+                let (peer, task) = (cx.me(), Some(task));
+                control.send(Message::FailureReport { generation, peer, task }, cx);
+            }
             control.send(Message::Register { incarnation, generation, running }, cx);
         }
     }

@@ -5,10 +5,12 @@
 
 use alloc::vec::Vec;
 
+use stormglass_cluster::cluster::control::ControlPlane;
 use stormglass_cluster::connector::BoundConnector;
 use stormglass_cluster::context::Cx;
 use stormglass_cluster::message::Message;
 use stormglass_cluster::message::service::{ClientId, Ping};
+use stormglass_cluster::services::link::Link;
 use stormglass_sim::node::{DiskOp, DiskTicket, NodeId};
 use stormglass_sim::sorted::{SortedMap, ascending};
 use stormglass_sim::time::{Instant, Span};
@@ -33,6 +35,10 @@ pub(super) struct Health {
     pub(super) silent_heartbeats: SortedMap<NodeId, u64>,
     /// The processes that cannot be reached, each with the time of its next report.
     pub(super) unreachable: SortedMap<NodeId, Instant>,
+    /// Time since which each process has left datagrams unanswered.
+    pub(super) unanswered_since: SortedMap<NodeId, Instant>,
+    /// Time from which hanging requests to each process may be reported again.
+    next_hang_report: SortedMap<NodeId, Instant>,
     /// Suspicion level of each store, carried over from regions that have ended.
     pub(super) store_suspicion: SortedMap<u16, u32>,
     /// The disk check that is in progress, if any.
@@ -81,14 +87,51 @@ impl Worker {
             if silence >= PING_AFTER {
                 cx.send(node, Message::service(ClientId::SERVICE, Ping));
             }
-            if silence >= REQUEST_TIMEOUT.max(PING_AFTER + interval * MIN_PINGS) {
-                let clients = self.regions.iter().flat_map(|region| &region.links.clients.open);
-                let open = clients.filter(|(_, link)| link.is_open && link.node == node);
-                for conn in Vec::from_iter(open.filter_map(|(_, link)| link.conn)) {
-                    cx.close(conn);
-                    self.on_closed(conn, node, cx);
-                }
+            // The full timeout could outlast a deployment, and a new worker would wait again.
+            let is_running = self.is_running();
+            let is_given_up = |link: &Link| match link.is_open && is_running {
+                true => silence >= REQUEST_TIMEOUT.max(PING_AFTER + interval * MIN_PINGS),
+                false => silence >= PING_AFTER + interval * MIN_PINGS,
+            };
+            let clients = self.regions.iter().flat_map(|region| &region.links.clients.open);
+            let hanging = clients.filter(|(_, link)| link.node == node && is_given_up(link));
+            for conn in Vec::from_iter(hanging.filter_map(|(_, link)| link.conn)) {
+                cx.close(conn);
+                self.on_closed(conn, node, cx);
             }
+        }
+    }
+
+    /// Reports a process to which an attempt to connect has hung. Attempts can end before
+    /// `REPORT_INTERVAL` has passed, and then be repeated for ever.
+    pub(super) fn on_connect_failed(&mut self, peer: NodeId, cx: &mut Cx) {
+        let has_hung =
+            self.health.unreachable.contains_key(&peer) || self.silent_services().contains(&peer);
+        if has_hung && self.cluster.control.plane == ControlPlane::Own {
+            self.report_hang(peer, cx);
+        }
+    }
+
+    /// Reports the processes that keep getting datagrams, and have answered none for
+    /// `REQUEST_TIMEOUT`.
+    pub(super) fn report_unanswered(&mut self, cx: &mut Cx) {
+        let awaited = self.regions.iter_mut().map(|region| &mut region.links.clients.awaited);
+        for peer in Vec::from_iter(awaited.flat_map(core::mem::take)) {
+            let since = *self.health.unanswered_since.entry(peer).or_insert(cx.now());
+            if cx.now().since(since) >= REQUEST_TIMEOUT {
+                self.report_hang(peer, cx);
+            }
+        }
+    }
+
+    /// Reports a process as unreachable, at most once per `REPORT_INTERVAL`.
+    fn report_hang(&mut self, peer: NodeId, cx: &mut Cx) {
+        let next_report = self.health.next_hang_report.entry(peer).or_default();
+        if *next_report <= cx.now()
+            && let Some(control) = &mut self.control
+        {
+            *next_report = cx.now() + REPORT_INTERVAL;
+            control.send(Message::Unreachable { peer }, cx);
         }
     }
 

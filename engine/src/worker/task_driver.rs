@@ -388,10 +388,11 @@ impl Task {
     /// Returns everything that the task is waiting for, except input.
     pub(crate) fn waits(&self, recovery: &Recovery) -> Vec<Wait> {
         let TaskRuntime { role, outbox, uploads, stage, .. } = &self.runtime;
+        let own_wait = self.recovery.wait(&self.runtime);
         match stage {
             RestoreStage::Reading(_) => return [Wait::Download].into(),
             RestoreStage::Ready if self.recovery.may_execute() => {}
-            _ => return [Wait::Recovery].into(),
+            _ => return [own_wait.unwrap_or(Wait::Recovery)].into(),
         }
         let mut waits = Vec::new();
         let (role_wait, input_wait, has_work) = match role {
@@ -407,7 +408,7 @@ impl Task {
         };
         let thread_wait = (has_work && self.is_runnable(recovery)).then_some(Wait::Thread);
         waits.extend(
-            [role_wait, input_wait, thread_wait, outbox.wait(), uploads.wait()]
+            [own_wait, role_wait, input_wait, thread_wait, outbox.wait(), uploads.wait()]
                 .into_iter()
                 .flatten(),
         );

@@ -158,6 +158,7 @@ impl Replica {
                 RaftOutput::Point(_)
                 | RaftOutput::ReadReady { .. }
                 | RaftOutput::ReadLost { .. }
+                | RaftOutput::Probe(_)
                 | RaftOutput::BugReached(_) => {}
             }
         }

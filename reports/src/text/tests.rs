@@ -25,8 +25,8 @@ use stormglass_verdict::bottleneck::Bottleneck;
 use stormglass_verdict::checks::{Skipped, Warning};
 use stormglass_verdict::finding::{
     ClusterFinding as C, ElementKind, Finding as F, FindingTopology, Invariant, LogEntry,
-    MissingStep, OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite, StateRow,
-    StreamElement, TupleId, UserText, Witness, WrongRows,
+    MissingStep, OpenWork, OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite,
+    StateRow, StreamElement, TupleId, UserText, Witness, WrongRows,
 };
 use stormglass_verdict::layout::ClusterLayout;
 use stormglass_verdict::pending::{CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun};
@@ -360,6 +360,7 @@ fn every_finding_has_its_sentence() {
         F::FailedEarly { task: words, root, waited: Span::secs(3), timeout: Span::secs(30) },
         F::TooManyPending { task: words, pending: 251, most: 250 },
         F::SinkFailed { task: publish },
+        F::Hangs { work: OpenWork::Tree { task: words, root }, waited: Span::secs(2) },
         F::Unfinished {
             what: UnfinishedRun { after, pending, crash_loop: failing, obstacle: None },
         },

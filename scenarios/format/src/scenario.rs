@@ -520,6 +520,7 @@ impl Scenario {
     fn max_recovery_time(&self, replay_window: Span) -> Span {
         let Scenario { cluster, checkpoint, acking, .. } = self;
         let failover = cluster.heartbeat_timeout
+            + cluster.peer_report_delay
             + cluster.worker_start_timeout
             + cluster.deploy_timeout
             + cluster.standby_time();
@@ -527,9 +528,9 @@ impl Scenario {
         let interval = checkpoint
             .adaptive
             .map_or(checkpoint.period(), |adaptive| adaptive.max.max(checkpoint.interval));
-        // A checkpoint that started earlier may first use up its whole timeout.
-        let checkpointing = (checkpoint.min_pause + interval) * self.checkpoints_per_record()
-            + checkpoint.timeout * 2;
+        // A checkpoint that a fault has held up may first use up its timeout.
+        let checkpointing =
+            (checkpoint.min_pause + interval) * self.checkpoints_per_record() + checkpoint.timeout;
         let acks = self.recovery.uses_acking();
         let ack_timeouts = if acks { acking.message_timeout * 2 } else { Span::ZERO };
         let replays = self.recovery == RecoveryMechanism::Replay;

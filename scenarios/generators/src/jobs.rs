@@ -9,9 +9,9 @@
 //! rejects the result, it tries another. The generator has no list of incompatible pairs, so it
 //! combines two features as soon as Stormglass accepts them together.
 //!
-//! Seeds alternate between large and tiny jobs (see `series`). The first large jobs follow a
-//! covering array, `array.txt`, which ensures that alternatives occur in pairs. Later ones choose
-//! by weight alone.
+//! The first seeds have the jobs of the `corpus`. Later ones alternate between fresh large and tiny
+//! jobs (see `series`). The first large jobs follow a covering array, `array.txt`, which ensures
+//! that alternatives occur in pairs. Later ones choose by weight alone.
 //!
 //! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
 //! a clause to `grammar/general.txt`. `CONTRIBUTING.md` describes the remaining steps.
@@ -27,6 +27,7 @@ use stormglass_topologies::Registry;
 
 use self::choice::{ArrayRow, Offer, hash};
 use self::cluster::operations::Combination;
+pub use self::corpus::Recipe;
 use self::draft::Draft;
 pub use self::draft::{Feature, GeneratedJob};
 pub use self::script::{GENERATED_SCRIPT, RecordedScript};
@@ -38,6 +39,7 @@ use stormglass_format::scenario::{JobKind, Override, Scenario};
 pub mod choice;
 mod cluster;
 mod connectors;
+mod corpus;
 mod draft;
 mod fragment;
 mod keys;
@@ -54,8 +56,16 @@ impl GeneratedJob {
     /// # Panics
     /// If no attempt gives a valid job, which is a bug.
     pub fn draw(seed: u64) -> GeneratedJob {
-        GeneratedJob::try_draw(seed, series::ALL, &|_| true, &[])
-            .unwrap_or_else(|last| panic!("seed {seed}: {last}"))
+        GeneratedJob::of_recipe(&Recipe::of_seed(seed), seed)
+    }
+
+    /// Generates the job of a recipe, which is to run with `seed`.
+    ///
+    /// # Panics
+    /// As [`GeneratedJob::draw`].
+    pub fn of_recipe(recipe: &Recipe, seed: u64) -> GeneratedJob {
+        let job = GeneratedJob::try_draw(recipe, series::ALL, &|_| true, &[]);
+        GeneratedJob { seed, ..job.unwrap_or_else(|last| panic!("job {recipe}: {last}")) }
     }
 
     /// Generates the large job with this number, using only alternatives for which `allowed` holds.
@@ -63,7 +73,7 @@ impl GeneratedJob {
     /// # Panics
     /// If Stormglass refuses every allowed combination that is drawn.
     pub fn draw_among(seed: u64, allowed: &dyn Fn(Feature) -> bool) -> GeneratedJob {
-        GeneratedJob::try_draw(seed, series::LARGE, allowed, &[])
+        GeneratedJob::try_draw(&Recipe::fresh(seed), series::LARGE, allowed, &[])
             .unwrap_or_else(|last| panic!("seed {seed}: {last}"))
     }
 
@@ -71,14 +81,14 @@ impl GeneratedJob {
     /// jobs, among which seeds alternate. If no attempt gives a valid job, returns the last
     /// validation error.
     fn try_draw(
-        seed: u64,
+        recipe: &Recipe,
         round: &Round,
         allowed: &dyn Fn(Feature) -> bool,
         overrides: &[Override],
     ) -> Result<GeneratedJob, Diagnostic> {
-        let position = SeriesPosition::of_seed(seed, round);
+        let position = SeriesPosition::of_seed(recipe.job, round);
         let row = ArrayRow::of_seed(position.key());
-        GeneratedJob::draw_at(seed, position, allowed, overrides, &|offer| row.choose(offer))
+        GeneratedJob::draw_at(recipe, position, allowed, overrides, &|offer| row.choose(offer))
     }
 
     /// Generates a large job, letting `chooser` make each choice.
@@ -92,18 +102,19 @@ impl GeneratedJob {
         chooser: &dyn Fn(&Offer<'_>) -> usize,
     ) -> Result<GeneratedJob, Diagnostic> {
         let position = SeriesPosition::of_seed(seed, series::LARGE);
-        GeneratedJob::draw_at(seed, position, allowed, overrides, chooser)
+        GeneratedJob::draw_at(&Recipe::fresh(seed), position, allowed, overrides, chooser)
     }
 
     /// Generates the job at a position in a series. Each attempt draws a topology or a query and
     /// then the cluster dimensions, and is discarded if validation rejects the latter.
     fn draw_at(
-        seed: u64,
+        recipe: &Recipe,
         position: SeriesPosition,
         allowed: &dyn Fn(Feature) -> bool,
         overrides: &[Override],
         chooser: &dyn Fn(&Offer<'_>) -> usize,
     ) -> Result<GeneratedJob, Diagnostic> {
+        let seed = recipe.job;
         let combination =
             (position.series == Series::Operations).then(|| Combination::numbered(position.number));
         let fits_position = |feature: Feature| {
@@ -166,6 +177,13 @@ impl GeneratedJob {
                     if draft.sets("input.endless") && draft.has(("partitions", "empty")) {
                         draft.add("allow-hazards", "'stuck-watermark'");
                     }
+                    for mutation in &recipe.mutations {
+                        corpus::mutate(&mut draft, *mutation);
+                    }
+                    // The timeouts of other engines can outlast a short retention.
+                    if draft.sets("input.retention") && draft.sets("cluster.profile") {
+                        draft.add("allow-hazards", "'retention'");
+                    }
                     return Ok(draft.job);
                 }
                 Err(problem) => (refused, last_refusal) = (draft.job.refused, Some(problem)),
@@ -220,7 +238,8 @@ pub(crate) fn for_scenario(template: &Scenario, seed: u64) -> Result<Scenario, D
         Some(JobKind::Any) if !draft::changes_job(&overrides) => series::ALL,
         _ => series::LARGE,
     };
-    let job = GeneratedJob::try_draw(seed, round, &allowed, &overrides).map_err(|problem| {
+    let recipe = if round == series::ALL { Recipe::of_seed(seed) } else { Recipe::fresh(seed) };
+    let job = GeneratedJob::try_draw(&recipe, round, &allowed, &overrides).map_err(|problem| {
         // All keys were passed to the job as overrides. Locate the error where the user wrote the
         // key.
         let place = problem.location.as_ref().filter(|_| problem.source == "--set");

@@ -226,6 +226,8 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) non_member: Option<(Generation, NodeId)>,
     /// The membership that each coordinator uses.
     pub(crate) memberships: Vec<(NodeId, MembershipSize)>,
+    /// Absent without a leader.
+    pub(crate) replication: Option<Replication>,
     /// Input replicas that their leader considers in sync, except those whose disk has lost data.
     pub(crate) in_sync: Vec<ReplicaStatus>,
     pub(crate) file_defects: Vec<FileDefect>,
@@ -235,6 +237,15 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) obsolete_file: Option<StoredFile>,
     pub(crate) leaked_memory: Option<LeakedMemory>,
     pub(crate) placement: Option<Placement>,
+}
+
+/// What the leading coordinator has to replicate.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Replication {
+    /// Voters and learners.
+    pub(crate) members: Vec<NodeId>,
+    /// Size in bytes of the snapshot for a member that is behind the leader's log.
+    pub(crate) snapshot_size: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

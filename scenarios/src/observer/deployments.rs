@@ -69,7 +69,7 @@ impl RunObserver {
         (self.fired, self.effective_requests) = (old.fired, old.effective_requests);
         (self.buffered, self.queue, self.submitted) = (old.buffered, old.queue, old.submitted);
         (self.earlier, self.control_events) = (old.earlier, old.control_events);
-        self.batches = old.batches;
+        (self.batches, self.steps) = (old.batches, old.steps);
         self.request_times = old.request_times;
         self.earlier.push(old.topology);
         self.arm_triggers();

@@ -10,6 +10,7 @@ use stormglass_api::log::{InputLog, PartitionEnd};
 use stormglass_cluster::cluster::deployments::InheritedMetadata;
 use stormglass_cluster::model::file_names::{InlinePath, path_of};
 use stormglass_cluster::model::files::FileRef;
+use stormglass_connectors::kafka::broker::Broker;
 use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::coordinator::metadata::Metadata;
 use stormglass_engine::node::Node;
@@ -251,6 +252,13 @@ impl SimulatedCluster {
         nodes.filter_map(|node| Some((node, self.coordinator(node)?)))
     }
 
+    /// Returns the Kafka brokers that are up, and that sinks or changelogs may write to.
+    pub(super) fn brokers(&self) -> impl Iterator<Item = &Broker> {
+        let roles = [Role::SinkSystem, Role::Service].into_iter();
+        let nodes = roles.flat_map(|role| self.layout.iter_nodes(role));
+        nodes.filter_map(|node| self.world.process(node)?.service())
+    }
+
     pub(super) fn leader(&self) -> Option<&Coordinator> {
         self.coordinator(self.world.watcher().protocols.leadership.leader?)
     }
@@ -310,6 +318,7 @@ fn new_observer(
     let mut observer = RunObserver::new(&description, layout, faults, fault_phase);
     observer.is_checking = !setup.lacks_input();
     observer.control_events = record.control_events.then(Vec::new);
+    observer.step_period = record.steps;
     observer.rows = setup.row_recorder(
         layout.shared_topics.published.map(|join| topology.component(join.sink).name.as_str()),
     );

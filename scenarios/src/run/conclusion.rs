@@ -37,7 +37,7 @@ pub(super) fn final_checks(
     if run.cluster.setup.cannot_start() {
         return outcome(run, Vec::new(), None);
     }
-    if run.has_lost_input() {
+    if run.is_cut_short() {
         let violations = run.cluster.world.watcher().checkers.violations().to_vec();
         return outcome(run, violations, None);
     }
@@ -243,6 +243,7 @@ fn facts(run: &TopologyRun) -> RunOutcome {
         bug_occasions: disabled_bug_counts(cluster),
         edge_cases: observer.checkers.audit.edge_cases(),
         control_events: observer.control_events.clone().unwrap_or_default(),
+        steps: observer.steps.clone(),
         causes: world.causal_log().cloned().map(Arc::new),
         recording: observer.history(faults.intervals(cluster)),
         trace: (observer.trace.as_ref().zip(observer.checkers.expectations()))

@@ -31,7 +31,7 @@ use super::faults::{FaultInjector, FaultState};
 use super::warnings;
 use crate::checkers::checker::{
     AckerStatus, ClusterSnapshot, LeakedMemory, MembershipSize, Placement, ReplicaStatus,
-    RunnableTask, UploadStatus,
+    Replication, RunnableTask, UploadStatus,
 };
 use crate::checkers::delivery_guarantee::mechanism::StoredRows;
 use crate::metrics::event_times::EventTimes;
@@ -203,6 +203,7 @@ impl Inspector {
             tables: cluster.by_component(table_nodes(cluster)),
             non_member: non_member_worker(cluster),
             memberships: memberships(cluster).map(summarize).collect(),
+            replication: replication(cluster),
             in_sync: in_sync_replicas(cluster, faults),
             retained_files: if files.is_empty() {
                 0
@@ -453,7 +454,16 @@ fn quorum_since(cluster: &SimulatedCluster, healthy_since: &dyn Fn(&NodeId) -> I
 
 /// Returns the membership of each coordinator that has read its log.
 fn memberships(cluster: &SimulatedCluster) -> impl Iterator<Item = (NodeId, &Membership)> {
-    cluster.coordinators().filter_map(|(node, coordinator)| Some((node, coordinator.membership()?)))
+    cluster
+        .coordinators()
+        .filter_map(|(node, coordinator)| Some((node, coordinator.raft()?.membership())))
+}
+
+/// Returns the replicas of the leader's log.
+fn replication(cluster: &SimulatedCluster) -> Option<Replication> {
+    let (raft, nodes) = (cluster.leader()?.raft()?, cluster.layout.nodes(Role::Coordinator));
+    let members = raft.membership().replicas().iter().map(|id| nodes[usize::from(id.0)]).collect();
+    Some(Replication { members, snapshot_size: raft.snapshot_size() })
 }
 
 /// Returns the durable length of each replica that its leader lists as in sync, unless a fault may

@@ -7,8 +7,9 @@
 //!
 //! The other additional runs here are expected to differ, and measure the effect of one cause: the
 //! `baseline` and its `branches` have no faults, the run of `fault_model` has none that are out of
-//! scope, the trial of `overload` has faster machines, and [`results_without_expiry`] disables
-//! state TTL. The preliminary runs of `aim` find the times of operations.
+//! scope, the trial of `overload` has faster machines, that of `timeouts` has no timeouts, and
+//! [`results_without_expiry`] disables state TTL. The preliminary runs of `aim` find the times of
+//! operations.
 //!
 //! A branch is a copy of a run that continues with other faults. A skip jumps over a stretch of
 //! virtual time in which the job is idle.
@@ -32,6 +33,7 @@ pub(super) mod branches;
 pub(super) mod fault_model;
 mod overload;
 mod shortfall;
+pub(super) mod timeouts;
 
 /// Time for which a branch runs before its digest is compared.
 const BRANCH_TRIAL: Span = Span::secs(1);

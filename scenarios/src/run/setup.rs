@@ -23,6 +23,7 @@ use stormglass_inputs::rows::ExpectedRows;
 use stormglass_runner::signature::Signature;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::time::{Instant, Span};
+use stormglass_sim::units::Between;
 use stormglass_verdict::checks::Warning;
 
 use crate::outcome::TopicFacts;
@@ -114,6 +115,8 @@ impl UpgradeSetup {
 pub struct RecordOptions {
     /// Control-plane observations, for a timeline.
     pub control_events: bool,
+    /// The period whose protocol steps are kept.
+    pub steps: Option<Between<Instant>>,
     /// The cause of each kernel event.
     pub causes: bool,
     /// Time series, checkpoints and process lifetimes, for plots.

@@ -246,7 +246,12 @@ impl Progress {
     }
 
     /// Whether the run should end: the grace period after all work has passed, or the deadline has.
-    pub(super) fn is_over(&self, cluster: &SimulatedCluster, faults: &FaultInjector) -> bool {
+    pub(super) fn is_over(
+        &self,
+        cluster: &SimulatedCluster,
+        faults: &FaultInjector,
+        awaits_coordinator: bool,
+    ) -> bool {
         let (now, observer) = (cluster.world.now(), cluster.world.watcher());
         let stop = cluster.setup.next_redeployment().map(|how| how.stop);
         // A job that has failed takes no savepoint, but it can be cancelled.
@@ -273,6 +278,7 @@ impl Progress {
                 && (now >= grace_end + delay || !awaits_clock(cluster))
                 && !observer.metrics.restarts.is_recovering()
                 && !observer.checkers.awaits_replicas()
+                && !awaits_coordinator
                 && !has_new_work(cluster);
             return has_settled || now >= self.deadline(faults) + delay;
         }

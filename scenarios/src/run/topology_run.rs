@@ -4,7 +4,10 @@
 //! The progress test (see `reference_runs::overload`) tells an overloaded job from a stuck one by
 //! running copies of it, which are called trials.
 
+use std::collections::BTreeMap;
+
 use stormglass_sim::time::Instant;
+use stormglass_verdict::finding::OpenWork;
 
 use super::boot::service_restarts::ServiceRestarter;
 use super::cluster::SimulatedCluster;
@@ -29,6 +32,22 @@ pub(super) enum Backlog {
     Past,
 }
 
+/// Tracks for how long work has been open without a fault (see `reference_runs::timeouts`).
+#[derive(Clone, Debug, Default)]
+pub(super) struct OpenWorkTracker {
+    /// End of the last fault. The other fields are about the time since then.
+    pub healed_at: Instant,
+    /// Time at which each piece of work was first seen; `FAR` once it has been tested.
+    pub seen_at: BTreeMap<OpenWork, Instant>,
+    /// Time up to which a copy has shown that work ends.
+    pub tested_until: Instant,
+    /// Number of tests. Each doubles the time until the next, because a slow job would otherwise be
+    /// simulated twice.
+    pub tests: u32,
+    /// Whether work hangs, which ends the run.
+    pub has_found_hang: bool,
+}
+
 /// The parts that drive and measure one topology.
 #[derive(Clone, Debug)]
 pub(super) struct TopologyRun {
@@ -37,6 +56,7 @@ pub(super) struct TopologyRun {
     pub services: ServiceRestarter,
     pub inspector: Inspector,
     pub progress: Progress,
+    pub open_work: OpenWorkTracker,
     pub quiet: QuietTime,
     pub sealer: TopicSealer,
     pub load: LoadSampler,
@@ -65,6 +85,7 @@ impl TopologyRun {
             services: ServiceRestarter::default(),
             inspector: Inspector::default(),
             progress: Progress::new(&cluster.setup),
+            open_work: OpenWorkTracker::default(),
             quiet: QuietTime::new(&cluster.setup),
             load: LoadSampler::new(cluster.setup.scenario.effective_scale() > 1),
             account: AccountSampler::default(),
@@ -82,7 +103,7 @@ impl TopologyRun {
 
     /// Renews the parts that belong to one deployment.
     pub(super) fn replace_job(&mut self, setup: Setup) {
-        self.progress = Progress::new(&setup);
+        (self.progress, self.open_work) = (Progress::new(&setup), OpenWorkTracker::default());
         self.quiet = self.quiet.for_next_deployment(&setup);
         self.load = LoadSampler::new(setup.scenario.effective_scale() > 1);
         (self.inspector, self.account, self.resources, self.event_times) = Default::default();
@@ -145,6 +166,7 @@ impl TopologyRun {
                     self.severe_shortfall().and_then(|_| self.test_progress(Backlog::Pending));
             }
         }
+        self.check_open_work(now);
         if self.sealer.is_open()
             && (self.progress.has_published_all(&self.cluster) || self.is_job_over())
         {
@@ -156,6 +178,7 @@ impl TopologyRun {
     pub(super) fn skip_until(&mut self, end: Instant, empty_until: Instant) {
         let skip = self.quiet.skip_until(end, empty_until, &mut self.cluster);
         self.progress.on_skip(&self.cluster, skip);
+        self.account.on_skip(skip.length);
         let rest_of_input =
             (Instant::ZERO + self.progress.input_duration).since(self.cluster.world.now());
         self.resources.during_input.add_idle(skip.length.min(rest_of_input));
@@ -179,11 +202,12 @@ impl TopologyRun {
             || self.is_job_over() && !self.sealer.is_awaited(now, convergence_timeout)
     }
 
-    /// Whether a checker has found that a fault lost changes of a database. The run ends there,
-    /// because the other checkers expect an input that will never come.
-    pub(super) fn has_lost_input(&self) -> bool {
-        !self.cluster.world.watcher().checkers.violations().is_empty()
-            && self.faults.has_lost_changes(&self.cluster)
+    /// Whether the run ends without its final checks: work hangs, or a checker has found that a
+    /// fault lost changes of a database, so that the others expect an input that will never come.
+    pub(super) fn is_cut_short(&self) -> bool {
+        self.open_work.has_found_hang
+            || !self.cluster.world.watcher().checkers.violations().is_empty()
+                && self.faults.has_lost_changes(&self.cluster)
     }
 
     /// Whether all records are done, but some rows have not reached their sinks and permanent
@@ -197,13 +221,15 @@ impl TopologyRun {
 
     fn is_job_over(&self) -> bool {
         let TopologyRun { cluster, faults, progress, .. } = self;
+        let awaits_coordinator =
+            !self.inspector.is_off && cluster.world.watcher().checkers.has_lagging_coordinator();
         self.overload.is_some()
             || self.is_trial && self.severe_shortfall().is_some()
-            || progress.is_over(cluster, faults)
+            || progress.is_over(cluster, faults, awaits_coordinator)
     }
 }
 
-fn is_loading_state(cluster: &SimulatedCluster) -> bool {
+pub(super) fn is_loading_state(cluster: &SimulatedCluster) -> bool {
     let mut workers = cluster.current_workers();
     // The download of a savepoint keeps no machine busy.
     let may_download = cluster.setup.savepoint.is_some();

@@ -201,7 +201,9 @@ fn known_defects(
     Setup { scenario, topology, log, .. }: &Setup,
     outcome: &RunOutcome,
 ) -> Vec<Warning> {
-    let Some(parsed) = scenario.origin.script() else { return Vec::new() };
+    // Nobody will run a generated script on Flink.
+    let parsed = scenario.origin.script().filter(|_| !scenario.drew.contains_key("job"));
+    let Some(parsed) = parsed else { return Vec::new() };
     // `is_known` stays true only if `records` contains the whole input.
     let (script, mut records, mut is_known) = (parsed.script(), Vec::new(), true);
     let tables = Vec::from_iter(script.sources().iter().map(|table| table.name.clone()));

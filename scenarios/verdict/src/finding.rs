@@ -33,8 +33,8 @@ mod signature;
 
 pub use cluster::ClusterFinding;
 pub use facts::{
-    ElementKind, LogEntry, MissingStep, OrderViolation, OutputRow, RegisterCall, SinkWrite,
-    StateRow, StreamElement, TupleId, WrongRows,
+    ElementKind, LogEntry, MissingStep, OpenWork, OrderViolation, OutputRow, RegisterCall,
+    SinkWrite, StateRow, StreamElement, TupleId, WrongRows,
 };
 pub use invariant::Invariant;
 pub use raft::RaftFinding;
@@ -686,6 +686,10 @@ findings! {
     /// A sink task failed, though it runs no user code.
     SinkFailed { task: TaskId }:
         "{task} failed, though a sink runs no user code",
+    /// Work does not end in the reference run without timeouts.
+    Hangs { work: OpenWork, waited: Span }:
+        "{work} hangs: it has been open for {waited} without a fault, and only its timeout would \
+         end it, even on faster machines",
     /// The job did not finish in time after the last fault.
     Unfinished { what: UnfinishedRun },
 

@@ -349,6 +349,10 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         }
     }
 
+    fn are_timeouts_suspended(&self) -> bool {
+        self.kernel.are_timeouts_suspended
+    }
+
     fn speed(&self) -> u64 {
         self.kernel.speed
     }
@@ -366,6 +370,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
     fn probe(&mut self, probe: ProbeOf<P>) {
         if !self.stopped {
             *self.kernel.probes[probe.index()].entry(self.me).or_default() += 1;
+            self.watcher.on_probe(self.stamp(), probe);
         }
     }
 

@@ -229,6 +229,7 @@ pub(crate) struct Kernel<P: Process> {
     pub(crate) meter: WorkMeter,
     /// Factor by which all work is sped up; see `World::speed_up`.
     pub(crate) speed: u64,
+    pub(crate) are_timeouts_suspended: bool,
 }
 
 const MAX_EVENTS_PER_INSTANT: u64 = 1_000_000;

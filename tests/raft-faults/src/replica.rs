@@ -257,7 +257,7 @@ impl Replica {
                 self.ready.push(index);
                 host.sometimes("read", true);
             }
-            RaftOutput::ReadLost { .. } | RaftOutput::BugReached(_) => {}
+            RaftOutput::ReadLost { .. } | RaftOutput::Probe(_) | RaftOutput::BugReached(_) => {}
         }
         Ok(())
     }

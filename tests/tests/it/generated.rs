@@ -11,6 +11,7 @@ use stormglass_generators::jobs::{Feature, GeneratedJob};
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
+use stormglass_tests::corpus::MIN_JOBS_PER_PROBE;
 use stormglass_tests::covering_array::{FIRST_SEEDS, paired_dimensions};
 use stormglass_tests::generated::{self, SEEDS};
 use stormglass_tests::runs::range_from_env;
@@ -19,11 +20,13 @@ use stormglass_topologies::Registry;
 mod census;
 mod tiny;
 
-/// Default seeds, which include the first 300 large jobs. Later seeds run only for the few
-/// alternatives and edge cases that these miss.
-const DEFAULT_SEEDS: Range<u64> = 0..FIRST_SEEDS * 50 / 15 + 50;
+/// The seeds of the corpus.
+const CORPUS: Range<u64> = 0..1_000;
+/// Default seeds, which include the corpus and the first 300 large jobs. Later seeds run only for
+/// the few alternatives and edge cases that these miss.
+const DEFAULT_SEEDS: Range<u64> = 0..CORPUS.end + FIRST_SEEDS * 50 / 15 + 50;
 /// Number of jobs at which any range of seeds must cover every alternative.
-const FULL_COVERAGE_JOBS: u64 = 3_000;
+const FULL_COVERAGE_JOBS: u64 = 4_000;
 
 #[test]
 #[ignore = "slow: many seeds"]
@@ -50,6 +53,28 @@ fn generated_jobs_pass() {
         assert!(audit.sinks >= counts.jobs, "too few sinks are audited: {audit:?}");
         assert!(counts.published * 10 >= counts.jobs * 9, "too few have output: {counts}");
     }
+}
+
+/// Probes that few jobs of the corpus reach, each with the reason.
+const RARE_PROBES: &[(&str, &str)] = &[
+    ("memory-refused", "a job whose state exceeds the memory backend's limit cannot pass"),
+    ("worker-out-of-memory", "generated limits on memory refuse reservations, and kill nobody"),
+    ("sink-stalled", "generated jobs have too few records to fill a sink's window"),
+    ("stale-step", "connections keep steps in order, and a restart discards the old ones"),
+    ("batches-repeated", "a broker resumes a subscription at the batch that the task names"),
+    ("raft-entries-lost", "a follower must lose synced entries and return within one term"),
+    ("raft-snapshot-superseded", "a chunk must arrive after those of the leader's next snapshot"),
+];
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn the_corpus_reaches_each_probe() {
+    let mut rare = generated::run(CORPUS).jobs_by_probe;
+    assert!(RARE_PROBES.len() * 20 <= rare.len(), "more than 5% of the probes are exempt");
+    rare.retain(|probe, jobs| {
+        *jobs < MIN_JOBS_PER_PROBE && RARE_PROBES.iter().all(|(exempt, _)| exempt != probe)
+    });
+    assert!(rare.is_empty(), "too few jobs reach {rare:?}: cargo xtask corpus");
 }
 
 #[test]

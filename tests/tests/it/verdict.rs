@@ -34,6 +34,7 @@ pub(crate) mod reference_runs;
 pub(crate) mod repeatable;
 pub(crate) mod reported;
 pub(crate) mod rows;
+pub(crate) mod timeouts;
 
 const EXACTLY_ONCE: [&[&str]; 5] = [
     &[],

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::component::{Sometimes, always};
 use stormglass_sim::node::{Lane, NodeId, TimerId};
+use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Span;
 
 use crate::cluster::Cluster;
@@ -67,6 +68,8 @@ pub struct ClientLinks {
     pub failed: Vec<ClientId>,
     /// Processes that did not answer the worker's pings when the generation began.
     pub silent: Vec<NodeId>,
+    /// Processes that were sent a datagram since the last heartbeat, and have not replied since.
+    pub awaited: SortedSet<NodeId>,
 }
 
 impl<'a, 'b> ServiceClient<'a, 'b> {
@@ -144,6 +147,7 @@ impl<'a, 'b> ServiceClient<'a, 'b> {
         if !self.links.failed.contains(&self.id) {
             let message = self.request(body);
             self.cx.send(node, message);
+            self.links.awaited.insert(node);
         }
     }
 

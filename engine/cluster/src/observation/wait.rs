@@ -70,6 +70,20 @@ pub enum Wait {
         /// The checkpoint that ends the oldest buffered batch.
         checkpoint: CheckpointId,
     },
+    /// With changelogs: no broker has answered the task's subscription to its topics.
+    #[text = "the answer to its subscription"]
+    Subscription,
+    /// With changelogs: the task's oldest transaction is not durable.
+    #[text = "{is_sent:the broker to confirm|the commit of} its transaction {number}"]
+    Transaction {
+        /// Number of the transaction within its task.
+        number: u64,
+        /// Whether the task has sent the transaction.
+        is_sent: bool,
+    },
+    /// With changelogs: the task's topic has batches that the task has not received.
+    #[text = "the broker to deliver the batches in its input topic"]
+    Delivery,
     /// A source's fetch has not been answered.
     #[text = "the answer to a fetch{next: from *|}"]
     Fetch {

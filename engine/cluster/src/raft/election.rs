@@ -16,13 +16,17 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Between;
 
+use crate::probes::Probe;
 use crate::raft::bugs;
 use crate::raft::entry::EntryBody;
 use crate::raft::follower_progress::Progress;
 use crate::raft::message::MessageKind;
-use crate::raft::output::{RaftOutput, RaftPoint};
+use crate::raft::output::{RaftOutput, RaftPoint, probe};
 use crate::raft::replica::{LeaderState, Raft};
 use crate::raft::types::{Index, RaftRole, ReplicaId, Term};
+
+/// Time without a durable write after which a leader no longer counts itself towards its quorum.
+const DISK_TIMEOUT: Span = Span::secs(10);
 
 /// The reason for an election: a timeout, or a leadership transfer, which overrides stickiness.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,6 +68,8 @@ impl Raft {
     /// immediately reverts to follower state" (3.3).
     pub(super) fn adopt_term(&mut self, term: Term, now: Instant, out: &mut Vec<RaftOutput>) {
         assert!(term > self.term, "terms rise");
+        probe(Probe::RaftLeaderDeposed, self.leader_state.is_some(), out);
+        probe(Probe::RaftRepliesDropped, !self.disk.deferred.is_empty(), out);
         self.step_down(now, out);
         self.enter_term(term);
         if !self.bug(bugs::RAFT_VOTE_KEPT, self.vote.is_some(), out) {
@@ -87,6 +93,7 @@ impl Raft {
         self.votes.clear();
         if let Some(leading) = self.leader_state.take() {
             out.push(RaftOutput::Point(RaftPoint::SteppedDown { term: self.term }));
+            probe(Probe::RaftReadLost, !leading.reads.is_empty(), out);
             let lost =
                 leading.reads.iter().map(|read| RaftOutput::ReadLost { request: read.request });
             out.extend(lost);
@@ -206,6 +213,7 @@ impl Raft {
         if granted {
             self.send_vote(from, MessageKind::VoteReply { granted }, out);
         } else {
+            out.push(RaftOutput::Probe(Probe::RaftVoteRefused));
             self.reply(from, MessageKind::VoteReply { granted }, out);
         }
     }
@@ -233,6 +241,7 @@ impl Raft {
             }
         } else if self.quorum_value(&electorate, may_grant, out) != Some(true) {
             // The election cannot be won any more; the timer for the next one is already running.
+            out.push(RaftOutput::Probe(Probe::RaftElectionLost));
             self.step_down(now, out);
         }
     }
@@ -243,6 +252,8 @@ impl Raft {
         assert_eq!(self.role, RaftRole::Candidate, "only a candidate wins an election");
         assert!(self.leader_state.is_none(), "a leader's state lasts for one term");
         out.push(RaftOutput::Point(RaftPoint::Elected { term: self.term }));
+        let is_changing = self.membership.is_joint() || self.membership_index > self.commit;
+        probe(Probe::RaftChangeInherited, is_changing, out);
         self.role = RaftRole::Leader;
         self.leader = Some(self.id);
         self.votes.clear();
@@ -269,9 +280,19 @@ impl Raft {
             return;
         }
         leading.heartbeat_at = now + self.settings.heartbeat;
-        let quorum_contact = self.quorum_progress(now, |progress| progress.last_contact, out);
+        let (confirmed, waited) = leading.disk_wait;
+        let is_waiting = confirmed == self.disk.confirmed && confirmed < self.disk.issued;
+        let waited = if is_waiting { waited + self.settings.heartbeat } else { Span::ZERO };
+        leading.disk_wait = (self.disk.confirmed, waited);
+        // A leader whose disk hangs commits only with a quorum of followers. Without one it must
+        // step down, because the others may form a quorum among themselves.
+        let counts_itself = waited < DISK_TIMEOUT || self.membership.voters.len() < 3;
+        let own_contact = if counts_itself { now } else { Instant::ZERO };
+        let quorum_contact =
+            self.quorum_progress(own_contact, |progress| progress.last_contact, out);
         let max_timeout = self.settings.election_timeout.max;
         if quorum_contact.is_none_or(|heard| now.since(heard) >= max_timeout) {
+            out.push(RaftOutput::Probe(Probe::RaftQuorumLost));
             return self.step_down(now, out);
         }
         self.begin_round(now, out);

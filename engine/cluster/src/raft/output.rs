@@ -10,6 +10,7 @@ use stormglass_api::codec::{Decode, Encode};
 use stormglass_api::planted::{BugSwitches, PlantedBug};
 use stormglass_derive::Facts;
 
+use crate::probes::Probe;
 use crate::raft::entry::{Entry, RaftSnapshot};
 use crate::raft::message::RaftMessage;
 use crate::raft::types::{Index, ReplicaId, Term};
@@ -61,6 +62,8 @@ pub enum RaftOutput {
         /// Identifier passed to `Raft::read`.
         request: u64,
     },
+    /// Count that a rare situation was reached.
+    Probe(Probe),
     /// Count that the site of a planted bug was reached.
     BugReached(PlantedBug),
 }
@@ -174,6 +177,13 @@ pub enum RaftPoint {
         /// The intended new leader.
         to: ReplicaId,
     },
+}
+
+/// Reports a probe if its situation has occurred.
+pub(super) fn probe(probe: Probe, has_occurred: bool, out: &mut Vec<RaftOutput>) {
+    if has_occurred {
+        out.push(RaftOutput::Probe(probe));
+    }
 }
 
 /// Returns whether a planted bug takes effect here. `differs` is true if the bug would change the

@@ -13,9 +13,10 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
+use crate::probes::Probe;
 use crate::raft::bugs;
 use crate::raft::message::MessageKind;
-use crate::raft::output::{RaftOutput, bug};
+use crate::raft::output::{RaftOutput, bug, probe};
 use crate::raft::replica::{PendingRead, Raft};
 use crate::raft::types::{Index, RaftRefusal, ReplicaId};
 
@@ -47,6 +48,8 @@ impl Raft {
             return Ok(());
         }
         let is_pending = leading.reads.iter().any(|read| read.request == request);
+        probe(Probe::RaftReadRetried, is_pending, out);
+        probe(Probe::RaftReadDeferred, !can_serve, out);
         if bug(&self.switches, bugs::RAFT_READ_RETRY, is_pending, out) {
             return Ok(());
         }

@@ -9,11 +9,12 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
+use crate::probes::Probe;
 use crate::raft::bugs;
 use crate::raft::entry::EntryBody;
 use crate::raft::follower_progress::Progress;
 use crate::raft::membership::{Membership, half, majority};
-use crate::raft::output::{RaftOutput, RaftPoint};
+use crate::raft::output::{RaftOutput, RaftPoint, probe};
 use crate::raft::replica::Raft;
 use crate::raft::types::{Index, RaftRefusal, ReplicaId};
 
@@ -114,6 +115,7 @@ impl Raft {
         }
         let (newest_index, newest) = self.memberships.newest().clone();
         let pending = newest_index > self.commit || newest.is_joint() || !self.is_ready_leader();
+        probe(Probe::RaftChangeRefused, pending, out);
         if pending && !self.bug(bugs::RAFT_MEMBERSHIP_UNGUARDED, true, out) {
             return Err(RaftRefusal::ChangePending);
         }
@@ -141,6 +143,7 @@ impl Raft {
                 self.confirm_rounds(now, out);
             }
         } else if !newest.voters.contains(&self.id) {
+            out.push(RaftOutput::Probe(Probe::RaftLeaderRemoved));
             self.step_down(now, out);
         }
     }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use stormglass_api::planted::BugSwitches;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 
 use crate::cluster::control::ConsensusSettings;
 use crate::raft::follower_progress::Progress;
@@ -78,6 +78,8 @@ pub(super) struct LeaderState {
     pub(super) transfer: Option<Transfer>,
     /// Whether TimeoutNow was sent in this term. The target may then take over at any time.
     pub(super) sent_timeout_now: bool,
+    /// The last durable write, and for how long heartbeats have seen later writes wait behind it.
+    pub(super) disk_wait: (PersistId, Span),
 }
 
 impl LeaderState {

@@ -9,11 +9,12 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
+use crate::probes::Probe;
 use crate::raft::bugs;
 use crate::raft::entry::{Entry, EntryBody, fingerprint};
 use crate::raft::follower_progress::{Progress, ProgressState, reset_progress};
 use crate::raft::message::{AppendRequest, MessageKind};
-use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
+use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite, probe};
 use crate::raft::replica::Raft;
 use crate::raft::types::{Index, RaftRole, ReplicaId, Term};
 
@@ -73,7 +74,9 @@ impl Raft {
             let can_send = match progress.state {
                 ProgressState::Probe { waiting } => is_behind && !waiting,
                 ProgressState::Replicate => {
-                    is_behind && !progress.is_full(self.settings.inflight.0)
+                    let is_full = progress.is_full(self.settings.inflight.0);
+                    probe(Probe::RaftWindowFull, is_behind && is_full, out);
+                    is_behind && !is_full
                 }
                 ProgressState::Snapshot(_) => return self.send_chunks(to, out),
             };
@@ -154,6 +157,7 @@ impl Raft {
         let has_gap = request.prev > self.log.last() && !request.entries.is_empty();
         // If the last entry has this leader's term, the log is a prefix of the leader's.
         if has_gap && self.log.last_term() == self.term {
+            out.push(RaftOutput::Probe(Probe::RaftAppendBuffered));
             self.buffer_append(request.clone());
         }
         let AppendRequest { prev, prev_term, mut entries, commit } = request;
@@ -166,6 +170,7 @@ impl Raft {
         let base = self.log.base();
         if matched < base {
             // A late message: the snapshot already covers its entries.
+            out.push(RaftOutput::Probe(Probe::RaftAppendCompacted));
             let reply = MessageKind::AppendReply { matched: base };
             return self.send_when_durable(base, from, reply, out);
         }
@@ -177,6 +182,7 @@ impl Raft {
             && local_term != Some(prev_term)
             && !(follows_older && self.bug(bugs::RAFT_PREVIOUS_TERM_UNCHECKED, true, out))
         {
+            probe(Probe::RaftLogsConflict, local_term.is_some(), out);
             let (hint, hint_term) = self.log.last_possible_match(prev, prev_term);
             return self.reply(from, MessageKind::AppendReject { prev, hint, hint_term }, out);
         }
@@ -201,6 +207,7 @@ impl Raft {
             .take_while(|entry| self.log.term_at(entry.index) == Some(entry.term))
             .count();
         let would_truncate = matching == entries.len() && self.log.last() > last;
+        probe(Probe::RaftAppendRepeated, would_truncate, out);
         if !self.bug(bugs::RAFT_TRUNCATE_ALWAYS, would_truncate, out) {
             entries.drain(..matching);
         }
@@ -219,9 +226,11 @@ impl Raft {
         assert!(from > self.log.base(), "entries of a snapshot are not removed");
         assert!(from > self.commit || self.has_planted_bug(), "what is committed stays");
         out.push(RaftOutput::Point(RaftPoint::Truncated { from }));
+        out.push(RaftOutput::Probe(Probe::RaftEntriesReplaced));
         self.log.truncate(from);
         self.disk.truncate(from);
         if self.memberships.truncate(from) {
+            out.push(RaftOutput::Probe(Probe::RaftMembershipUndone));
             self.reconfigure(now, out);
         }
     }
@@ -264,6 +273,7 @@ impl Raft {
             return;
         }
         let is_own_term = self.log.term_at(index) == Some(self.term);
+        probe(Probe::RaftOldTermReplicated, !is_own_term, out);
         if !is_own_term && !self.bug(bugs::RAFT_COMMIT_BY_COUNTING, true, out) {
             return;
         }
@@ -308,8 +318,13 @@ impl Raft {
         progress.on_acked(matched);
         match &mut progress.state {
             // An outdated reply does not end probing or a snapshot transfer.
-            ProgressState::Probe { waiting } if matched < progress.matched => *waiting = false,
-            ProgressState::Snapshot(sending) if matched < sending.snapshot.index => {}
+            ProgressState::Probe { waiting } if matched < progress.matched => {
+                out.push(RaftOutput::Probe(Probe::RaftLateReply));
+                *waiting = false;
+            }
+            ProgressState::Snapshot(sending) if matched < sending.snapshot.index => {
+                out.push(RaftOutput::Probe(Probe::RaftLateReply));
+            }
             ProgressState::Replicate => {}
             ProgressState::Probe { .. } | ProgressState::Snapshot(_) => {
                 progress.next = progress.matched.next();
@@ -343,7 +358,7 @@ impl Raft {
             ProgressState::Probe { .. } => prev.next() != progress.next || prev <= progress.matched,
         };
         if stale {
-            return;
+            return out.push(RaftOutput::Probe(Probe::RaftStaleRejection));
         }
         let (possible_match, _) =
             self.log.last_possible_match(hint.min(Index(prev.0 - 1)), hint_term);
@@ -366,6 +381,7 @@ impl Raft {
         if last >= progress.matched {
             return;
         }
+        out.push(RaftOutput::Probe(Probe::RaftEntriesLost));
         (progress.matched, progress.next) = (Index(0), last.next());
         reset_progress(&self.switches, progress, ProgressState::Probe { waiting: false }, out);
         self.replicate(from, out);
@@ -387,12 +403,16 @@ impl Raft {
             progress.retried_at = now;
             progress.is_stalled = true;
             let has_inflight = progress.has_inflight();
+            probe(Probe::RaftAppendRetried, has_inflight, out);
             match &mut progress.state {
                 ProgressState::Probe { waiting } => *waiting = false,
                 // An empty append is rejected if any of the sent entries was lost.
                 ProgressState::Replicate if has_inflight => _ = self.send_append(to, 0, out),
                 ProgressState::Replicate => {}
-                ProgressState::Snapshot(sending) => sending.rewind(self.settings.chunk.0 as usize),
+                ProgressState::Snapshot(sending) => {
+                    out.push(RaftOutput::Probe(Probe::RaftSnapshotResent));
+                    sending.rewind(self.settings.chunk.0 as usize);
+                }
             }
         }
         self.replicate(to, out);

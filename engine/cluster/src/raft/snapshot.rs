@@ -8,13 +8,14 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
+use crate::probes::Probe;
 use crate::raft::bugs;
 use crate::raft::entry::RaftSnapshot;
 use crate::raft::follower_progress::{OutgoingSnapshot, ProgressState, reset_progress};
 use crate::raft::log::Log;
 use crate::raft::membership::{Membership, MembershipHistory};
 use crate::raft::message::{MessageKind, SnapshotChunk};
-use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
+use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite, probe};
 use crate::raft::replica::{IncomingSnapshot, Raft};
 use crate::raft::types::{Index, RaftRole, ReplicaId};
 
@@ -106,11 +107,14 @@ impl Raft {
         if is_covered && !self.bug(bugs::RAFT_SNAPSHOT_DROPS_TAIL, would_drop_tail, out) {
             // The log already covers the snapshot and may extend past it. The follower must "retain
             // log entries following it" (figure 5.3).
+            out.push(RaftOutput::Probe(Probe::RaftSnapshotCovered));
             let matched = index.max(self.log.base());
             self.commit_to(matched, now, out);
             let reply = MessageKind::AppendReply { matched };
             return self.send_when_durable(matched, from, reply, out);
         }
+        let is_other = self.incoming_snapshot.as_ref().is_some_and(|other| other.index != index);
+        probe(Probe::RaftSnapshotSuperseded, is_other, out);
         if self.incoming_snapshot.as_ref().is_none_or(|receiving| receiving.index < index) {
             self.incoming_snapshot =
                 Some(IncomingSnapshot { index, data: Vec::new(), ahead: Default::default() });
@@ -120,6 +124,7 @@ impl Raft {
             return;
         }
         // Chunks may arrive out of order: buffer this one, then append all that are contiguous.
+        probe(Probe::RaftChunkReordered, offset > receiving.data.len() as u64, out);
         if offset >= receiving.data.len() as u64 {
             receiving.ahead.insert(offset, chunk.data.clone());
         }
@@ -149,6 +154,7 @@ impl Raft {
             data: receiving.data.into(),
         });
         out.push(RaftOutput::Point(RaftPoint::SnapshotInstalled { index, term }));
+        probe(Probe::RaftSnapshotDropsEntries, self.log.last() > self.commit, out);
         self.log = Log::new(Some(snapshot.clone()), Vec::new());
         self.disk.truncate(Index(1));
         self.memberships = MembershipHistory::new(index, members);
@@ -173,7 +179,7 @@ impl Raft {
         let ProgressState::Snapshot(sending) = &mut progress.state else { return };
         let arrived = usize::try_from(received).unwrap_or(usize::MAX);
         if sending.snapshot.index != index || arrived > sending.snapshot.data.len() {
-            return;
+            return out.push(RaftOutput::Probe(Probe::RaftLateReply));
         }
         if arrived > sending.acked {
             sending.acked = arrived;
@@ -182,6 +188,7 @@ impl Raft {
         } else if arrived < sending.acked && progress.is_stalled {
             // The transfer is stalled, so this is no late reply: the follower restarted and lost
             // its chunks.
+            out.push(RaftOutput::Probe(Probe::RaftSnapshotRestarted));
             (sending.acked, sending.sent) = (arrived, arrived);
             progress.is_stalled = false;
         }

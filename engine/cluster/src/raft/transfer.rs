@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use stormglass_sim::time::Instant;
 
 use super::election::ElectionCause;
+use crate::probes::Probe;
 use crate::raft::bugs;
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, bug};
@@ -32,6 +33,7 @@ impl Raft {
             return Ok(());
         }
         if self.has_pending_change(out) {
+            out.push(RaftOutput::Probe(Probe::RaftChangeRefused));
             return Err(RaftRefusal::ChangePending);
         }
         let deadline = now + self.settings.election_timeout.max;
@@ -62,6 +64,7 @@ impl Raft {
         let Some(expired) = leading.transfer.take_if(|transfer| now >= transfer.deadline) else {
             return;
         };
+        out.push(RaftOutput::Probe(Probe::RaftTransferExpired));
         if bug(&self.switches, bugs::RAFT_TRANSFER_NEVER_ENDS, true, out) {
             leading.transfer = Some(Transfer { deadline: Instant::FAR, ..expired });
         }

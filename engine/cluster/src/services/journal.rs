@@ -169,6 +169,7 @@ impl Journal {
             let before = self.suspect.take().filter(|before| !is_clean || before.matches(file));
             match SuspectRead::check(before, file) {
                 RereadResult::Retry(suspect) => {
+                    cx.probe(Probe::FileReread);
                     self.suspect = Some(suspect);
                     cx.disk(MAIN, DiskOp::Read { file: self.file.clone() });
                     return Ok(JournalEvent::Nothing);

@@ -5,6 +5,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::probes::Probe;
 use stormglass_sim::node::{Lane, NodeId, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
@@ -113,6 +114,7 @@ impl PendingRequest {
             (self.request, self.redirects) = (None, 0);
             return TimerOutcome::TimedOut;
         }
+        cx.probe(Probe::RequestRetried);
         self.coordinator_index += 1;
         self.send(cx);
         TimerOutcome::Retried
@@ -147,7 +149,7 @@ impl PendingRequest {
         let contacted = coordinators[self.coordinator_index % coordinators.len()];
         // Ignore a late redirect for an earlier attempt.
         if contacted != from || self.request.as_ref().is_none_or(|asked| asked.number != number) {
-            return;
+            return cx.probe(Probe::LateRedirect);
         }
         let leader_index = leader.and_then(|to| coordinators.iter().position(|node| *node == to));
         self.redirects += 1;

@@ -14,7 +14,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use stormglass_api::ids::{Generation, Partition};
+use stormglass_api::ids::{CheckpointId, Generation, Partition, TaskId};
 use stormglass_api::planted::BuggifyPoint;
 use stormglass_cluster::connector::{ServiceProcess, ServiceSetup};
 use stormglass_cluster::context::Cx;
@@ -186,6 +186,21 @@ impl Broker {
         }
         rows.push(Observation::RowsKept { rows: rows.len() as u64 });
         Some(rows)
+    }
+
+    /// Returns the open sink transactions, if this broker is their coordinator: the task and
+    /// generation of each, and the checkpoint that has ended it.
+    pub fn open_transactions(
+        &self,
+    ) -> impl Iterator<Item = (TaskId, Generation, Option<CheckpointId>)> {
+        let led = self.requests.first().filter(|log| log.is_reported);
+        led.into_iter().flat_map(|log| log.state.sinks.open())
+    }
+
+    /// Whether this broker leads a topic between tasks with batches that `task` has not consumed.
+    pub fn has_batches_for(&self, task: TaskId) -> bool {
+        let mut led = self.requests.iter().filter(|log| log.is_reported);
+        led.any(|log| log.state.changelogs.has_batches_for(task, &log.state.topics))
     }
 
     /// Whether every log has a leader among `brokers`, and the other logs have confirmed all of its

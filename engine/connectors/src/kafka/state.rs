@@ -343,6 +343,7 @@ impl BrokerState {
             sequence < next && self.log.kafka.is_idempotent() && !entry.change.is_commit();
         let is_partition = self.log.number != COORDINATOR_LOG;
         if is_retry && !(is_partition && reporter.cx.bug(bugs::RETRY_APPENDED_AGAIN)) {
+            reporter.probe(Probe::ProducerRetryRecognised);
             return EntryResult::default();
         }
         if let StateChange::Append(_) | StateChange::Upsert(..) | StateChange::Sums(..) =
@@ -425,6 +426,9 @@ impl BrokerState {
             &StateChange::Write(id, checkpoint, ref records) => {
                 let written = sinks.write(id, checkpoint, records, topics, now);
                 result.is_refused = written.is_none();
+                if result.is_refused {
+                    reporter.probe(Probe::LateTransactionWrite);
+                }
                 if let Some(ended) = written
                     && checkpoint.is_some()
                 {
@@ -509,7 +513,7 @@ impl BrokerState {
         self.now = self.now.max(to);
         let is_expiry_due = self.next_expiry().is_some_and(|expiry| expiry <= self.now);
         let BrokerState { topics, now, .. } = self;
-        if is_expiry_due {
+        if is_expiry_due && !reporter.cx.are_timeouts_suspended() {
             self.sinks.expire(topics, *now, reporter);
         }
         if *now >= self.next_cleanup_at {

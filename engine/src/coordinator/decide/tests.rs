@@ -23,6 +23,7 @@ const SETTINGS: ControlSettings = ControlSettings {
         tasks_stay: false,
         spares: 0,
         heartbeat_failures: 0,
+        peer_report_delay: Span::ZERO,
         deploy_cpu: Span::ZERO,
         first_deploy_cpu: Span::ZERO,
         restore_rate: None,

@@ -215,6 +215,10 @@ impl CheckpointRegistry {
         self.pending.first().map(|pending| pending.barrier)
     }
 
+    pub(super) fn pending_ids(&self) -> Vec<CheckpointId> {
+        self.pending.iter().map(|pending| pending.barrier.checkpoint).collect()
+    }
+
     pub(crate) fn pending_count(&self) -> usize {
         self.pending.len()
     }

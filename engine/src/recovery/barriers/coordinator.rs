@@ -152,8 +152,23 @@ impl CoordinatorRecovery for CheckpointCoordinator {
         }
     }
 
+    /// Aborts the pending checkpoints, which could otherwise only expire.
+    fn on_reconnected(&mut self, env: &mut Env) -> CoordinatorAction {
+        for checkpoint in self.checkpoints.pending_ids() {
+            let (_, action) = self.abort(checkpoint, AbortReason::Disconnected, env);
+            if action != CoordinatorAction::Nothing {
+                return action;
+            }
+        }
+        CoordinatorAction::Nothing
+    }
+
     fn open_checkpoints(&self, _: &Metadata) -> usize {
         self.checkpoints.pending_count()
+    }
+
+    fn oldest_checkpoint(&self, _: &Metadata) -> Option<CheckpointId> {
+        Some(self.checkpoints.oldest_pending()?.checkpoint)
     }
 
     fn is_idle(&self) -> bool {
@@ -178,7 +193,7 @@ impl CoordinatorRecovery for CheckpointCoordinator {
                 CoordinatorAction::Nothing
             }
             REPLACE_TIMER => CoordinatorAction::CheckpointCompleted,
-            TIMEOUT_TIMER => {
+            TIMEOUT_TIMER if !env.cx.are_timeouts_suspended() => {
                 let is_pending =
                     self.checkpoints.pending_kind(CheckpointId(token as u32)).is_some();
                 if is_pending && env.cx.bug(bugs::CHECKPOINT_NEVER_EXPIRES) {
@@ -205,6 +220,7 @@ impl CoordinatorRecovery for CheckpointCoordinator {
             (ApplyResult::Reserved(checkpoint), _) => self.begin(*checkpoint, env),
             (ApplyResult::Completed(completed), _) => return self.on_completed(completed, env),
             (ApplyResult::Refused, Command::Reserve { .. }) => {
+                env.cx.probe(Probe::StaleDecision);
                 self.checkpoints.on_reservation_refused()
             }
             (ApplyResult::Refused, Command::Complete(completed)) => {
@@ -482,6 +498,7 @@ impl CheckpointCoordinator {
     ) -> CoordinatorAction {
         let current = env.metadata().assignment().map(|a| (a.generation, a.attempt));
         if current != Some((generation, attempt)) {
+            env.cx.probe(Probe::LateAcknowledgement);
             return CoordinatorAction::Nothing;
         }
         let (was_aborted, action) = self.abort(checkpoint, reason, env);
@@ -516,7 +533,9 @@ impl CheckpointCoordinator {
             (aborted.fails_job, self.committing) = (false, None);
             self.commit_next_batch(env);
         } else if has_commit_phase {
-            self.committing = Some(checkpoint);
+            // A batch that is not committed must be replayed, whatever the reason.
+            (aborted.fails_job, self.committing) =
+                (aborted.fails_job || reason == AbortReason::Disconnected, Some(checkpoint));
         }
         let action = notify_aborted(aborted, env);
         if action == CoordinatorAction::Nothing {
@@ -567,6 +586,7 @@ fn notify_aborted(aborted: AbortedCheckpoint, env: &mut Env) -> CoordinatorActio
     observe_aborted(&aborted, env);
     send_abort(&aborted, env);
     if let Some(requester) = aborted.requester {
+        env.cx.probe(Probe::SavepointAborted);
         env.refuse(requester);
     }
     if aborted.fails_job && env.is_running() {

@@ -331,6 +331,7 @@ impl TaskRecovery for TaskCheckpointer {
         self.batch_barrier.take_if(|batch| batch.checkpoint == checkpoint);
         self.queued_batches.retain(|batch| batch.checkpoint != checkpoint);
         if self.pending.take_if(|pending| pending.barrier.checkpoint == checkpoint).is_some() {
+            env.cx.probe(Probe::SnapshotAborted);
             env.reserve(Site::InFlight, runtime.id, 0);
         }
         if let Some((_, timer)) = self.alignment_timer.take_if(|(other, _)| *other == checkpoint) {
@@ -351,7 +352,7 @@ impl TaskCheckpointer {
     fn on_trigger(&mut self, barrier: Barrier, runtime: &mut TaskRuntime, env: &mut Env) {
         let Role::Source(source) = &mut runtime.role else { return };
         if !env.is_running || !source.is_new_checkpoint(barrier.checkpoint) {
-            return;
+            return env.cx.probe(Probe::StaleTrigger);
         }
         if env.cluster.has_commit_phase() {
             self.queued_batches.push_back(barrier);

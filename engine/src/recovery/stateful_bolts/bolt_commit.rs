@@ -245,6 +245,7 @@ impl StepExecutor {
         self.arrived.retain(|emission, _| *emission > step.emission);
         // A step of an older transaction is reported as done without being executed.
         if step.txid < self.last_txid {
+            env.cx.probe(Probe::StaleStep);
             self.report(&step, true, env);
             return false;
         }

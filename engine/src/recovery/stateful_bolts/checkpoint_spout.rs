@@ -85,6 +85,10 @@ impl CheckpointSpout {
         self.is_requested = true;
     }
 
+    pub(super) fn last_emission(&self) -> u32 {
+        self.emissions
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.step == StepState::Idle && !self.recovering && !self.is_requested
     }

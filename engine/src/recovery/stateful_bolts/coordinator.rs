@@ -70,9 +70,25 @@ impl CoordinatorRecovery for CommitCoordinator {
             Message::StepDone { emission, generation, task, done } => {
                 self.on_step_reply(emission, generation, task, done, env);
             }
+            Message::Decline { checkpoint, generation, reason, .. } => {
+                let is_current = self.oldest_checkpoint(env.metadata()) == Some(checkpoint);
+                if is_current && generation == env.generation() {
+                    self.on_step_failed(self.spout.last_emission(), reason, env);
+                }
+            }
             not_to!(bolts_coordinator) => {}
         }
         CoordinatorAction::Nothing
+    }
+
+    /// Fails the step in progress, which could otherwise only time out.
+    fn on_reconnected(&mut self, env: &mut Env) -> CoordinatorAction {
+        self.on_step_failed(self.spout.last_emission(), AbortReason::Disconnected, env);
+        CoordinatorAction::Nothing
+    }
+
+    fn oldest_checkpoint(&self, metadata: &Metadata) -> Option<CheckpointId> {
+        (self.open_checkpoints(metadata) > 0).then(|| metadata.progress().version)
     }
 
     fn open_checkpoints(&self, metadata: &Metadata) -> usize {
@@ -98,7 +114,9 @@ impl CoordinatorRecovery for CommitCoordinator {
     fn on_timer(&mut self, token: u64, env: &mut Env) -> CoordinatorAction {
         match token & !u64::from(u32::MAX) {
             STEP_TIMER => self.advance(env),
-            TIMEOUT_TIMER => self.on_step_failed(token as u32, AbortReason::Expired, env),
+            TIMEOUT_TIMER if !env.cx.are_timeouts_suspended() => {
+                self.on_step_failed(token as u32, AbortReason::Expired, env)
+            }
             _ => {}
         }
         CoordinatorAction::Nothing

@@ -35,6 +35,7 @@ impl Inputs {
         env: &mut Env,
     ) -> Option<CheckpointId> {
         if checkpoint <= self.last_finished {
+            env.cx.probe(Probe::LateBarrier);
             return None;
         }
         if self.aborted.contains(&checkpoint) {
@@ -45,7 +46,10 @@ impl Inputs {
             return self.track(checkpoint);
         }
         match self.aligning {
-            Some(aligning) if checkpoint < aligning.checkpoint => return None,
+            Some(aligning) if checkpoint < aligning.checkpoint => {
+                env.cx.probe(Probe::LateBarrier);
+                return None;
+            }
             Some(aligning) if checkpoint > aligning.checkpoint => {
                 env.cx.probe(Probe::BarrierOvertook);
                 self.finish_checkpoint(aligning.checkpoint);

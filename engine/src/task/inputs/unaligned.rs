@@ -116,6 +116,7 @@ impl Inputs {
         let is_new = newest != Some(checkpoint);
         let is_finished = checkpoint <= self.last_finished || self.aborted.contains(&checkpoint);
         if is_new && (is_finished || newest.is_some_and(|newest| newest > checkpoint)) {
+            env.cx.probe(Probe::LateBarrier);
             self.on_late_barrier(channel, newest, env);
             return;
         }

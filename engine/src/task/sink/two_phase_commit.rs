@@ -120,6 +120,7 @@ impl ConnectorSink {
             (result, cx.has_failed)
         });
         if has_failed && self.opening.is_some() {
+            env.cx.probe(Probe::SinkReopened);
             env.service_client(self.task).close(|_| true);
             self.schedule_retry(REOPEN_DELAY, env);
         } else if has_failed {
@@ -307,6 +308,9 @@ impl ConnectorSink {
     fn commit(&mut self, checkpoint: CheckpointId, env: &mut Env) -> bool {
         let mut due = self.pending.clone();
         due.retain(|committable| committable.checkpoint <= checkpoint);
+        if due.len() > 1 {
+            env.cx.probe(Probe::CommitsCombined);
+        }
         if !due.is_empty() {
             self.call(None, env, |writer, cx| committer(writer).commit(checkpoint, &due, cx));
         }
@@ -317,7 +321,11 @@ impl ConnectorSink {
     /// one.
     pub(crate) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         let is_aborted = |committable: &Committable| committable.checkpoint == checkpoint;
-        if self.pending.iter().any(is_aborted) && env.cx.bug(bugs::ABORTED_WITH_CHECKPOINT) {
+        if !self.pending.iter().any(is_aborted) {
+            return;
+        }
+        env.cx.probe(Probe::TransactionCarriedOver);
+        if env.cx.bug(bugs::ABORTED_WITH_CHECKPOINT) {
             self.pending.retain(|committable| !is_aborted(committable));
         }
     }

@@ -280,7 +280,7 @@ fn format_event(lab: &Lab, event: &LabEvent) -> Option<String> {
     };
     let slow = lab.replicas[&id].slow;
     let words = match output {
-        RaftOutput::Send(..) => return None,
+        RaftOutput::Send(..) | RaftOutput::Probe(_) => return None,
         RaftOutput::Persist(..) | RaftOutput::Point(RaftPoint::Persisted { .. }) if !slow => {
             return None;
         }

@@ -39,7 +39,7 @@ pub struct RunRow {
     pub details: RunDetails,
 }
 
-/// The part of a row that is only summed, and never stored by itself.
+/// The part of a row that is summed. Only `reached` is also stored.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RunDetails {
     /// The obligations that apply to the run.

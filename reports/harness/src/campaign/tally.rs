@@ -290,10 +290,11 @@ impl Tally {
         if decision == AfterRun::Stop { Ok(()) } else { result }
     }
 
-    /// Adds the result of one run, and takes the details out of its row.
+    /// Adds the result of one run, and takes the details other than `reached` out of its row.
     pub fn add(&mut self, row: &mut RunRow) {
         let RunDetails { obligations, fault_phases, counts, reached, warnings, caveats } =
             std::mem::take(&mut row.details);
+        row.details.reached.clone_from(&reached);
         let (seed, has_failed) = (row.seed, row.verdict.is_failure());
         let mut run = Tally {
             runs: 1,

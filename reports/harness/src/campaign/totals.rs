@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
+use std::collections::BTreeMap;
 use stormglass_runner::verdict::Verdict;
 
 use super::folder::RunFolder;
@@ -61,6 +62,19 @@ fn serialized(tally: &Tally) -> Box<RawValue> {
     to_raw_value(tally).expect("a tally is plain data")
 }
 
+/// A line of `rows.jsonl`.
+#[derive(Serialize)]
+struct StoredRow<'a> {
+    #[serde(flatten)]
+    row: &'a RunRow,
+    /// The first invariant that was violated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    invariant: Option<&'a str>,
+    /// Tells a caught planted bug from another failure.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    reached: &'a BTreeMap<String, u64>,
+}
+
 impl Recorder {
     pub(super) fn new<'a>(folder: RunFolder, tallies: impl Iterator<Item = &'a Tally>) -> Self {
         Recorder { folder, jobs: tallies.map(serialized).collect(), saved_at: Instant::now() }
@@ -74,7 +88,12 @@ impl Recorder {
         row: &RunRow,
     ) -> Result<(), Unwritable> {
         if row.verdict != Verdict::Passed {
-            self.folder.rows.append(row)?;
+            let invariant = row.failures.first().map(|first| first.signature.invariant.as_str());
+            self.folder.rows.append(&StoredRow {
+                row,
+                invariant,
+                reached: &row.details.reached,
+            })?;
         }
         let has_first_failure = !row.failures.is_empty()
             && tally.failures.iter().any(|group| group.seeds == 1 && group.seed == row.seed);

@@ -1,6 +1,6 @@
 //! `explain`: what is wrong, the lineage of the records, the faults that a failure depends on, and
 //! the point of no return. `query` answers `--record` and `--key` for any run. `wrong_query`
-//! shows the SQL behind wrong rows.
+//! shows the SQL behind wrong rows, and `protocol` the steps of a checkpoint or an election.
 //!
 //! The *lineage* is the path of records through the job, and the *causal chain* the events that led
 //! to the violation. A *fork* repeats the run up to some time and continues with other random
@@ -8,6 +8,7 @@
 
 use serde::Serialize;
 use serde_json::json;
+use stormglass_api::ids::TaskId;
 use stormglass_cluster::observation::wait::Wait;
 use stormglass_format::problem::Diagnostic;
 use stormglass_harness::help::heading;
@@ -18,10 +19,11 @@ use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_studies::failure::explain::chain::{self, CausalChain, ChainEvent};
 use stormglass_studies::failure::explain::critical::{self, FaultSensitivity, TIME_SHIFT};
+use stormglass_studies::failure::explain::instance::Instance;
 use stormglass_studies::failure::explain::likelihood::{self, ForkResults};
 use stormglass_studies::failure::explain::{RerunResult, record_lineage, state, waits};
 use stormglass_studies::failure::shrink::Shrinkage;
-use stormglass_verdict::finding::{Finding, Invariant, Violation};
+use stormglass_verdict::finding::{Finding, Invariant, Subject, Violation};
 
 use crate::command::progress::StatusLine;
 use crate::command::result::CommandResult;
@@ -33,10 +35,12 @@ use crate::text::lineage::difference::Difference;
 use crate::text::lineage::{EventLine, LineageWriter};
 use crate::text::words::{self, Names, join_with_and};
 
+mod protocol;
 mod query;
 mod state_query;
 mod wrong_query;
 
+use protocol::ProtocolSteps;
 use wrong_query::WrongQuery;
 
 /// Maximum number of lineage lines without `--all`, in a short and in a verbose report.
@@ -124,6 +128,7 @@ struct ExplanationJson<'a> {
     lineage: &'a [EventLine],
     answers: &'a [EventLine],
     waits: &'a [EventLine],
+    protocol: Option<&'a ProtocolSteps>,
     chain: Vec<ChainLinkJson>,
     faults: &'a [FaultSensitivity],
     without_any_fault: RerunResult,
@@ -227,11 +232,13 @@ fn explain_job(
     });
     drop(progress);
     let report = Report { shrunk, ..Report::of_run(&setup, &outcome, &args.command) };
-    let explanation = Explanation {
+    let waits = oldest_waits(&setup, violation);
+    let mut explanation = Explanation {
         report,
         records: WrongRecords::find(&report, args.all).unwrap_or_default(),
         query: WrongQuery::find(&report),
-        waits: wait_lines(&setup, violation, &report.names()),
+        waits: wait_lines(&waits, &report.names()),
+        protocol: None,
         violation,
         chain: &chain,
         faults: &faults,
@@ -239,34 +246,43 @@ fn explain_job(
         failure_curve: &curve,
         shows_all: args.all,
     };
+    let instance = Instance::of(violation, waits.first().map(|&(_, task, wait)| (task, wait)));
+    if args.all || explanation.is_about_protocol() && instance.is_subject_of(violation.invariant())
+    {
+        explanation.protocol =
+            Some(ProtocolSteps::find(&setup, &report, violation, &faults, instance));
+    }
     let text =
         if args.json { explanation.json() } else { explanation.page().text(report.terminal) };
     Ok(CommandResult::new(text, outcome.verdict))
 }
 
-/// Describes what each blocked task waits for, if the job has stalled.
-fn wait_lines(setup: &Setup, violation: &Violation, names: &Names<'_>) -> Vec<EventLine> {
+/// Returns what each blocked task waits for, and since when, if the job has stalled.
+fn oldest_waits(setup: &Setup, violation: &Violation) -> Vec<(Instant, TaskId, Wait)> {
     if !matches!(violation.invariant(), Invariant::Progress | Invariant::NoStall)
         || matches!(violation.finding, Finding::Submitted { .. })
     {
         return Vec::new();
     }
-    let lines =
-        waits::unbroken_until(setup, violation.at).into_iter().map(|(since, task, wait)| {
-            let mut facts = Vec::new();
-            wait.facts(&mut |name, fact| facts.push((name, fact)));
-            let text = format!("waits for {}", names.fill(wait.kind().text, &facts, None));
-            let kind = match wait {
-                Wait::Deployment
-                | Wait::Start
-                | Wait::Restart
-                | Wait::Operation { .. }
-                | Wait::BatchCommit { .. }
-                | Wait::Commit { is_complete: false, .. } => LineKind::Control,
-                _ => LineKind::Data,
-            };
-            EventLine { at_ns: since.nanos(), place: names.task(task), text, kind }
-        });
+    waits::unbroken_until(setup, violation.at)
+}
+
+fn wait_lines(waits: &[(Instant, TaskId, Wait)], names: &Names<'_>) -> Vec<EventLine> {
+    let lines = waits.iter().map(|&(since, task, wait)| {
+        let mut facts = Vec::new();
+        wait.facts(&mut |name, fact| facts.push((name, fact)));
+        let text = format!("waits for {}", names.fill(wait.kind().text, &facts, None));
+        let kind = match wait {
+            Wait::Deployment
+            | Wait::Start
+            | Wait::Restart
+            | Wait::Operation { .. }
+            | Wait::BatchCommit { .. }
+            | Wait::Commit { is_complete: false, .. } => LineKind::Control,
+            _ => LineKind::Data,
+        };
+        EventLine { at_ns: since.nanos(), place: names.task(task), text, kind }
+    });
     lines.collect()
 }
 
@@ -341,6 +357,7 @@ struct Explanation<'a> {
     violation: &'a Violation,
     records: WrongRecords,
     waits: Vec<EventLine>,
+    protocol: Option<ProtocolSteps>,
     query: Option<WrongQuery>,
     chain: &'a CausalChain,
     faults: &'a [FaultSensitivity],
@@ -350,6 +367,20 @@ struct Explanation<'a> {
 }
 
 impl Explanation<'_> {
+    /// Whether the finding is about a step of the engine, and not about the job's records.
+    fn is_about_protocol(&self) -> bool {
+        let Violation { finding, subject, .. } = self.violation;
+        match finding {
+            Finding::Hangs { .. } | Finding::Raft { .. } | Finding::Cluster { .. } => true,
+            Finding::AssertionFailed { .. } | Finding::Unfinished { .. } => true,
+            Finding::Submitted { .. } => false,
+            _ => {
+                matches!(subject, Subject::Role(_))
+                    || self.violation.invariant() == Invariant::ConsistentCut
+            }
+        }
+    }
+
     fn page(&self) -> Page {
         let terminal = self.report.terminal;
         let WrongRecords { differences, title, lines, messages, is_guess } = &self.records;
@@ -376,13 +407,24 @@ impl Explanation<'_> {
             page.add(part);
             is_explained |= !steps.0.is_empty();
         }
-        for (title, lines) in [
-            ("Blocked tasks, and since when", &self.waits),
-            (title.as_str(), lines),
-            ("Requests of the sink, and their replies", messages),
-        ] {
-            page.add(lineage_section(title, lines, self.shows_all, terminal));
+        let mut add = |title: &str, lines: &[EventLine]| {
+            page.add(lineage_section(title, lines, self.shows_all, terminal))
+        };
+        add("Blocked tasks, and since when", &self.waits);
+        if let Some(protocol) = &self.protocol {
+            add(&protocol.title, &protocol.steps);
+            let passing_run = protocol.passing_run.as_deref().unwrap_or_default();
+            add(
+                &format!("First differences from the passing run {passing_run}"),
+                &protocol.differences,
+            );
+            is_explained |= !protocol.steps.is_empty();
         }
+        // A guess at records would distract from the steps of a protocol.
+        if self.shows_all || !(*is_guess && self.protocol.is_some()) {
+            add(title, lines);
+        }
+        add("Requests of the sink, and their replies", messages);
         if self.shows_all || !is_explained {
             page.extend([self.operations_section(), self.chain_section()]);
         }
@@ -556,6 +598,7 @@ impl Explanation<'_> {
             lineage: &self.records.lines,
             answers: &self.records.messages,
             waits: &self.waits,
+            protocol: self.protocol.as_ref(),
             chain: chain.collect(),
             faults: self.faults,
             without_any_fault: self.without_any,

@@ -142,7 +142,13 @@ pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
         let phases = fault.phases.into_iter().flat_map(ProtocolPhases::all);
         fault_phases.extend(phases.map(|phase| (name.clone(), phase.name().to_string())));
     }
-    let warnings = report.warnings();
+    let mut warnings = report.warnings();
+    let is_passed = outcome.verdict == Verdict::Passed;
+    let caveats = if is_passed { caveats(report, &warnings) } else { Vec::new() };
+    if is_generated(outcome) {
+        // Nobody can act on a warning about a generated job, unless it is about Stormglass itself.
+        warnings.retain(|(kind, _)| kind == "measurements");
+    }
     RunRow {
         scenario: outcome.scenario.clone(),
         seed: outcome.seed,
@@ -157,14 +163,14 @@ pub(super) fn run_row(report: &Report<'_>, obligations: Obligations) -> RunRow {
             fault_phases,
             counts: json!(RunCounts::new(outcome)),
             reached: outcome.reached.iter().map(|(name, n)| (name.to_string(), *n)).collect(),
-            caveats: if outcome.verdict == Verdict::Passed {
-                caveats(report, &warnings)
-            } else {
-                Vec::new()
-            },
+            caveats,
             warnings,
         },
     }
+}
+
+fn is_generated(outcome: &RunOutcome) -> bool {
+    outcome.drew.contains_key("job")
 }
 
 /// Returns the limits of a run that passes.
@@ -177,7 +183,11 @@ fn caveats(report: &Report<'_>, warnings: &[(String, String)]) -> Vec<String> {
     if report.scenario.why_no_batch_result().is_some() {
         caveats.push("compared only with a run without faults".into());
     }
-    caveats.extend(report.scenario.input_caveat().map(|caveat| format!("with a limit ({caveat})")));
+    if !is_generated(report.outcome) {
+        caveats.extend(
+            report.scenario.input_caveat().map(|caveat| format!("with a limit ({caveat})")),
+        );
+    }
     caveats
 }
 

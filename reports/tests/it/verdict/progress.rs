@@ -128,7 +128,7 @@ fn a_congested_service_misses_no_deadline() {
 #[test]
 fn a_timeout_of_work_that_hangs_is_no_overload() {
     let report = run("throttled-store", "--bug refused-request-forgotten");
-    assert!(report.starts_with("missed"), "{report}");
+    assert!(report.starts_with("failed: checkpoint 5 hangs"), "{report}");
     let report = run("throttled-store", "");
     assert!(report.starts_with("passed"), "{report}");
 }

@@ -127,6 +127,10 @@ pub struct ClusterSettings {
     /// enough. Needs `restart-strategy`.
     #[setting(default = 0, draw = "1|2", when = "fault, restart-strategy")]
     pub heartbeat_failures: u16,
+    /// Time until a worker is suspected because another has lost its connection to it, up to
+    /// 30s. A long delay leaves the detection of crashes to the coordinator alone.
+    #[setting(default = Span::ZERO, when = "fault", range = Span::ZERO..=Span::secs(30))]
+    pub peer_report_delay: Span,
     /// Tasks that restart with recovery = "checkpoints": all ("full"), or the lost tasks and those
     /// connected to them by channels ("region").
     #[setting(default = Failover::Full, when = "recovery=checkpoints")]

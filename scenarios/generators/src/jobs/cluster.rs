@@ -10,7 +10,7 @@
 
 use stormglass_api::topology::Component;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{RecoveryMechanism, StateBackend};
+use stormglass_format::scenario::{Profile, RecoveryMechanism, StateBackend};
 
 use super::draft::{
     AT_LEAST_ONCE, ClusterOption, Draft, Feature, changes_job, components, options, slow_down,
@@ -106,6 +106,9 @@ const DIMENSIONS: &[&[ClusterDimension]] = &[
             may_restart(draft) && draft.sets("services.events.group")
         }),
         ("chaos", faults::CHAOS, may_restart),
+        ("backstops", faults::BACKSTOPS, |draft| {
+            may_restart(draft) && has_profile(draft, Profile::Catalog)
+        }),
         ("buggify points", faults::BUGGIFY_POINTS, may_restart),
         ("local state", LOCAL_STATE, |draft| {
             may_restart(draft) && (has_log(draft) || has_backend(draft, StateBackend::Embedded))
@@ -142,6 +145,61 @@ fn may_restart(draft: &Draft<'_>) -> bool {
     takes_faults(draft) && draft.has(("run", "any faults"))
 }
 
+fn has_profile(draft: &Draft<'_>, profile: Profile) -> bool {
+    draft.scenario.as_ref().is_some_and(|scenario| scenario.cluster.profile == profile)
+}
+
+/// Whether more faults or settings keep the purpose of a finished job.
+pub(super) fn can_mutate(draft: &Draft<'_>) -> bool {
+    // With a weaker guarantee, more faults change the expected rows.
+    let expects_rows = draft.sets("expected-rows") && draft.sets("guarantee");
+    !is_fault_free(draft) && !scales::waits(draft) && !expects_rows
+}
+
+/// Adds the faults at one protocol step.
+pub(super) fn add_interruption(draft: &mut Draft<'_>) {
+    faults::add(draft, |generator| generator.interrupt_any());
+}
+
+/// Adds a further alternative of one dimension to a finished job.
+pub(super) fn add_alternative(draft: &mut Draft<'_>) {
+    let dimensions: [ClusterDimension; 10] = [
+        ("operation", OPERATION, |_| true),
+        ("consensus", consensus::CONSENSUS, |_| true),
+        ("fault", faults::WORKERS, |_| true),
+        ("chaos", faults::CHAOS, |_| true),
+        ("backstops", faults::BACKSTOPS, |draft| has_profile(draft, Profile::Catalog)),
+        ("buggify points", faults::BUGGIFY_POINTS, |_| true),
+        ("restart", RESTART, |draft| !draft.sets("restart-strategy")),
+        ("storage", STORAGE, |draft| draft.has(("storage", "as it is"))),
+        ("flow", FLOW, |_| true),
+        ("sizes", scales::SIZES, |_| true),
+    ];
+    // The first three start protocols of their own, and get half of the draws.
+    let count = *draft.pick(&[3, 10, 10]);
+    let (name, alternatives, applies) = *draft.pick(&dimensions[..count]);
+    // Faults that destroy data were drawn for the present replicas.
+    let mut faults = draft.accepted().faults.iter();
+    let changes_replicas = matches!(name, "consensus" | "storage");
+    if changes_replicas && faults.any(|fault| fault.action.kind().harm().destroys()) {
+        return;
+    }
+    if name == "consensus" && draft.has(("coordinators", "one")) {
+        draft.set("cluster.coordinators", 3);
+    }
+    let before = draft.clone();
+    if applies(draft) {
+        draft.apply_any(name, alternatives);
+    }
+    // An inactive job takes no savepoint, and its activation would wait behind the upgrade.
+    let has =
+        |word: &str| draft.job.settings.get("operation").is_some_and(|all| all.contains(word));
+    let is_upgraded = has("upgrade") || draft.sets("rescaled-from");
+    if name == "operation" && is_upgraded && has("deactivate") {
+        *draft = before;
+    }
+}
+
 fn is_untimed(draft: &Draft<'_>) -> bool {
     components(draft, |component| component.timing.source.is_some()).is_empty()
 }
@@ -172,6 +230,10 @@ pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
                 draft.apply_accepted(name, alternatives)?;
             }
         }
+    }
+    // A script's settings can select Flink's profile, in which a job ends with its JobManager.
+    if has_profile(draft, Profile::Flink) {
+        draft.set("cluster.high-availability", true);
     }
     if !takes_faults(draft) {
         return draw_keys(draft);
@@ -476,6 +538,7 @@ const RESTART: &[ClusterOption] = options! {
         "restart-strategy.failure-rate = { max-failures-per-interval = 4, \
          failure-rate-interval = '2s', delay = '600ms' }",
     ],
+    "by region", 2: ["cluster.failover = 'region'"],
     "without event time", 1: ["checkpoint.event-time = false"],
 };
 

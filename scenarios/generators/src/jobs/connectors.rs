@@ -342,18 +342,16 @@ fn can_aggregate(draft: &Draft<'_>) -> bool {
 
 /// Whether the last field of each result is an integer, which an aggregating sink can add.
 fn has_integer_results(draft: &Draft<'_>) -> bool {
-    let has_only_a_key = draft.topology.iter().any(|topology| {
-        topology.sinks().flat_map(|sink| &sink.inputs).any(|input| {
-            let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
-            stream.fields.0.len() == 1
-        })
-    });
-    if draft.has(("job", "topology")) {
-        draft.has(("operators", "untimed")) && !has_only_a_key
-    } else {
-        let others = ["card-fraud", "machine-load", "strict-words"];
-        !others.iter().any(|name| draft.has(("shipped topology", name)))
-    }
+    let Some(topology) = &draft.topology else { return false };
+    topology.sinks().flat_map(|sink| &sink.inputs).all(|input| {
+        let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
+        match &stream.fields.0[..] {
+            [] | [_] => false,
+            _ if draft.has(("job", "topology")) => draft.has(("operators", "untimed")),
+            // Fields have no types, so only names that are known to be counts qualify.
+            [.., last] => ["count", "total", "views", "clicks"].contains(&last.as_str()),
+        }
+    })
 }
 
 /// Returns the name and the kind of a service of the job that has tables with locks.

@@ -8,8 +8,7 @@
 //! * The generation ends when more checkpoints fail in a row than it tolerates (`tolerance`).
 //!
 //! Does not verify: that an adaptive interval is optimal within its bounds (the engine's formula
-//! tests check that), or why a checkpoint fails. Load can be the cause, so only a threshold on
-//! `aborted-checkpoints` can forbid that.
+//! tests check that), or why a checkpoint expires (see `reference_runs::timeouts`).
 //!
 //! A *cluster snapshot* is a periodic view of the true state of all processes; it is unrelated to
 //! checkpoints. Late triggers and missed timeouts are detected at these snapshots, and early

@@ -8,6 +8,7 @@
 use stormglass_api::ids::CheckpointId;
 use stormglass_cluster::model::checkpoint::CheckpointKind;
 use stormglass_cluster::observation::{AbortReason, Observation};
+use stormglass_format::scenario::RecoveryMechanism;
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 use stormglass_verdict::finding::{Finding, Invariant, Subject};
 use stormglass_verdict::report::CheckedEvent;
@@ -19,6 +20,8 @@ use crate::checkers::checker::{Checker, RunDescription};
 pub(crate) struct ToleranceChecker {
     /// Number of checkpoints that may fail in a row; unlimited if `None`.
     tolerated: Option<u32>,
+    /// Whether checkpoints are micro-batches, which must be replayed if their messages are lost.
+    has_batches: bool,
     kinds: SortedMap<CheckpointId, CheckpointKind>,
     failed: SortedSet<CheckpointId>,
 }
@@ -28,7 +31,13 @@ impl Checker for ToleranceChecker {
 
     fn new(run: &RunDescription) -> Self {
         let tolerated = run.scenario.tolerated_failures();
-        ToleranceChecker { tolerated, kinds: SortedMap::new(), failed: SortedSet::new() }
+        let has_batches = run.scenario.recovery == RecoveryMechanism::MicroBatches;
+        ToleranceChecker {
+            tolerated,
+            has_batches,
+            kinds: SortedMap::new(),
+            failed: SortedSet::new(),
+        }
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -43,7 +52,8 @@ impl Checker for ToleranceChecker {
             Observation::CheckpointAborted { checkpoint, reason, .. } => {
                 let is_checkpoint =
                     self.kinds.get(&checkpoint).is_none_or(|kind| !kind.is_savepoint());
-                if is_failure(reason) && is_checkpoint {
+                let loses_batch = self.has_batches && reason == AbortReason::Disconnected;
+                if is_failure(reason) && is_checkpoint || loses_batch {
                     self.failed.insert(checkpoint);
                 }
             }

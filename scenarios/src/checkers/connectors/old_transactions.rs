@@ -2,8 +2,8 @@
 //! generations prepared: in a database, in hidden files or in a table's data files
 //! (`service-rules`).
 //!
-//! Nothing is guaranteed about a zombie's later writes, or after data was destroyed. In Kafka, an
-//! open transaction hides later records, which violates `progress` instead.
+//! Nothing is guaranteed about a zombie's later writes, or after data was destroyed. Kafka's
+//! transactions have a timeout, so `reference_runs::timeouts` checks those.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

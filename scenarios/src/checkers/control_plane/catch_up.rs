@@ -1,6 +1,6 @@
-//! Verifies that a lagging coordinator catches up on committed entries, in a stable period in which
-//! all coordinators are voters (`available`). Otherwise a healthy majority would hide a member that
-//! never catches up, until the next failure.
+//! Verifies that a lagging coordinator catches up on committed entries while all processes are
+//! healthy (`available`). Otherwise a majority would hide a member that never catches up, until the
+//! next failure. A run does not end while such a member lags.
 
 use stormglass_cluster::observation::Observation;
 use stormglass_cluster::quiet::QuietSkip;
@@ -11,20 +11,22 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
-use crate::checkers::checker::{
-    Checker, ClusterSnapshot, Frequent, MembershipSize, RunDescription,
-};
+use crate::checkers::checker::{Checker, ClusterSnapshot, Frequent, RunDescription};
 
 /// Assumed maximum size of a Raft message that is not part of a snapshot.
 const SMALL_MESSAGE_BYTES: u64 = 8 << 10;
-/// Assumed maximum size of a Raft snapshot.
-const SNAPSHOT_BYTES: u64 = 512 << 10;
 
 #[derive(Clone, Debug)]
 pub(crate) struct CatchUpChecker {
-    /// Longest time without progress.
+    /// Longest time without progress, apart from the transfer of a snapshot.
     limit: Span,
+    /// Bytes of a snapshot that a round trip transfers, and the time that it takes.
+    window: (u64, Span),
     committed: Index,
+    /// The value of `committed` at the last cluster snapshot.
+    committed_before: Index,
+    /// Whether a healthy member still lacked one of those entries.
+    pub(crate) has_lagging_member: bool,
     /// For each coordinator: its commit index, and when it last advanced or lacked nothing.
     replicas: Vec<(NodeId, Index, Instant)>,
 }
@@ -35,14 +37,20 @@ impl Checker for CatchUpChecker {
 
     fn new(run: &RunDescription) -> Self {
         let scenario = &*run.scenario;
-        // A snapshot takes a round trip for each window, and shows no progress until its end.
-        let windows = SNAPSHOT_BYTES / scenario.raft.inflight.0.max(scenario.raft.chunk.0);
-        let steps = 50 + 2 * windows;
+        let window = (scenario.raft.inflight.0.max(scenario.raft.chunk.0), step_time(scenario) * 2);
         let limit =
-            Span::secs(1) + scenario.raft.election_timeout.max * 3 + step_time(scenario) * steps;
+            Span::secs(1) + scenario.raft.election_timeout.max * 3 + step_time(scenario) * 50;
         let replicas =
             run.coordinators.iter().map(|node| (*node, Index(0), Instant::ZERO)).collect();
-        CatchUpChecker { limit, committed: Index(0), replicas }
+        let (committed, committed_before) = (Index(0), Index(0));
+        CatchUpChecker {
+            limit,
+            window,
+            committed,
+            committed_before,
+            has_lagging_member: false,
+            replicas,
+        }
     }
 
     fn on_skip(&mut self, skip: QuietSkip) {
@@ -79,18 +87,23 @@ impl Checker for CatchUpChecker {
     }
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        // Each replica must count all as voters, with no change of the membership in progress.
-        let full = MembershipSize { voters: self.replicas.len() as u16, joint: false };
-        let agreeing = snapshot.memberships.iter().filter(|(_, membership)| *membership == full);
-        if agreeing.count() != self.replicas.len() {
-            return;
-        }
+        let committed_before = std::mem::replace(&mut self.committed_before, self.committed);
+        self.has_lagging_member = false;
+        let Some(replication) = &snapshot.replication else { return };
+        // The transfer of a snapshot shows no progress until its end.
+        let (window, round_trip) = self.window;
+        let limit = self.limit + round_trip * replication.snapshot_size.div_ceil(window);
         for &(node, commit_index, since) in &self.replicas {
+            if !replication.members.contains(&node) {
+                continue;
+            }
+            self.has_lagging_member |=
+                commit_index < committed_before && snapshot.all_healthy_since < snapshot.now;
             let (entries, waited) = (
                 self.committed.0 - commit_index.0,
                 snapshot.now.since(since.max(snapshot.stable_since)),
             );
-            if entries > 0 && waited > self.limit {
+            if entries > 0 && waited > limit {
                 let finding = ClusterFinding::CoordinatorLags { entries, waited };
                 findings.report(Subject::COORDINATOR, finding.for_process(node), []);
             }

@@ -1,8 +1,10 @@
 //! Verifies that a worker with tasks is suspected once its heartbeats have been missing for the
 //! timeout plus some slack, provided that the leader is unchanged and healthy (`detection`).
 //!
-//! Does not verify: the detection time of an adaptive detector, which has no fixed bound, or the
-//! reaction to a suspicion (see `restart-strategy` and `progress`).
+//! The phi-accrual detector has no timeout. Its bound follows from the longest interval between two
+//! heartbeats that the leader has seen.
+//!
+//! Does not verify: the reaction to a suspicion (see `restart-strategy` and `progress`).
 
 use stormglass_api::ids::Generation;
 use stormglass_cluster::observation::Observation;
@@ -11,7 +13,7 @@ use stormglass_cluster::raft::RaftPoint;
 use stormglass_format::scenario::DetectorKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
-use stormglass_sim::time::Span;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_verdict::finding::{ClusterFinding, Invariant, Subject, Witness};
 use stormglass_verdict::report::{CheckedEvent, Findings};
 
@@ -23,10 +25,16 @@ const SLACK: Span = Span::secs(1);
 /// Tracks the heartbeats of the newest generation's workers at the leading coordinator.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DetectionChecker {
-    /// Maximum time without a heartbeat; `None` if the detector is adaptive.
-    max_silence: Option<Span>,
-    /// Time for which a new leader may be a standby.
-    standby_time: Span,
+    timeout: Span,
+    heartbeat_interval: Span,
+    /// With the phi detector: the standard deviations, in thousandths, that reach its threshold.
+    deviations: Option<u64>,
+    /// Time that the leader may take to notice a silence that is too long.
+    slack: Span,
+    /// By worker process: its last heartbeat at this leader, and its longest interval.
+    intervals: SortedMap<NodeId, (Instant, Span)>,
+    /// Time for which a new leader may be a standby, or lack a worker that replaces a silent one.
+    takeover_time: Span,
     clock_ppm: u32,
     leader: Option<NodeId>,
     generation: Generation,
@@ -36,17 +44,42 @@ pub(crate) struct DetectionChecker {
     last_heartbeat: SortedMap<NodeId, Witness>,
 }
 
+impl DetectionChecker {
+    /// Returns the longest silence of a worker that its detector may accept.
+    fn max_silence(&self, worker: NodeId) -> Span {
+        let Some(deviations) = self.deviations else { return self.timeout + self.slack };
+        // The detector starts from an estimate of up to 5/4 of the configured interval, and accepts
+        // a pause of one more. Intervals up to `longest` deviate by at most half of it.
+        let longest = self.intervals.get(&worker).map_or(Span::ZERO, |(_, longest)| *longest);
+        let longest = longest.max(self.heartbeat_interval.scale(5, 4));
+        longest + self.heartbeat_interval + longest.scale(deviations, 2_000) + self.slack
+    }
+
+    fn on_heartbeat(&mut self, worker: NodeId, now: Instant) {
+        let max_silence = self.max_silence(worker);
+        let (last, longest) = self.intervals.entry(worker).or_insert((now, Span::ZERO));
+        let interval = now.since(std::mem::replace(last, now));
+        // The detector does not learn from a silence that it suspects.
+        if interval <= max_silence {
+            *longest = interval.max(*longest);
+        }
+    }
+}
+
 impl Checker for DetectionChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Detection];
     const READS: &[Frequent] = &[Frequent::Heard, Frequent::Raft];
 
     fn new(run: &RunDescription) -> Self {
         let cluster = &run.scenario.cluster;
-        let max_silence = cluster.heartbeat_timeout + cluster.monitor_interval * 2 + SLACK;
-        let fixed = cluster.detector == DetectorKind::Fixed;
+        // By the Chernoff bound, y deviations give a phi of at least y² / (2 ln 10).
+        let deviations = ((cluster.phi_threshold * 4_606_000.0) as u64).isqrt();
         DetectionChecker {
-            max_silence: fixed.then_some(max_silence),
-            standby_time: cluster.standby_time(),
+            timeout: cluster.heartbeat_timeout,
+            heartbeat_interval: cluster.heartbeat_interval,
+            deviations: (cluster.detector == DetectorKind::Phi).then_some(deviations),
+            slack: cluster.monitor_interval * 2 + SLACK,
+            takeover_time: cluster.standby_time() + cluster.restart_delay,
             clock_ppm: run.clock_ppm,
             ..Default::default()
         }
@@ -58,6 +91,7 @@ impl Checker for DetectionChecker {
 
     fn on_skip(&mut self, skip: QuietSkip) {
         self.last_heartbeat.values_mut().for_each(|heard| heard.at += skip.length);
+        self.intervals.values_mut().for_each(|(last, _)| *last += skip.length);
     }
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
@@ -65,7 +99,9 @@ impl Checker for DetectionChecker {
             Observation::Leads { .. } => {
                 (self.leader, self.is_inherited) = (Some(event.node), true);
                 self.last_heartbeat.values_mut().for_each(|heard| *heard = **event);
+                self.intervals.clear();
             }
+            Observation::WorkerStarted { node, .. } => drop(self.intervals.remove(&node)),
             Observation::Raft(RaftPoint::SteppedDown { .. }) if self.leader == Some(event.node) => {
                 self.leader = None;
             }
@@ -79,6 +115,7 @@ impl Checker for DetectionChecker {
                 self.last_heartbeat.clear();
             }
             Observation::Heard { node, .. } => {
+                self.on_heartbeat(node, event.at);
                 if let Some(last) = self.last_heartbeat.get_mut(&node) {
                     *last = **event;
                 }
@@ -89,15 +126,16 @@ impl Checker for DetectionChecker {
     }
 
     fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        let (Some(max_silence), Some(leader)) = (self.max_silence, self.leader) else { return };
-        // Allow for a leader clock that runs slow.
-        let allowed =
-            if self.is_inherited { max_silence * 2 + self.standby_time } else { max_silence };
-        let max_silence = allowed.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000);
+        let Some(leader) = self.leader else { return };
         let healthy_since = snapshot.healthy_since(leader).max(snapshot.quorum_since);
-        let silent = self.last_heartbeat.iter().find(|(_, last)| {
-            let since = last.at.max(healthy_since);
-            snapshot.now.since(since) > max_silence
+        let silent = self.last_heartbeat.iter().find(|(worker, last)| {
+            let mut allowed = self.max_silence(**worker);
+            if self.is_inherited {
+                allowed = allowed.max(self.timeout + self.slack) * 2 + self.takeover_time;
+            }
+            // Allow for a leader clock that runs slow.
+            let allowed = allowed.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000);
+            snapshot.now.since(last.at.max(healthy_since)) > allowed
         });
         if let Some((&worker, &last)) = silent {
             let (silence, generation) = (snapshot.now.since(last.at), self.generation);

@@ -42,7 +42,10 @@ impl Checker for PermanentFailureChecker {
     fn new(run: &RunDescription) -> Self {
         let (network, cluster) = (&run.scenario.network, &run.scenario.cluster);
         PermanentFailureChecker {
-            settling_time: network.keepalive + network.tcp_timeout + cluster.heartbeat_timeout,
+            settling_time: network.keepalive
+                + network.tcp_timeout
+                + cluster.heartbeat_timeout
+                + cluster.peer_report_delay,
             clocks: ClockRates::new(run),
             had_fault: false,
             has_permanent_cause: network.loss.0 > 0 || network.worker_bandwidth.is_some(),

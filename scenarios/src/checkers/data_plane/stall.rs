@@ -48,7 +48,9 @@ impl Checker for StallChecker {
         StallChecker {
             max_idle: MAX_IDLE + batch_time * 2,
             poll: flow.poll,
-            reconnect_time: network.to_services().detection_time() + cluster.monitor_interval,
+            reconnect_time: network.to_services().detection_time()
+                + cluster.monitor_interval
+                + cluster.peer_report_delay,
             ..Self::default()
         }
     }

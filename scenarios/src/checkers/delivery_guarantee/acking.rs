@@ -856,6 +856,14 @@ impl RecoveryChecker for AckingChecker {
         self.read_times.len() as u64
     }
 
+    fn oldest_tree_since(&self, since: Instant) -> Option<(TaskId, Root)> {
+        // A record that has failed is no longer among those that are already read.
+        let open = (self.read_times.iter())
+            .filter(|(record, (_, at))| *at > since && self.already_read.contains(record));
+        let (&(_, root), &(task, _)) = open.min_by_key(|(_, (_, at))| *at)?;
+        (!self.at_most_once).then_some((task, root))
+    }
+
     fn effects(&self, component: ComponentId) -> RecordEffects<'_> {
         let ComponentEffects { applied, exempt, duplicates, .. } =
             &self.effects[usize::from(component.0)];

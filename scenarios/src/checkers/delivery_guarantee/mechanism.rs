@@ -111,6 +111,10 @@ pub(crate) trait RecoveryChecker {
     }
     /// Number of records that were read and have no durable effect yet.
     fn in_flight(&self) -> u64;
+    /// Returns the source task and root of the oldest open tuple tree that began after `since`.
+    fn oldest_tree_since(&self, _since: Instant) -> Option<(TaskId, Root)> {
+        None
+    }
     /// Returns the numbers of updates and outputs that took effect more than once.
     fn duplicates(&self) -> DuplicateFacts;
     /// Returns the effects that records have had at a component.

@@ -89,6 +89,7 @@ impl History {
                 tables: Vec::new(),
                 non_member: None,
                 memberships: Vec::new(),
+                replication: None,
                 in_sync: Vec::new(),
                 file_defects: Vec::new(),
                 retained_files: 0,
@@ -326,7 +327,7 @@ fn a_silent_worker_is_suspected() {
     assert_eq!(leaderless.violated(), []);
     // A new leader grants the worker extra time for its first heartbeat.
     let mut inherited = start();
-    inherited.observe(LEADER, leads).grant(1, 1).wait(3).observe(LEADER, leads).wait(14);
+    inherited.observe(LEADER, leads).grant(1, 1).wait(3).observe(LEADER, leads).wait(15);
     assert_eq!(inherited.violated(), []);
     assert_eq!(inherited.wait(1).violated(), [Invariant::Detection]);
     let suspected = O::Suspected { node: WORKER, reason: Suspicion::HeartbeatTimeout };

@@ -188,6 +188,7 @@ fn control(Scenario { cluster, disk, network, .. }: &Scenario) -> ControlSetting
         replacement: ReplacementSettings {
             spares: cluster.spares,
             heartbeat_failures: cluster.heartbeat_failures,
+            peer_report_delay: cluster.peer_report_delay,
             deploy_cpu: cluster.deploy_time,
             first_deploy_cpu: cluster.load_time,
             init_time: cluster.init_time,

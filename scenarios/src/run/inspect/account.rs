@@ -63,6 +63,11 @@ impl AccountSampler {
         }
     }
 
+    /// Postpones the next sample, as the skip has postponed the heartbeats that reserve memory.
+    pub(crate) fn on_skip(&mut self, length: Span) {
+        self.next_sample += length;
+    }
+
     /// Whether each worker that runs has reserved memory for the state that it has long held.
     fn is_reserved(&mut self, cluster: &SimulatedCluster) -> bool {
         let earlier = std::mem::take(&mut self.unreserved);

@@ -40,7 +40,7 @@ struct SubmittedRun {
     at: Instant,
     has_begun: bool,
     has_ended: bool,
-    has_lost_input: bool,
+    is_cut_short: bool,
     run: TopologyRun,
 }
 
@@ -54,7 +54,7 @@ impl SubmittedRuns {
             at,
             has_begun: false,
             has_ended: false,
-            has_lost_input: false,
+            is_cut_short: false,
             run,
         });
     }
@@ -76,8 +76,8 @@ impl SubmittedRuns {
     }
 
     /// Whether a job had lost input at the last sample.
-    pub(crate) fn has_lost_input(&self) -> bool {
-        self.0.iter().any(|other| other.has_lost_input)
+    pub(crate) fn is_cut_short(&self) -> bool {
+        self.0.iter().any(|other| other.is_cut_short)
     }
 
     pub(crate) fn has_open_topic(&self) -> bool {
@@ -160,9 +160,9 @@ impl SubmittedRuns {
     /// Samples and inspects the topologies that have started.
     pub(crate) fn sample(&mut self, first: &mut SimulatedCluster, now: Instant) {
         for (index, other) in self.0.iter_mut().enumerate().filter(|(_, other)| other.has_begun) {
-            (other.has_ended, other.has_lost_input) = other.with_world(first, index, |run| {
+            (other.has_ended, other.is_cut_short) = other.with_world(first, index, |run| {
                 run.sample(now);
-                (run.is_over(), run.has_lost_input())
+                (run.is_over(), run.is_cut_short())
             });
         }
     }

@@ -128,7 +128,7 @@ pub(crate) fn keep_only_timing(TopologyRun { cluster, inspector, .. }: &mut Topo
     cluster.world.forget_causality();
     let observer = cluster.world.watcher_mut();
     (observer.rows, observer.buffered, observer.metrics.recorder) = (None, None, None);
-    observer.trace = None;
+    (observer.trace, observer.step_period) = (None, None);
     // Only the oracle knows when a source without records has sent its last watermark.
     let setup = &cluster.setup;
     if setup.savepoint.is_none() && setup.log.partitions.iter().all(|log| !log.is_empty()) {

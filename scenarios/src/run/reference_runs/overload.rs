@@ -28,14 +28,14 @@ use crate::run::topology_run::{Backlog, TopologyRun};
 use crate::run::{Run, baseline};
 
 /// Factor by which the copy of a stuck world is faster.
-const SPEED_UP: u64 = 1_000;
+pub(super) const SPEED_UP: u64 = 1_000;
 /// Factor by which a copy at normal speed may take longer, and still do as well.
 const SIMILAR_TIME: u64 = 2;
 /// Time between two checks of a trial's progress.
 const STEP: Span = Span::millis(20);
 /// Maximum number of events of the copy without progress, as a multiple of those of the stuck run.
 /// An endless loop gets faster, too.
-const MAX_FUTILE_WORK: u64 = 4;
+pub(super) const MAX_FUTILE_WORK: u64 = 4;
 /// Factors by which a remedy raises limits, in the order in which they are tried.
 const RAISES: [u64; 2] = [10, 100];
 
@@ -77,7 +77,7 @@ impl TopologyRun {
     }
 
     /// Returns a copy without further faults, because a restart after one could hide a bug.
-    fn stuck_copy(&self) -> Run {
+    pub(super) fn stuck_copy(&self) -> Run {
         let mut copy = self.clone();
         let observer = copy.cluster.world.watcher_mut();
         observer.cancel_triggers();

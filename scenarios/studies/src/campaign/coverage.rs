@@ -1,8 +1,8 @@
 //! Coverage: the probes that a scenario can reach at all.
 //!
 //! A probe is a counter on a notable code path of the simulated system. One that was never reached
-//! is worth reporting only if its mechanism is enabled. Every new probe must list its preconditions
-//! here.
+//! is worth reporting only if its mechanism is enabled. A probe that is not listed here is only
+//! reported for generated jobs.
 
 use stormglass_cluster::cluster::SinkSystemSettings;
 use stormglass_cluster::cluster::control::Scheduler;
@@ -131,6 +131,8 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
         | Probe::StoreBuffersRefused
         | Probe::WorkerOutOfMemory => has_memory_faults,
         Probe::InFlightRefused => has_memory_faults && unaligned,
+        // The other probes only steer the corpus of generated jobs.
+        _ => false,
     }
 }
 

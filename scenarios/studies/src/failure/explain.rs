@@ -2,6 +2,7 @@
 //!
 //! In reading order: [`record_lineage`] selects the records of a failure and all that happened to
 //! them; [`messages`] adds those between their sink and its service; [`waits`] explains a stall;
+//! [`instance`] follows one checkpoint, election or deployment;
 //! [`chain`] lists the causes in the control plane; [`critical`] finds the faults whose removal or
 //! shift changes the verdict; [`likelihood`] estimates the failure probability along the run by
 //! forking the world; [`state`] shows the state of a process at a given time.
@@ -11,6 +12,7 @@
 
 pub mod chain;
 pub mod critical;
+pub mod instance;
 pub mod likelihood;
 pub mod messages;
 pub mod record_lineage;

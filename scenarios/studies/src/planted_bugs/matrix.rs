@@ -240,7 +240,9 @@ pub(super) const ROWS: &[Bug] = &[
     bug!(task::bugs::RESTORE_ONE_TOO_FAR in "flight-delays" violates LegalOrder | NoLoss),
     bug!(task::bugs::LOCAL_STATE_UNCHECKED in "power" with &["state.backend=log"],
         violates StateEqualsOracle),
-    bug!(task::bugs::LOCAL_PATH_SHARED in "power" violates StateEqualsOracle),
+    bug!(task::bugs::LOCAL_PATH_SHARED in "power"
+        with &["input.words.count=200", "input.rate=20/s"],
+        violates Progress | StateEqualsOracle),
     bug!(services::bugs::ZOMBIE_ACCEPTED in "flight-delays" violates Fencing),
     bug!(task::bugs::IN_FLIGHT_NOT_PERSISTED in "overtaken" violates ConsistentCut),
     bug!(task::bugs::IN_FLIGHT_BEHIND in "overtaken" violates LegalOrder),

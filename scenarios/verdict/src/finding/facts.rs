@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use stormglass_api::ids::{Child, Root};
+use stormglass_api::ids::{CheckpointId, Child, Generation, Root, TaskId};
 use stormglass_api::time::END;
 use stormglass_api::value::Value;
 use stormglass_cluster::observation::fact::{Fact, IsFact};
@@ -19,6 +19,20 @@ pub struct TupleId {
     pub root: Root,
     /// Identifies the tuple among the record's descendants; `Child::ROOT` for the record itself.
     pub child: Child,
+}
+
+/// Work that has a timeout as its last resort.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[expect(missing_docs, reason = "fields are named after what they hold")]
+pub enum OpenWork {
+    /// The deployment of a generation's tasks.
+    Deployment { generation: Generation },
+    /// A checkpoint that has been triggered.
+    Checkpoint { checkpoint: CheckpointId },
+    /// A sink's transaction in Kafka whose generation has ended, or whose checkpoint is complete.
+    Transaction { task: TaskId, generation: Generation, checkpoint: Option<CheckpointId> },
+    /// The tuple tree of a record that a source task has read.
+    Tree { task: TaskId, root: Root },
 }
 
 /// An input of a task. Watermarks and the results of timers have ids as tuples do, but their root
@@ -100,6 +114,27 @@ impl IsFact for StreamElement {
             }
             ElementKind::Unknown => Fact::Text("an unexpected tuple or watermark".into()),
         }
+    }
+}
+impl IsFact for OpenWork {
+    const FORM: &'static str = "text";
+    fn fact(&self) -> Fact {
+        let text = |text: &str| Fact::Text(text.into());
+        Fact::Phrase(match *self {
+            OpenWork::Deployment { generation } => {
+                vec![text("the deployment of generation "), Fact::Number(generation.0.into())]
+            }
+            OpenWork::Checkpoint { checkpoint } => {
+                vec![text("checkpoint "), Fact::Number(checkpoint.0.into())]
+            }
+            OpenWork::Transaction { task, generation, .. } => {
+                let generation = Fact::Number(generation.0.into());
+                vec![text("a transaction of "), task.fact(), text(" in generation "), generation]
+            }
+            OpenWork::Tree { task, root } => {
+                vec![text("the tuple tree of "), root.fact(), text(" at "), task.fact()]
+            }
+        })
     }
 }
 impl fmt::Display for LogEntry {

@@ -116,7 +116,7 @@ pub enum Invariant {
     PendingLimit,
     /// no record times out before its message timeout
     NoEarlyTimeout,
-    /// once faults stop, the job finishes in bounded time, unless the faults made that impossible
+    /// once faults stop, nothing hangs and the job finishes, unless the faults made that impossible
     Progress,
     /// neither the engine nor user code panics
     NoPanic,

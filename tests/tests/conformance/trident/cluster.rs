@@ -200,6 +200,8 @@ impl SinkWriter for StateWriter {
         let updates = calls.iter().map(|records| records.iter().map(row).collect()).collect();
         if failure.is_none() {
             cx.send(Write { checkpoint, records: calls.concat() });
+        } else {
+            cx.fail_job();
         }
         COMMITS
             .with_borrow_mut(|all| all.push(Commit { generation, txid, batch, updates, failure }));

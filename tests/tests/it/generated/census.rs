@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use stormglass_format::scenario::Scenario;
 use stormglass_generators::faults::plan;
 use stormglass_generators::jobs::GeneratedJob;
+use stormglass_generators::jobs::Recipe;
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
@@ -71,7 +72,8 @@ fn all_that_is_declared_is_drawn_or_exempt() {
         Area::new("faults", faults::declared(), faults::drawn),
     ];
     let large = (0..JOBS).map(|number| GeneratedJob::draw_among(number, &|_| true));
-    for job in large.chain((0..SEEDS_WITH_TINY_JOBS).map(GeneratedJob::draw)) {
+    let fresh = |number| GeneratedJob::of_recipe(&Recipe::fresh(number), number);
+    for job in large.chain((0..SEEDS_WITH_TINY_JOBS).map(fresh)) {
         let scenario = job.scenario(&[""; 0]).unwrap();
         assert_fits_a_short_input(&scenario, job.seed);
         for area in &mut areas {

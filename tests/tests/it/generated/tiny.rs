@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_format::declaration::KeyDeclaration;
 use stormglass_format::scenario::{EventKind, Operation, Scenario};
 use stormglass_generators::jobs::GeneratedJob;
+use stormglass_generators::jobs::Recipe;
 use stormglass_scenarios::catalog;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Span;
@@ -61,7 +62,8 @@ fn the_trigger_of_an_operation_is_validated() {
 
 fn aimed_jobs() -> impl Iterator<Item = GeneratedJob> {
     let seeds = range_from_env("TINY_JOBS", 0..2_000);
-    let jobs = seeds.filter(|seed| (15..24).contains(&(seed % 50))).map(GeneratedJob::draw);
+    let numbers = seeds.filter(|number| (15..24).contains(&(number % 50)));
+    let jobs = numbers.map(|number| GeneratedJob::of_recipe(&Recipe::fresh(number), number));
     jobs.inspect(|job| assert!(job.features.contains(&("aimed operations", "enumerated"))))
 }
 

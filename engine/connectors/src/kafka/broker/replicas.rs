@@ -393,6 +393,7 @@ impl ReplicaManager {
             };
             // A resend covers everything up to the log end, and so fills any reported gap.
             if from < follower.sent {
+                cx.probe(Probe::ReplicationResent);
                 (follower.resent, follower.gap) = (log.end(), None);
             } else if follower.due_gap().is_some() {
                 follower.gap = None;

@@ -380,7 +380,8 @@ impl RequestLog {
     /// transaction, or to end another job's transaction. Otherwise sets the timer for the next
     /// timeout.
     fn is_entry_due(&mut self, cx: &mut Cx) -> bool {
-        let millis_left = self.state.next_expiry().map(|expiry| expiry - to_millis(cx.elapsed()));
+        let expiry = self.state.next_expiry().filter(|_| !cx.are_timeouts_suspended());
+        let millis_left = expiry.map(|expiry| expiry - to_millis(cx.elapsed()));
         if let Some(millis_left @ 1..) = millis_left
             && self.expiry_timer.is_none()
         {

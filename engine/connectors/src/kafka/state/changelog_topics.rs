@@ -154,6 +154,11 @@ impl ChangelogTopics {
         self.tasks.entry(task).or_insert_with(|| TaskTopics::new(task))
     }
 
+    /// Whether the inbox of a task has batches that it has not consumed.
+    pub(crate) fn has_batches_for(&self, task: TaskId, model: &Topics) -> bool {
+        self.tasks.get(&task).is_some_and(|topics| batches(model, &topics.inbox).next().is_some())
+    }
+
     /// Whether a transaction is neither a duplicate nor behind that of another replica.
     pub(super) fn is_next(&mut self, transaction: &TaskTransaction, cx: &mut Cx) -> bool {
         let TaskTransaction { task, number, incarnation, .. } = *transaction;

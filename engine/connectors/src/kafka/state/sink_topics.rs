@@ -401,6 +401,13 @@ impl SinkTopics {
         aborted
     }
 
+    /// Returns the open transactions that have records, each with the checkpoint that ended it.
+    pub(crate) fn open(&self) -> impl Iterator<Item = (TaskId, Generation, Option<CheckpointId>)> {
+        let all = self.transactions.iter().map(|hosted| &hosted.transaction);
+        all.filter(|open| open.outcome == TransactionOutcome::Open && open.records > 0)
+            .map(|open| (open.id.task, open.id.generation, open.checkpoint))
+    }
+
     /// Returns the time in milliseconds at which the next open transaction has timed out.
     pub(super) fn next_expiry(&self) -> Option<i64> {
         let oldest = self.transactions.iter().find(|hosted| {

@@ -25,7 +25,8 @@ pub const fn counts_as_failure(reason: AbortReason, kind: CheckpointKind) -> boo
         AbortReason::Superseded
         | AbortReason::Subsumed
         | AbortReason::Finalize
-        | AbortReason::LeaderLost => false,
+        | AbortReason::LeaderLost
+        | AbortReason::Disconnected => false,
     };
     is_job_failure && !kind.is_savepoint()
 }

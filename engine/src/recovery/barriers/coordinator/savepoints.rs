@@ -4,6 +4,7 @@
 use stormglass_api::ids::{CheckpointId, Generation, TaskId};
 use stormglass_cluster::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use stormglass_cluster::model::command::{ClientRequestId, Command};
+use stormglass_cluster::probes::Probe;
 
 use super::{CheckpointCoordinator, notify_complete};
 use crate::coordinator::env::Env;
@@ -20,6 +21,9 @@ impl CheckpointCoordinator {
         let is_stopping = env.metadata().final_savepoint().is_some();
         if is_stopping || env.is_running() && !self.checkpoints.request_savepoint(kind, requester) {
             return env.refuse(requester);
+        }
+        if !env.is_running() {
+            env.cx.probe(Probe::SavepointPostponed);
         }
         self.trigger_if_due(env);
     }

@@ -97,6 +97,18 @@ impl SystemFaults<'_> {
         }
     }
 
+    /// Interrupts a service, the workers or the coordinators.
+    pub(crate) fn interrupt_any(&mut self) {
+        let services = discovery::services(self.scenario, self.topology);
+        let systems = [
+            (if self.spares_workers { 0 } else { 2 }, discovery::workers(self.scenario, &services)),
+            (1, discovery::coordinators(self.scenario)),
+            (1, self.draw_service()),
+        ];
+        let system = self.weighted(systems).expect("one has weight");
+        self.interrupt(&system);
+    }
+
     /// Adds a fault after each eleventh of the input. Half of them follow a delay, which lets
     /// requests pile up. The last fault hits the last records, so no later recovery can hide its
     /// effects.

@@ -10,23 +10,18 @@
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_format::scenario::{RecoveryMechanism, Role};
 
-use crate::jobs::connectors::{has_aggregating_sink, queue_table, set_queue};
+use crate::jobs::connectors::{queue_table, set_queue};
 use crate::jobs::draft::{ClusterOption, Draft, components, options, slow_down};
 
 const TWO_WORKERS: &str = "cluster.workers = 2";
 const ONE_SLOT: &str = "cluster.slots = 1";
 const NO_RETRIES: &str = "checkpoint.retries = 0";
-const FREQUENT_CHECKPOINTS: &str = "checkpoint.interval = '300ms'";
 const TOLERANT: &str = "checkpoint.tolerated-failures = 1000";
 const SAVEPOINT: &str = "operation += { at = '50%', savepoint = {} }";
 const SLOW_REPAIR: &str = "services.table.repair-interval = '2s'";
 /// A fault that always takes effect, for cases whose own faults may hit no message. A run is
 /// inconclusive unless some fault takes effect.
 const CERTAIN_FAULT: &str = "fault += { at = '80%', crash = { who = 'leader', down = '100ms' } }";
-const LINK_STALLS: &str = "fault += { at = '20%', every = '1500ms', times = 3, cut = { from = \
-    'worker-1', to = 'worker-2', for = '1s' } }";
-const CRASH_BEFORE_COMPLETION: &str = "fault += { on = { event = 'checkpoint-acked', left = 1, \
-    since = 'fault-phase' }, times = 3, crash.who = 'worker' }";
 
 /// Cases that may restart the job.
 pub(super) const ENGINE_CASES: &[ClusterOption] = options! {
@@ -72,23 +67,6 @@ pub(super) const ENGINE_CASES: &[ClusterOption] = options! {
     ],
     "a rebalance drops workers", 2, "dropped-worker-forgotten":
         ["operation += { at = '5%', rebalance.workers = 1 }"],
-    "barriers of aborted checkpoints", 8, "late-barrier-ends-persisting" if is_unaligned: [
-        ONE_SLOT,
-        FREQUENT_CHECKPOINTS,
-        NO_RETRIES,
-        TOLERANT,
-        LINK_STALLS,
-        "fault += { at = '20%', every = '1500ms', times = 3, fail-writes = { who = 'store', \
-         count = 1 } }",
-    ],
-    "increments fail", 16, "increment-after-failure" if is_incremental: [
-        FREQUENT_CHECKPOINTS,
-        NO_RETRIES,
-        TOLERANT,
-        "fault += { at = '40%', every = '700ms', times = 4, fail-writes = { who = 'store', \
-         count = 1 } }",
-        "fault += { at = '80%', crash.who = 'worker' }",
-    ],
     "failures just below their limit", 1, "failures-never-expire": [
         "restart-strategy.failure-rate = { max-failures-per-interval = 2, \
          failure-rate-interval = '1s', delay = '600ms' }",
@@ -139,10 +117,6 @@ pub(super) const ENGINE_CASES: &[ClusterOption] = options! {
         "fault += { at = '50%', cut = { from = 'worker-1', to = 'worker-2', for = '7s' } }",
         CERTAIN_FAULT,
     ] => |draft| set_queue(draft, &["kind = 'quorum'"]),
-    "a written batch is replayed", 60, "batch-renumbered" if has_aggregating_sink:
-        [CRASH_BEFORE_COMPLETION],
-    "local state is ahead", 6, "local-state-refused" if has_local_state:
-        [TWO_WORKERS, CRASH_BEFORE_COMPLETION],
     "a savepoint has idle channels", 16, "savepoint-restored" if saves_idleness: [
         "input.generator.limit = 24",
         "input.rate = '4/s'",
@@ -156,24 +130,6 @@ pub(super) const ENGINE_CASES: &[ClusterOption] = options! {
         "fault += { at = '20%', slow-cpu = { who = 'worker-1', factor = 30, for = '5s' } }",
         "fault += { at = '50%', crash.who = 'worker-2' }",
     ] => slow_down,
-    "copies race", 48, "copy-counts-too" if has_copies: [
-        "flow.fetch = 3",
-        "network.latency = '1ms..40ms'",
-        "fault += { at = 'fault-phase', times = 6, pause = { who = 'worker', for = '200ms..900ms' \
-         } }",
-    ],
-    "answers are late", 12, "late-answer-taken" if has_queries: [
-        "queries.clients = 4",
-        "fault += { at = '20%..40%', times = 2, pause = { who = 'worker', for = '1s..3s' } }",
-    ],
-    "foreign state is far away", 80, "cut" if uses_foreign_state:
-        ["network.latency = '10ms'", "flow.batch = 1", ONE_SLOT, LINK_STALLS, CERTAIN_FAULT],
-    "frames are replayed", 4, "replayed-frame-taken" if has_frames: [
-        ONE_SLOT,
-        "fault += { at = '20%..70%', times = 4, tamper = { from = 'worker', to = 'worker', how = \
-         'replay', nth = '1..3' } }",
-        CERTAIN_FAULT,
-    ],
 };
 
 /// Cases whose faults hit external systems, and no worker.
@@ -239,27 +195,10 @@ fn can_spare_a_store(draft: &Draft<'_>) -> bool {
         && !scenario.stores_input_on(Role::Store)
 }
 
-fn is_unaligned(draft: &Draft<'_>) -> bool {
-    writes_checkpoint_files(draft) && draft.sets("checkpoint.alignment")
-}
-
-fn is_incremental(draft: &Draft<'_>) -> bool {
-    writes_checkpoint_files(draft) && draft.accepted().state.incremental
-}
-
 fn has_kafka_transactions(draft: &Draft<'_>) -> bool {
     writes_checkpoint_files(draft)
         && draft.has(("sink", "transactional"))
         && (draft.has(("sink service", "sink system")) || draft.has(("sink service", "kafka")))
-}
-
-fn has_frames(draft: &Draft<'_>) -> bool {
-    draft.sets("wire")
-}
-
-fn has_local_state(draft: &Draft<'_>) -> bool {
-    draft.accepted().recovery.takes_checkpoints()
-        && ["log", "log with a cache", "embedded"].iter().any(|name| draft.has(("backend", name)))
 }
 
 fn saves_idleness(draft: &Draft<'_>) -> bool {
@@ -268,19 +207,6 @@ fn saves_idleness(draft: &Draft<'_>) -> bool {
 
 pub(super) fn has_changelog(draft: &Draft<'_>) -> bool {
     draft.accepted().recovery == RecoveryMechanism::Changelog
-}
-
-fn has_copies(draft: &Draft<'_>) -> bool {
-    draft.accepted().recovery == RecoveryMechanism::ActiveReplication
-}
-
-fn has_queries(draft: &Draft<'_>) -> bool {
-    draft.sets("queries")
-}
-
-/// Whether some component reads the state of another.
-fn uses_foreign_state(draft: &Draft<'_>) -> bool {
-    !components(draft, |component| !component.reads.is_empty()).is_empty()
 }
 
 fn has_writers(draft: &Draft<'_>) -> bool {
@@ -330,7 +256,7 @@ fn share_executors(draft: &mut Draft<'_>) {
 mod tests {
     use stormglass_format::scenario::Override;
 
-    use crate::jobs::{Feature, GeneratedJob};
+    use crate::jobs::{Feature, GeneratedJob, Recipe};
 
     #[test]
     fn an_edge_case_has_no_other_faults_and_is_not_forced_by_its_settings() {
@@ -342,7 +268,13 @@ mod tests {
                 "edge case of the engine" => name == case,
                 _ => true,
             };
-            GeneratedJob::try_draw(0, crate::jobs::series::LARGE, &allowed, overrides).unwrap()
+            GeneratedJob::try_draw(
+                &Recipe::fresh(0),
+                crate::jobs::series::LARGE,
+                &allowed,
+                overrides,
+            )
+            .unwrap()
         };
         let scenario = draw("all supervisors restart", &[]).scenario(&[""; 0]).unwrap();
         assert_eq!(scenario.faults.len(), 2);

@@ -88,6 +88,36 @@ pub(super) const WORKERS: &[ClusterOption] = options! {
         ["fault += { at = '20%..70%', <<pause|isolate>> = { who = 'worker', for = '4s..12s' } }"],
     "worker loses power", 2, "crash-machine":
         ["fault += { at = '20%..80%', crash-machine = { who = 'worker', down = '200ms..2s' } }"],
+    "crashes before completion", 2, "crash": [
+        "fault += { on = { event = 'checkpoint-acked', left = 1, since = 'fault-phase' }, \
+         times = 3, crash.who = 'worker' }",
+    ],
+    "snapshots fail", 2, "checkpoint-declined": [
+        "checkpoint.interval = '300ms'",
+        "checkpoint.retries = 0",
+        "checkpoint.tolerated-failures = 1000",
+        "fault += { at = '20%..40%', every = '700ms', times = 4, fail-writes = { who = 'store', \
+         count = 1 } }",
+        "fault += { at = '80%', crash.who = 'worker' }",
+    ],
+    "links stall", 2, "cut": [
+        "fault += { at = '20%', every = '1500ms', times = 3, cut = { from = 'worker-1', to = \
+         'worker-2', for = '1s' } }",
+    ],
+    "workers stutter", 2, "pause": [
+        "fault += { at = 'fault-phase', times = 5, pause = { who = 'worker', for = '200ms..2s' } }",
+    ],
+};
+
+/// Slows down one of the mechanisms that repair each other's failures, so that the others are
+/// tested alone.
+pub(super) const BACKSTOPS: &[ClusterOption] = options! {
+    "none", 8: [],
+    "late reports of peers", 2: ["cluster.peer-report-delay = '20s'"],
+    "slow supervisors", 1: ["cluster.restart-delay = '15s'"],
+    "late checkpoint timeouts", 1: ["checkpoint.timeout = '2min'"],
+    "late heartbeat timeouts", 1: ["cluster.heartbeat-timeout = '30s'"],
+    "a spare worker", 2: ["cluster.workers = 2", "cluster.spares = 1"],
 };
 
 pub(super) const TAMPERING: &[ClusterOption] = options! {

@@ -230,8 +230,8 @@ const INTERRUPTION: &str = "fault += { on = { event = 'message-sent', by = '<<le
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::jobs::GeneratedJob;
     use crate::jobs::series::Series;
+    use crate::jobs::{GeneratedJob, Recipe};
 
     #[test]
     #[ignore = "slow: a few seconds"]
@@ -239,8 +239,12 @@ mod tests {
         for number in 0..30 {
             let Combination { mechanism, step, end, .. } = Combination::numbered(number);
             if mechanism == RecoveryMechanism::Checkpoints {
-                let job =
-                    GeneratedJob::try_draw(number, &[(Series::Operations, 1)], &|_| true, &[]);
+                let job = GeneratedJob::try_draw(
+                    &Recipe::fresh(number),
+                    &[(Series::Operations, 1)],
+                    &|_| true,
+                    &[],
+                );
                 let text = job.unwrap().text();
                 let line = text.lines().find(|line| line.contains("at = '59%', on")).unwrap();
                 let (Request::Upgrade(name) | Request::Last(name)) = end else { panic!("{end:?}") };

@@ -4,6 +4,8 @@
 //! A tiny job has few records, so long waits between them are affordable: the simulator skips quiet
 //! time, in which only periodic work happens.
 
+use stormglass_format::scenario::StateBackend;
+
 use crate::jobs::connectors::tolerates_silence;
 use crate::jobs::draft::{ClusterOption, Draft, components, options};
 use crate::jobs::records::{self, RECORD_COUNT};
@@ -28,8 +30,24 @@ const SIZE_KEYS: &[&str] = &[
 ];
 
 fn draw_sizes(draft: &mut Draft<'_>) {
-    for setting in SIZE_KEYS {
-        if draft.between(0, 1) == 0 {
+    // Validation is slow, so leave out the keys of other mechanisms and try the rest at once.
+    let scenario = draft.accepted();
+    let (has_barriers, has_acks) =
+        (scenario.recovery.takes_checkpoints(), scenario.recovery.uses_acking());
+    let has_cache = matches!(
+        scenario.state.backend,
+        StateBackend::Log | StateBackend::Embedded | StateBackend::Remote
+    );
+    let mut settings = SIZE_KEYS.to_vec();
+    settings.retain(|setting| match setting.split_once('.') {
+        _ if draft.between(0, 1) == 1 => false,
+        Some(("checkpoint", _)) => has_barriers,
+        Some(("acking", _)) => has_acks,
+        Some(("state", _)) => has_cache,
+        _ => true,
+    });
+    if !draft.try_change(|draft| draft.set_all(&settings)) {
+        for setting in settings {
             draft.try_change(|draft| draft.set_all(&[setting]));
         }
     }
@@ -82,19 +100,17 @@ fn skips_checkpoints(draft: &Draft<'_>) -> bool {
 
 /// Removes the keys that would prevent a run from skipping quiet time. After hours of clock drift,
 /// the arrival of one record spans minutes. A buggify point can fire at each record, and each
-/// restart is followed by a minute without skips.
+/// restart is followed by a minute without skips. Knobs and an adaptive interval can leave no
+/// moment without a request or a checkpoint.
 pub(super) fn allow_skips(draft: &mut Draft<'_>) {
     if waits(draft) {
         draft.job.settings.remove("network.loss");
         draft.job.settings.remove("phases.skip-quiet");
         if !draft.has(("waits", "quiet")) {
-            draft.job.settings.remove("clock.drift");
-            draft.job.settings.remove("network.between-zones");
-            draft.job.settings.remove("buggify");
-            if draft.sets("random-knobs") {
-                // `random-knobs` does not change keys that are set explicitly.
-                draft.set_all(&["cluster.clients = 0", "network.loss = '0%'"]);
-            }
+            let keys = ["clock.drift", "network.between-zones", "buggify", "random-knobs"];
+            draft.job.settings.retain(|key, _| {
+                !keys.contains(&key.as_str()) && !key.starts_with("checkpoint.adaptive")
+            });
         }
     }
 }
@@ -142,15 +158,16 @@ fn spread_records(draft: &mut Draft<'_>, counts: &[u64], seconds: &[u64]) {
 
 #[cfg(test)]
 mod tests {
-    use crate::jobs::GeneratedJob;
     use crate::jobs::series::Series;
+    use crate::jobs::{GeneratedJob, Recipe};
 
     #[test]
     #[ignore = "slow: many seeds"]
     fn each_longer_timer_occurs() {
         let mut missing = super::LONGER_TIMERS.to_vec();
         for seed in 0..2_000 {
-            let job = GeneratedJob::try_draw(seed, &[(Series::Waits, 1)], &|_| true, &[]);
+            let job =
+                GeneratedJob::try_draw(&Recipe::fresh(seed), &[(Series::Waits, 1)], &|_| true, &[]);
             let text = job.unwrap().text();
             missing.retain(|(_, long)| !text.contains(long));
             if missing.is_empty() {

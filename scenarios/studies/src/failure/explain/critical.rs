@@ -82,6 +82,25 @@ pub fn test_faults(
     results.collect()
 }
 
+/// Returns the passing run that differs least from `setup`, and that difference in words. It has
+/// the last possible fault moved, or else removed.
+pub fn nearest_passing(setup: &Setup, faults: &[FaultSensitivity]) -> Option<(Setup, String)> {
+    let passes = |result| result == Some(RerunResult::Passes);
+    let (plan, change) = faults.iter().rev().find_map(|tested| {
+        let (number, index) = (tested.fault, tested.fault - 1);
+        if passes(tested.later) || passes(tested.sooner) {
+            let is_later = passes(tested.later);
+            let change =
+                format!("with fault {number} {}", if is_later { "later" } else { "earlier" });
+            return Some((shift_fault(&setup.plan, index, is_later)?, change));
+        }
+        let mut plan = setup.plan.clone();
+        plan.faults.remove(index);
+        passes(Some(tested.without)).then(|| (plan, format!("without fault {number}")))
+    })?;
+    Some((Setup { plan, ..setup.clone() }, change))
+}
+
 /// Returns the plan with fault `index` moved earlier or later; `None` if it cannot be moved.
 fn shift_fault(plan: &Plan, index: usize, later: bool) -> Option<Plan> {
     let mut plan = plan.clone();
