@@ -387,7 +387,7 @@ pub struct ControlSettings {
     pub scheduler: Scheduler,
     /// The engine that is imitated.
     pub plane: control::ControlPlane,
-    /// When the job shrinks and grows with its workers, if it has Flink's adaptive scheduler.
+    /// Timing of the job's rescaling with its workers, if it has Flink's adaptive scheduler.
     pub adaptive: Option<control::AdaptiveScheduler>,
 }
 

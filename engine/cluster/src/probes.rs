@@ -314,11 +314,6 @@ impl Probe {
         Self::DOCS[self as usize]
     }
 
-    /// Whether the probe belongs to Raft. Those are declared last.
-    pub fn is_raft(self) -> bool {
-        self >= Probe::RaftStaleTerm
-    }
-
     /// Probes that can only fire after a fault, an overload or a restart.
     pub const FAILURE_SYMPTOMS: &[Probe] = &[
         Probe::CheckpointDeclined,

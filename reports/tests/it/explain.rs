@@ -307,6 +307,16 @@ fn only_earlier_operations_are_shown_beside_a_causal_chain() {
     assert!(text.contains("at request 0.500 s deactivate Causal chain"), "{text}");
 }
 
+#[test]
+fn a_hang_is_shown_with_the_steps_of_its_checkpoint() {
+    let settings = "cluster.coordinators = 3
+        fault = [{ at = '1s', crash = { who = 'leader', down = '2s' } }, { at = '1050ms', \
+        break-connections = { who = 'worker-1', to = 'worker-2', how = 'reset' } }]";
+    let text = explain_words("broken-job-adopted", settings);
+    assert!(text.contains("hangs") && text.contains("Steps of checkpoint"), "{text}");
+    assert!(text.contains("from the passing run") && text.contains("only there:"), "{text}");
+}
+
 const TWO_SINKS: &str = "
     CREATE TABLE o (id INT, k INT, v INT) WITH ('connector'='kafka', 'format'='json');
     CREATE TABLE t (k INT, n BIGINT, s INT, PRIMARY KEY (k) NOT ENFORCED) WITH ('connector'='jdbc');

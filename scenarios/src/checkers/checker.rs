@@ -239,7 +239,7 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) placement: Option<Placement>,
 }
 
-/// What the leading coordinator has to replicate.
+/// The replicas and the snapshot of the leading coordinator's log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Replication {
     /// Voters and learners.

@@ -24,7 +24,7 @@ pub struct ProtocolStep {
     pub node: NodeId,
     /// The phases of all protocols at that time.
     pub phases: ProtocolPhases,
-    /// What happened.
+    /// The decision, message, probe or failure.
     pub kind: StepKind,
 }
 

@@ -14,6 +14,7 @@
 //! * Tuple trees that were in flight during a fault or a restart. Only a timeout can replace their
 //!   lost tuples.
 //! * The commit and the rollback of stateful bolts, except by the tuple trees that they hold up.
+//! * Kafka transactions of a job that is upgraded, or starts from a savepoint.
 //! * Jobs on a hosted Flink, whose JVM cannot continue two copies.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -35,7 +36,7 @@ const TEST_AFTER: Span = Span::secs(2);
 /// Number of convergence timeouts for which a copy may continue while its job advances.
 const MAX_EXTENSION: u64 = 10;
 
-/// What became of open work in the copy.
+/// The result of open work in the copy.
 enum WorkResult {
     Ends,
     Hangs,

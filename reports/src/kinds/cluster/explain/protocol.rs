@@ -22,7 +22,7 @@ use crate::text::words::Names;
 pub(super) struct ProtocolSteps {
     pub(super) title: String,
     pub(super) steps: Vec<EventLine>,
-    /// How the nearest passing run differs, such as "without fault 2".
+    /// The change that makes the nearest run pass, such as "without fault 2".
     pub(super) passing_run: Option<String>,
     /// The first step that only this run takes, and the first that only the passing run takes.
     pub(super) differences: Vec<EventLine>,

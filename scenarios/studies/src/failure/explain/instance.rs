@@ -22,7 +22,7 @@ const HORIZON: Span = Span::mins(10);
 /// Number of steps of one shape that are kept at each end of their series.
 const KEPT_REPEATS: usize = 2;
 
-/// What a finding is about.
+/// The part of a protocol that a finding is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Instance {
     /// One checkpoint, from its trigger to the commits of its sinks.
