@@ -106,26 +106,23 @@ impl KafkaController {
     }
 }
 
-/// Returns the leadership without fenced and resigning brokers, if it changes. The last in-sync
-/// replicas stay, because no others have all committed records.
+/// Returns the leadership without fenced and resigning brokers, if it changes. A resigning broker
+/// without a successor leads again, in a new epoch.
 fn elect(
     current: LeaderAndIsr,
     unfenced: u16,
     resigning: u16,
     cx: &mut Cx,
 ) -> Option<LeaderAndIsr> {
-    let mut in_sync = current.in_sync & unfenced & !resigning;
-    let outsiders = unfenced & !current.in_sync;
-    if in_sync >> current.leader & 1 == 0 && outsiders != 0 && cx.bug(bugs::UNCLEAN_ELECTION) {
-        in_sync = outsiders;
+    let (eligible, outsiders) = (unfenced & !resigning, unfenced & !current.in_sync);
+    if (current.in_sync & eligible) >> current.leader & 1 == 0
+        && outsiders != 0
+        && cx.bug(bugs::UNCLEAN_ELECTION)
+    {
+        return current.elect_from(outsiders);
     }
-    if in_sync == current.in_sync {
-        return None;
+    match current.in_sync & eligible {
+        0 => current.elect_from(resigning),
+        _ => current.without_others(eligible),
     }
-    if in_sync == 0 {
-        in_sync = resigning;
-    }
-    let mut candidates = (current.leader..u16::BITS as u16).chain(0..current.leader);
-    let leader = candidates.find(|broker| in_sync >> broker & 1 == 1)?;
-    Some(LeaderAndIsr { epoch: current.epoch + 1, leader, in_sync })
 }

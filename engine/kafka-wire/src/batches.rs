@@ -85,12 +85,13 @@ fn decompress_snappy(packed: &[u8]) -> Result<Bytes> {
     Ok(plain.into())
 }
 
-/// Appends a batch as its producer sent it, with the base offset filled in. The checksum stays
-/// valid, because it does not cover that offset.
-pub(crate) fn copy(sent: &[u8], base_offset: u64, out: &mut BytesMut) {
-    let offset = base_offset.to_be_bytes();
-    out.extend_from_slice(&offset);
-    out.extend_from_slice(&sent[offset.len()..]);
+/// Gives an encoded batch the base offset and the leader epoch of the stored one. The checksum stays
+/// valid, because it covers neither.
+pub(crate) fn set_position(encoded: &mut [u8], stored: &StoredBatch) {
+    const BASE_OFFSET: Range<usize> = 0..8;
+    const LEADER_EPOCH: Range<usize> = 12..16;
+    encoded[BASE_OFFSET].copy_from_slice(&stored.base_offset.to_be_bytes());
+    encoded[LEADER_EPOCH].copy_from_slice(&stored.leader_epoch.to_be_bytes());
 }
 
 /// Gives all records of an encoded batch the broker's time. As in Kafka, only its header changes.

@@ -15,12 +15,14 @@ use stormglass_connectors::kafka::model::broker::Topics;
 use stormglass_connectors::kafka::model::membership::GroupMember;
 use stormglass_connectors::kafka::model::record::TopicPartition;
 use stormglass_connectors::kafka::model::settings::TopicSettings;
+use stormglass_sim::time::Span;
 
 use crate::clients::{Client, Lease, OpenLease};
 use crate::cluster::{Cluster, Outage};
 use crate::events::BrokerEvent;
 pub use crate::fields::Peer;
-use crate::fields::{BrokerState, Call, isolation, partition, text};
+use crate::fields::{BrokerState, COORDINATOR_WRITES, Call, isolation, partition, text};
+use crate::produce::{ALL_REPLICAS, Produced};
 use crate::registry::SchemaRegistry;
 
 /// The requests that the broker serves, each with its lowest and highest version.
@@ -43,6 +45,7 @@ pub const ADVERTISED: &[(ApiKey, i16, i16)] = &[
     (ApiKey::DeleteTopics, 1, 4),
     (ApiKey::DeleteRecords, 0, 2),
     (ApiKey::InitProducerId, 0, 4),
+    (ApiKey::OffsetForLeaderEpoch, 2, 4),
     (ApiKey::AddPartitionsToTxn, 0, 3),
     (ApiKey::AddOffsetsToTxn, 0, 3),
     (ApiKey::EndTxn, 0, 5),
@@ -61,7 +64,9 @@ pub const ADVERTISED: &[(ApiKey, i16, i16)] = &[
 const MAX_REQUEST_BYTES: usize = 4 << 20;
 /// Maximum size of the requests that wait in one connection.
 const MAX_BACKLOG_BYTES: usize = 64 << 20;
-/// Milliseconds between checks for expired group sessions.
+/// Milliseconds for which a coordinator waits for its followers: `offsets.commit.timeout.ms`.
+const COMMIT_TIMEOUT: i64 = 5_000;
+/// Milliseconds between checks for the expired sessions of group members and brokers.
 const SESSION_CHECK: i64 = 250;
 /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`.
 pub const TRANSACTION_CHECK: i64 = 10_000;
@@ -83,8 +88,19 @@ pub struct Served {
 /// A request that has no answer yet. As in Kafka, it holds up the later ones of its connection.
 #[derive(Debug)]
 enum Waiting {
-    Fetch { request: FetchRequest, deadline: i64 },
-    Produce { request: ProduceRequest, deadline: i64 },
+    Fetch {
+        request: FetchRequest,
+        deadline: i64,
+    },
+    Produce {
+        produced: Produced,
+        deadline: i64,
+    },
+    /// A request to a coordinator that cannot replicate it. It has had no effect yet.
+    Coordinator {
+        body: Bytes,
+        deadline: i64,
+    },
     Join(GroupMember),
     Sync(SyncGroupRequest),
 }
@@ -108,6 +124,8 @@ pub struct WireBroker {
     state: BrokerState,
     pub registry: SchemaRegistry,
     connections: BTreeMap<u64, Connection>,
+    /// Whether the logs are unchanged since they were last replicated.
+    is_replicated: bool,
     next_session_check: i64,
     next_transaction_check: i64,
 }
@@ -125,6 +143,7 @@ impl WireBroker {
     }
 
     pub fn topics_mut(&mut self) -> &mut Topics {
+        self.is_replicated = false;
         &mut self.state.topics
     }
 
@@ -132,33 +151,28 @@ impl WireBroker {
         &self.state.cluster
     }
 
-    /// Takes a broker out of service for `duration` milliseconds.
-    pub fn fail(&mut self, broker: usize, outage: Outage, duration: i64, now: i64) {
-        self.state.cluster.fail(broker, outage, duration, now);
+    /// Takes a broker out of service for at least `duration`, and returns for how long.
+    pub fn fail(&mut self, broker: usize, outage: Outage, duration: Span, now: i64) -> Span {
+        // A controlled shutdown waits for the followers.
+        if outage == Outage::Stop {
+            self.state.cluster.replicate(&mut self.state.topics, now);
+        }
+        self.next_session_check = now;
+        self.state.cluster.fail(broker, outage, duration, now)
+    }
+
+    /// Whether consumers can read up to the end of each log.
+    pub fn has_committed_all(&self) -> bool {
+        self.is_replicated
+            && self.state.cluster.partitions.values().all(|set| {
+                let leader = set.replicas[set.leader()];
+                leader.high_watermark == leader.end
+            })
     }
 
     /// Rejects the next batch of a client with an error that is not retriable.
     pub fn reject_next_batch(&mut self, client: Client) {
         self.state.rejected_client = Some(client);
-    }
-
-    /// Loses the batches of a request that waited for no follower, if its broker is about to be
-    /// replaced. Must be called before the next one is served.
-    pub fn lose_unreplicated(&mut self, served: &Served, now: i64) -> Vec<BrokerEvent> {
-        let cluster = &self.state.cluster;
-        let is_doomed = served.broker.is_some_and(|broker| {
-            cluster.is_replaced(broker, now) && cluster.outage(broker, now) != Some(Outage::Stop)
-        });
-        let mut events = Vec::new();
-        for event in served.events.iter().filter(|_| is_doomed) {
-            if let BrokerEvent::Appended { first, records, is_leader_only: true, .. } = event {
-                let place = partition(&first.topic, first.partition.cast_signed());
-                _ = self.state.topics.truncate(&place, first.offset, now);
-                self.state.sent_batches.remove(&(place, first.offset));
-                events.push(BrokerEvent::Truncated { first: first.clone(), records: *records });
-            }
-        }
-        events
     }
 
     /// Returns the group sessions and the open transactions.
@@ -169,6 +183,7 @@ impl WireBroker {
     /// Ends a lease before its timeout, and returns the event for that.
     pub fn expire(&mut self, lease: &Lease, now: i64) -> BrokerEvent {
         self.state.revoke(lease, now);
+        self.is_replicated = false;
         lease.expired()
     }
 
@@ -220,9 +235,12 @@ impl WireBroker {
     /// Returns the next time at which [`WireBroker::serve`] has work without a request.
     pub fn next_deadline(&self) -> i64 {
         let fetches = self.connections.values().filter_map(|connection| match connection.waiting {
-            Some((_, Waiting::Fetch { deadline, .. } | Waiting::Produce { deadline, .. })) => {
-                Some(deadline)
-            }
+            Some((
+                _,
+                Waiting::Fetch { deadline, .. }
+                | Waiting::Produce { deadline, .. }
+                | Waiting::Coordinator { deadline, .. },
+            )) => Some(deadline),
             _ => None,
         });
         fetches.fold(self.next_session_check, i64::min)
@@ -230,6 +248,15 @@ impl WireBroker {
 
     /// Does one piece of work. Returns `None` if there is none.
     pub fn serve(&mut self, now: i64) -> Option<Served> {
+        if !std::mem::replace(&mut self.is_replicated, true) {
+            self.state.cluster.replicate(&mut self.state.topics, now);
+        }
+        let served = self.serve_next(now)?;
+        self.is_replicated = false;
+        Some(served)
+    }
+
+    fn serve_next(&mut self, now: i64) -> Option<Served> {
         if now >= self.next_session_check {
             return Some(Served { events: self.run_timers(now), ..Served::default() });
         }
@@ -244,9 +271,14 @@ impl WireBroker {
         Some(Served { connection: Some(id), broker, ..served })
     }
 
-    /// Expires transactions and group members. Returns an event for each.
+    /// Fences brokers, and expires transactions and group members. Returns what that has caused.
     fn run_timers(&mut self, now: i64) -> Vec<BrokerEvent> {
         self.next_session_check = now + SESSION_CHECK;
+        let (mut events, moved) = self.state.cluster.elect(now);
+        for (partition, end) in moved {
+            events.extend(self.state.truncate(&partition, end, now));
+        }
+        self.state.cluster.replicate(&mut self.state.topics, now);
         let before = self.leases();
         let BrokerState { topics, cluster, .. } = &mut self.state;
         if now >= self.next_transaction_check {
@@ -255,17 +287,15 @@ impl WireBroker {
         }
         // No session expires while its group has no coordinator.
         for group in Vec::from_iter(topics.groups().map(|(name, _)| name.clone())) {
-            let coordinator = cluster.coordinator(&group, now);
-            if coordinator
-                .is_none_or(|broker| cluster.check_coordinator(broker, &group, now).is_err())
-            {
+            if !cluster.is_coordinated(&group, now) {
                 topics.members(&group).renew_sessions(now);
             }
         }
         topics.expire_members(now);
         let after = self.leases();
         let has_ended = |old: &&OpenLease| after.iter().all(|open| open.lease != old.lease);
-        before.iter().filter(has_ended).map(|old| old.lease.expired()).collect()
+        events.extend(before.iter().filter(has_ended).map(|old| old.lease.expired()));
+        events
     }
 }
 
@@ -307,10 +337,7 @@ impl Connection {
         if let Some((header, waiting)) = &self.waiting {
             let mut call = call(header, state, &self.peer, broker, now)?;
             let Some(answer) = resume(&mut call, header, waiting)? else { return Ok(None) };
-            // A producer that awaits no answer learns of an error only by losing its connection.
-            let is_refused = |event: &BrokerEvent| matches!(event, BrokerEvent::Refused { .. });
-            let closes = answer.is_empty() && call.events.iter().any(is_refused);
-            let served = Served { answer, closes, events: call.events, ..Served::default() };
+            let served = Served { answer, events: call.events, ..Served::default() };
             self.waiting = None;
             return Ok(Some(served));
         }
@@ -327,7 +354,11 @@ impl Connection {
         let peer = self.peer.clone();
         let mut call = call(&header, state, &peer, broker, now)?;
         let answer = self.begin(&mut call, &header, body)?;
-        Ok(Some(Served { answer, events: call.events, ..Served::default() }))
+        // A producer that awaits no answer learns of an error only by losing its connection.
+        let is_refused = |event: &BrokerEvent| matches!(event, BrokerEvent::Refused { .. });
+        let closes =
+            answer.is_empty() && self.waiting.is_none() && call.events.iter().any(is_refused);
+        Ok(Some(Served { answer, closes, events: call.events, ..Served::default() }))
     }
 
     /// Removes the next request from the input, and returns its header and body. Returns `None` if
@@ -355,64 +386,37 @@ impl Connection {
         Ok(Some((header, frame)))
     }
 
-    /// Decodes and dispatches a request. Returns the answer, which is empty if the request waits.
-    fn begin(
-        &mut self,
-        call: &mut Call,
-        header: &RequestHeader,
-        mut body: Bytes,
-    ) -> Result<Vec<u8>> {
-        macro_rules! decoded {
-            () => {
-                Decodable::decode(&mut body, call.version).map_err(|error| {
-                    anyhow::anyhow!("a malformed request {:?}: {error}", call.key)
-                })?
-            };
-        }
-        macro_rules! answer {
-            ($handler:ident) => {{
-                let request = decoded!();
-                return frame(header, &call.$handler(request));
-            }};
-        }
+    /// Starts a request. Returns the answer, which is empty if the request waits or needs none.
+    fn begin(&mut self, call: &mut Call, header: &RequestHeader, body: Bytes) -> Result<Vec<u8>> {
         let waiting = match call.key {
-            ApiKey::ApiVersions => return api_versions(header),
-            ApiKey::Metadata => answer!(metadata),
-            ApiKey::FindCoordinator => answer!(find_coordinator),
-            ApiKey::CreateTopics => answer!(create_topics),
-            ApiKey::DeleteTopics => answer!(delete_topics),
-            ApiKey::CreatePartitions => answer!(create_partitions),
-            ApiKey::DescribeConfigs => answer!(describe_configs),
-            ApiKey::ListOffsets => answer!(list_offsets),
-            ApiKey::DeleteRecords => answer!(delete_records),
-            ApiKey::Heartbeat => answer!(heartbeat),
-            ApiKey::ConsumerGroupHeartbeat => answer!(consumer_heartbeat),
-            ApiKey::LeaveGroup => answer!(leave),
-            ApiKey::OffsetCommit => answer!(commit_offsets),
-            ApiKey::OffsetFetch => answer!(fetch_offsets),
-            ApiKey::InitProducerId => answer!(init_producer),
-            ApiKey::AddPartitionsToTxn => answer!(add_partitions),
-            ApiKey::AddOffsetsToTxn => answer!(add_offsets),
-            ApiKey::TxnOffsetCommit => answer!(commit_in_transaction),
-            ApiKey::EndTxn => answer!(end_transaction),
             ApiKey::Produce => {
-                let request: ProduceRequest = decoded!();
-                Waiting::Produce { deadline: call.now + i64::from(request.timeout_ms), request }
+                let request: ProduceRequest = decode(call, body)?;
+                let (acks, deadline) = (request.acks, call.now + i64::from(request.timeout_ms));
+                let produced = call.produce(request);
+                match acks {
+                    0 => return Ok(Vec::new()),
+                    ALL_REPLICAS => {}
+                    _ => return frame(header, &produced.response),
+                }
+                // Followers fetch before a fault on this request strikes, so that only the answer
+                // is lost.
+                call.state.cluster.replicate(&mut call.state.topics, call.now);
+                Waiting::Produce { produced, deadline }
             }
             ApiKey::Fetch => {
-                let request: FetchRequest = decoded!();
+                let request: FetchRequest = decode(call, body)?;
                 self.note_positions(&request, call);
                 Waiting::Fetch { deadline: call.now + i64::from(request.max_wait_ms), request }
             }
-            ApiKey::JoinGroup => {
-                let request = decoded!();
-                match call.join(&request) {
-                    Ok(member) => Waiting::Join(member),
-                    Err(refusal) => return frame(header, &*refusal),
-                }
+            ApiKey::JoinGroup => match call.join(&decode(call, body)?) {
+                Ok(member) => Waiting::Join(member),
+                Err(refusal) => return frame(header, &*refusal),
+            },
+            ApiKey::SyncGroup => Waiting::Sync(decode(call, body)?),
+            key if COORDINATOR_WRITES.contains(&key) => {
+                Waiting::Coordinator { body, deadline: call.now + COMMIT_TIMEOUT }
             }
-            ApiKey::SyncGroup => Waiting::Sync(decoded!()),
-            key => unreachable!("{key:?} is not advertised"),
+            _ => return answer(call, header, body),
         };
         self.waiting = Some((header.clone(), waiting));
         Ok(Vec::new())
@@ -423,7 +427,7 @@ impl Connection {
         for topic in &request.topics {
             for wanted in &topic.partitions {
                 let place = partition(&topic.topic, wanted.partition);
-                if call.check_leader(&place).is_ok() {
+                if call.check_leader(&place, wanted.current_leader_epoch).is_ok() {
                     let offset = wanted.fetch_offset.cast_unsigned();
                     call.note_reset(&place, offset);
                     self.positions.insert(place, (offset, request.isolation_level, call.now));
@@ -451,23 +455,61 @@ fn call<'a>(
     Ok(Call { state, key, version, client_id, peer, broker, now, events: Vec::new() })
 }
 
-/// Returns the answer to a waiting request, if it has one now. It is empty if none is needed.
+fn decode<T: Decodable>(call: &Call, mut body: Bytes) -> Result<T> {
+    T::decode(&mut body, call.version)
+        .map_err(|error| anyhow::anyhow!("a malformed request {:?}: {error}", call.key))
+}
+
+/// Handles a request that need not wait, and returns its answer.
+fn answer(call: &mut Call, header: &RequestHeader, body: Bytes) -> Result<Vec<u8>> {
+    macro_rules! answer {
+        ($handler:ident) => {{
+            let request = decode(call, body)?;
+            frame(header, &call.$handler(request))
+        }};
+    }
+    match call.key {
+        ApiKey::ApiVersions => api_versions(header),
+        ApiKey::Metadata => answer!(metadata),
+        ApiKey::FindCoordinator => answer!(find_coordinator),
+        ApiKey::CreateTopics => answer!(create_topics),
+        ApiKey::DeleteTopics => answer!(delete_topics),
+        ApiKey::CreatePartitions => answer!(create_partitions),
+        ApiKey::DescribeConfigs => answer!(describe_configs),
+        ApiKey::ListOffsets => answer!(list_offsets),
+        ApiKey::DeleteRecords => answer!(delete_records),
+        ApiKey::Heartbeat => answer!(heartbeat),
+        ApiKey::ConsumerGroupHeartbeat => answer!(consumer_heartbeat),
+        ApiKey::LeaveGroup => answer!(leave),
+        ApiKey::OffsetCommit => answer!(commit_offsets),
+        ApiKey::OffsetFetch => answer!(fetch_offsets),
+        ApiKey::InitProducerId => answer!(init_producer),
+        ApiKey::AddPartitionsToTxn => answer!(add_partitions),
+        ApiKey::AddOffsetsToTxn => answer!(add_offsets),
+        ApiKey::TxnOffsetCommit => answer!(commit_in_transaction),
+        ApiKey::EndTxn => answer!(end_transaction),
+        ApiKey::OffsetForLeaderEpoch => answer!(end_of_epoch),
+        key => unreachable!("{key:?} is not advertised"),
+    }
+}
+
+/// Returns the answer to a waiting request, if it has one now.
 fn resume(call: &mut Call, header: &RequestHeader, waiting: &Waiting) -> Result<Option<Vec<u8>>> {
-    let answer = match waiting {
+    let framed = match waiting {
         Waiting::Fetch { request, deadline } => {
             call.fetch(request, call.now < *deadline).map(|response| frame(header, &response))
         }
-        Waiting::Produce { request, deadline } => {
-            if call.awaits_followers(request.acks) && call.now < *deadline {
-                return Ok(None);
-            }
-            let response = call.produce(request.clone());
-            Some(if request.acks == 0 { Ok(Vec::new()) } else { frame(header, &response) })
+        Waiting::Produce { produced, deadline } => call
+            .acknowledge(produced, call.now < *deadline)
+            .map(|response| frame(header, &response)),
+        Waiting::Coordinator { body, deadline } => {
+            let waits = call.state.cluster.is_coordinator_waiting(call.broker, call.now);
+            (!waits || call.now >= *deadline).then(|| answer(call, header, body.clone()))
         }
         Waiting::Join(member) => call.joined(member).map(|response| frame(header, &response)),
         Waiting::Sync(request) => call.sync(request).map(|response| frame(header, &response)),
     };
-    answer.transpose()
+    framed.transpose()
 }
 
 /// Encodes a response, with its length and its header.

@@ -33,7 +33,11 @@ pub enum BrokerEvent {
         #[serde(default)]
         is_leader_only: bool,
     },
-    /// A batch that only its leader had is lost, because another broker takes over.
+    /// Other brokers have taken over the partitions and the coordinators of this one.
+    Replaced {
+        broker: usize,
+    },
+    /// A batch that only its leader had confirmed is lost, because another broker takes over.
     Truncated {
         first: Position,
         records: u64,

@@ -16,7 +16,7 @@ use stormglass_connectors::kafka::model::settings::TopicSettings;
 use uuid::Uuid;
 
 use crate::clients::{Client, Lease};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Replica};
 use crate::events::{BrokerEvent, Position};
 
 /// A client process, one of its client ids, and a partition.
@@ -24,6 +24,17 @@ type ClientPartition = (Client, SmolStr, TopicPartition);
 
 /// Added to the number of a topic, because Kafka reserves the lowest ids.
 const FIRST_TOPIC_ID: u128 = 1 << 64;
+
+/// The requests that a coordinator writes to its log before it answers.
+pub(crate) const COORDINATOR_WRITES: [ApiKey; 5] = [
+    ApiKey::OffsetCommit,
+    ApiKey::TxnOffsetCommit,
+    ApiKey::AddPartitionsToTxn,
+    ApiKey::AddOffsetsToTxn,
+    ApiKey::EndTxn,
+];
+/// The leader epoch of a request that states none.
+pub(crate) const ANY_EPOCH: i32 = -1;
 
 /// The client's side of a connection.
 #[derive(Clone, Debug, Default)]
@@ -64,7 +75,14 @@ pub(crate) struct BrokerState {
     /// Fingerprints of the records from producers without idempotence.
     pub(crate) plain_records: BTreeSet<u64>,
     /// The batches as their producers have sent them, by partition and first offset.
-    pub(crate) sent_batches: BTreeMap<(TopicPartition, u64), Bytes>,
+    pub(crate) sent_batches: BTreeMap<(TopicPartition, u64), SentBatch>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SentBatch {
+    pub(crate) bytes: Bytes,
+    /// Whether its producer does not wait for the followers.
+    pub(crate) is_leader_only: bool,
 }
 
 /// A request while it is served.
@@ -96,13 +114,24 @@ impl BrokerState {
 impl Call<'_> {
     /// Checks that this broker can serve a group or a transactional id.
     pub(crate) fn check_coordinator(&self, key: &str) -> TopicResult {
-        self.state.cluster.check_coordinator(self.broker, key, self.now)
+        let is_write = COORDINATOR_WRITES.contains(&self.key) || self.key == ApiKey::InitProducerId;
+        self.state.cluster.check_coordinator(self.broker, key, is_write, self.now)
     }
 
-    /// Checks that a partition exists, and that this broker leads it.
-    pub(crate) fn check_leader(&self, partition: &TopicPartition) -> TopicResult {
-        self.state.topics.log(partition)?;
-        self.state.cluster.check_leader(self.broker, partition, self.now)
+    /// Checks that this broker takes itself for the leader of a partition, in the epoch that the
+    /// client knows (KIP-320). Returns its replica.
+    pub(crate) fn check_leader(
+        &self,
+        partition: &TopicPartition,
+        epoch: i32,
+    ) -> TopicResult<Replica> {
+        let replica = self.state.cluster.replica(self.broker, partition)?;
+        match u32::try_from(epoch) {
+            Ok(epoch) if epoch < replica.known.epoch => Err(TopicError::FencedLeaderEpoch),
+            Ok(epoch) if epoch > replica.known.epoch => Err(TopicError::UnknownLeaderEpoch),
+            _ if usize::from(replica.known.leader) == self.broker => Ok(replica),
+            _ => Err(TopicError::NotLeaderOrFollower),
+        }
     }
 
     pub(crate) fn with_client(&self, partition: &TopicPartition) -> ClientPartition {
@@ -132,6 +161,7 @@ pub(crate) fn response_error(error: TopicError) -> ResponseError {
         TopicError::CoordinatorLoadInProgress => Wire::CoordinatorLoadInProgress,
         TopicError::CoordinatorNotAvailable => Wire::CoordinatorNotAvailable,
         TopicError::FencedInstanceId => Wire::FencedInstanceId,
+        TopicError::FencedLeaderEpoch => Wire::FencedLeaderEpoch,
         TopicError::FencedMemberEpoch => Wire::FencedMemberEpoch,
         TopicError::IllegalGeneration => Wire::IllegalGeneration,
         TopicError::InconsistentGroupProtocol => Wire::InconsistentGroupProtocol,
@@ -145,6 +175,7 @@ pub(crate) fn response_error(error: TopicError) -> ResponseError {
         TopicError::InvalidTxnState => Wire::InvalidTxnState,
         TopicError::NotCoordinator => Wire::NotCoordinator,
         TopicError::NotEnoughReplicas => Wire::NotEnoughReplicas,
+        TopicError::NotEnoughReplicasAfterAppend => Wire::NotEnoughReplicasAfterAppend,
         TopicError::NotLeaderOrFollower => Wire::NotLeaderOrFollower,
         TopicError::OffsetOutOfRange => Wire::OffsetOutOfRange,
         TopicError::OffsetMetadataTooLarge => Wire::OffsetMetadataTooLarge,
@@ -157,6 +188,7 @@ pub(crate) fn response_error(error: TopicError) -> ResponseError {
         TopicError::StaleMemberEpoch => Wire::StaleMemberEpoch,
         TopicError::Timeout => Wire::RequestTimedOut,
         TopicError::TopicExists => Wire::TopicAlreadyExists,
+        TopicError::UnknownLeaderEpoch => Wire::UnknownLeaderEpoch,
         TopicError::UnknownMemberId => Wire::UnknownMemberId,
         TopicError::UnknownTopicOrPartition => Wire::UnknownTopicOrPartition,
         TopicError::UnreleasedInstanceId => Wire::UnreleasedInstanceId,

@@ -6,9 +6,9 @@
 //! itself.
 //!
 //! * [`broker`] has the connections, and lists the requests that it advertises.
-//! * [`cluster`] says which broker leads a partition or coordinates a group, and how brokers fail.
-//! * `metadata`, `records`, `groups`, `consumers`, `offsets` and `transactions` answer the
-//!   requests, with the helpers of `fields`. `batches` converts records.
+//! * [`cluster`] replicates partitions and coordinators, and says how brokers fail.
+//! * `metadata`, `produce`, `records`, `groups`, `consumers`, `offsets` and `transactions` answer
+//!   the requests, with the helpers of `fields`. `batches` converts records.
 //! * [`clients`] finds and ends the sessions and transactions of one process.
 //! * Each answer comes with the [`events`] that a checker needs.
 //! * A connection that speaks HTTP reaches the [`registry`].
@@ -25,6 +25,7 @@ mod fields;
 mod groups;
 mod metadata;
 mod offsets;
+mod produce;
 mod records;
 pub mod registry;
 mod transactions;

@@ -68,7 +68,7 @@ impl Call<'_> {
                 self.events.push(BrokerEvent::UnknownTopic { topic: topic.to_string() });
             }
         }
-        let brokers = self.state.cluster.unfenced(self.now).map(|broker| {
+        let brokers = self.state.cluster.advertised(self.broker, self.now).map(|broker| {
             MetadataResponseBroker::default()
                 .with_node_id(node(Some(broker)))
                 .with_host(text(HOST))
@@ -77,7 +77,7 @@ impl Call<'_> {
         MetadataResponse::default()
             .with_brokers(brokers.collect())
             .with_cluster_id(Some(text("stormglass")))
-            .with_controller_id(node(self.state.cluster.unfenced(self.now).next()))
+            .with_controller_id(node(self.state.cluster.advertised(self.broker, self.now).next()))
             .with_topics(topics)
     }
 
@@ -89,12 +89,15 @@ impl Call<'_> {
             Err(error) => return entry.with_error_code(response_error(error).code()),
         };
         let partitions = (0..count).map(|number| {
-            let leader = cluster.leader(&partition(topic, number), now);
-            let in_sync = leader.into_iter().flat_map(|leader| cluster.in_sync(leader, now));
+            let replica = cluster.replica(self.broker, &partition(topic, number));
+            let known = replica.expect("new partitions are replicated between requests").known;
+            let leader = cluster.advertised_leader(known, self.broker, now);
+            let in_sync = cluster.brokers().filter(|broker| known.is_in_sync(*broker));
             MetadataResponsePartition::default()
                 .with_partition_index(number)
                 .with_error_code(leader.map_or(ResponseError::LeaderNotAvailable.code(), |_| 0))
                 .with_leader_id(node(leader))
+                .with_leader_epoch(known.epoch.cast_signed())
                 .with_replica_nodes(cluster.brokers().map(Some).map(node).collect())
                 .with_isr_nodes(in_sync.map(Some).map(node).collect())
         });
@@ -108,8 +111,11 @@ impl Call<'_> {
         request: FindCoordinatorRequest,
     ) -> FindCoordinatorResponse {
         let is_first = self.state.coordinator_kinds.insert(request.key_type);
-        let coordinator =
-            self.state.cluster.coordinator(&request.key, self.now).filter(|_| !is_first);
+        let coordinator = self
+            .state
+            .cluster
+            .coordinator(&request.key, self.broker, self.now)
+            .filter(|_| !is_first);
         let response = FindCoordinatorResponse::default().with_node_id(node(coordinator));
         match coordinator {
             Some(broker) => {
@@ -165,6 +171,7 @@ impl Call<'_> {
     pub(crate) fn delete_topics(&mut self, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
         let results = request.topic_names.into_iter().map(|topic| {
             self.state.sent_batches.retain(|(partition, _), _| partition.topic != **topic);
+            self.state.cluster.partitions.retain(|partition, _| partition.topic != **topic);
             let result = self.state.topics.delete(&name(&topic));
             DeletableTopicResult::default()
                 .with_name(Some(topic))

@@ -166,6 +166,27 @@ impl LeaderAndIsr {
     pub const fn is_in_sync(self, broker: usize) -> bool {
         self.in_sync >> broker & 1 == 1
     }
+
+    /// Returns the leadership of a new partition: all brokers are in sync, and consecutive numbers
+    /// have consecutive leaders.
+    pub const fn initial(number: usize, brokers: usize) -> Self {
+        LeaderAndIsr { epoch: 0, leader: (number % brokers) as u16, in_sync: (1 << brokers) - 1 }
+    }
+
+    /// Returns the next epoch with the `eligible` in-sync replicas, unless that is all of them. The
+    /// last in-sync replicas stay, because no others have all committed records.
+    pub fn without_others(self, eligible: u16) -> Option<Self> {
+        let in_sync = self.in_sync & eligible;
+        self.elect_from(in_sync).filter(|_| in_sync != self.in_sync)
+    }
+
+    /// Returns the next epoch with this in-sync set, unless it is empty. The leader stays if it is
+    /// in the set, and else the next broker takes over.
+    pub fn elect_from(self, in_sync: u16) -> Option<Self> {
+        let mut candidates = (self.leader..u16::BITS as u16).chain(0..self.leader);
+        let leader = candidates.find(|broker| in_sync >> broker & 1 == 1)?;
+        Some(LeaderAndIsr { epoch: self.epoch + 1, leader, in_sync })
+    }
 }
 
 /// Outcome of a generation, for the failure statistics.

@@ -23,7 +23,7 @@ pub mod membership;
 pub mod partitioner;
 pub mod producer;
 pub mod record;
-mod replication;
+pub mod replication;
 mod retention;
 mod sequences;
 pub mod settings;

@@ -10,6 +10,7 @@ use serde_json::Value;
 use stormglass_runner::parallel::{self, Next};
 use stormglass_runner::signature::Signature;
 use stormglass_runner::verdict::Verdict;
+use stormglass_sim::hash::fingerprint;
 
 use super::distribution::RunDistribution;
 use super::row::{InconclusiveSummary, RunDetails, RunFailure, RunRow};
@@ -85,6 +86,9 @@ pub struct Tally {
     pub failed: u64,
     /// Number of inconclusive runs.
     pub inconclusive: u64,
+    /// The sum of the hashed digests of all runs, by which two campaigns can be compared.
+    #[cfg_attr(feature = "cli", serde(default))]
+    pub digest_sum: u64,
     /// Runs in which at least one fault took effect.
     pub disturbed: u64,
     /// Number of faults per run that took effect.
@@ -330,6 +334,7 @@ impl Tally {
             passed: (row.verdict == Verdict::Passed).into(),
             failed: has_failed.into(),
             inconclusive: (row.verdict == Verdict::Inconclusive).into(),
+            digest_sum: fingerprint(row.digest.as_bytes()),
             disturbed: (row.effective_faults > 0).into(),
             obligations,
             counts,
@@ -380,6 +385,7 @@ impl Tally {
         self.passed += other.passed;
         self.failed += other.failed;
         self.inconclusive += other.inconclusive;
+        self.digest_sum = self.digest_sum.wrapping_add(other.digest_sum);
         self.disturbed += other.disturbed;
         self.effective_faults.merge(other.effective_faults);
         self.obligations.merge(other.obligations);

@@ -47,6 +47,9 @@ fn request(event: &BrokerEvent) -> String {
                 first.offset
             )
         }
+        BrokerEvent::Replaced { .. } => {
+            "other brokers take over its partitions and coordinators".into()
+        }
         BrokerEvent::Truncated { first, records } => {
             let lost = plural(*records, "record");
             format!("loses {lost} of {}, which only the leader had", place(first))
@@ -106,9 +109,6 @@ fn describe(entry: &HistoryEntry, run: &ApplicationOutcome) -> String {
             FaultKind::Command | FaultKind::Crash => "is back".into(),
             kind => format!("the {kind} ends"),
         },
-        ApplicationEvent::Replaced => {
-            "other brokers take over its partitions and coordinators".into()
-        }
         ApplicationEvent::Unresponsive => "has left its group for good, and is killed".into(),
         ApplicationEvent::Error(line) => format!("prints: {line}"),
         ApplicationEvent::Broker(event) => request(event),
@@ -196,6 +196,7 @@ pub(super) fn explanation(
                 | BrokerEvent::Rejected { .. }
                 | BrokerEvent::TransactionExpired { .. },
             ) => Some("loss"),
+            ApplicationEvent::Broker(BrokerEvent::Replaced { .. }) => Some("lifecycle"),
             ApplicationEvent::Broker(_) | ApplicationEvent::Effect(_) => None,
             ApplicationEvent::Error(_) | ApplicationEvent::DatabaseError(..) => Some("error"),
             ApplicationEvent::CallFailed(..) | ApplicationEvent::LockWait => Some("call"),

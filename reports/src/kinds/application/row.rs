@@ -73,7 +73,7 @@ impl ApplicationReport<'_> {
                     }
                 }
                 ApplicationEvent::FaultEnded(_) => _ = absent.remove(instance),
-                ApplicationEvent::Replaced => is_replaced = true,
+                ApplicationEvent::Broker(BrokerEvent::Replaced { .. }) => is_replaced = true,
                 ApplicationEvent::Broker(BrokerEvent::Committed { .. }) => has_commit = true,
                 ApplicationEvent::Broker(BrokerEvent::Fetched { .. }) => has_resumed |= is_killed,
                 ApplicationEvent::Broker(BrokerEvent::Expired { .. }) => {

@@ -98,6 +98,13 @@ impl Project {
         row.check_studies(editable);
     }
 
+    /// Returns the sum of the digests in the folder of a campaign.
+    pub(super) fn digest_sum(&self, out: &str) -> u64 {
+        let totals = self.folder.read(&format!("{out}/totals.json"));
+        let totals: serde_json::Value = serde_json::from_str(&totals).unwrap();
+        totals["jobs"][0]["digest_sum"].as_u64().unwrap()
+    }
+
     /// `main` is a class and its arguments.
     fn java(&self, command: &str, release: &str, main: &str) -> CliOutput {
         let (class, arguments) = main.split_once(' ').unwrap_or((main, ""));
@@ -306,12 +313,12 @@ fn correct_applications_pass_and_repeat_in_a_cold_jvm() {
     ];
     for (number, (main, release)) in applications.iter().zip(RELEASES.iter().cycle()).enumerate() {
         // The references warm up four JVMs at most.
-        let rows = [1, 6].map(|jobs| {
+        let digests = [1, 6].map(|jobs| {
             let command = format!("campaign --seeds 8 --jobs {jobs} --out {number}-{jobs}");
             assert_eq!(project.java(&command, release, main).code, Some(0));
-            project.folder.read(&format!("{number}-{jobs}/rows.jsonl"))
+            project.digest_sum(&format!("{number}-{jobs}"))
         });
-        assert_eq!(rows[0], rows[1]);
+        assert_eq!(digests[0], digests[1]);
     }
 }
 

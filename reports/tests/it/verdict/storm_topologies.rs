@@ -80,11 +80,11 @@ fn right_topologies_pass_and_repeat_in_a_cold_jvm() {
         ["Words plain", "Words stateful", "Words window", "FromKafka copy", "Batches opaque"];
     for (number, topology) in topologies.into_iter().enumerate() {
         // The references warm up four JVMs at most.
-        let rows = [1, 6].map(|jobs| {
+        let digests = [1, 6].map(|jobs| {
             let command = format!("campaign --seeds 6 --jobs {jobs} --out {number}-{jobs}");
             assert_eq!(storm(&project, &command, topology).code, Some(0));
-            project.folder.read(&format!("{number}-{jobs}/rows.jsonl"))
+            project.digest_sum(&format!("{number}-{jobs}"))
         });
-        assert_eq!(rows[0], rows[1]);
+        assert_eq!(digests[0], digests[1]);
     }
 }

@@ -123,6 +123,8 @@ pub struct Timing {
     pub input: Span,
     /// Time after which the controller replaces a silent broker: `broker.session.timeout.ms`.
     pub broker_session: Span,
+    /// Time after which a leader removes a follower from the in-sync set: `replica.lag.time.max.ms`.
+    pub replica_lag: Span,
     /// Maximum length of a pause or a partition.
     pub outage: Span,
     /// Time without output after which an application that has read all input counts as done.
@@ -200,16 +202,17 @@ impl ApplicationJob {
     /// real time they are shorter.
     pub fn timing(&self) -> Timing {
         let seconds = match self.is_repeatable() {
-            true => [120, self.platform.rules().input_seconds, 9, 70, 65, 420],
-            false => [40, 8, 1, 12, 5, 75],
+            true => [120, self.platform.rules().input_seconds, 9, 30, 70, 65, 420],
+            false => [40, 8, 1, 2, 12, 5, 75],
         };
-        let [startup, input, broker_session, outage, quiet, progress_timeout] =
+        let [startup, input, broker_session, replica_lag, outage, quiet, progress_timeout] =
             seconds.map(Span::secs);
         let quiet = self.quiet_millis.map_or(quiet, Span::millis);
         Timing {
             startup,
             input,
             broker_session,
+            replica_lag,
             outage,
             quiet,
             progress_timeout: progress_timeout.max(quiet.scale(3, 1)),

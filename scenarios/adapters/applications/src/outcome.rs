@@ -34,8 +34,6 @@ pub enum ApplicationEvent {
     /// The index of the fault in the plan.
     Fault(usize),
     FaultEnded(usize),
-    /// Other brokers have taken over the partitions and the coordinators of a broker.
-    Replaced,
     /// The instance no longer takes part in its group, and is killed as by a liveness probe.
     Unresponsive,
     /// A printed line that looks like an error.

@@ -149,10 +149,11 @@ impl Progress {
 
     /// Whether each owed partition is fully committed, or has a reader at its end.
     pub(crate) fn has_read_all(&self, broker: &WireBroker, clock: i64) -> bool {
-        self.owed(broker, clock).all(|partition| {
-            Progress::is_done(broker.topics(), partition)
-                || broker.readers(partition, i64::MIN).any(|at_end| at_end)
-        })
+        broker.has_committed_all()
+            && self.owed(broker, clock).all(|partition| {
+                Progress::is_done(broker.topics(), partition)
+                    || broker.readers(partition, i64::MIN).any(|at_end| at_end)
+            })
     }
 
     /// Whether a stale commit has moved an offset back, and each group was at the end before that.
@@ -185,7 +186,8 @@ impl Progress {
             true => Progress::is_done(topics, partition),
             false => broker.readers(partition, clock - FETCH_MEMORY).min() == Some(true),
         };
-        !topics.transactions.has_ongoing()
+        broker.has_committed_all()
+            && !topics.transactions.has_ongoing()
             && topics.groups().all(|(_, group)| group.members.is_stable())
             && self.owed(broker, clock).all(is_read)
     }

@@ -7,11 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stormglass_connectors::kafka::KafkaSettings;
 use stormglass_connectors::kafka::model::settings::TopicSettings;
 use stormglass_instances::interface::{InstanceEvent, Instances};
 use stormglass_kafka_wire::broker::{Served, WireBroker};
 use stormglass_kafka_wire::clients::Client;
-use stormglass_kafka_wire::cluster::Cluster;
+use stormglass_kafka_wire::cluster::{Cluster, Outage};
 use stormglass_kafka_wire::events::BrokerEvent;
 use stormglass_services::postgres::Postgres;
 use stormglass_services::service::{Decision, Service};
@@ -93,8 +94,6 @@ enum Action {
     },
     /// Restarts a process that has given up its group without exiting.
     ProbeLiveness(Client),
-    /// Notes that other brokers take over from this one.
-    ReplaceBroker(usize),
     EndBrokerFault {
         fault: usize,
         broker: usize,
@@ -180,7 +179,13 @@ impl<'a> Run<'a> {
         let newest = input.iter().map(|input| input.record.timestamp).fold(0, i64::max);
         let mut settings = TopicSettings::default();
         settings.max_after = settings.max_after.saturating_add((newest - instances.epoch()).max(0));
-        let cluster = Cluster::new(job.brokers, job.timing().broker_session.as_millis());
+        let replication = KafkaSettings {
+            min_insync_replicas: job.brokers.min(2) as u16,
+            broker_session_timeout: job.timing().broker_session,
+            replica_lag_time: job.timing().replica_lag,
+            ..KafkaSettings::default()
+        };
+        let cluster = Cluster::new(job.brokers, replication);
         let mut broker = WireBroker::new(cluster, plan.partitions, settings.clone());
         let mut progress = Progress::default();
         progress.owed_topics.extend(job.inputs.iter().map(|input| input.topic.clone()));
@@ -326,9 +331,6 @@ impl<'a> Run<'a> {
             Action::KillLate { instance, incarnation } => self.kill_late(instance, incarnation),
             Action::Expire { client, transactions } => self.expire_killed(client, transactions),
             Action::ProbeLiveness(client) => self.probe_liveness(client),
-            Action::ReplaceBroker(broker) => {
-                self.note_of_broker(broker, ApplicationEvent::Replaced)
-            }
             Action::EndBrokerFault { fault, broker } => {
                 self.note_of_broker(broker, ApplicationEvent::FaultEnded(fault));
             }
@@ -397,13 +399,15 @@ impl<'a> Run<'a> {
             }
             let (Some(connection), Some(instance)) = (served.connection, owner) else { continue };
             let points = Vec::from_iter(served.events.iter().filter_map(plan::point));
-            let mut is_lost = self.pass_points(instance, served.broker, &points);
-            // A leader that waits for no follower has answered before it fails.
-            for event in self.broker.lose_unreplicated(&served, self.wall_clock()) {
-                self.on_broker_event(event, owner, None);
-                is_lost = false;
-            }
-            let Served { answer, closes, .. } = served;
+            let is_reset = self.pass_points(instance, served.broker, &points);
+            let Served { answer, closes, events, broker, .. } = served;
+            let outage =
+                broker.and_then(|broker| self.broker.cluster().outage(broker, self.wall_clock()));
+            // A leader that waits for no follower has answered before it crashes.
+            let has_answered = events
+                .iter()
+                .any(|event| matches!(event, BrokerEvent::Appended { is_leader_only: true, .. }));
+            let is_lost = is_reset || outage == Some(Outage::Crash) && !has_answered;
             if closes || is_lost {
                 self.broker.close(connection);
                 self.network.send(Side::Servers, connection, None);
@@ -424,6 +428,9 @@ impl<'a> Run<'a> {
             (BrokerEvent::UnknownTopic { topic }, _) => {
                 self.record.missing_topics.insert(topic.clone());
                 return;
+            }
+            (&mut BrokerEvent::Replaced { broker }, _) => {
+                return self.note_of_broker(broker, ApplicationEvent::Broker(event));
             }
             (BrokerEvent::Unsupported { what, is_essential: true }, _) => {
                 let reason = format!("the application needs {what}, which the brokers lack");
@@ -462,9 +469,7 @@ impl<'a> Run<'a> {
         let is_planned = |action: &Action| match action {
             Action::Feed(_) | Action::BeginFault(_) | Action::EndFault { .. } => true,
             Action::StartMachine(_) | Action::StartCoordinator(_) | Action::EndHang { .. } => true,
-            Action::ProbeLiveness(_) | Action::ReplaceBroker(_) | Action::EndBrokerFault { .. } => {
-                true
-            }
+            Action::ProbeLiveness(_) | Action::EndBrokerFault { .. } => true,
             Action::Start { instance, .. } | Action::KillLate { instance, .. } => {
                 self.states[*instance].is_struck
             }

@@ -40,6 +40,7 @@ use stormglass_sim::time::{Instant, Span};
 use super::logs::{BatchImage, BrokerLogs, LogChange};
 use crate::kafka::bugs;
 use crate::kafka::model::log::LeaderEpoch;
+use crate::kafka::model::replication::{CATCH_UP_TIME, LeaderState};
 use crate::kafka::settings::{KafkaSettings, REQUEST_TIMEOUT};
 use crate::kafka::state::StateSnapshot;
 
@@ -111,15 +112,10 @@ struct PartitionReplica {
 #[derive(Clone, Debug)]
 enum ReplicaRole {
     Leader {
-        /// Log end at the election. These records may already be committed, so a replica needs them
-        /// to join the in-sync set (KAFKA-7128).
-        epoch_start: u64,
+        state: LeaderState,
         /// End of the previous leader's [lease](KafkaSettings::lease).
         takes_requests_at: Instant,
-        /// In-sync set of the pending request to the controller. The request may take effect at any
-        /// time, so commits also wait for these replicas (KIP-497).
-        proposed_isr: u16,
-        /// State of each follower, by broker index.
+        /// The messages to and from each follower, by broker index.
         followers: Vec<Follower>,
     },
     Follower {
@@ -132,15 +128,12 @@ enum ReplicaRole {
     Resigning,
 }
 
-/// A leader's view of one follower.
+/// The state of a leader's messages to one follower.
 #[derive(Clone, Copy, Debug)]
 struct Follower {
-    /// End of the records on the follower's disk; `None` until it has reported.
-    durable_end: Option<u64>,
     /// End of the records sent.
     sent: u64,
     last_contact: Instant,
-    caught_up_at: Instant,
     /// Time of the last progress, or of the last resend for lack of it.
     waiting_since: Instant,
     /// Delay from `waiting_since` to the next resend. Doubles with each resend.
@@ -155,8 +148,8 @@ impl Follower {
     /// Returns the offset from which missed records must be resent now. A gap is not filled until
     /// the previous resend has arrived; otherwise reordered messages would multiply until they
     /// saturate the link.
-    fn due_gap(&self) -> Option<u64> {
-        Some(self.gap?.max(self.durable_end?)).filter(|end| *end >= self.resent)
+    fn due_gap(&self, durable_end: Option<u64>) -> Option<u64> {
+        Some(self.gap?.max(durable_end?)).filter(|end| *end >= self.resent)
     }
 }
 
@@ -215,19 +208,19 @@ impl ReplicaManager {
         Some(self.brokers[usize::from(self.leadership(log_index)?.leader)])
     }
 
-    /// Returns the followers for which a commit waits, if this broker leads the log.
-    fn awaited_followers(&self, log_index: usize) -> impl Iterator<Item = &Follower> {
-        let PartitionReplica { role, leadership, .. } = &self.partitions[log_index];
-        self.others().filter_map(move |broker| {
-            let ReplicaRole::Leader { proposed_isr, followers, .. } = role else { return None };
-            let maximal_isr = leadership.as_ref()?.in_sync | proposed_isr;
-            (maximal_isr >> broker & 1 == 1).then(|| &followers[broker])
-        })
-    }
-
-    /// Returns the longest time for which one of those followers has been silent.
+    /// Returns the longest time for which a follower has been silent, among those for which this
+    /// broker's commits wait.
     fn longest_silence(&self, log_index: usize, now: Instant) -> Span {
-        let silences = self.awaited_followers(log_index).map(|known| now.since(known.last_contact));
+        let PartitionReplica {
+            role: ReplicaRole::Leader { state, followers, .. },
+            leadership: Some(leadership),
+            ..
+        } = &self.partitions[log_index]
+        else {
+            return Span::ZERO;
+        };
+        let silences =
+            state.awaited(*leadership).map(|broker| now.since(followers[broker].last_contact));
         silences.max().unwrap_or_default()
     }
 
@@ -325,10 +318,10 @@ impl ReplicaManager {
     /// that this broker leads.
     pub(super) fn is_idle(&self, logs: &BrokerLogs) -> bool {
         let is_replicated = |(log_index, replica): (usize, &PartitionReplica)| match &replica.role {
-            ReplicaRole::Leader { followers, .. } => {
+            ReplicaRole::Leader { state, .. } => {
                 let end = logs.log(log_index).end();
                 replica.committed == end
-                    && self.others().all(|broker| followers[broker].durable_end == Some(end))
+                    && self.others().all(|broker| state.followers[broker].durable_end == Some(end))
             }
             ReplicaRole::Follower { is_reconciled, .. } => *is_reconciled,
             ReplicaRole::Resigning => false,
@@ -340,10 +333,10 @@ impl ReplicaManager {
     pub(super) fn on_skip(&mut self, length: Span) {
         for replica in &mut self.partitions {
             match &mut replica.role {
-                ReplicaRole::Leader { followers, .. } => {
-                    for follower in followers {
+                ReplicaRole::Leader { state, followers, .. } => {
+                    for (progress, follower) in state.followers.iter_mut().zip(followers) {
                         follower.last_contact += length;
-                        follower.caught_up_at += length;
+                        progress.caught_up_at += length;
                     }
                 }
                 ReplicaRole::Follower { leader_seen_at, .. } => *leader_seen_at += length,
@@ -369,19 +362,21 @@ impl ReplicaManager {
     fn replicate(&mut self, broker: usize, logs: &BrokerLogs, cx: &mut Cx) {
         let mut updates = Vec::new();
         for (log_index, replica) in self.partitions.iter_mut().enumerate() {
-            let (ReplicaRole::Leader { followers, .. }, Some(leadership)) =
+            let (ReplicaRole::Leader { state, followers, .. }, Some(leadership)) =
                 (&mut replica.role, replica.leadership)
             else {
                 continue;
             };
             let (log, follower) = (logs.log(log_index), &mut followers[broker]);
-            let from = match follower.durable_end {
+            let progress = state.followers[broker];
+            let due_gap = follower.due_gap(progress.durable_end);
+            let from = match progress.durable_end {
                 // A follower receives no records until it has reported its end offset.
                 None => log.end(),
                 // Resend the records that did not arrive. A follower that has been silent since
                 // the last resend is down, or is still receiving that resend.
                 Some(end)
-                    if cx.now().since(follower.caught_up_at) > HEARTBEAT * 2
+                    if cx.now().since(progress.caught_up_at) > CATCH_UP_TIME
                         && cx.now().since(follower.waiting_since) >= follower.backoff
                         && follower.last_contact >= follower.waiting_since =>
                 {
@@ -389,13 +384,13 @@ impl ReplicaManager {
                     follower.waiting_since = cx.now();
                     end
                 }
-                Some(_) => follower.due_gap().map_or(follower.sent, |gap| gap.min(follower.sent)),
+                Some(_) => due_gap.map_or(follower.sent, |gap| gap.min(follower.sent)),
             };
             // A resend covers everything up to the log end, and so fills any reported gap.
             if from < follower.sent {
                 cx.probe(Probe::ReplicationResent);
                 (follower.resent, follower.gap) = (log.end(), None);
-            } else if follower.due_gap().is_some() {
+            } else if due_gap.is_some() {
                 follower.gap = None;
             }
             follower.sent = log.end();
@@ -450,12 +445,12 @@ impl ReplicaManager {
             &Replication::Missing(from, (partition, epoch), end) => {
                 let log_index = logs.index_of(partition).expect("all brokers have the same logs");
                 let PartitionReplica { role, leadership, .. } = &mut self.partitions[log_index];
-                if let ReplicaRole::Leader { followers, .. } = role
+                if let ReplicaRole::Leader { state, followers, .. } = role
                     && leadership.is_some_and(|known| known.epoch == epoch)
                 {
                     let follower = &mut followers[usize::from(from)];
                     follower.gap = follower.gap.max(Some(end));
-                    if follower.due_gap().is_some() {
+                    if follower.due_gap(state.followers[usize::from(from)].durable_end).is_some() {
                         self.schedule_tick(Span::ZERO, cx);
                     }
                 }
@@ -511,19 +506,18 @@ impl ReplicaManager {
     ) {
         let log_index = logs.index_of(partition).expect("all brokers have the same logs");
         let PartitionReplica { role, leadership, .. } = &mut self.partitions[log_index];
-        if let ReplicaRole::Leader { followers, .. } = role
+        if let ReplicaRole::Leader { state, followers, .. } = role
             && leadership.is_some_and(|known| known.epoch == epoch)
         {
-            let follower = &mut followers[from];
-            if follower.durable_end.is_none() {
+            let (follower, earlier_end) = (&mut followers[from], state.followers[from].durable_end);
+            if earlier_end.is_none() {
                 follower.sent = end;
-            } else if follower.durable_end < Some(end) {
+            } else if earlier_end < Some(end) {
                 (follower.waiting_since, follower.backoff) = (cx.now(), HEARTBEAT);
             }
-            (follower.durable_end, follower.last_contact) = (Some(end), cx.now());
-            if end >= logs.durable_end(log_index) {
-                follower.caught_up_at = cx.now();
-            } else if follower.due_gap().is_some() {
+            follower.last_contact = cx.now();
+            let has_caught_up = state.on_report(from, end, logs.durable_end(log_index), cx.now());
+            if !has_caught_up && follower.due_gap(Some(end)).is_some() {
                 self.schedule_tick(Span::ZERO, cx);
             }
         }
@@ -568,18 +562,16 @@ impl ReplicaManager {
         };
         let epoch_start = logs.log(log_index).end();
         let follower = Follower {
-            durable_end: None,
             sent: epoch_start,
             last_contact: now,
-            caught_up_at: now,
             gap: None,
             resent: 0,
             waiting_since: now,
             backoff: HEARTBEAT,
         };
         let followers = vec![follower; self.brokers.len()];
-        replica.role =
-            ReplicaRole::Leader { epoch_start, takes_requests_at, proposed_isr: 0, followers };
+        let state = LeaderState::new(self.brokers.len(), epoch_start, now);
+        replica.role = ReplicaRole::Leader { state, takes_requests_at, followers };
         if new.epoch > 0 {
             cx.probe(Probe::PartitionTakenOver);
             let (partition, epoch, end) =
@@ -594,12 +586,10 @@ impl ReplicaManager {
         for log_index in 0..self.partitions.len() {
             let (replica, durable_end) = (&self.partitions[log_index], logs.durable_end(log_index));
             if let Some(leadership) = replica.leadership
-                && self.is_leader(log_index)
+                && let ReplicaRole::Leader { state, .. } = &replica.role
                 && self.has_enough_replicas(leadership, cx)
             {
-                let ends =
-                    self.awaited_followers(log_index).map(|known| known.durable_end.unwrap_or(0));
-                let mut end = ends.fold(durable_end, u64::min);
+                let mut end = state.replicated_end(leadership, durable_end);
                 if end < durable_end && cx.bug(bugs::COMMITTED_BY_LEADER_ALONE) {
                     end = durable_end;
                 }
@@ -619,32 +609,22 @@ impl ReplicaManager {
 
     /// Returns the leadership that this broker wants for a partition.
     fn wanted_leadership(&self, log_index: usize, cx: &mut Cx) -> LeaderAndIsr {
-        let (replica, brokers, now) = (&self.partitions[log_index], self.brokers.len(), cx.now());
+        let replica = &self.partitions[log_index];
         let Some(current) = replica.leadership else {
-            // Propose the initial leadership: leaders round robin, and all brokers in sync.
-            let (leader, in_sync) = ((log_index % brokers) as u16, (1u16 << brokers) - 1);
-            return LeaderAndIsr { epoch: 0, leader, in_sync };
+            return LeaderAndIsr::initial(log_index, self.brokers.len());
         };
-        let ReplicaRole::Leader { epoch_start, followers, .. } = &replica.role else {
-            return current;
-        };
-        // Kafka looks for lagging followers twice per lag time.
-        let (max_lag, mut next) = (self.settings.replica_lag_time, current);
-        let checked_at = now - Span::nanos(now.nanos() % (max_lag.as_nanos() / 2));
-        for broker in self.others() {
-            let Follower { durable_end, caught_up_at, .. } = followers[broker];
-            let has_caught_up = durable_end >= Some(replica.committed.max(*epoch_start));
-            if current.is_in_sync(broker)
-                && checked_at.since(caught_up_at) > max_lag
-                && !cx.bug(bugs::LAGGING_REPLICA_KEPT)
-            {
+        let ReplicaRole::Leader { state, .. } = &replica.role else { return current };
+        let max_lag = self.settings.replica_lag_time;
+        let mut in_sync = state.wanted_isr(current, replica.committed, max_lag, cx.now());
+        let lagging = current.in_sync & !in_sync;
+        for broker in self.others().filter(|broker| lagging >> broker & 1 == 1) {
+            if cx.bug(bugs::LAGGING_REPLICA_KEPT) {
+                in_sync |= 1 << broker;
+            } else {
                 cx.probe(Probe::ReplicaOutOfSync);
-                next.in_sync &= !(1 << broker);
-            } else if has_caught_up && now.since(caught_up_at) <= HEARTBEAT * 2 {
-                next.in_sync |= 1 << broker;
             }
         }
-        next
+        LeaderAndIsr { in_sync, ..current }
     }
 
     /// Sends the next due change of a leadership to the controller, unless a request is pending.
@@ -670,8 +650,8 @@ impl ReplicaManager {
         cx: &mut Cx,
     ) {
         assert!(new.is_in_sync(new.leader.into()), "a leader is in sync");
-        if let ReplicaRole::Leader { proposed_isr, .. } = &mut self.partitions[log_index].role {
-            *proposed_isr = new.in_sync;
+        if let ReplicaRole::Leader { state, .. } = &mut self.partitions[log_index].role {
+            state.proposed_isr = new.in_sync;
         }
         let command = Command::AlterPartition {
             partition: self.partitions[log_index].partition,
@@ -708,8 +688,8 @@ impl ReplicaManager {
         let log_index = logs.index_of(partition).expect("all brokers have the same logs");
         let leadership = LeaderAndIsr::from_answer(answer);
         let replica = &mut self.partitions[log_index];
-        if let ReplicaRole::Leader { proposed_isr, .. } = &mut replica.role {
-            *proposed_isr = 0;
+        if let ReplicaRole::Leader { state, .. } = &mut replica.role {
+            state.proposed_isr = 0;
         }
         if replica.leadership.is_none_or(|known| known.epoch <= leadership.epoch) {
             self.apply_leadership(log_index, leadership, logs, cx);

@@ -141,7 +141,11 @@ impl Topics {
         self.topics.values().find(|topic| topic.id == id)?.partitions.get(partition as usize)
     }
 
-    pub(crate) fn log_mut(
+    /// Returns the log of a partition with its topic's settings, for replication.
+    ///
+    /// # Errors
+    /// If the topic or the partition does not exist.
+    pub fn log_mut(
         &mut self,
         partition: &TopicPartition,
     ) -> TopicResult<(&mut TopicLog, &TopicSettings)> {
@@ -165,14 +169,6 @@ impl Topics {
             (log, settings) if settings.cleanup.delete => log.delete_records(before),
             _ => Err(TopicError::PolicyViolation),
         }
-    }
-
-    /// Removes the batches from offset `end` on, as a new leader that never received them does.
-    ///
-    /// # Errors
-    /// If the partition does not exist.
-    pub fn truncate(&mut self, partition: &TopicPartition, end: u64, now: i64) -> TopicResult {
-        self.log_mut(partition).map(|(log, _)| log.truncate(end, now))
     }
 
     /// Registers a producer (`InitProducerId`). With a transactional id, fences the previous

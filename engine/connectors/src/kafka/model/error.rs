@@ -16,6 +16,8 @@ pub enum TopicError {
     CoordinatorNotAvailable,
     /// A newer member of the group has the same instance id.
     FencedInstanceId,
+    /// The client's leader epoch is older than the broker's.
+    FencedLeaderEpoch,
     /// A member with the consumer protocol has an epoch that the coordinator does not accept.
     FencedMemberEpoch,
     /// The member's generation is outdated.
@@ -48,6 +50,8 @@ pub enum TopicError {
     NotCoordinator,
     /// Fewer replicas than `min.insync.replicas` are in sync.
     NotEnoughReplicas,
+    /// The same, but the batch is in the leader's log, and may yet be committed.
+    NotEnoughReplicasAfterAppend,
     /// Another broker leads this partition.
     NotLeaderOrFollower,
     /// The partition does not have this offset.
@@ -74,6 +78,8 @@ pub enum TopicError {
     TopicExists,
     /// No producer has used this transactional id.
     TransactionalIdNotFound,
+    /// The client's leader epoch is newer than the broker's.
+    UnknownLeaderEpoch,
     /// The group has no such member.
     UnknownMemberId,
     /// The topic or the partition does not exist.

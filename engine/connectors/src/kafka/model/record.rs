@@ -153,7 +153,7 @@ pub struct StoredBatch {
     /// Producer's sequence number of the first record.
     pub base_sequence: i32,
     /// Epoch of the leader that appended the batch.
-    pub(crate) leader_epoch: u32,
+    pub leader_epoch: u32,
     /// Whether the batch belongs to a transaction.
     pub is_transactional: bool,
     /// Largest timestamp in the batch, in milliseconds since 1970.

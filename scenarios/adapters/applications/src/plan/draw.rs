@@ -230,7 +230,8 @@ fn kafka_fault(
     fault.duration = match kind {
         // The outage outlasts the broker's session, so that others take over.
         Crash | Isolate => session + Span::secs(1) + up_to(random, session * 2),
-        Cut => up_to(random, session * 2),
+        // Leaders look for lagging followers twice per lag time, and then shrink the in-sync set.
+        Cut => job.timing().replica_lag.scale(3, 2) + up_to(random, session),
         _ => Span::ZERO,
     };
     Some(fault)

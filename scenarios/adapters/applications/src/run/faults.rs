@@ -40,7 +40,7 @@ impl Run<'_> {
     }
 
     /// Injects the first fault that waits for one of these points. `broker` has served the request,
-    /// if it is one. Returns whether the answer is lost.
+    /// if it is one. Returns whether the fault has reset the instance's connections.
     pub(super) fn pass_points(
         &mut self,
         instance: usize,
@@ -49,9 +49,7 @@ impl Run<'_> {
     ) -> bool {
         let Some(index) = self.due_fault(instance, broker, points) else { return false };
         self.inject(index, Some(instance), broker);
-        let outage =
-            broker.and_then(|broker| self.broker.cluster().outage(broker, self.wall_clock()));
-        self.plan.faults[index].kind == FaultKind::BreakConnections || outage == Some(Outage::Crash)
+        self.plan.faults[index].kind == FaultKind::BreakConnections
     }
 
     /// Counts these points for the faults that wait, and removes and returns the first that is due.
@@ -100,18 +98,14 @@ impl Run<'_> {
         if self.broker.cluster().outage(broker, clock).is_some() {
             return;
         }
-        let session = self.job.timing().broker_session;
-        let (outage, duration, detection) = match fault.kind {
-            FaultKind::Command => (Outage::Stop, session, Span::ZERO),
-            FaultKind::Isolate => (Outage::Isolation, fault.duration, session),
-            FaultKind::Cut => (Outage::Lag, fault.duration, session),
-            _ => (Outage::Crash, fault.duration, session),
+        let (outage, duration) = match fault.kind {
+            FaultKind::Command => (Outage::Stop, self.job.timing().broker_session),
+            FaultKind::Isolate => (Outage::Isolation, fault.duration),
+            FaultKind::Cut => (Outage::Cut, fault.duration),
+            _ => (Outage::Crash, fault.duration),
         };
-        self.broker.fail(broker, outage, duration.as_millis(), clock);
+        let duration = self.broker.fail(broker, outage, duration, clock);
         self.note_of_broker(broker, ApplicationEvent::Fault(index));
-        if self.broker.cluster().is_replaced(broker, clock) {
-            self.schedule(detection, Action::ReplaceBroker(broker));
-        }
         self.schedule(duration, Action::EndBrokerFault { fault: index, broker });
         (0..self.states.len()).for_each(|instance| self.disturb(instance, duration));
     }

@@ -5,7 +5,8 @@ use proptest::prelude::*;
 use stormglass_kafka_wire::broker::{ADVERTISED, Peer, Served, WireBroker};
 use stormglass_kafka_wire::events::BrokerEvent;
 
-#[path = "../examples/serve.rs"]
+mod replication;
+#[path = "../../examples/serve.rs"]
 #[expect(dead_code, reason = "its `main` is not called")]
 mod server;
 
