@@ -176,6 +176,9 @@ pub struct RunOutcome {
     /// The operations that wait for a protocol step, and whose request was sent in time for it.
     #[serde(skip)]
     pub aimed: Vec<PlannedOperation>,
+    /// The real systems that the operators of a jar have called, and whether such a call failed.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub called_systems: BTreeMap<String, bool>,
     /// Whether each `sometimes` of the user's code was reached.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub sometimes: BTreeMap<&'static str, bool>,

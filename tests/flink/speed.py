@@ -39,7 +39,7 @@ def jdk_tool(name):
 def compile_driver(flink, folder):
     """Writes `host.jar`, with the host and `MiniCluster.java`."""
     sources = [*HOST.glob("java/**/*.java"), HOST / "tests/java/MiniCluster.java"]
-    sources += JVM.glob("java/stormglass/jvm/*.java")
+    sources += [*JVM.glob("java/stormglass/jvm/*.java"), *JVM.glob("java/stormglass/database/*.java")]
     libraries = f"{flink}/lib/*:{JVM}/vendor/*"
     for tool, *arguments in (
         ["javac", "-proc:none", "-nowarn", "-d", "classes", "-cp", libraries, *sources],

@@ -144,9 +144,10 @@ impl Call<'_> {
                 let place = partition(&topic.name, wanted.partition_index);
                 let client = self.with_client(&place);
                 self.state.listed.insert(place.clone());
-                let log = self
-                    .check_leader(&place, wanted.current_leader_epoch)
-                    .and(self.state.topics.log(&place));
+                let replica = self.check_leader(&place, wanted.current_leader_epoch);
+                // A deposed leader does not know what its successor has appended.
+                let known_end = replica.as_ref().map_or(0, |replica| replica.high_watermark);
+                let log = replica.and(self.state.topics.log(&place));
                 // A consumer without a committed offset asks for the end. If that skips records,
                 // remember the offset for `note_reset`.
                 if let (Some(end), Ok(log), LATEST) =
@@ -155,7 +156,7 @@ impl Call<'_> {
                     *end = Some(log.range(level).end).filter(|end| *end > log.range(level).start);
                 }
                 let found = log.map(|log| match wanted.timestamp {
-                    LATEST => Some((log.range(level).end, -1)),
+                    LATEST => Some((log.range(level).end.min(known_end), -1)),
                     EARLIEST => Some((log.range(level).start, -1)),
                     MAX_TIMESTAMP => log.offset_of_max_timestamp(),
                     time => log.offset_for_time(time, level),
@@ -215,8 +216,13 @@ impl Call<'_> {
             let partitions = topic.partitions.iter().map(|wanted| {
                 let place = partition(&topic.name, wanted.partition_index);
                 let before = wanted.offset.try_into().ok();
-                let start = (self.check_leader(&place, ANY_EPOCH))
-                    .and_then(|_| self.state.topics.delete_records(&place, before));
+                let start = (self.check_leader(&place, ANY_EPOCH)).and_then(|_| {
+                    match self.state.cluster.partitions[&place].leader() == self.broker {
+                        true => self.state.topics.delete_records(&place, before),
+                        // A deposed leader waits in vain for its followers.
+                        false => Err(TopicError::NotLeaderOrFollower),
+                    }
+                });
                 DeleteRecordsPartitionResult::default()
                     .with_partition_index(wanted.partition_index)
                     .with_low_watermark(start.map_or(-1, u64::cast_signed))

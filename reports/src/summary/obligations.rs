@@ -45,6 +45,11 @@ pub(crate) fn of_run(job: &Scenario, setup: &Setup, outcome: &RunOutcome) -> Obl
         let result = unless(!is_reached, "it is not reached");
         all.add(&format!("sometimes:{name}"), Level::Sometimes, "", result);
     }
+    for (system, has_failed) in &outcome.called_systems {
+        let subject = format!("a failed call to the {system}");
+        let result = unless(!has_failed, "it never failed");
+        all.add(&format!("failure:{system}"), Level::Guarantee, &subject, result);
+    }
     let no_rows =
         outcome.assumptions.iter().find(|assumed| matches!(assumed, Assumed::NoRows { .. }));
     let why = no_rows.map(|assumed| names.assumption(assumed).1);

@@ -238,6 +238,7 @@ fn facts(run: &TopologyRun) -> RunOutcome {
         refused: observer.metrics.refused.clone(),
         plan: resolved,
         aimed: cluster.setup.operations_in_time(&observer.request_times),
+        called_systems: Default::default(),
         sometimes: observer.checkers.sometimes(),
         failure_symptoms: Probe::FAILURE_SYMPTOMS.iter().map(own_hits).sum(),
         probes: Probe::ALL.iter().map(|p| (p.name(), world.probe_hits(*p))).collect(),

@@ -19,6 +19,7 @@ use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
+use crate::calls::CallFailure;
 use crate::delays::RestoreDelay;
 use crate::graph::JobSinkKind::{KafkaAtLeastOnce, KafkaExactlyOnce, KafkaNoGuarantee, Printing};
 use crate::graph::{Chain, JobGraph, JobSink, JobSinkKind};
@@ -31,6 +32,7 @@ pub struct HostedOptions {
     /// Maximum time for which the outputs of a record are held back.
     pub buffer_timeout: Span,
     pub restore_delay: RestoreDelay,
+    pub failed_call: CallFailure,
     /// The scenario's topic for each topic of the job, and for each source that was read once.
     pub topics: BTreeMap<String, String>,
     /// The wall clock of the cluster at its start, in milliseconds, unless it counts from 0.

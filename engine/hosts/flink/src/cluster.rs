@@ -15,6 +15,7 @@ use stormglass_api::topology::{Component, Topology};
 use stormglass_api::value::Value;
 use stormglass_sim::node::NodeId;
 
+use crate::calls::CallPlan;
 use crate::chain::binding_of;
 use crate::delays::Delays;
 use crate::input::{self, EPOCH, InputPartition};
@@ -67,17 +68,20 @@ struct CallBuffer {
 
 impl ClusterHost {
     /// Returns `None` unless the topology hosts a job.
-    pub fn new(topology: &Arc<Topology>, log: &InputLog) -> Option<ClusterHost> {
+    pub fn new(topology: &Arc<Topology>, log: &InputLog, seed: u64) -> Option<ClusterHost> {
         let binding = binding_of(topology)?;
+        let partitions = input::partitions(&binding.job.graph, topology, log);
+        let records = partitions.iter().map(|input| input.split.end).sum();
         let mode = SessionMode {
             uses_rocksdb: binding.options.uses_rocksdb,
             fences_zombies: binding.options.fences_zombies,
+            failed_call: CallPlan::draw(binding.options.failed_call, seed, records),
             ..SessionMode::default()
         };
         Some(ClusterHost {
             session: Session::new(&binding.job, mode),
             topology: Arc::clone(topology),
-            partitions: input::partitions(&binding.job.graph, topology, log),
+            partitions,
             stored: input::stored_records(&binding.job.graph, topology, log).into(),
             epoch: binding.options.clock_epoch.unwrap_or(EPOCH),
             clock_lead: binding.options.clock_epoch.map_or(EPOCH, |_| 0),

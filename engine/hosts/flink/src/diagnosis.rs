@@ -167,6 +167,9 @@ pub fn of_exception(host: &ClusterHost) -> Option<RootCause> {
         // No outage is to blame for a job that fails without faults.
         return Reference::get(host).is_ok().then(|| graph.root_cause(at, cause, effect));
     }
+    if let Some(cause) = evidence.caused_by_failed_call(at) {
+        return Some(graph.root_cause(at, cause, effect));
+    }
     // Nondeterminism does not excuse an operator that cannot start.
     let has_started = session.exchanges[task as usize].answer.is_ok();
     if has_started && evidence.legal_influence(at).is_some() {

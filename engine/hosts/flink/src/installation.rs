@@ -12,7 +12,6 @@ use stormglass_jvm::jdk::Jdk;
 use stormglass_jvm::tools::{self, word};
 
 static JAVA: EmbeddedFolder = include_dir!("$CARGO_MANIFEST_DIR/java");
-static VENDOR: EmbeddedFolder = include_dir!("$CARGO_MANIFEST_DIR/vendor");
 
 const TESTED: &str = "1.20 and 2.3";
 const REMEDY: &str = "name the folder of Flink with --flink DIR or FLINK_HOME, or run `pip install \
@@ -51,7 +50,7 @@ impl FlinkInstallation {
         }
         let libraries = Libraries::find(given).map_err(|why| format!("{why}; {REMEDY}"))?;
         let Libraries { home, version, jars } = libraries;
-        let files = [files_below(&JAVA, &[""]), files_below(&VENDOR, &[""])].concat();
+        let files = files_below(&JAVA, &[""]);
         let sources = HostSources { files, options: &[], libraries: jars };
         let host = HostJar::prepare(Jdk::find()?, sources).map_err(|error| {
             format!(

@@ -9,12 +9,13 @@
 //! * [`jvm`] manages the child processes, and [`job`] the jobs that they load.
 //! * [`chain`] builds a topology from a job. [`cluster`] executes the calls of its tasks on the
 //!   records of `input`, and a [`session`] logs those calls. [`delays`] advance the clock at a
-//!   restore.
+//!   restore, and [`calls`] to the database and to files can fail.
 //! * [`local_run`] runs a job without a cluster, and [`survey`] finds the stubs and input it needs.
 //! * [`diagnosis`] checks the results.
 
 #![allow(clippy::disallowed_macros, reason = "each thread has a JVM")]
 
+pub mod calls;
 pub mod chain;
 pub mod cluster;
 pub mod delays;

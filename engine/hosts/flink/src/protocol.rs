@@ -11,6 +11,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Deserializer, Serialize};
 use stormglass_api::value::Value;
 
+use crate::calls::CallPlan;
 use crate::graph::JobSpec;
 
 #[derive(Debug, Serialize)]
@@ -29,6 +30,8 @@ pub enum HostRequest<'a> {
     Tasks { calls: &'a [TaskCall] },
     /// Closes the finished tasks of a bounded job. Answered by a list of [`WrittenFile`].
     Files,
+    /// Answered by [`CalledSystems`](crate::calls::CalledSystems).
+    Systems,
     /// Answered by candidate samples for each source with topics. A JVM learns from the probes that
     /// a watched job reads, so later answers improve. `unique_id` is the index of the id field,
     /// among those of all sources, whose values must not repeat.
@@ -55,6 +58,7 @@ pub struct SessionMode {
     pub is_stepped: bool,
     /// Whether state TTL ignores the time in [`TaskCall::delay`].
     pub keeps_state: bool,
+    pub failed_call: Option<CallPlan>,
 }
 
 /// A call of a task. Except at its start, the task first fires the processing-time timers that are

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::calls::CalledSystems;
 use crate::job::LoadedJob;
 use crate::jvm::{Jvm, with_jvm};
 use crate::protocol::{
@@ -151,6 +152,21 @@ impl Session {
             jvm.last_exchange = None;
             jvm.ask(&HostRequest::Files)
         })
+    }
+
+    /// Returns the systems that the operators have called.
+    ///
+    /// # Errors
+    /// If the JVM fails.
+    pub fn called_systems(&self) -> Result<CalledSystems, HostFailure> {
+        self.fatal_failure.clone().map_or(Ok(()), Err)?;
+        with_jvm(&self.jobs, |jvm| self.catch_up(jvm).and_then(|()| jvm.ask(&HostRequest::Systems)))
+    }
+
+    /// Returns the same calls in another mode, with their new answers.
+    pub(crate) fn replayed(&self, mode: SessionMode) -> Result<Session, HostFailure> {
+        let mut again = Session::new(self.job(), mode);
+        again.call_all(&self.calls()).map(|()| again)
     }
 
     /// Executes each call, also after an exception. An error ends the session.

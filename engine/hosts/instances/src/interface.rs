@@ -39,10 +39,8 @@ pub enum InstanceCommand {
         /// A number that [`InstanceEvent::WroteFile`] repeats.
         fault: usize,
         nth: u64,
-        /// Whether the bytes are written nevertheless.
-        has_effect: bool,
-        /// Whether all later writes to the same stream fail, too.
-        is_permanent: bool,
+        /// `fail`, `lose-answer` or `break-handle`.
+        how: String,
     },
 }
 
@@ -55,6 +53,8 @@ pub enum InstanceEvent {
         address: String,
     },
     Wrote(u64, Vec<u8>),
+    /// Bytes that reach the server of a connection at once, outside of the network.
+    Reported(u64, Vec<u8>),
     Closed(u64),
     /// The status is `None` after a signal.
     Exited {

@@ -12,6 +12,7 @@ use std::{env, path};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use stormglass_jvm::scheduler::{self, Host};
 use stormglass_jvm::tools::word;
 use stormglass_multilang::process::{ChildProcess, Framing, PipeError};
 use stormglass_sim::time::{Instant, Span};
@@ -31,10 +32,21 @@ const KAFKA_PORT: u16 = 9092;
 /// Added to the number of an endpoint, so that no address in the application names one by chance.
 const ENDPOINT_PORTS: u16 = 59_090;
 
+/// The set-up of the embedded database, which takes the place of the servers of JDBC drivers.
+#[derive(Clone, Copy, Debug)]
+pub struct EmbeddedSetup<'a> {
+    /// The SQL that fills it.
+    pub schema: &'a str,
+    /// Otherwise the driver of PostgreSQL connects to a real server.
+    pub replaces_postgres: bool,
+}
+
 /// The JVMs of one application.
 #[derive(Debug)]
 pub struct JvmPool {
     command: Vec<String>,
+    /// The first command that each JVM gets.
+    greeting: String,
     idle: Mutex<Vec<Jvm>>,
     read_files: Mutex<BTreeSet<String>>,
 }
@@ -60,6 +72,7 @@ impl JvmPool {
         open_folders: &[String],
         options: &[String],
         is_storm: bool,
+        embedded: EmbeddedSetup<'_>,
     ) -> Result<JvmPool, String> {
         let absolute = |path: &String| match path::absolute(path) {
             Ok(absolute) if absolute.exists() => Ok(word(&absolute)),
@@ -68,14 +81,16 @@ impl JvmPool {
         let all_absolute =
             |paths: &[String]| paths.iter().map(absolute).collect::<Result<Vec<_>, _>>();
         let class_path = all_absolute(class_path)?;
-        let (mut command, adapter) =
-            stormglass_jvm::scheduler::command(options, is_storm.then(|| class_path.clone()))?;
+        let Host { mut command, adapter, database } =
+            scheduler::prepare(options, is_storm.then(|| class_path.clone()))?;
         command.push(word(&env::current_dir().map_err(|error| error.to_string())?));
         command.extend([class.unwrap_or_default().to_string(), class_path.join(":")]);
         command.push(adapter.unwrap_or_default());
         command.extend(all_absolute(open_folders)?);
         let read_files = Mutex::new(BTreeSet::from([command[0].clone()]));
-        Ok(JvmPool { command, idle: Mutex::default(), read_files })
+        let [schema, jars] = [embedded.schema, &database].map(|text| BASE64.encode(text));
+        let greeting = format!("database {} {schema} {jars}", u8::from(embedded.replaces_postgres));
+        Ok(JvmPool { command, greeting, idle: Mutex::default(), read_files })
     }
 
     /// Returns the absolute paths of `java`, and of the files outside a run's folder that the
@@ -95,8 +110,9 @@ impl JvmPool {
     pub fn begin(&self, seed: u64, epoch: i64) -> Result<JvmRun<'_>, String> {
         let start = || {
             let folder = RunFolder::create(true)?;
-            let process =
+            let mut process =
                 ChildProcess::start(&self.command, &BTreeMap::new(), &folder.root(), FRAMING)?;
+            process.send(&self.greeting);
             std::io::Result::Ok(Jvm { process, folder, runs: 0 })
         };
         let idle = self.idle().pop();
@@ -161,6 +177,9 @@ fn parse(line: &str) -> Option<Line> {
             address: text(address)?,
         },
         ["data", connection, data] => InstanceEvent::Wrote(connection.parse().ok()?, bytes(data)?),
+        ["report", connection, data] => {
+            InstanceEvent::Reported(connection.parse().ok()?, bytes(data)?)
+        }
         ["close", connection] => InstanceEvent::Closed(connection.parse().ok()?),
         ["exit", instance, status] => {
             InstanceEvent::Exited { instance: instance.parse().ok()?, status: status.parse().ok() }
@@ -268,8 +287,8 @@ impl Instances for JvmRun<'_> {
                 format!("data {connection} {}", BASE64.encode(bytes))
             }
             InstanceCommand::Close(connection) => format!("close {connection}"),
-            InstanceCommand::FailWrite { fault, nth, has_effect, is_permanent } => {
-                format!("fail-write {fault} {nth} {has_effect} {is_permanent}")
+            InstanceCommand::FailWrite { fault, nth, how } => {
+                format!("fail-write {fault} {nth} {how}")
             }
         };
         self.commands.push(line);

@@ -23,6 +23,7 @@ pub type EmbeddedFile = &'static include_dir::File<'static>;
 
 pub(crate) static JAVA: EmbeddedFolder = include_dir!("$CARGO_MANIFEST_DIR/java");
 static VENDOR: EmbeddedFolder = include_dir!("$CARGO_MANIFEST_DIR/vendor");
+const SHARED_PACKAGES: &[&str] = &["stormglass/database", "stormglass/jvm"];
 const JAR: &str = "host.jar";
 
 /// Returns the files of `folder` that are at or below one of `paths`. The empty path selects all.
@@ -61,7 +62,7 @@ impl HostJar {
     /// Compiles the host, unless the cache has it. Without a cache that can be written, the result
     /// lasts as long as this process.
     pub fn prepare(jdk: Jdk, mut sources: HostSources) -> io::Result<HostJar> {
-        let shared = [files_below(&JAVA, &["stormglass/jvm"]), files_below(&VENDOR, &[""])];
+        let shared = [files_below(&JAVA, SHARED_PACKAGES), files_below(&VENDOR, &[""])];
         sources.files.splice(0..0, shared.concat());
         let key = cache_key(&jdk, &sources);
         let entry =

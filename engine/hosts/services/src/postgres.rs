@@ -13,8 +13,8 @@ use rustix::process::Signal;
 use self::backend::{Backend, Message, PROTOCOL_3, Silence};
 use self::server::{ADMIN, APPLICATION, Cluster, Server};
 use self::session::{Session, Stage, Transaction};
-use self::tables::Tables;
 use crate::service::{CallKind, DATABASE, Decision, POSTGRES_TLS, Service, ServiceEvent};
+use crate::tables::{Tables, changes};
 
 mod backend;
 mod server;
@@ -39,6 +39,11 @@ pub struct Postgres {
 }
 
 impl Postgres {
+    /// Whether the programs of a server are on this machine, or the user has named their folder.
+    pub fn is_installed() -> bool {
+        server::is_installed()
+    }
+
     /// Creates a database, and runs `schema`, the text of `file`, in it with `psql`. Needs
     /// PostgreSQL 13 or later.
     ///
@@ -354,7 +359,7 @@ impl Service for Database {
     fn sinks(&mut self) -> Result<Option<Tables>, String> {
         if let Some(before) = self.before_input.as_ref().filter(|_| !self.is_read) {
             let Some(after) = tables::read(&mut self.reader)? else { return Ok(None) };
-            (self.changes, self.is_read) = (tables::changes(before, &after), true);
+            (self.changes, self.is_read) = (changes(before, &after), true);
         }
         Ok(Some(self.changes.clone()))
     }

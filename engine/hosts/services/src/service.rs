@@ -32,6 +32,8 @@ pub enum ServiceEvent {
     },
     /// A statement waits for a lock of another connection.
     LockWait,
+    /// Bytes that tell the client to make its call. Their loss is not that of an answer.
+    Permit(Vec<u8>),
     Answer(Vec<u8>),
     Closed,
     /// The client needs a server that does not exist.

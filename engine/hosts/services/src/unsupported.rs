@@ -6,6 +6,10 @@ use crate::service::Service;
 pub struct Postgres;
 
 impl Postgres {
+    pub fn is_installed() -> bool {
+        false
+    }
+
     pub fn create(_: &str, _: &str) -> Result<Postgres, String> {
         Err("a database needs Linux or macOS".into())
     }

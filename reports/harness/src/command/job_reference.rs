@@ -269,7 +269,8 @@ impl JobReference {
             self.arguments.iter().filter(|given| !["inputs", "exclude"].contains(&given.id()));
         let paths = needed
             .flat_map(|given| given.values.iter().filter_map(|value| split_path(given, value)));
-        paths.map(|(_, path)| path).collect()
+        // An empty input only creates its topic.
+        paths.map(|(_, path)| path).filter(|path| *path != "/dev/null").collect()
     }
 
     /// Returns the options that open today's job. `options` are those of the current command, and

@@ -5,7 +5,7 @@ use std::path::{Component, Path, PathBuf};
 
 use serde_json::Value;
 use stormglass_applications::job::{
-    ApplicationJob, DEFAULT_BROKERS, Executable, InputTopic, Services, Stub,
+    ApplicationJob, DEFAULT_BROKERS, Executable, InputTopic, Postgres, Services, Stub,
 };
 use stormglass_applications::outcome::{ApplicationOutcome, DATABASE, EFFECTS, System};
 use stormglass_applications::platform::Platform;
@@ -137,6 +137,7 @@ fn services(script: &ScriptArgs, args: &ApplicationArgs) -> Result<Services, Com
     let mut services = Services {
         idempotency_key: args.idempotency_key.clone(),
         unreachable: args.unreachable.clone(),
+        embeds_postgres: !Postgres::is_installed(),
         ..Services::default()
     };
     if let Some(file) = &script.jar.database {
@@ -242,11 +243,17 @@ fn jar(path: &str, script: &ScriptArgs, args: &ApplicationArgs) -> (String, Exec
     (name_of(path), executable)
 }
 
+/// The passwords of examples and of containers for development, which are no secrets.
+const DUMMY_PASSWORDS: [&str; 9] =
+    ["admin", "any", "app", "dummy", "password", "postgres", "root", "secret", "test"];
+
 /// Refuses options that look like secrets, because cases and reports would contain them.
 fn refuse_secrets(args: &ApplicationArgs, arguments: &[String]) -> Result<(), CommandError> {
     let secrets = &mut Secrets::default();
     let mut pairs = args.variables.iter().chain(&args.kafka_config).chain(&args.properties);
-    let named = pairs.find(|(name, value)| hide_value(name, value, secrets) != *value);
+    let named = pairs.find(|(name, value)| {
+        !DUMMY_PASSWORDS.contains(&value.as_str()) && hide_value(name, value, secrets) != *value
+    });
     let command = args
         .program
         .iter()
@@ -259,8 +266,7 @@ fn refuse_secrets(args: &ApplicationArgs, arguments: &[String]) -> Result<(), Co
         None if hide_arguments("arguments", &words, secrets) != words => "an argument".into(),
         None => return Ok(()),
     };
-    let help = "export it instead: an application inherits the environment, and Kafka asks for no \
-                password";
+    let help = "export it instead; as the whole value of a variable or property, `any` is accepted";
     Err(format!("{place} looks like a secret, which a case would store\nhelp: {help}").into())
 }
 

@@ -41,7 +41,7 @@ pub(super) struct ApplicationReport<'a> {
 pub(super) fn describe_rule(job: &ApplicationJob, sink: &str, rule: &SinkRule) -> String {
     let shape = match rule.shape {
         Shape::Stream => match (rule.system, rule.rows.len() as u64) {
-            (Some(System::Database), count) => {
+            (Some(System::Database | System::Embedded), count) => {
                 format!("a table with {}", plural(count, "changed row"))
             }
             (Some(System::Http), count) => format!("a stub with {}", plural(count, "request")),
@@ -107,7 +107,7 @@ impl<'a> ApplicationReport<'a> {
                 format!("{guarantees}{exceptions}; {effective} of {faults} took effect")
             }
         };
-        format!("{}: {sentence}", self.job.name)
+        format!("{}: {sentence}{}", self.job.name, services::embedded_note(outcome))
     }
 
     /// Returns the kind and the sentence of each warning.

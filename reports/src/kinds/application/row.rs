@@ -177,7 +177,7 @@ impl ApplicationReport<'_> {
         if reference.run.plan.is_in_step {
             rules.push(sentences::IN_STEP.into());
         }
-        Some(rules.join("; "))
+        Some(rules.join("; ") + services::embedded_note(&reference.run))
     }
 
     pub(super) fn row(&self, has_given_faults: bool) -> RunRow {

@@ -336,7 +336,7 @@ pub(super) fn inconclusive(
                     named_parts(parts)
                 }
             );
-            return (sentence, remedy, "depends-on-timing");
+            return (sentence, services::errors_first(run) + &remedy, "depends-on-timing");
         }
         (InconclusiveKind::NewSink(sink), _) => (
             format!("`{sink}` receives rows only with faults"),

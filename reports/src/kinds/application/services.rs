@@ -13,19 +13,36 @@ pub(super) fn system(name: &str) -> String {
     if name == DATABASE { "the database".into() } else { format!("`{name}`") }
 }
 
+/// Returns the words that a verdict adds if the application has not met its own database.
+pub(super) fn embedded_note(run: &ApplicationOutcome) -> &'static str {
+    if run.is_database_embedded { "; the database is the embedded H2" } else { "" }
+}
+
 /// Returns the systems that a run has called, and whose calls no fault has hit.
 pub(super) fn unfailing(run: &ApplicationOutcome) -> impl Iterator<Item = &String> {
     let failed = BTreeSet::from_iter(run.failed_calls().map(|(_, system, _)| system));
     run.called.iter().filter(move |system| !failed.contains(system.as_str()))
 }
 
-/// Whether the last error of the database is `undefined_table`, in a run without faults.
+/// Whether the last error of the database names a missing table, in a run without faults.
 pub(super) fn lacks_table(run: &ApplicationOutcome) -> bool {
     let last = run.history.iter().rev().find_map(|entry| match &entry.event {
         ApplicationEvent::DatabaseError(code, _) => Some(code),
         _ => None,
     });
-    last.is_some_and(|code| code == "42P01") && run.plan.faults.is_empty()
+    last.is_some_and(|code| matches!(code.as_str(), "42P01" | "42S02" | "42S04"))
+        && run.plan.faults.is_empty()
+}
+
+/// Returns the start of a remedy if the database has reported an error, which may have lost a row.
+pub(super) fn errors_first(run: &ApplicationOutcome) -> String {
+    let first = run.history.iter().find_map(|entry| match &entry.event {
+        ApplicationEvent::DatabaseError(_, message) => Some(message),
+        _ => None,
+    });
+    first.map_or(String::new(), |error| {
+        format!("the database reports `{error}`; if that is intended, ")
+    })
 }
 
 pub(super) fn failed_call(name: &str, fault: CallFault) -> String {
@@ -105,7 +122,9 @@ pub(super) fn unserved(address: &str, protocol: Option<&str>) -> (String, String
         Some("TLS") => {
             format!("a stub has no TLS: use an `http://` URL, and add --http; {otherwise}")
         }
-        _ => format!("only Kafka, PostgreSQL and HTTP/1.1 are served; {otherwise}"),
+        _ => format!(
+            "only Kafka, HTTP/1.1, PostgreSQL and the JDBC drivers of the usual databases are served; {otherwise}"
+        ),
     };
     let protocol = protocol.map_or("an unknown protocol".into(), |name| format!("probably {name}"));
     (format!("the application connects to {address} ({protocol}), which nothing serves"), remedy)

@@ -314,6 +314,28 @@ fn seeds_draw_what_a_restored_task_meets_first() {
 
 #[test]
 #[ignore = "slow: JVMs"]
+fn a_sink_must_notice_a_call_that_fails_or_hangs() {
+    let Some(project) = Project::new("failed-calls", &FLINK_2) else { return };
+    project.pack("job.jar", "pitfalls.Loader");
+    project.folder.write("tables.sql", "CREATE TABLE loaded (number BIGINT PRIMARY KEY)");
+    let campaign = |options: &str| {
+        let common = "--no-shrink --jobs 1 --database tables.sql --allow repeated-rows:load";
+        project.stormglass(&format!("campaign job.jar {common} {options}"))
+    };
+    for (target, system) in [("file", "files"), ("table", "database")] {
+        let place = format!("to the {system} at pitfalls.Loader.store");
+        assert_says(&campaign(&format!("--max-fail 1 -- {target} ignores")), 1, &place);
+        assert_says(&campaign(&format!("--seeds 22 -- {target} checks")), 0, "passed");
+    }
+    let unawaited = |how: &str| {
+        campaign(&format!("--set topology.jar.failed-call={how} --max-fail 1 -- table returns"))
+    };
+    assert_says(&unawaited("hang"), 1, "missing");
+    assert_says(&unawaited("none"), 0, "failure:database");
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
 fn only_an_outage_lets_state_expire_before_its_timer() {
     let Some(project) = Project::new("expiry", &FLINK_2) else { return };
     project.folder.shell("seq 0 99 > numbers.txt");

@@ -15,6 +15,8 @@ const EXACTLY_ONCE: &str = "--guarantee exactly-once";
 pub(super) struct Project {
     pub(super) folder: Folder,
     pub(super) clients: String,
+    /// Further variables of each command, as `NAME=VALUE`.
+    variables: &'static str,
 }
 
 impl Project {
@@ -41,13 +43,14 @@ impl Project {
              jar cf app.jar -C c ."
         ));
         assert_eq!(built.code, Some(0), "{}", built.err);
-        Some(Project { folder, clients })
+        Some(Project { folder, clients, variables: "" })
     }
 
     pub(super) fn stormglass(&self, arguments: &str) -> CliOutput {
         let (cache, python) = (env!("CARGO_TARGET_TMPDIR"), format!("{}/python", self.clients));
         let output = self.folder.shell(&format!(
-            "export XDG_CACHE_HOME='{cache}' PYTHONPATH='{python}'\nstormglass -q {arguments}"
+            "export XDG_CACHE_HOME='{cache}' PYTHONPATH='{python}' {}\nstormglass -q {arguments}",
+            self.variables
         ));
         println!("stormglass {arguments}\n{}{}", output.out, output.err);
         output

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 pub use stormglass_cluster::cluster::Guarantee;
 use stormglass_format::allowance::{Allowance, OutcomeRule};
 pub use stormglass_services::http::Stub;
+pub use stormglass_services::postgres::Postgres;
 use stormglass_sim::settings::check_range;
 use stormglass_sim::time::Span;
 
@@ -103,6 +104,8 @@ pub struct ApplicationJob {
 pub struct Services {
     /// The name and the text of the file of SQL that fills the database.
     pub database: Option<(String, String)>,
+    /// Whether a jar gets the embedded database in place of PostgreSQL, too.
+    pub embeds_postgres: bool,
     pub stubs: Vec<Stub>,
     /// The header, or the field of the body, by which the stubs recognise a repeated request.
     pub idempotency_key: Option<String>,

@@ -55,6 +55,8 @@ pub enum ApplicationEvent {
 #[serde(rename_all = "kebab-case")]
 pub enum System {
     Database,
+    /// The embedded database, as a server. Its tables count as those of [`System::Database`].
+    Embedded,
     Http,
     File,
 }
@@ -153,6 +155,9 @@ pub struct ApplicationOutcome {
     /// The names of the systems that it has called since the input began.
     #[serde(default)]
     pub called: BTreeSet<String>,
+    /// Whether the embedded database has taken the place of a server.
+    #[serde(default)]
+    pub is_database_embedded: bool,
     /// The logs and the binary files that it has written, which are not compared.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub skipped_files: BTreeSet<String>,

@@ -4,6 +4,7 @@
 //! Only a JVM can reach any other address, and then the first bytes of the client name the
 //! protocol.
 
+use stormglass_services::embedded;
 use stormglass_sim::time::Instant;
 
 use crate::job::ApplicationJob;
@@ -53,6 +54,8 @@ pub(crate) struct Connection {
     pub(crate) route: Option<Route>,
     /// The bytes that wait for a route.
     pub(crate) first_bytes: Vec<u8>,
+    /// Whether the client has left the database after that has declined TLS.
+    pub(crate) left_for_tls: bool,
     /// The fault that is injected in place of the next answer, or just before it.
     pub(crate) fault: Option<usize>,
 }
@@ -76,6 +79,8 @@ impl ApplicationJob {
         };
         if address == HUB {
             Some(Route::Hub)
+        } else if address == embedded::ADDRESS {
+            Some(Route::Service(System::Embedded, address.into()))
         } else if self.services.unreachable.iter().any(is_it) {
             Some(Route::Unreachable)
         } else if let Some(stub) = self.services.stubs.iter().find(|stub| is_it(&stub.address)) {

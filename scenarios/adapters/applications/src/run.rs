@@ -242,6 +242,7 @@ impl<'a> Run<'a> {
                 sinks: BTreeMap::new(),
                 systems: BTreeMap::new(),
                 called: BTreeSet::new(),
+                is_database_embedded: false,
                 skipped_files: BTreeSet::new(),
                 deliveries: Default::default(),
                 arrivals: Vec::new(),
@@ -349,6 +350,7 @@ impl<'a> Run<'a> {
                 self.on_connected(instance, connection, address)
             }
             InstanceEvent::Wrote(connection, bytes) => self.on_wrote(connection, bytes),
+            InstanceEvent::Reported(connection, bytes) => self.on_request(connection, Some(&bytes)),
             InstanceEvent::Closed(connection) => {
                 let side = Side::Instance(self.connections[&connection].instance);
                 self.network.send(side, connection, None);

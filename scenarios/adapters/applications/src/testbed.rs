@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use stormglass_instances::interface::Instances;
-use stormglass_instances::jvm::JvmPool;
+use stormglass_instances::jvm::{EmbeddedSetup, JvmPool};
 use stormglass_instances::processes::ProcessRun;
 use stormglass_jvm::row_parts::CLOCK_SHIFT;
 use stormglass_runner::fault::{FaultKind, ProtocolFault};
@@ -121,6 +121,9 @@ impl Launcher {
             return Ok(ApplicationOutcome { points, trace, ..outcome });
         }
         let outcome = self.run(job, plan, &|_| Standing::Unknown, preparation.on_line)?;
+        if let Some(Err(error)) = self.postgres.get() {
+            return Err(error.clone());
+        }
         let mut stored = outcome.clone();
         let (points, trace) = (std::mem::take(&mut stored.points), stored.trace.take());
         (preparation.on_run)(StoredRun { outcome: stored, points, trace });
@@ -232,14 +235,26 @@ impl Testbed {
                  --partitions"
             ))?;
         }
+        let embedded = EmbeddedSetup {
+            schema: job.services.database.as_ref().map_or("", |(_, sql)| sql),
+            replaces_postgres: job.services.embeds_postgres,
+        };
         let jvms = match &job.executable {
-            Executable::Jar { class_path, class, open_folders, jvm_options, .. } => Some(
-                JvmPool::new(class_path, class.as_deref(), open_folders, jvm_options, is_traced)?,
-            ),
+            Executable::Jar { class_path, class, open_folders, jvm_options, .. } => {
+                Some(JvmPool::new(
+                    class_path,
+                    class.as_deref(),
+                    open_folders,
+                    jvm_options,
+                    is_traced,
+                    embedded,
+                )?)
+            }
             Executable::Command { .. } => None,
         };
         let launcher = Launcher { input, jvms, postgres: Default::default() };
-        if job.services.database.is_some() {
+        // The file of a jar may be for another database, which only its driver shows.
+        if job.services.database.is_some() && !job.is_repeatable() {
             launcher.postgres(&job)?;
         }
         let mut reference = launcher.learn(&job, false, jobs, preparation)?;

@@ -3,6 +3,7 @@
 //!
 //! The host runs the job's real Flink operators in a JVM on behalf of the simulated tasks.
 
+use stormglass_flink_host::calls::INJECTED;
 use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::cluster::ClusterHost;
 use stormglass_flink_host::delays::RestoreDelay;
@@ -26,6 +27,11 @@ use crate::settings::JarSettings;
 
 /// Adds the check `same-rows` to an outcome, and a finding if that does not pass.
 pub(crate) fn check_run(host: &ClusterHost, run: &mut EndedRun<'_>, outcome: &mut RunOutcome) {
+    // A session that cannot answer has ended the run already.
+    let called = host.session.called_systems().unwrap_or_default().into_iter();
+    outcome.called_systems.extend(called.map(|(system, failed)| (system, failed.is_some())));
+    // The operator is right to throw this error, and no record is to blame.
+    outcome.errors.retain(|facts| !facts.error.contains(INJECTED));
     update_states(run, host, outcome);
     let (setup, late) = (run.setup(), &mut run.late_rows);
     let scenario = &setup.scenario;

@@ -257,6 +257,7 @@ pub(crate) fn jar_topology(
         fences_zombies: !jar.zombies,
         buffer_timeout: jar.buffer_timeout,
         restore_delay: jar.restore_delay,
+        failed_call: jar.failed_call,
         clock_epoch: scenario.origin.script().map(|_| scenario.clock_epoch().as_millis()),
         ..HostedOptions::default()
     };

@@ -88,7 +88,8 @@ impl JobLoader for FlinkHost {
 
 impl Host for FlinkHost {
     fn start(&self, setup: &Setup) -> Box<dyn HostRun> {
-        let mut host = ClusterHost::new(&setup.topology, &setup.log).expect("it has built the job");
+        let mut host = ClusterHost::new(&setup.topology, &setup.log, setup.plan.seed)
+            .expect("it has built the job");
         if let Some(loaded) = job_of(&setup.topology)
             && setup.suspends_expiry
         {

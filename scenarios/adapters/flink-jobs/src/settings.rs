@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use stormglass_flink_host::calls::CallFailure;
 use stormglass_flink_host::delays::RestoreDelay;
 use stormglass_format::host::{Hosting, JOB_TABLE};
 use stormglass_format::problem::{Diagnostic, InvalidValue, invalid};
@@ -43,6 +44,10 @@ pub struct JarSettings {
     /// source emit a watermark after its first record.
     #[setting(default = RestoreDelay::None)]
     pub restore_delay: RestoreDelay,
+    /// How one call to the embedded database or to a file fails: "fail", "lose-answer",
+    /// "break-handle" or "hang". The seed chooses the call.
+    #[setting(default = CallFailure::None)]
+    pub failed_call: CallFailure,
     /// Sources and sinks to replace by stubs. A stub source reads the topic with its name, and a
     /// stub sink records its input.
     #[setting(default)]

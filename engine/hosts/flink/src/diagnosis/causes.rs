@@ -8,6 +8,7 @@ use stormglass_sim::time::Span;
 
 use super::replay::{AtRestore, IDEAL, OperatorAt, Replay, merges_keys, rescaled_to};
 use super::results::Bag;
+use super::sinks::failed_call_cause;
 use crate::graph::JobGraph;
 use crate::protocol::{HostFailure, Influence, OperatorField, SessionMode};
 use crate::session::Session;
@@ -178,9 +179,23 @@ impl<'a> Evidence<'a> {
         super::steps::describe(self.session, at, &self.actual[at], &self.shadow[at])
     }
 
+    /// Blames the failed call if the operator is like its shadow in a replay in which that succeeds.
+    pub(super) fn caused_by_failed_call(&self, at: OperatorAt) -> Option<String> {
+        let cause = failed_call_cause(self.session)?;
+        let mut session = self.session.clone();
+        session.mode.failed_call = None;
+        let other = Replay::as_it_ran(&session, self.surviving).ok()?;
+        let is_cured =
+            other[at].output() == self.shadow[at].output() && other.exceptions.is_empty();
+        is_cured.then_some(cause)
+    }
+
     /// Names the likely cause and its remedy. Each way in which the run differs from the shadow run
-    /// is tried alone: the static fields of `main`, the backend, and the restores.
+    /// is tried alone: a failed call, the static fields of `main`, the backend, and the restores.
     pub(super) fn likely_cause(&self, at: OperatorAt) -> Result<String, HostFailure> {
+        if let Some(cause) = self.caused_by_failed_call(at) {
+            return Ok(cause);
+        }
         let set_in_main = &self.graph().set_in_main;
         if !set_in_main.is_empty()
             && self.depends_on(SessionMode { shares_statics_of_main: false, ..IDEAL }, at)?

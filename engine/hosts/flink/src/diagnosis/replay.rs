@@ -26,6 +26,7 @@ pub(super) const IDEAL: SessionMode = SessionMode {
     is_traced: true,
     is_stepped: false,
     keeps_state: false,
+    failed_call: None,
 };
 
 /// The position of an operator: its chain, and its index in that chain.
@@ -120,9 +121,7 @@ impl Replay {
     /// Repeats all exchanges, and keeps the traces of the `surviving` ones.
     pub(super) fn as_it_ran(session: &Session, surviving: &[usize]) -> Result<Replay, HostFailure> {
         let mut replay = Replay::empty(session);
-        let mut again =
-            Session::new(session.job(), SessionMode { is_traced: true, ..session.mode });
-        again.call_all(&session.calls())?;
+        let again = session.replayed(SessionMode { is_traced: true, ..session.mode })?;
         for &index in surviving {
             let answer = &again.exchanges[index].answer;
             if let (Ok(_), Err(exception)) = (&session.exchanges[index].answer, answer) {

@@ -1,5 +1,5 @@
-//! Sink bugs that a shadow run cannot show: wrong Kafka transaction settings, and writes of zombie
-//! attempts.
+//! Sink bugs that a shadow run cannot show: wrong Kafka transaction settings, writes of zombie
+//! attempts, and failed calls.
 //!
 //! A shadow run replays a run without its restores (see `replay`). A zombie is an old task attempt
 //! that keeps running after its successor has started.
@@ -9,6 +9,7 @@ use stormglass_sim::time::Span;
 use super::causes::Evidence;
 use super::replay::OperatorAt;
 use super::{Diagnosis, RootCause, SinkComparison};
+use crate::calls::CallFailure;
 use crate::cluster::ClusterHost;
 use crate::graph::{JobGraph, JobSink};
 use crate::protocol::{HostFailure, SessionMode};
@@ -59,7 +60,8 @@ fn short_timeout(graph: &JobGraph, sink: &JobSink) -> Option<(String, &'static s
 }
 
 impl SinkComparison<'_> {
-    /// Checks the files of a session. If they are wrong, repeats it with zombie attempts fenced.
+    /// Checks the files of a session. If they are wrong, repeats it with zombie attempts fenced,
+    /// and then without its failed call. What removes the anomalies has caused them.
     pub(super) fn check_output(
         &self,
         session: &Session,
@@ -73,17 +75,32 @@ impl SinkComparison<'_> {
             _ => !matches!(found, Diagnosis::Undecided(_)),
         };
         let diagnosis = self.check_files(&self.found.files, evidence);
-        if session.mode.fences_zombies || diagnosis.iter().all(is_expected_finding) {
+        if diagnosis.iter().all(is_expected_finding) {
             return Ok(diagnosis);
         }
-        let mode = SessionMode { fences_zombies: true, ..session.mode };
-        let mut fenced = Session::new(session.job(), mode);
-        fenced.call_all(&session.calls())?;
-        let files = fenced.files()?;
-        if !self.check_files(&files, evidence).iter().all(is_expected_finding) {
-            return Ok(diagnosis);
+        let suspects = [
+            (SessionMode { fences_zombies: true, ..session.mode }, Some(self.zombie_cause())),
+            (SessionMode { failed_call: None, ..session.mode }, failed_call_cause(session)),
+        ];
+        for (mode, cause) in suspects {
+            let Some(cause) = cause.filter(|_| mode != session.mode) else { continue };
+            let files = session.replayed(mode)?.files()?;
+            if !self.check_files(&files, evidence).iter().all(is_expected_finding) {
+                continue;
+            }
+            let root_cause = match self.lines(&self.found.files).zip(self.lines(&files)) {
+                Some((found, expected)) => self.wrong_output(cause, &found, &expected),
+                None => {
+                    let effect = "One of its files is no longer text".into();
+                    self.graph.root_cause(self.operator(), cause, effect)
+                }
+            };
+            return Ok(vec![Diagnosis::Bug(root_cause)]);
         }
-        // Fencing removes the anomalies, so a zombie has caused them.
+        Ok(diagnosis)
+    }
+
+    fn zombie_cause(&self) -> String {
         let remedy = match self.has_table() {
             true => "let the table refuse an older version of a row",
             false => {
@@ -91,19 +108,32 @@ impl SinkComparison<'_> {
                  OnCheckpointRollingPolicy)"
             }
         };
-        let cause = format!(
+        format!(
             "an old attempt wrote after its successor had started, as a paused or isolated worker \
              does; {remedy}, or exclude this with `--set topology.jar.zombies=false`"
-        );
-        let root_cause = match self.lines(&self.found.files).zip(self.lines(&files)) {
-            Some((found, expected)) => self.wrong_output(cause, &found, &expected),
-            None => {
-                let effect = "One of its files is no longer text".into();
-                self.graph.root_cause(self.operator(), cause, effect)
-            }
-        };
-        Ok(vec![Diagnosis::Bug(root_cause)])
+        )
     }
+}
+
+/// Describes the call that has failed in a session, if any, as the cause of wrong output.
+pub(super) fn failed_call_cause(session: &Session) -> Option<String> {
+    let how = session.mode.failed_call?.how;
+    let mut systems = session.called_systems().ok()?.into_iter();
+    let (system, call) = systems.find_map(|(system, call)| Some((system, call?)))?;
+    let (end, remedy) = match how {
+        CallFailure::Hang => ("took long", "wait for each pending write at a checkpoint"),
+        CallFailure::LoseAnswer => (
+            "took effect, but threw",
+            "fail the task before the next checkpoint, or make the retry idempotent",
+        ),
+        _ => ("failed", "repeat it with a new handle, or fail the task before the next checkpoint"),
+    };
+    let place = call.place.map(|place| format!(" at {place}")).unwrap_or_default();
+    Some(format!(
+        "a call of {} to the {system}{place} {end}; {remedy}, or exclude this with `--set \
+         topology.jar.failed-call=none`",
+        call.operator
+    ))
 }
 
 #[cfg(test)]

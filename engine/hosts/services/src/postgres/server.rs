@@ -65,6 +65,13 @@ fn program_folders() -> Vec<PathBuf> {
     folders.into_iter().flat_map(std::path::absolute).collect()
 }
 
+pub(super) fn is_installed() -> bool {
+    match env::var_os("STORMGLASS_POSTGRES") {
+        Some(folder) => folder != "embedded",
+        None => !program_folders().is_empty(),
+    }
+}
+
 fn first_number(text: &str) -> Option<u32> {
     text.split(|letter: char| !letter.is_ascii_digit()).find_map(|word| word.parse().ok())
 }

@@ -1,13 +1,10 @@
-//! Reads the committed rows of all tables, and finds those that the input has changed.
+//! Reads the committed rows of all tables.
 
-use std::collections::BTreeMap;
-
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::backend::Backend;
 use crate::service::StoredRow;
-
-pub(super) type Tables = BTreeMap<String, Vec<StoredRow>>;
+use crate::tables::{Tables, sink_name};
 
 /// Lists each table with the columns of its primary key.
 const TABLES: &str = "SELECT format('%I.%I', nspname, relname), to_jsonb(ARRAY(
@@ -52,31 +49,7 @@ pub(super) fn read(admin: &mut Backend) -> Result<Option<Tables>, String> {
             rows.push(StoredRow { key, value: value.into(), effect: row[0].parse().unwrap_or(0) });
         }
         rows.sort_by_key(|row| row.effect);
-        tables.insert(format!("db/{}", name.trim_start_matches("public.")), rows);
+        tables.insert(sink_name(name), rows);
     }
     Ok(Some(tables))
-}
-
-/// Returns the rows that are new or changed, and for each that is gone a row `{"deleted": ROW}`.
-pub(super) fn changes(before: &Tables, after: &Tables) -> Tables {
-    let mut changes = Tables::new();
-    for (name, rows) in after {
-        let text = |row: &StoredRow| format!("{} {}", row.key, row.value);
-        let mut old = BTreeMap::<_, Vec<_>>::new();
-        for row in before.get(name).into_iter().flatten() {
-            old.entry(text(row)).or_default().push(row);
-        }
-        let is_new = |row: &&StoredRow| old.get_mut(&text(row)).and_then(Vec::pop).is_none();
-        let mut changed = Vec::from_iter(rows.iter().filter(is_new).cloned());
-        for StoredRow { key, value, .. } in old.into_values().flatten() {
-            if key.is_null() || changed.iter().all(|row| row.key != *key) {
-                let value = json!({ "deleted": value });
-                changed.push(StoredRow { key: key.clone(), value, effect: u64::MAX });
-            }
-        }
-        if !changed.is_empty() {
-            changes.insert(name.clone(), changed);
-        }
-    }
-    changes
 }

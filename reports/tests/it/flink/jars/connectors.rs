@@ -35,7 +35,11 @@ fn campaigns_find_the_defects_of_connectors() {
     let Some(project) = project("connector-defects") else { return };
     for (job, found) in [
         ("copy.sql --class-path jdbc", "does not resume"),
-        (&format!("{JDBC} -- xa"), "cannot restore its savepoint with parallelism 1"),
+        // A failed call would lead to the next defect first.
+        (
+            &format!("{JDBC} --set topology.jar.failed-call=none -- xa"),
+            "cannot restore its savepoint with parallelism 1",
+        ),
         (&format!("{JDBC} --set 'operation=[]' -- xa"), "committed rows that are replayed"),
         (&format!("{JDBC} -- adds"), "a restore repeats its writes"),
         (&format!("{JDBC} -- upsert"), "an old attempt wrote"),

@@ -95,7 +95,7 @@ impl Project {
         let sources = format!("'{HOST}'/java/stormglass/host/Agent.java '{HOST}'/tests/sandbox/*");
         let sources = format!("{sources} -sourcepath '{HOST}/java:{JVM}/java'");
         let sources = format!("{sources} '{JOBS}/MiniCluster.java'");
-        let libraries = format!("{libraries}:{JVM}/vendor/*:{HOST}/vendor/*");
+        let libraries = format!("{libraries}:{JVM}/vendor/*");
         self.build("javac", &format!("-proc:none -d classes -cp '{libraries}' {sources}"));
         self.build("jar", &format!("cfm host.jar '{HOST}/java/MANIFEST.MF' -C classes ."));
         self.folder.shell(&format!(

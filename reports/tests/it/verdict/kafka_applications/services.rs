@@ -90,6 +90,26 @@ fn correct_ways_in_java_pass_and_repeat() {
 
 #[test]
 #[ignore = "slow: minutes"]
+fn the_embedded_database_fails_as_a_server_does_and_is_named() {
+    let Some(mut project) = project("services-embedded", 40) else { return };
+    project.variables = "STORMGLASS_POSTGRES=embedded";
+    for (way, finding) in [BUGS[1], BUGS[3], BUGS[4]] {
+        assert_says(&project.orders("campaign --no-shrink", way), 1, &format!("`{finding}`"));
+    }
+    for way in ["inbox", "offsets", "outbox"] {
+        assert_says(&project.orders("campaign", way), 0, "the database is the embedded H2");
+    }
+    // PostgreSQL fills the columns that an insert leaves out.
+    assert_says(&project.orders("run", "upsert"), 2, "the embedded database cannot run");
+    let run = "run --fault 'pause any at 5s on db-query nth 2 for 9s' --timeline";
+    let [first, second] =
+        ["", "--no-cache"].map(|more| project.orders(&format!("{run} {more}"), "inbox"));
+    assert_says(&first, 0, "waits for a lock");
+    assert_eq!(first.out, second.out.replace(" --no-cache", ""));
+}
+
+#[test]
+#[ignore = "slow: minutes"]
 fn bugs_in_python_are_found_and_correct_ways_pass() {
     let Some(project) = project("services-python", 40) else { return };
     for (way, finding) in BUGS {

@@ -56,6 +56,7 @@ fn run(rows: &str, repeated: u64) -> ApplicationOutcome {
         sinks: BTreeMap::from([("out".to_string(), rows.collect())]),
         systems: BTreeMap::new(),
         called: BTreeSet::new(),
+        is_database_embedded: false,
         skipped_files: BTreeSet::new(),
         deliveries: Deliveries { repeated, lags: vec![0], ..Deliveries::default() },
         arrivals: Vec::new(),

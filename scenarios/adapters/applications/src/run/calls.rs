@@ -6,6 +6,7 @@
 
 use stormglass_instances::interface::InstanceCommand;
 use stormglass_runner::fault::FaultKind;
+use stormglass_services::embedded::EmbeddedDatabase;
 use stormglass_services::http::HttpStubs;
 use stormglass_services::service::{CallKind, Decision, Service, ServiceEvent, StoredRow};
 
@@ -33,11 +34,13 @@ impl Run<'_> {
             let declared = self.job.services.clone();
             let mut service = match system {
                 System::Database => (self.postgres)()?.start(self.plan.seed)?,
+                System::Embedded => Box::new(EmbeddedDatabase::default()),
                 _ => Box::new(HttpStubs::new(declared.stubs, declared.idempotency_key)),
             };
             if self.has_input_begun {
                 service.begin_input(self.plan.is_shifted)?;
             }
+            self.record.is_database_embedded |= system == System::Embedded;
             self.services.insert(system, service);
         }
         Ok(self.services.get_mut(&system).expect("it has been started").as_mut())
@@ -75,13 +78,17 @@ impl Run<'_> {
             }
             ServiceEvent::Error { .. } => {}
             ServiceEvent::LockWait => self.note(Some(instance), ApplicationEvent::LockWait),
+            ServiceEvent::Permit(bytes) => self.network.send(Side::Servers, id, Some(bytes.into())),
             ServiceEvent::Answer(bytes) if !self.loses_answer(id) => {
                 self.network.send(Side::Servers, id, Some(bytes.into()));
             }
-            // A fault can end a client between two steps of its handshake.
+            // Some clients connect again without TLS, so the periodic check decides.
+            ServiceEvent::Unserved { protocol: POSTGRES_TLS, .. } => {
+                self.connections.entry(id).and_modify(|connection| connection.left_for_tls = true);
+                self.network.send(Side::Servers, id, None);
+            }
             ServiceEvent::Unserved { address, protocol }
-                if self.job.route_of(&address) != Some(Route::Unreachable)
-                    && (protocol != POSTGRES_TLS || self.record.faults().next().is_none()) =>
+                if self.job.route_of(&address) != Some(Route::Unreachable) =>
             {
                 self.end_unserved(address, Some(protocol));
             }
@@ -147,15 +154,11 @@ impl Run<'_> {
     pub(super) fn announce_failed_write(&mut self, index: usize) -> bool {
         let fault = &self.plan.faults[index];
         let how = CallFault::of(fault).filter(|how| *how != CallFault::Hang);
-        let Some(how) = how.filter(|_| fault.point.as_deref() == Some(FILE_POINT)) else {
+        if how.is_none() || fault.point.as_deref() != Some(FILE_POINT) {
             return false;
-        };
-        self.instances.execute(InstanceCommand::FailWrite {
-            fault: index,
-            nth: fault.nth,
-            has_effect: how == CallFault::LoseAnswer,
-            is_permanent: how == CallFault::BreakHandle,
-        });
+        }
+        let (nth, how) = (fault.nth, fault.command.to_string());
+        self.instances.execute(InstanceCommand::FailWrite { fault: index, nth, how });
         true
     }
 
@@ -184,7 +187,11 @@ impl Run<'_> {
         for path in changed {
             let sink = self.files.sink(&path);
             if self.files.on_effect(path, self.record.history.len()) {
-                self.record.called.insert(sink.clone());
+                // In a JVM, a file that is only renamed fails under its earlier name.
+                let is_file = |name: &String| name.starts_with("file/");
+                if !self.job.is_repeatable() || !self.record.called.iter().any(is_file) {
+                    self.record.called.insert(sink.clone());
+                }
                 self.note(writer, ApplicationEvent::Effect(sink));
             }
         }
@@ -204,6 +211,7 @@ impl Run<'_> {
                 Row { key, value, written: earlier.next_back().map(|(_, index)| *index) }
             };
             let rows = |(name, rows): (String, Vec<_>)| (name, rows.into_iter().map(row).collect());
+            let system = if system == System::Embedded { System::Database } else { system };
             all.push((system, sinks.into_iter().map(rows).collect()));
         }
         let earlier = std::mem::take(&mut self.record.sinks);

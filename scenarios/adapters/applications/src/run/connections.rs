@@ -6,11 +6,13 @@ use stormglass_sim::time::Span;
 
 use super::Run;
 use crate::network::{Segment, Side};
-use crate::outcome::{Ending, System};
+use crate::outcome::{Ending, POSTGRES_TLS, System};
 use crate::routes::{Connection, FIRST_BYTES, Route, recognise};
 
 /// Time after which a silent client is taken to wait for a server that speaks first.
 const SILENCE: Span = Span::secs(10);
+/// Time in which a client that only prefers TLS connects again without it.
+const FALLBACK: Span = Span::secs(2);
 
 impl Run<'_> {
     pub(super) fn on_connected(&mut self, instance: usize, id: u64, address: String) {
@@ -21,8 +23,15 @@ impl Run<'_> {
         let handed_out = endpoints.find(has_port).map(|(_, route)| route);
         let route = self.job.route_of(&address).or(handed_out);
         let (opened, first_bytes) = (self.now(), Vec::new());
-        let connection =
-            Connection { instance, address, opened, route: None, first_bytes, fault: None };
+        let connection = Connection {
+            instance,
+            address,
+            opened,
+            route: None,
+            first_bytes,
+            left_for_tls: false,
+            fault: None,
+        };
         self.connections.insert(id, connection);
         self.states[instance].connections.push(id);
         if let Some(route) = route {
@@ -85,17 +94,28 @@ impl Run<'_> {
         self.network.send(side, id, Some(bytes.into()));
     }
 
-    /// Ends the run if an address has never shown a protocol. After a fault, any client can be
-    /// silent.
+    /// Ends the run if an address has never shown a protocol, or each client of the database insists
+    /// on TLS. After a fault, any client can be silent or leave.
     pub(super) fn check_silent_connections(&mut self) {
+        if self.record.faults().next().is_some() {
+            return;
+        }
         let all = || self.connections.values();
+        let of_database = || {
+            all().filter(|other| matches!(other.route, Some(Route::Service(System::Database, _))))
+        };
+        if let Some(first) = of_database().next()
+            && self.now().since(first.opened) > FALLBACK
+            && of_database().all(|connection| connection.left_for_tls)
+        {
+            return self.end_unserved(first.address.clone(), Some(POSTGRES_TLS));
+        }
         let is_silent = |connection: &&Connection| {
             connection.route.is_none()
                 && self.now().since(connection.opened) > SILENCE
                 && all().all(|other| other.address != connection.address || other.route.is_none())
         };
         if let Some(Connection { address, first_bytes, .. }) = all().find(is_silent)
-            && self.record.faults().next().is_none()
             && let Route::Unserved(protocol) = recognise(address, first_bytes)
         {
             self.end_unserved(address.clone(), protocol);
@@ -114,7 +134,7 @@ impl Run<'_> {
         }
     }
 
-    fn on_request(&mut self, id: u64, bytes: Option<&[u8]>) {
+    pub(super) fn on_request(&mut self, id: u64, bytes: Option<&[u8]>) {
         let connection = &self.connections[&id];
         if let Some(bytes) = bytes.filter(|_| connection.route != Some(Route::Hub)) {
             self.digest.pair(self.network.now().0, id);

@@ -122,7 +122,8 @@ impl ImpliedKeys<'_> {
     }
 
     fn draws(&self) -> SettingsTree {
-        let draws = [self.backends(), self.rescales(), self.buffers(), self.delays()];
+        let draws =
+            [self.backends(), self.rescales(), self.buffers(), self.delays(), self.failed_calls()];
         SettingsTree::List(draws.into_iter().flatten().collect())
     }
 
@@ -272,8 +273,21 @@ impl ImpliedKeys<'_> {
         let key = "topology.jar.restore-delay";
         let delays = ["none", "none", "watermark", "timers", "ttl"];
         let one_of = delays.map(|name| format!("{key} = '{name}'"));
-        let is_one_jar = self.graphs.len() == 1 && self.origin.hosted_script().is_none();
-        (is_one_jar && !self.origin.has_key(key)).then(|| draw_in_turn("restore-delay", &one_of))
+        self.may_draw(key).then(|| draw_in_turn("restore-delay", &one_of))
+    }
+
+    /// Returns the draw of the failed call. Its 11 alternatives meet each of the other draws.
+    fn failed_calls(&self) -> Option<TreeNode> {
+        let key = "topology.jar.failed-call";
+        let failures =
+            "none fail lose-answer none break-handle hang none fail hang lose-answer none";
+        let one_of = Vec::from_iter(failures.split(' ').map(|name| format!("{key} = '{name}'")));
+        self.may_draw(key).then(|| draw_in_turn("failed-call", &one_of))
+    }
+
+    /// Whether the job is a single jar, and the scenario leaves this key open.
+    fn may_draw(&self, key: &str) -> bool {
+        self.graphs.len() == 1 && self.origin.hosted_script().is_none() && !self.origin.has_key(key)
     }
 
     /// Returns the draw that rescales every third seed. With nine alternatives, each is combined

@@ -21,6 +21,7 @@ import java.util.concurrent.Callable;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.DeserializationFeature;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.ObjectMapper;
+import stormglass.sandbox.FailedCalls;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Watchdog;
@@ -126,6 +127,7 @@ public final class Main {
                 // A null marks a record between a sink's operators that was never produced.
                 yield WrittenFile.list(!Outlet.KEPT.containsValue(null), Failures::rootCause);
             }
+            case "systems" -> FailedCalls.ONE.called;
             case "samples" ->
                 jobs.get(job)
                         .samples(

@@ -9,6 +9,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.stream.Stream;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
+import stormglass.sandbox.FailedCalls;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.JobCode;
 import stormglass.sandbox.RunFolder;
@@ -28,7 +29,8 @@ final class Session {
             boolean isTraced,
             boolean fencesZombies,
             boolean isStepped,
-            boolean keepsState) {
+            boolean keepsState,
+            FailedCalls.Plan failedCall) {
         static final Mode PLAIN = parse(Main.JSON.createObjectNode());
 
         static Mode parse(JsonNode request) {
@@ -38,7 +40,15 @@ final class Session {
                     request.path("is_traced").asBoolean(),
                     request.path("fences_zombies").asBoolean(),
                     request.path("is_stepped").asBoolean(),
-                    request.path("keeps_state").asBoolean());
+                    request.path("keeps_state").asBoolean(),
+                    request.hasNonNull("failed_call") ? plan(request.get("failed_call")) : null);
+        }
+
+        private static FailedCalls.Plan plan(JsonNode plan) {
+            return new FailedCalls.Plan(
+                    plan.get("how").asText(),
+                    plan.get("after_reads").asLong(),
+                    plan.get("nth").asLong());
         }
     }
 
@@ -65,6 +75,7 @@ final class Session {
     Session(Map<Integer, Job> jobs, Mode mode) {
         this.jobs = jobs;
         this.mode = mode;
+        FailedCalls.ONE.begin(mode.failedCall);
         Lookup.clearStored();
         Outlet.KEPT.clear();
         Sandbox.setStepped(mode.isStepped);
@@ -105,7 +116,11 @@ final class Session {
         long checkpoint = call.path("checkpoint").asLong();
         switch (action) {
             case "timer", "store" -> {}
-            case "read" -> task.read(SourceInput.parse(call));
+            case "read" -> {
+                FailedCalls.ONE.countRead(
+                        List.of(call.get("topic"), call.get("partition"), call.get("offset")));
+                task.read(SourceInput.parse(call));
+            }
             case "watermark", "last_watermark" -> task.emitWatermark(!action.equals("watermark"));
             case "end" -> task.endSource();
             case "receive" ->
@@ -136,6 +151,7 @@ final class Session {
      * only then.
      */
     void closeFinishedTasks() {
+        FailedCalls.ONE.disarm();
         for (Task task : newest.values()) {
             if (task.hasEnded() && task.setup.job().isBounded()) {
                 Sandbox.enter(task.setup.job().code, Sandbox.now(), 0);
@@ -145,6 +161,7 @@ final class Session {
     }
 
     void close() {
+        FailedCalls.ONE.disarm();
         for (Task task :
                 Stream.concat(fenced.stream(), running.values().stream()).toList()) {
             Sandbox.enter(task.setup.job().code, Sandbox.now(), 0);

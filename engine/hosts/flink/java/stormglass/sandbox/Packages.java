@@ -7,7 +7,7 @@ enum Packages {
     HOST(
             """
             stormglass.host. stormglass.connectors. stormglass.sandbox. stormglass.sql.
-            stormglass.stores. stormglass.samples."""),
+            stormglass.stores. stormglass.samples. stormglass.database."""),
     /** Classes that start threads and wait on behalf of the job's sources. */
     READERS("org.apache.flink.connector.base.source. stormglass.connectors.SourceReading"),
 

@@ -92,6 +92,7 @@ public final class Sandbox {
         Randomness.install(patches);
         Guard.install(patches);
         RunFolder.install(patches);
+        FailedCalls.ONE.install(patches);
         Threads.install(patches);
         ThreadScheduler.install(patches);
         WorkerLoader.install(patches);

@@ -4,10 +4,8 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.SecureRandom;
-import java.sql.ResultSet;
 import java.sql.ResultSetMetaData;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.EnumMap;
 import java.util.HashSet;
@@ -15,14 +13,10 @@ import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
-import java.util.Optional;
-import java.util.Properties;
 import java.util.Set;
 import java.util.StringJoiner;
 import java.util.WeakHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.flink.table.catalog.ResolvedCatalogTable;
@@ -30,32 +24,24 @@ import org.apache.flink.table.catalog.ResolvedSchema;
 import org.apache.flink.table.factories.DynamicTableFactory;
 import org.apache.flink.table.types.logical.RowType;
 import org.apache.flink.util.function.FunctionUtils;
-import org.h2.jdbc.JdbcConnection;
 import org.h2.mvstore.tx.Transaction;
+import stormglass.database.Dialect;
+import stormglass.database.Dump;
+import stormglass.database.EmbeddedDatabase;
+import stormglass.jvm.LockWaits;
 import stormglass.jvm.Patches;
 import stormglass.samples.Values;
+import stormglass.sandbox.Failure;
 import stormglass.sandbox.JobCode;
 import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Texts;
 
 /**
- * The embedded database: one in-memory H2 instance for all JDBC URLs of a dialect. Each session
- * starts with the contents that the Load left.
+ * The embedded database of a Flink job. Each session starts with the contents that the Load left.
  *
- * <p>The Load is the request that runs the job's `main`, and a session is one simulated run. A flaw is a setup statement that H2 could not execute. It is reported only if the job uses an affected table.
+ * <p>The Load is the request that runs the job's `main`, and a session is one simulated run.
  */
-public final class Database {
-    /** Extracts the table or view whose rows a statement affects. */
-    private static final Pattern SUBJECT = Pattern.compile(
-            """
-            (?isx) \\s* (?! .* (OWNER\\sTO | REPLICA\\sIDENTITY) )
-            (COPY | UPDATE | DELETE\\s+FROM | (CREATE|ALTER|INSERT|LOAD|MERGE|REPLACE)
-                .*? \\b (TABLE|VIEW|INTO(\\s+TABLE\\b)?|(UNIQUE|TRIGGER) .*? \\sON))
-            (\\s+ (IF|NOT|EXISTS|ONLY)\\b)* \\s+ (\\S+\\.)? \\W? (?<name>\\w+)""");
-    /** These statements can change each table that they name. */
-    private static final Pattern OF_MANY_TABLES = Pattern.compile(
-            "(?i)\\s*(DO|CALL|WITH|TRUNCATE|RENAME|CREATE(\\s+OR\\s+REPLACE)?\\s+RULE)\\b");
-
+public final class Database extends EmbeddedDatabase {
     private static final Map<JobCode, Contents> CONTENTS = new WeakHashMap<>();
     /** Separate databases for `main`, because it can run again within a session. */
     private static final Map<Dialect, Database> OF_MAIN = new EnumMap<>(Dialect.class);
@@ -79,21 +65,13 @@ public final class Database {
     final List<Link> links = new CopyOnWriteArrayList<>();
     /** Prepared XA transactions that wait for their commit. They belong to no connection. */
     final Map<Link.Id, Transaction> prepared = new LinkedHashMap<>();
-    /** The first setup failure of each table, by table name. */
-    private final Map<String, String> flaws = new LinkedHashMap<>();
-
-    private final String url;
-    /** Runs the host's own SQL, on a connection that the job does not see. */
-    private final Statement own;
 
     private Database(Dialect dialect) throws SQLException {
-        url = "jdbc:h2:mem:" + (Sandbox.isLoading() ? "main" : "tasks") + dialect
-                + ";LOCK_TIMEOUT=1;OPTIMIZE_REUSE_RESULTS=0;DB_CLOSE_ON_EXIT=FALSE"
-                + dialect.settings();
-        own = connect().createStatement();
+        super(Sandbox.isLoading() ? "main" : "tasks", dialect);
     }
 
     public static void install(Patches patches) {
+        EmbeddedDatabase.refusal = Database::unsupported;
         String factory = "org.apache.flink.connector.jdbc.core.table.JdbcDynamicTableFactory";
         patches.before(
                 factory,
@@ -105,6 +83,15 @@ public final class Database {
                 FunctionUtils.uncheckedConsumer(call -> declare(call[1], 0)));
         patches.instead("org.h2.util.MathUtils", "getSecureRandom", call -> new SecureRandom());
         patches.instead("org.h2.util.MathUtils", "secureRandomLong", call -> drawOnce());
+        LockWaits.install(patches, loader -> true);
+    }
+
+    private static Failure unsupported(String gap) {
+        String name = Sandbox.operator() == null ? null : Sandbox.operator().replaceableAs;
+        String remedy = name == null
+                ? "`--allow-access HOST:PORT` uses a real one"
+                : "`--replace " + name + "` does without it";
+        return Sandbox.fail(Failure.Kind.UNSUPPORTED, gap + "; " + remedy);
     }
 
     private static long drawOnce() {
@@ -148,7 +135,7 @@ public final class Database {
     public static void reset() throws SQLException {
         for (Map<Dialect, Database> open : List.of(OF_MAIN, OF_TASKS)) {
             for (Database database : open.values()) {
-                database.own.execute("SHUTDOWN IMMEDIATELY");
+                database.shutDown();
             }
             open.clear();
         }
@@ -165,70 +152,9 @@ public final class Database {
             Setup given = new Setup(contents.given, Map.of());
             Setup setup = open == OF_MAIN ? given : contents.loaded.getOrDefault(dialect, given);
             open.get(dialect).flaws.putAll(setup.flaws);
-            for (String sql : setup.statements) {
-                open.get(dialect).execute(sql);
-            }
-            open.get(dialect).resumeSerials();
+            open.get(dialect).setUp(setup.statements);
         }
         return open.get(dialect);
-    }
-
-    /** Restarts each identity column above the values that a dump has inserted. */
-    private void resumeSerials() throws SQLException {
-        for (var column : query("SELECT table_schema, table_name, column_name, identity_base"
-                + " FROM information_schema.columns WHERE is_identity = 'YES'")) {
-            execute(
-                    """
-                    ALTER TABLE "%1$s"."%2$s" ALTER COLUMN "%3$s" RESTART WITH (SELECT
-                    COALESCE(MAX("%3$s") + 1, %4$s) FROM "%1$s"."%2$s" WHERE "%3$s" >= %4$s)"""
-                            .formatted(column.values().toArray()));
-        }
-    }
-
-    JdbcConnection connect() throws SQLException {
-        return new JdbcConnection(url, new Properties(), "job", "", false);
-    }
-
-    /** Runs a setup statement. A failure is recorded as a flaw of the tables that it affects. */
-    private void execute(String sql) throws SQLException {
-        try {
-            own.execute(Dialect.translate(sql));
-        } catch (SQLException error) {
-            String reason = flaw(sql)
-                    .orElse(Objects.toString(
-                            Dialect.gap(error, sql),
-                            "refuses a statement: " + Texts.brief(error.getMessage())));
-            subjects(sql).forEach(table -> flaws.putIfAbsent(table, reason));
-        }
-    }
-
-    /** Returns the names of the tables that a statement may change. */
-    private List<String> subjects(String sql) throws SQLException {
-        Matcher subject = SUBJECT.matcher(sql);
-        if (subject.lookingAt()) {
-            return List.of(subject.group("name"));
-        } else if (!OF_MANY_TABLES.matcher(sql).lookingAt()) {
-            return List.of();
-        }
-        return tables().stream()
-                .map(table -> table.replaceAll(".*\\.|\"", ""))
-                .filter(name -> mentions(sql, name))
-                .toList();
-    }
-
-    /**
-     * Returns the first setup failure that affects a statement. Dumps often use features that H2
-     * lacks.
-     */
-    Optional<String> flaw(String sql) {
-        return flaws.keySet().stream()
-                .filter(table -> mentions(sql, table))
-                .findFirst()
-                .map(flaws::get);
-    }
-
-    private static boolean mentions(String sql, String name) {
-        return sql.matches("(?is).*\\b" + Pattern.quote(name) + "\\b.*");
     }
 
     /** Creates the database table behind a Flink JDBC table, unless the user has created it. */
@@ -280,14 +206,6 @@ public final class Database {
                 .equalsIgnoreCase(plain.contains(".") ? plain : "public." + plain);
     }
 
-    private List<String> tables() throws SQLException {
-        return query("SELECT table_schema, table_name FROM information_schema.tables"
-                        + " WHERE table_schema <> 'information_schema' ORDER BY 1, 2")
-                .stream()
-                .map(row -> "\"%s\".\"%s\"".formatted(row.values().toArray()))
-                .toList();
-    }
-
     /** The committed rows of each table that tasks have written, once for each of its sinks. */
     static List<WrittenFile> written() throws SQLException {
         Pattern target = Pattern.compile("(?i)\\b(?:INTO|UPDATE|DELETE\\s+FROM)\\s+([^\\s(]+)");
@@ -322,7 +240,7 @@ public final class Database {
                         .distinct()
                         .count()
                 > 1) {
-            throw Dialect.refuse("has one table `" + table + "` for several addresses");
+            throw refuse("has one table `" + table + "` for several addresses");
         }
     }
 
@@ -339,23 +257,5 @@ public final class Database {
             }
         }
         return rows.stream().map(Texts::show).toList();
-    }
-
-    private List<Map<String, Object>> query(String sql) throws SQLException {
-        List<Map<String, Object>> rows = new ArrayList<>();
-        try (ResultSet found = own.executeQuery(sql)) {
-            while (found.next()) {
-                Map<String, Object> row = new LinkedHashMap<>();
-                for (int at = 1; at <= found.getMetaData().getColumnCount(); at++) {
-                    Object value = found.getObject(at);
-                    boolean isPlain = value instanceof Number || value instanceof byte[];
-                    row.put(
-                            found.getMetaData().getColumnLabel(at),
-                            isPlain ? value : found.getString(at));
-                }
-                rows.add(row);
-            }
-        }
-        return rows;
     }
 }

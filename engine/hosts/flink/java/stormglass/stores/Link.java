@@ -1,17 +1,14 @@
 package stormglass.stores;
 
-import java.lang.reflect.InvocationHandler;
-import java.lang.reflect.Proxy;
 import java.nio.ByteBuffer;
-import java.sql.Connection;
 import java.sql.SQLException;
-import java.sql.Statement;
+import java.util.concurrent.Callable;
 import javax.sql.XAConnection;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
-import org.h2.engine.SessionLocal;
-import org.h2.jdbc.JdbcConnection;
+import stormglass.database.EmbeddedConnection;
+import stormglass.sandbox.FailedCalls;
 import stormglass.sandbox.Operator;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
@@ -20,7 +17,7 @@ import stormglass.sandbox.Sandbox;
  * A JDBC connection to the embedded database. As in PostgreSQL, any connection can commit a
  * prepared XA transaction.
  */
-final class Link {
+final class Link extends EmbeddedConnection {
     /** An Xid that is equal in all workers. */
     record Id(int getFormatId, ByteBuffer global, ByteBuffer branch) implements Xid {
         Id(Xid xid) {
@@ -43,76 +40,26 @@ final class Link {
 
     private final Database database;
     private final String address;
-    private final JdbcConnection real;
-    private final SessionLocal session;
     /** The operator that last used this connection, or null. */
     private Operator user;
     /** The XA transaction that has started and is not prepared, or null. */
     private Id active;
-    /** Whether an error aborts the transaction, as in PostgreSQL. */
-    private final boolean abortsAtError;
-
-    private boolean isAborted;
 
     /** Takes a URL, or the name of a driver's class. */
     Link(String url) throws SQLException {
+        super(Database.at(url), url);
         address = url.startsWith("jdbc:") ? url.split("[?;]")[0] : null;
         database = Database.at(url);
-        abortsAtError = Dialect.of(url) == Dialect.POSTGRESQL;
-        real = database.connect();
-        session = (SessionLocal) real.getSession();
         database.links.removeIf(link -> link.session.isClosed());
         database.links.add(this);
     }
 
-    Connection connection() {
-        return (Connection) observed(Connection.class, real, "");
-    }
-
-    /** Wraps a connection, or a statement whose SQL is `prepared`. The wrapper translates SQL for H2, records each statement, and imitates PostgreSQL's aborted transactions. */
-    private Object observed(Class<?> type, Object target, String prepared) {
-        InvocationHandler handler = (proxy, method, arguments) -> {
-            boolean executes = method.getName().matches("execute.*|addBatch");
-            String sql = prepared;
-            if ((executes || method.getName().startsWith("prepare")) && arguments != null) {
-                sql = (String) arguments[0];
-                database.flaw(sql).ifPresent(reason -> {
-                    throw Dialect.refuse(reason);
-                });
-                arguments[0] = Dialect.translate(sql);
-            }
-            if (executes) {
-                beforeStatement(sql);
-            } else if (isAborted && method.getName().matches("commit|rollback|setAutoCommit")) {
-                // As in PostgreSQL, even a commit rolls an aborted transaction back.
-                isAborted = false;
-                if (!method.getName().equals("rollback")) {
-                    real.rollback();
-                }
-            }
-            try {
-                Object result = method.getName().equals("equals")
-                        ? proxy == arguments[0]
-                        : Reflection.invoke(method, target, arguments);
-                return Statement.class.isAssignableFrom(method.getReturnType())
-                        ? observed(method.getReturnType(), result, sql)
-                        : result;
-            } catch (SQLException error) {
-                isAborted |= executes && abortsAtError && !session.getAutoCommit();
-                // An error that stems from a feature that H2 lacks is reported as unsupported, not
-                // as the job's own.
-                String gap = isOfOldAttempt() ? null : Dialect.gap(error, sql);
-                throw gap == null ? error : Dialect.refuse(gap);
-            }
-        };
-        return Proxy.newProxyInstance(Link.class.getClassLoader(), new Class<?>[] {type}, handler);
-    }
-
-    /** Records a statement. Also closes the connections of superseded attempts that have an open transaction, which frees their locks, as a server eventually does. */
-    private void beforeStatement(String sql) throws SQLException {
-        if (isAborted) {
-            throw new SQLException("current transaction is aborted", "25P02");
-        }
+    /**
+     * Records a statement. Also closes the connections of superseded attempts that have an open
+     * transaction, which frees their locks, as a server eventually does.
+     */
+    @Override
+    protected void onStatement(String sql) throws SQLException {
         user = Sandbox.operator();
         database.uses.add(new Database.Use(sql, user == null ? null : user.sink, address));
         for (Link other : database.links) {
@@ -124,6 +71,16 @@ final class Link {
         }
     }
 
+    @Override
+    protected Object onCall(Call call) throws Exception {
+        return make(call, FailedCalls.ONE.pass(FailedCalls.DATABASE));
+    }
+
+    @Override
+    protected boolean isOwnError(SQLException error) {
+        return isOfOldAttempt();
+    }
+
     private boolean isOfOldAttempt() {
         return user != null && user.attempt != null && user.attempt.isSuperseded;
     }
@@ -131,7 +88,15 @@ final class Link {
     XAConnection xaConnection() {
         XAResource resource = Reflection.stub(XAResource.class, (method, arguments) -> {
             try {
-                return answerXa(method, arguments);
+                if (isBroken) {
+                    throw breakConnection();
+                }
+                Callable<Object> work = () -> answerXa(method, arguments);
+                return method.matches("prepare|commit")
+                        ? make(
+                                new Call(null, null, work),
+                                FailedCalls.ONE.pass(FailedCalls.DATABASE))
+                        : work.call();
             } catch (SQLException closed) {
                 throw error(XAException.XAER_RMFAIL, closed.getMessage());
             }

@@ -3,8 +3,7 @@
  * failures, and end with the session.
  *
  * <ul>
- *   <li>JDBC: {@link Drivers} opens a {@link Link} to the {@link Database}, which accepts the SQL
- *       of a {@link Dialect}.
+ *   <li>JDBC: {@link Drivers} opens a {@link Link} to the {@link Database}.
  *   <li>{@link Lakes} keeps Iceberg and Paimon tables in the run folder.
  *   <li>{@link SchemaRegistry} answers Confluent's client.
  *   <li>Each result is a {@link WrittenFile}, whose rows come from one of the {@link Readers}.

@@ -55,7 +55,8 @@ public final class Agent {
         patches.instead(
                 "java.lang.invoke.MethodType", "hashCode", call -> hash((MethodType) call[0]));
         RunGuard.ONE.guard(patches);
-        FileCalls.install(patches);
+        FileCalls.ONE.install(patches);
+        DatabaseLink.install(patches);
         installDrivers(patches);
         KafkaClients.install(patches);
         Adapter.install(patches);

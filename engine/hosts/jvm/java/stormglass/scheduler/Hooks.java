@@ -1,5 +1,7 @@
 package stormglass.scheduler;
 
+import java.io.InputStream;
+import java.net.URL;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
@@ -255,6 +257,20 @@ public final class Hooks {
             Scheduler.block(me, null, SPIN_PAUSE);
         }
         return Scheduler.now;
+    }
+
+    /** The class path of an instance is not that of the JVM. */
+    public static ClassLoader getSystemClassLoader() {
+        ScheduledThread me = Scheduler.current();
+        return me == null ? ClassLoader.getSystemClassLoader() : me.instance.loader;
+    }
+
+    public static URL getSystemResource(String name) {
+        return getSystemClassLoader().getResource(name);
+    }
+
+    public static InputStream getSystemResourceAsStream(String name) {
+        return getSystemClassLoader().getResourceAsStream(name);
     }
 
     /** Returns a random number from the calling thread's seeded generator, or an unseeded one outside repeatable work. */

@@ -39,6 +39,9 @@ final class Instance {
     /** Its open objects of the class `RocksDB`. */
     final List<Object> databases = new ArrayList<>();
 
+    /** Actions that free what it holds outside of itself, such as locks of the database. */
+    final List<Runnable> cleanups = new ArrayList<>();
+
     final Properties properties = (Properties) PROPERTIES.clone();
     /** The numbers in the default names of its threads and of its pools. */
     final AtomicInteger threadNumber = new AtomicInteger();
@@ -149,6 +152,7 @@ final class Instance {
      * not.
      */
     void release() throws IOException {
+        cleanups.forEach(Runnable::run);
         databases.removeIf(database -> !(boolean) KafkaClients.invoke(database, "isOwningHandle"));
         databases.forEach(database -> KafkaClients.invoke(database, "pauseBackgroundWork"));
         // Copy the disk before closing, and put the copy in its place afterwards. The copy also has

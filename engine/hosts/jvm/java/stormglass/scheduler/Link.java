@@ -26,6 +26,8 @@ final class Link {
     private boolean isClosedByPeer;
     /** The object to signal when bytes arrive: this link, or the selector that watches it. */
     Object watcher = this;
+    /** Runs when the peer closes the connection. */
+    Runnable onEnd = () -> {};
 
     Link(InetSocketAddress target) throws IOException {
         ScheduledThread me = Scheduler.current();
@@ -54,6 +56,8 @@ final class Link {
             link.isClosedByPeer = bytes == null;
             if (bytes != null) {
                 link.arrived.add(ByteBuffer.wrap(bytes));
+            } else {
+                link.onEnd.run();
             }
             Scheduler.signal(link.watcher);
         }
@@ -98,6 +102,11 @@ final class Link {
             Events.send("data", "" + id, Base64.getEncoder().encodeToString(all.array()));
         }
         return length;
+    }
+
+    /** Passes text to the server at once, outside of the simulated network. */
+    void report(String text) {
+        Events.send("report", "" + id, Events.encode(text));
     }
 
     void close() {

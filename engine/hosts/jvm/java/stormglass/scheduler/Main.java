@@ -76,14 +76,16 @@ public final class Main {
     }
 
     private void execute(String[] words) throws IOException {
-        // Depending on the command, the first argument is a seed, time, instance, connection or
-        // fault.
+        // Depending on the command, the first argument is a seed, time, instance, connection,
+        // fault or flag.
         long first = Long.parseLong(words[1]);
         switch (words[0]) {
             case "begin" -> {
                 begin(first, Long.parseLong(words[2]));
-                FileCalls.begin(Events.decode(words[3]));
+                FileCalls.ONE.begin(Events.decode(words[3]));
+                DatabaseLink.reset();
             }
+            case "database" -> DatabaseLink.configure(words);
             case "at" -> Scheduler.now = first;
             case "start" -> start((int) first, words);
             case "kill" -> kill(instances.remove((int) first));
@@ -92,7 +94,7 @@ public final class Main {
             case "resume" -> instances.get((int) first).isPaused = false;
             case "data" -> Link.deliver(first, Base64.getDecoder().decode(words[2]));
             case "close" -> Link.deliver(first, null);
-            case "fail-write" -> FileCalls.arm(words);
+            case "fail-write" -> FileCalls.ONE.arm(words);
             case "run" -> {
                 Scheduler.runUntil(Events.areUrgent ? Scheduler.now : first);
                 Events.note("wait", "" + Scheduler.now, "" + Scheduler.nextWake());

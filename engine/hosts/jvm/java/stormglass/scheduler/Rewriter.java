@@ -22,6 +22,9 @@ final class Rewriter implements ClassFileTransformer {
     private static final String OF_OBJECT = "(Ljava/lang/Object;)V";
     private static final String IDENTITY = "stormglass$identity";
     private static final Set<String> STATIC_CALLS = Set.of(
+            "java/lang/ClassLoader.getSystemClassLoader",
+            "java/lang/ClassLoader.getSystemResource",
+            "java/lang/ClassLoader.getSystemResourceAsStream",
             "java/lang/System.nanoTime",
             "java/lang/System.currentTimeMillis",
             THREAD + ".sleep",
@@ -53,7 +56,9 @@ final class Rewriter implements ClassFileTransformer {
             boolean isLikeApplication = name != null
                     && (name.startsWith("java/util/Timer")
                             || name.startsWith("jdk/internal/net/http/"));
-            if (name == null || name.startsWith("jdk/") && !isLikeApplication) {
+            if (name == null
+                    || name.startsWith("jdk/") && !isLikeApplication
+                    || DatabaseLink.isOwnLoader(loader)) {
                 return null;
             }
             boolean isOfJdk = loader == null || loader == ClassLoader.getPlatformClassLoader();

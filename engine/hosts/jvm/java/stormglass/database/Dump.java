@@ -1,4 +1,4 @@
-package stormglass.stores;
+package stormglass.database;
 
 import java.io.StringReader;
 import java.util.List;
@@ -12,7 +12,7 @@ import org.h2.util.ScriptReader;
 import org.h2.util.StringUtils;
 
 /** Reads a file of SQL statements, including the COPY data and psql commands of `pg_dump`. */
-final class Dump {
+public final class Dump {
     private static final Pattern COPY =
             Pattern.compile("(?ims)^COPY ([^;]*) FROM stdin;\\R(.*?)^\\\\\\.$");
     private static final Pattern OTHER_FILE = Pattern.compile("(?m)^\\\\(i|ir|include|copy)\\b.*");
@@ -20,11 +20,12 @@ final class Dump {
 
     private Dump() {}
 
-    static List<String> statements(String text) {
+    public static List<String> statements(String text) {
         String sql = COPY.matcher(text).replaceAll(Dump::inserts);
         Matcher command = OTHER_FILE.matcher(sql);
         if (command.find()) {
-            throw Dialect.refuse("reads only one file, and lacks `" + command.group() + "`");
+            throw EmbeddedDatabase.refuse(
+                    "reads only one file, and lacks `" + command.group() + "`");
         }
         ScriptReader reader = new ScriptReader(new StringReader(sql.replaceAll("(?m)^\\\\.*", "")));
         reader.setSkipRemarks(true);

@@ -1,19 +1,18 @@
-package stormglass.stores;
+package stormglass.database;
 
+import java.sql.BatchUpdateException;
 import java.sql.SQLException;
+import java.sql.SQLIntegrityConstraintViolationException;
 import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
-import org.apache.commons.lang3.StringUtils;
 import org.h2.api.ErrorCode;
-import stormglass.sandbox.Failure;
-import stormglass.sandbox.Sandbox;
 
 /** The SQL dialects that the embedded H2 database emulates, and their translation to H2. */
-enum Dialect {
+public enum Dialect {
     POSTGRESQL("PostgreSQL"),
     MYSQL("MySQL"),
     MARIADB("MariaDB"),
@@ -31,6 +30,7 @@ enum Dialect {
 
     private static final List<Rewrite> REWRITES = List.of(
             new Rewrite("timestamptz\\b(\\(\\d\\))?", "TIMESTAMP$1 WITH TIME ZONE"),
+            new Rewrite("IF\\(", "CASEWHEN("),
             new Rewrite("jsonb\\b", "VARCHAR"),
             new Rewrite("(PRIMARY KEY|UNIQUE)((\\s+NOT NULL)?\\s+DEFAULT \\w+\\(\\))", "$2 $1"),
             new Rewrite("(?<=ALTER TABLE )ONLY |(?<=INDEX )CONCURRENTLY |USING btree", ""),
@@ -61,12 +61,12 @@ enum Dialect {
     }
 
     /** Takes a URL, or the name of a driver's class. */
-    static Dialect of(String address) {
+    public static Dialect of(String address) {
         String system = address.replaceFirst("(?s)^jdbc:([^:]*).*", "$1");
         return Stream.of(values())
                 .filter(dialect -> system.toUpperCase(Locale.ROOT).contains(dialect.name()))
                 .findFirst()
-                .orElseThrow(() -> refuse("lacks the dialect of " + system));
+                .orElseThrow(() -> EmbeddedDatabase.refuse("lacks the dialect of " + system));
     }
 
     /** The settings in the URL of H2. */
@@ -112,6 +112,26 @@ enum Dialect {
                         columns.replaceAll("[^,\\s]+", "excluded.$0"));
     }
 
+    /** Gives a duplicate key the codes of the real server, by which jobs recognise a replay. */
+    SQLException translate(SQLException error) {
+        int code =
+                switch (this) {
+                    case MYSQL, MARIADB -> 1062;
+                    case ORACLE -> 1;
+                    case SQLSERVER -> 2627;
+                    default -> 0;
+                };
+        if (code == 0 || error.getErrorCode() != ErrorCode.DUPLICATE_KEY_1) {
+            return error;
+        }
+        String message = "Duplicate entry: " + error.getMessage();
+        var duplicate = new SQLIntegrityConstraintViolationException(message, "23000", code);
+        return error instanceof BatchUpdateException batch
+                ? new BatchUpdateException(
+                        message, "23000", code, batch.getUpdateCounts(), duplicate)
+                : duplicate;
+    }
+
     /** Describes an error that may come from a limitation of H2; null for any other error. */
     static String gap(SQLException error, String sql) {
         String cause = error.getMessage().split("; SQL statement")[0];
@@ -127,7 +147,12 @@ enum Dialect {
                     ErrorCode.UNKNOWN_DATA_TYPE_1,
                     ErrorCode.FEATURE_NOT_SUPPORTED_1,
                     ErrorCode.DATA_CONVERSION_ERROR_1,
+                    ErrorCode.COLUMN_COUNT_DOES_NOT_MATCH,
                     ErrorCode.COLUMN_NOT_FOUND_1 -> "cannot run " + quote(sql) + ": " + cause;
+            case ErrorCode.DUPLICATE_KEY_1 ->
+                sql.matches("(?is)\\s*REPLACE\\b.*")
+                        ? "replaces rows only by their primary key, in " + quote(sql)
+                        : null;
             case ErrorCode.LOCK_TIMEOUT_1 ->
                 "cannot let " + quote(sql) + " wait for the lock of another transaction";
             default -> null;
@@ -135,16 +160,10 @@ enum Dialect {
     }
 
     private static String quote(String sql) {
-        return "`" + StringUtils.abbreviate(sql.strip().replaceAll("\\s+", " "), 70) + "`";
+        return "`" + abbreviate(sql.strip().replaceAll("\\s+", " "), 70) + "`";
     }
 
-    static Failure refuse(String predicate) {
-        String name = Sandbox.operator() == null ? null : Sandbox.operator().replaceableAs;
-        return Sandbox.fail(
-                Failure.Kind.UNSUPPORTED,
-                "the embedded database " + predicate + "; "
-                        + (name == null
-                                ? "`--allow-access HOST:PORT` uses a real one"
-                                : "`--replace " + name + "` does without it"));
+    static String abbreviate(String text, int length) {
+        return text.length() <= length ? text : text.substring(0, length - 3) + "...";
     }
 }

@@ -1,0 +1,21 @@
+package stormglass.jvm;
+
+import java.util.Locale;
+
+/** The ways in which a call to a database or a file ends with an error. */
+public enum CallFault {
+    /** It has no effect. */
+    FAIL,
+    /** It has its effect nevertheless. */
+    LOSE_ANSWER,
+    /** It has no effect, and neither has any later call on its connection or stream. */
+    BREAK_HANDLE;
+
+    /** Ends the message of each such error. `calls.rs` of the Flink host knows it, too. */
+    public static final String MARK = " (injected fault)";
+
+    /** Takes a name as the user writes it, such as `lose-answer`. */
+    public static CallFault of(String name) {
+        return valueOf(name.toUpperCase(Locale.ROOT).replace('-', '_'));
+    }
+}
