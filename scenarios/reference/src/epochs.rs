@@ -344,7 +344,11 @@ impl Oracle {
         for (_, instance) in
             self.instances.iter_mut().enumerate().filter(|(task, _)| !history.is_spared(*task))
         {
-            let shadow = instance.code.take().and_then(repeatability::ShadowBolt::survivor);
+            // After two restarts in a row, only the survivor of the first has the old fields.
+            let earlier =
+                instance.shadow.take().and_then(repeatability::ShadowBolt::surviving_again);
+            let shadow = earlier
+                .or_else(|| instance.code.take().and_then(repeatability::ShadowBolt::survivor));
             *instance = TaskInstance { shadow, ..TaskInstance::default() };
         }
     }

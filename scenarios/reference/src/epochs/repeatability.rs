@@ -79,6 +79,12 @@ impl ShadowBolt {
         Some(ShadowBolt { is_survivor: true, ..ShadowBolt::new(code)? })
     }
 
+    /// Keeps a survivor through another restart, if it has executed all inputs since the last one.
+    pub(crate) fn surviving_again(self) -> Option<ShadowBolt> {
+        (self.is_survivor && !self.is_done())
+            .then_some(ShadowBolt { remaining: COMPARED_INPUTS, ..self })
+    }
+
     /// Whether enough inputs have been compared.
     #[inline]
     pub(crate) fn is_done(&self) -> bool {
