@@ -8,10 +8,9 @@
 //! use stormglass::prelude::*;
 //!
 //! fn mine() -> TopologyBuilder {
-//!     let mut builder = TopologyBuilder::new("mine");
-//!     builder.spout("words", Words, 1);
-//!     builder.sink("publish", 1).shuffle("words");
-//!     builder
+//!     let flow = Dataflow::new("mine");
+//!     flow.spout::<String>("words", 1).sink("publish", 1);
+//!     flow.finish()
 //! }
 //!
 //! fn main() -> std::process::ExitCode {

@@ -1,13 +1,23 @@
 //! Simulations in `cargo test`: run many seeds, assert on the rows of one, save each
 //! failure as a case.
 //!
-//! ```no_run
-//! # fn topology() -> stormglass::prelude::TopologyBuilder { TopologyBuilder::new("parcels") }
+//! ```
 //! use stormglass::prelude::*;
 //!
-//! let registry = Registry::default().with("parcels", topology);
-//! Simulation::load("scenarios/faults.toml").with(registry).passes(0..50);
+//! let flow = Dataflow::new("sums");
+//! flow.spout::<u32>("numbers", 1)
+//!     .key_by(|number| number % 2)
+//!     .stateful_map("sum", 2, |number, sum: &mut u32| {
+//!         *sum += number;
+//!         *sum
+//!     })
+//!     .sink("publish", 1);
+//! let simulation = Simulation::new(flow.finish()).input(&Vec::from_iter(1..=100));
+//! simulation.passes(0..5);
+//! assert_eq!(simulation.run(7).records::<u32>("publish").last(), Some(&2550));
 //! ```
+//!
+//! [`Simulation::load`] takes the input, the cluster and the faults from a scenario file instead.
 //!
 //! If a seed fails, the test fails at this line. Its message explains the failure and ends with the
 //! command that runs the saved case again in the same test:
@@ -54,8 +64,10 @@ use crate::{cli, kinds, panics, shell};
 mod rows;
 #[cfg(test)]
 mod tests;
+mod values;
 
 pub use rows::Rows;
+pub use values::{Action, Cluster, Fault, Target, Trigger};
 
 /// Environment variable that names a case file. A test that uses the case's scenario replays the
 /// case instead of running its seeds.
@@ -72,7 +84,10 @@ pub struct Simulation {
     files: Files,
     registry: Registry,
     bugs: Vec<String>,
-    cases_dir: PathBuf,
+    /// `None` saves no case.
+    cases_dir: Option<PathBuf>,
+    /// Whether the topology was given as a value, and so is in no other registry.
+    owns_topology: bool,
     policy: Policy,
 }
 
@@ -110,20 +125,28 @@ impl Simulation {
         let (scenario, files) = or_panic(files::load_scenario(name, &settings));
         let programs =
             if files::jar::is_jar(name) { Programs::allowed() } else { Programs::Refused };
+        Simulation::of(name, scenario, files, Registry::default().with_programs(programs))
+    }
+
+    fn of(name: &str, scenario: Scenario, files: Files, registry: Registry) -> Simulation {
         Simulation {
             name: name.to_string(),
             scenario: Arc::new(scenario),
             files,
-            registry: Registry::default().with_programs(programs),
+            registry,
             bugs: Vec::new(),
-            cases_dir: PathBuf::from(RUNS_FOLDER),
+            cases_dir: Some(RUNS_FOLDER.into()),
+            owns_topology: false,
             policy: Policy::default(),
         }
     }
 
-    /// Sets the registry, which makes your own topologies available.
+    /// Sets the registry, which makes your own topologies and connectors available.
     #[must_use]
-    pub fn with(self, registry: Registry) -> Simulation {
+    pub fn with(self, mut registry: Registry) -> Simulation {
+        if let Some(topology) = self.registry.get(&self.name).filter(|_| self.owns_topology) {
+            registry = registry.with_topology(topology);
+        }
         Simulation { registry: registry.with_hosts(), ..self }
     }
 
@@ -145,16 +168,25 @@ impl Simulation {
     /// Sets the folder in which failing cases are saved; `stormglass-runs` by default.
     #[must_use]
     pub fn cases_into(self, folder: impl Into<PathBuf>) -> Simulation {
-        Simulation { cases_dir: folder.into(), ..self }
+        Simulation { cases_dir: Some(folder.into()), ..self }
     }
 
-    /// Runs one seed, or the case that [`REPLAY`] names. Saves a case if an invariant is violated.
+    /// Runs one seed, or the case that [`REPLAY`] names. If an invariant is violated, it saves a
+    /// case and still returns, so that a test can expect that.
     ///
     /// # Panics
     /// If the scenario names something that does not exist, such as a topology.
     #[track_caller]
     pub fn run(&self, seed: u64) -> TestRun {
         self.run_with(seed, RowRecording::All, true)
+    }
+
+    /// As [`run`](Self::run), but it neither saves nor replays a case. This is for a caller that
+    /// repeats its failures itself, as proptest does.
+    #[track_caller]
+    pub fn run_without_case(&self, seed: u64) -> TestRun {
+        let simulation = Simulation { cases_dir: None, ..self.clone() };
+        or_panic(simulation.try_run(seed, RowRecording::All, true))
     }
 
     #[track_caller]
@@ -261,9 +293,14 @@ impl Simulation {
         setup.bugs = planted_bugs::find_engine_bugs(&self.bugs)?;
         let (outcome, panic) = panics::capture_panics(|| setup.clone().run());
         let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
-        let rerun_command = match outcome.violations() {
-            [] => shell::command(&run_arguments(&self.name, seed, settings, &self.bugs)),
-            _ => replay_command(&self.save_case(&setup.scenario, &outcome)?),
+        let rerun_command = match (&self.cases_dir, outcome.violations()) {
+            (Some(folder), [_, ..]) => {
+                replay_command(&self.save_case(folder, &setup.scenario, &outcome)?)
+            }
+            (Some(_), []) if !self.owns_topology => {
+                shell::command(&run_arguments(&self.name, seed, settings, &self.bugs))
+            }
+            _ => test_command(),
         };
         let mut report = Report::of_run(&setup, &outcome, &rerun_command);
         report.terminal = Terminal::NONE;
@@ -275,9 +312,14 @@ impl Simulation {
         Ok(TestRun { outcome, page, history, warnings, obligations })
     }
 
-    fn save_case(&self, scenario: &Scenario, outcome: &RunOutcome) -> Result<PathBuf, Diagnostic> {
+    fn save_case(
+        &self,
+        folder: &Path,
+        scenario: &Scenario,
+        outcome: &RunOutcome,
+    ) -> Result<PathBuf, Diagnostic> {
         let path = files::case_path(outcome);
-        let path = self.cases_dir.join(path.file_name().unwrap_or_default());
+        let path = folder.join(path.file_name().unwrap_or_default());
         let mut case = Case::new(scenario, outcome)?;
         files::copies::add_to(&mut case, scenario, &self.files, &self.registry);
         let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
@@ -294,12 +336,17 @@ impl Simulation {
 
 /// Returns the command that replays a case in the calling test.
 fn replay_command(case: &Path) -> String {
-    let case = shell::quote(&case.display().to_string());
+    format!("{REPLAY}={} {}", shell::quote(&case.display().to_string()), test_command())
+}
+
+fn test_command() -> String {
     let release = if cfg!(debug_assertions) { "" } else { " --release" };
-    // The test harness names each thread after its test, except when it runs on a single thread.
-    let thread = std::thread::current();
-    let test = thread.name().filter(|name| *name != "main").unwrap_or_default();
-    format!("{REPLAY}={case} cargo test{release} {test}").trim_end().to_string()
+    format!("cargo test{release} {}", test_name()).trim_end().to_string()
+}
+
+/// The test harness names each thread after its test, except when it runs on a single thread.
+fn test_name() -> String {
+    std::thread::current().name().filter(|name| *name != "main").unwrap_or_default().into()
 }
 
 #[track_caller]

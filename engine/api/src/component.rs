@@ -45,7 +45,20 @@ pub use record_text::RecordText;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ComponentError(pub String);
 
+/// Lets `?` pass any error on.
+impl<E: core::error::Error> From<E> for ComponentError {
+    fn from(error: E) -> Self {
+        ComponentError::new(error)
+    }
+}
+
 impl ComponentError {
+    /// Creates an error with this message.
+    #[cold]
+    pub fn new(message: impl fmt::Display) -> ComponentError {
+        ComponentError(alloc::format!("{message}"))
+    }
+
     /// Returns the error that [`BoltContext::fail`] raises under recovery mechanisms that restart
     /// the job for a failed tuple.
     #[cold]

@@ -2,7 +2,8 @@
 //!
 //! This crate is independent of the cluster runtime. A job that is written against it runs in the
 //! runtime (`stormglass-engine`), or in a unit test with the [`test_driver`]. Start with
-//! [`topology`], which has a complete word count.
+//! [`typed`], in which records and state are your own types. All other modules are the untyped
+//! layer below it, which SQL and other languages use, too.
 //!
 //! # Modules
 //!
@@ -38,4 +39,5 @@ pub mod test_driver;
 pub mod time;
 pub mod topology;
 pub mod tuple;
+pub mod typed;
 pub mod value;

@@ -53,11 +53,10 @@ pub struct NewArgs {
 /// An example crate.
 struct Template {
     name: &'static str,
-    /// The package of Stormglass that it depends on.
-    package: &'static str,
     /// Files that are copied, with their paths in the new crate.
     files: &'static [(&'static str, &'static str)],
-    /// The part of `Cargo.toml` that differs between the examples.
+    /// The part of `Cargo.toml` that differs between the examples. `{}` stands for the source of a
+    /// package of Stormglass.
     manifest: &'static str,
     contents: &'static str,
     next: &'static str,
@@ -71,13 +70,17 @@ macro_rules! files {
 
 const TOPOLOGY: Template = Template {
     name: "parcels",
-    package: "stormglass",
     files: files!("topology": "README.md", "stormglass.toml",
         "src/lib.rs", "src/main.rs", "tests/faults.rs",
         "tests/snapshots/faults__rows.snap", "tests/snapshots/faults__history.snap",
         "scenarios/faults.toml", "scenarios/scans.csv"),
-    manifest: r#"[dev-dependencies]
+    manifest: r#"serde = { version = "1", features = ["derive"] }
+stormglass = {}
+
+[dev-dependencies]
 insta = "1"
+proptest = { version = "1", default-features = false, features = ["std"] }
+stormglass-proptest = {}
 
 [profile.dev]
 lto = "off"
@@ -100,11 +103,12 @@ stormglass-scenarios.opt-level = "z""#,
 
 const PROTOCOL: Template = Template {
     name: "replicas",
-    package: "stormglass-harness",
     files: files!("protocol": "README.md", "stormglass.toml",
         "src/lib.rs", "src/main.rs", "tests/faults.rs",
         "tests/cases/lost-write.case.json"),
-    manifest: r#"# Only the simulation is optimised: tests are fast, and the first build is short.
+    manifest: r#"stormglass-harness = {}
+
+# Only the simulation is optimised: tests are fast, and the first build is short.
 [profile.dev]
 opt-level = 1
 package.stormglass-sim.opt-level = 1
@@ -218,7 +222,8 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     check_folder(folder)?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
     let template = if args.protocol { &PROTOCOL } else { &TOPOLOGY };
-    let files = crate_files(template, &name, &dependency(template, args.git.as_deref(), source)?);
+    let files =
+        crate_files(template, &name, &|package| dependency(package, args.git.as_deref(), source))?;
     for (path, text) in files.into_iter().chain(lock_file(source)) {
         case_file::write(&folder.join(path), &text)?;
     }
@@ -240,8 +245,18 @@ fn plain_project(folder: &Path, template: &PlainTemplate) -> Result<CommandResul
 }
 
 /// Returns the path and contents of each file of a new crate.
-fn crate_files(template: &Template, name: &str, dependency: &str) -> Vec<(&'static str, String)> {
-    let Template { name: example, package, files, manifest, .. } = template;
+fn crate_files(
+    template: &Template,
+    name: &str,
+    dependency: &dyn Fn(&str) -> Result<String, Diagnostic>,
+) -> Result<Vec<(&'static str, String)>, Diagnostic> {
+    let Template { name: example, files, .. } = template;
+    let with_source = |line: &str| match line.strip_suffix(" = {}") {
+        Some(package) => dependency(package).map(|keys| format!("{package} = {{ {keys} }}")),
+        None => Ok(line.to_string()),
+    };
+    let manifest = template.manifest.lines().map(with_source).collect::<Result<Vec<_>, _>>()?;
+    let manifest = manifest.join("\n");
     let (rust_version, crate_name) = (env!("CARGO_PKG_RUST_VERSION"), name.replace('-', "_"));
     let manifest = format!(
         r#"[package]
@@ -251,8 +266,6 @@ edition = "2024"
 rust-version = "{rust_version}"
 
 [dependencies]
-{package} = {{ {dependency} }}
-
 {manifest}
 
 # For campaigns of many seeds: `cargo run --release`.
@@ -273,12 +286,12 @@ overflow-checks = true
         (*path, text)
     });
     let gitignore = "/target\n/stormglass-runs\n".to_string();
-    [("Cargo.toml", manifest), (".gitignore", gitignore)].into_iter().chain(renamed).collect()
+    Ok([("Cargo.toml", manifest), (".gitignore", gitignore)].into_iter().chain(renamed).collect())
 }
 
 /// Returns the `git`, `version` or `path` key of the Cargo dependency on Stormglass. `source` is
 /// the folder of the package that this binary was built from.
-fn dependency(template: &Template, git: Option<&str>, source: &Path) -> Result<String, Diagnostic> {
+fn dependency(package: &str, git: Option<&str>, source: &Path) -> Result<String, Diagnostic> {
     if let Some(url) = git {
         return Ok(format!("git = {}", toml_string(url)));
     }
@@ -287,7 +300,7 @@ fn dependency(template: &Template, git: Option<&str>, source: &Path) -> Result<S
     if source.ends_with(format!("{}-{version}", env!("CARGO_PKG_NAME"))) {
         return Ok(format!("version = \"={version}\""));
     }
-    let inner = template.package.strip_prefix("stormglass-").map(|folder| source.join(folder));
+    let inner = package.strip_prefix("stormglass-").map(|folder| source.join(folder));
     let path = inner.as_deref().unwrap_or(source).display().to_string();
     if !source.join("Cargo.toml").exists() {
         let message = "a crate needs the source code of Stormglass, which is not in this folder";

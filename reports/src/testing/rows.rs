@@ -3,6 +3,7 @@
 use std::fmt;
 use std::ops::Deref;
 
+use stormglass_api::typed::{self, Data};
 use stormglass_inputs::rows::{PublishedRow, RowField};
 use stormglass_scenarios::outcome::rows::{SinkRows, VisibleChange};
 use stormglass_sim::settings::suggest;
@@ -142,6 +143,25 @@ impl TestRun {
     pub fn rows(&self, sink: &str) -> Rows {
         let sink = self.sink(sink);
         Rows { fields: sink.fields.clone(), rows: sink.table() }
+    }
+
+    /// Returns the [`rows`](Self::rows) of a sink as records, sorted by their fields. The fields of
+    /// a struct are found by their names.
+    ///
+    /// # Panics
+    /// If the run has violated an invariant, the topology has no such sink, or a row is no `T`.
+    #[track_caller]
+    pub fn records<T: Data>(&self, sink: &str) -> Vec<T> {
+        assert!(self.outcome.violations().is_empty(), "the run has failed\n\n{}", self.page);
+        let (rows, mut records) = (self.rows(sink), Vec::new());
+        let fields = Vec::from_iter(rows.fields.iter().map(|field| field.name.as_str().into()));
+        for row in &rows {
+            match typed::from_row(&fields, &row.values) {
+                Ok(record) => records.push(record),
+                Err(error) => panic!("sink `{sink}`: {error}"),
+            }
+        }
+        records
     }
 
     /// Returns the changes that a sink made visible, in order, each with its time and kind.

@@ -11,7 +11,7 @@ use stormglass_studies::failure::case::Case;
 use super::REPLAY;
 use crate::cli::{self, ExitStatus};
 use crate::files;
-use crate::prelude::*;
+use crate::prelude::untyped::*;
 
 const SMALL: [&str; 1] = ["input.words.count=5000"];
 

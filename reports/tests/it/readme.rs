@@ -23,13 +23,14 @@ use crate::api::own_sink::key_value;
 use crate::executable::Folder;
 
 /// Files with the Rust code that the guide shows.
-const RUST: [&str; 6] = [
+const RUST: [&str; 7] = [
     "reports/harness/tests/it/echo.rs",
     "reports/templates/protocol/src/lib.rs",
     "reports/templates/topology/src/lib.rs",
     "reports/templates/topology/tests/faults.rs",
     "reports/tests/it/api/shop.rs",
     "reports/tests/it/api/own_sink/key_value.rs",
+    "tests/parcels/forgetful.rs",
 ];
 
 /// Base scenario that completes a partial `toml` block.

@@ -1,40 +1,47 @@
 //! Document edits, for testing large state. A record is the name of an edited document. Each
 //! document counts as a megabyte of state, but takes little real memory.
 
-use stormglass_api::component::{Bolt, BoltContext, Outcome};
-use stormglass_api::state::ValueState;
+use serde::{Deserialize, Serialize};
+use stormglass_api::component::ComponentError;
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::stream::Declarer;
-use stormglass_api::tuple::Tuple;
-use stormglass_api::value::Value;
+use stormglass_api::typed::{Bolt, Context, Dataflow, Declarer, ValueState};
 
-use super::words::Words;
+use super::words::{Word, words};
 
 /// Number of edits of a document. Counts as 1 MB of state.
-pub const DOCUMENT: ValueState = ValueState::new(0, "document").weight(1_000_000);
+const DOCUMENT: ValueState<u64> = ValueState::new("document").weight(1_000_000);
 
-/// Stores the documents, and emits the name and edit count of each edited one.
-#[derive(Clone, Debug)]
-pub struct Shelf;
+#[derive(Serialize, Deserialize)]
+struct Version {
+    document: String,
+    edits: u64,
+}
+
+/// Stores the documents, and emits each new version.
+#[derive(Clone)]
+struct Shelf;
 
 impl Bolt for Shelf {
+    type Input = Word;
+    type Output = Version;
+
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["document", "edits"]).state(DOCUMENT);
+        declarer.state(DOCUMENT);
     }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let edits = cx.get(DOCUMENT).and_then(Value::as_int).unwrap_or(0) + 1;
-        cx.put(DOCUMENT, Value::Int(edits));
-        cx.emit(&[tuple.values[0].clone(), Value::Int(edits)]);
+
+    fn execute(&mut self, edit: Word, cx: &mut Context<Version>) -> Result<(), ComponentError> {
+        let edits = DOCUMENT.get(cx).unwrap_or(0) + 1;
+        DOCUMENT.put(cx, &edits);
+        cx.emit(Version { document: edit.word, edits });
         Ok(())
     }
 }
 
 /// `editors` -> `shelf` by document -> `publish`.
 pub fn topology() -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("documents");
-    builder.spout("editors", Words, 1);
-    builder.bolt("shelf", Shelf, 4).fields("editors", &["word"]);
-    builder.sink("publish", 1).shuffle("shelf").key(&["document"]);
-    builder.commutative();
-    builder
+    let flow = Dataflow::new("documents");
+    let versions = words(&flow, "editors", 1).fields(&["word"]).bolt("shelf", 4, Shelf);
+    versions.sink_with("publish", 1, |sink| sink.key(&["document"]));
+    flow.untyped(|builder| _ = builder.commutative());
+    flow.finish()
 }

@@ -62,7 +62,7 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::panic::RefUnwindSafe;
+use std::panic::{AssertUnwindSafe, RefUnwindSafe};
 use std::sync::Arc;
 
 use stormglass_api::ids::Root;
@@ -115,13 +115,27 @@ trait TopologyFactory {
 
 impl TopologyFactory for fn() -> TopologyBuilder {
     fn make(&self, settings: &TreeNode) -> Result<TopologyBuilder, SettingsError> {
-        let Some(entry) = settings.entries().first() else { return Ok(self()) };
-        let help = "remove `topology.settings`";
-        Err(SettingsError::new(entry.key_span.clone(), "this topology has no settings", help))
+        refuse_settings(settings).map(|()| self())
     }
     fn schema(&self, _: &mut SchemaGenerator) -> Option<Schema> {
         None
     }
+}
+
+/// A topology that is built already. It is only ever copied, so a panic cannot damage it.
+impl TopologyFactory for AssertUnwindSafe<TopologyBuilder> {
+    fn make(&self, settings: &TreeNode) -> Result<TopologyBuilder, SettingsError> {
+        refuse_settings(settings).map(|()| self.0.clone())
+    }
+    fn schema(&self, _: &mut SchemaGenerator) -> Option<Schema> {
+        None
+    }
+}
+
+fn refuse_settings(settings: &TreeNode) -> Result<(), SettingsError> {
+    let Some(entry) = settings.entries().first() else { return Ok(()) };
+    let help = "remove `topology.settings`";
+    Err(SettingsError::new(entry.key_span.clone(), "this topology has no settings", help))
 }
 
 /// Factory of a topology with settings of type `S`.
@@ -188,6 +202,12 @@ impl Registry {
     #[must_use]
     pub fn with(mut self, name: &str, make: fn() -> TopologyBuilder) -> Self {
         self.factories.insert(name.to_string(), Arc::new(make));
+        self
+    }
+    /// Adds a topology under its own name.
+    #[must_use]
+    pub fn with_topology(mut self, topology: TopologyBuilder) -> Self {
+        self.factories.insert(topology.name().to_string(), Arc::new(AssertUnwindSafe(topology)));
         self
     }
     /// Adds a topology with settings of its own, which a scenario writes under `topology.settings`.

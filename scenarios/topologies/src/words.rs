@@ -1,18 +1,21 @@
 //! Word count.
 //!
-//! [`topology`] reads one word per record, counts in a bolt, and publishes each new count.
+//! [`topology`] reads one word per record, counts in a bolt, and publishes each new count. It is
+//! untyped, as the baseline of the benchmarks.
 //! [`lines`] first splits records into words. [`totals`] adds each micro-batch to a table that
 //! outlives the job, as Trident does.
 //!
 //! All three call `commutative()`, which declares that the final counts do not depend on the order
 //! of the input. They are then also compared with those of the whole input in one fixed order.
 
+use serde::{Deserialize, Serialize};
 use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use stormglass_api::ids::Root;
 use stormglass_api::state::ValueState;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
+use stormglass_api::typed::{Dataflow, Stream};
 use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
 
@@ -59,33 +62,39 @@ pub fn topology() -> TopologyBuilder {
     builder
 }
 
-/// Emits the words of a line, without punctuation and in lower case.
-#[derive(Clone, Debug)]
-pub struct Split;
-
-impl Bolt for Split {
-    fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["word"]);
-    }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let line = tuple.values[0].as_str().unwrap_or("");
-        let words = line.split(|letter: char| !letter.is_alphanumeric());
-        for word in words.filter(|word| !word.is_empty()) {
-            cx.emit(&[word.to_lowercase().into()]);
-        }
-        Ok(())
-    }
+/// A record with the one field `word`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Word {
+    pub(crate) word: String,
 }
 
-/// `lines` -> `split` -> `count` by word -> `publish`.
+/// Adds a spout that reads the text of each record.
+pub(crate) fn words<'a>(flow: &'a Dataflow, name: &str, tasks: u16) -> Stream<'a, Word> {
+    flow.spout_with(name, tasks, |record| Ok([Word { word: record.text.to_string() }]))
+}
+
+/// `lines` -> `split`, without punctuation and in lower case -> `count` by word -> `publish`.
 pub fn lines() -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("line-count");
-    builder.spout("lines", Words, 2);
-    builder.bolt("split", Split, 2).shuffle("lines");
-    builder.bolt("count", Count, 4).fields("split", &["word"]);
-    builder.sink("publish", 2).shuffle("count").key(&["word"]);
-    builder.commutative();
-    builder
+    #[derive(Serialize, Deserialize)]
+    struct Counted {
+        word: String,
+        count: u64,
+    }
+    let flow = Dataflow::new("line-count");
+    words(&flow, "lines", 2)
+        .flat_map("split", 2, |Word { word: line }| {
+            let words = line.split(|letter: char| !letter.is_alphanumeric());
+            let words = words.filter(|word| !word.is_empty());
+            Vec::from_iter(words.map(|word| Word { word: word.to_lowercase() }))
+        })
+        .fields(&["word"])
+        .stateful_map("count", 4, |Word { word }, count: &mut u64| {
+            *count += 1;
+            Counted { word, count: *count }
+        })
+        .sink_with("publish", 2, |sink| sink.key(&["word"]));
+    flow.untyped(|builder| _ = builder.commutative());
+    flow.finish()
 }
 
 /// Generates the sentence at a partition and offset, for `input.generator.name = "sentences"`.
@@ -108,26 +117,18 @@ pub fn sentence(seed: u64, at: Root) -> Option<String> {
     Some(words.join(" ") + ".")
 }
 
-/// Emits each word with the number 1.
-#[derive(Clone, Debug)]
-pub struct One;
-
-impl Bolt for One {
-    fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["word", "number"]);
-    }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        cx.emit(&[tuple.values[0].clone(), Value::Int(1)]);
-        Ok(())
-    }
-}
-
 /// `words` -> `one` -> `totals`, which sums by word. Requires micro-batches.
 pub fn totals() -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("word-totals");
-    builder.spout("words", Words, 2);
-    builder.bolt("one", One, 2).shuffle("words");
-    builder.sink("totals", 2).fields("one", &["word"]).aggregating();
-    builder.commutative();
-    builder
+    #[derive(Serialize, Deserialize)]
+    struct Numbered {
+        word: String,
+        number: u64,
+    }
+    let flow = Dataflow::new("word-totals");
+    words(&flow, "words", 2)
+        .map("one", 2, |Word { word }| Numbered { word, number: 1 })
+        .fields(&["word"])
+        .sink_with("totals", 2, |sink| sink.aggregating());
+    flow.untyped(|builder| _ = builder.commutative());
+    flow.finish()
 }

@@ -13,7 +13,7 @@ macro_rules! descriptor {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug)]
         pub struct $name {
-            cell: $crate::state::cell::Cell,
+            pub(crate) cell: $crate::state::cell::Cell,
             $($(#[$more])* $field: $ty,)*
         }
         impl $name {

@@ -136,6 +136,10 @@ impl TopologyBuilder {
             topics: Vec::new(),
         }
     }
+    /// Returns the name of the topology.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
     /// Adds a spout, executed by `tasks` tasks.
     pub fn spout<S: Spout + 'static>(
         &mut self,
@@ -289,7 +293,7 @@ impl TopologyBuilder {
         self.components.iter().map(|c| c.name.as_str())
     }
 
-    fn component_mut(&mut self, name: &str) -> Option<&mut ComponentBuilder> {
+    pub(crate) fn component_mut(&mut self, name: &str) -> Option<&mut ComponentBuilder> {
         self.components.iter_mut().find(|component| component.name == name)
     }
 
@@ -566,6 +570,10 @@ impl ComponentBuilder {
         *current = delivery;
         self.declared_idempotent = delivery == Delivery::Idempotent;
         self
+    }
+
+    pub(crate) fn tasks(&self) -> u16 {
+        self.parallelism
     }
 
     /// Records an invalid builder call, which `build` reports. The first error wins.

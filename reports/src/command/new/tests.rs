@@ -7,19 +7,23 @@ fn the_dependency_is_the_source_of_this_binary() {
     let version = env!("CARGO_PKG_VERSION");
     let unpacked = format!("registry/src/index/stormglass-{version}");
     assert_eq!(
-        dependency(&TOPOLOGY, None, Path::new(&unpacked)),
+        dependency("stormglass", None, Path::new(&unpacked)),
         Ok(format!("version = \"={version}\""))
     );
-    assert_eq!(dependency(&TOPOLOGY, None, Path::new(".")).unwrap(), "path = \".\"");
-    assert!(dependency(&TOPOLOGY, None, Path::new("deleted")).is_err());
-    assert_eq!(dependency(&TOPOLOGY, Some("url"), Path::new("deleted")).unwrap(), "git = \"url\"");
+    assert_eq!(dependency("stormglass", None, Path::new(".")).unwrap(), "path = \".\"");
+    assert!(dependency("stormglass", None, Path::new("deleted")).is_err());
+    assert_eq!(
+        dependency("stormglass", Some("url"), Path::new("deleted")).unwrap(),
+        "git = \"url\""
+    );
 }
 
 /// Snapshots only the manifest and the lines that differ from the example, which has its own tests.
 #[test]
 fn a_new_crate_is_the_example_under_another_name() {
     let mut written = String::new();
-    for (path, text) in crate_files(&TOPOLOGY, "lost-luggage", "path = \"../stormglass/reports\"") {
+    let source = |package: &str| Ok(format!("path = \"../{package}\""));
+    for (path, text) in crate_files(&TOPOLOGY, "lost-luggage", &source).unwrap() {
         written += &format!("== {path}\n");
         let example =
             TOPOLOGY.files.iter().find(|(name, _)| *name == path).map_or("", |(_, text)| text);

@@ -1,7 +1,7 @@
 //! Tests that errors in the fields of built-in bolts are reported when the topology is built, or at
 //! the first tuple.
 
-use stormglass::prelude::*;
+use stormglass::prelude::untyped::*;
 
 const SALES: TopicSpout = TopicSpout(&["order", "merchant", "time", "cents", "euros"]);
 const PAYMENTS: TopicSpout = TopicSpout(&["time", "merchant", "order", "method"]);

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass::connector::*;
-use stormglass::prelude::*;
+use stormglass::prelude::untyped::*;
 
 const SCENARIO: &str = "tests/it/api/own_lookup/prices.toml";
 

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass::connector::*;
 use stormglass::format::scenario::Scenario;
-use stormglass::prelude::*;
+use stormglass::prelude::untyped::*;
 
 #[allow(unreachable_pub, reason = "the guide shows this file as the root of a crate")]
 pub(crate) mod key_value;

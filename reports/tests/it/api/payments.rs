@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use stormglass::cli::execute;
-use stormglass::prelude::*;
+use stormglass::prelude::untyped::*;
 
 use crate::executable::Folder;
 

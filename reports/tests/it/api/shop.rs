@@ -1,66 +1,137 @@
-//! The guide's job with two topics, written with the prelude alone. Its scenario and its input are
-//! in `guide/shop`.
+//! The guide's job with two topics, written with the prelude alone.
 
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
 use stormglass::prelude::*;
 
-/// Revenue per merchant and hour, of the orders that were paid within ten minutes.
-fn topology() -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("shop");
-    let strategy = WatermarkStrategy::bounded(Span::mins(1));
-    let orders = TopicSpout(&["order", "merchant", "time", "euros"]);
-    builder.spout("orders", orders, 2).watermarks("time", strategy);
-    let payments = TopicSpout(&["order", "time"]);
-    builder.spout("payments", payments, 2).reads("payments").watermarks("time", strategy);
-
-    // Both producers send some records twice.
-    let order = ["order"];
-    let orders = Deduplicate::new(&order, &["merchant", "time", "euros"]);
-    builder.bolt("new-orders", orders, 2).fields("orders", &order);
-    let payments = Deduplicate::new(&order, &["time"]).ttl(Ttl::new(Span::hours(1)));
-    builder.bolt("new-payments", payments, 2).fields("payments", &order);
-
-    // A row of the join has `order`, the later `time` of the two, `merchant` and `euros`.
-    let orders = JoinInput::new(&order, "time", &["merchant", "euros"]);
-    let payments = JoinInput::new(&order, "time", &[]);
-    let paid = Join::new(orders, payments).between(0, Span::mins(10).as_millis());
-    builder.bolt("paid", paid, 2).fields("new-orders", &order).fields("new-payments", &order);
-
-    let hourly = Window::tumbling(Span::hours(1)).aggregate(&["merchant"], "time", ("euros", SUM));
-    builder.bolt("hourly", hourly, 2).fields("paid", &["merchant"]);
-    builder.sink("publish", 1).shuffle("hourly");
-    builder
+#[derive(Clone, Serialize, Deserialize)]
+struct Order {
+    id: u32,
+    merchant: String,
+    time: i64,
+    cents: u64,
 }
 
-fn shop() -> Simulation {
-    Simulation::load("guide/shop/shop.toml").with(Registry::default().with("shop", topology))
+#[derive(Serialize, Deserialize)]
+struct Payment {
+    id: u32,
+    time: i64,
+}
+
+const SEEN: ValueState<bool> = ValueState::new("seen").ttl(Ttl::new(Span::hours(1)));
+
+/// Drops the payments that their producer has sent twice.
+#[derive(Clone)]
+struct FirstPayment;
+
+impl Bolt for FirstPayment {
+    type Input = Payment;
+    type Output = Payment;
+
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.state(SEEN);
+    }
+
+    fn execute(&mut self, paid: Payment, cx: &mut Context<Payment>) -> Result<(), ComponentError> {
+        let is_repeated = SEEN.get(cx).is_some();
+        cx.sometimes("repeated-payment", is_repeated);
+        if !is_repeated {
+            SEEN.put(cx, &true);
+            cx.emit(paid);
+        }
+        Ok(())
+    }
+}
+
+/// Revenue per merchant and hour, of the orders that were paid in the same minute.
+fn topology(new_payments: impl Bolt<Input = Payment, Output = Payment>) -> TopologyBuilder {
+    let (flow, strategy) = (Dataflow::new("shop"), WatermarkStrategy::bounded(Span::secs(5)));
+    let orders = flow.spout::<Order>("orders", 2).watermarks("time", strategy);
+    let payments = flow.spout::<Payment>("payments", 2).reads("paid").watermarks("time", strategy);
+    let payments = payments.fields(&["id"]).bolt("new-payments", 2, new_payments);
+
+    let minute = (Window::tumbling(Span::mins(1)), "time");
+    let hour = (Window::tumbling(Span::hours(1)), "time");
+    orders
+        .fields(&["id"])
+        .join(&payments.fields(&["id"]), "join", 2, minute, |order, _| order.clone())
+        .key_by(|order| order.merchant.to_lowercase())
+        .window("hourly", 2, hour, |_, orders| {
+            (orders[0].merchant.to_lowercase(), orders.iter().map(|order| order.cents).sum::<u64>())
+        })
+        .sink("publish", 1);
+    flow.finish()
+}
+
+fn shop(topology: TopologyBuilder) -> Simulation {
+    let time = |id| 10_000 * i64::from(id);
+    let order = |id| Order {
+        id,
+        merchant: ["Acme", "Bolt"][id as usize % 2].into(),
+        time: time(id),
+        cents: 5,
+    };
+    // Half of the orders are paid, and each payment comes three times.
+    let payment = |number: u32| Payment { id: number / 3, time: time(number / 3) + 1 };
+    Simulation::new(topology)
+        .input(&Vec::from_iter((0..80).map(order)))
+        .topic("paid", &Vec::from_iter((0..120).map(payment)))
 }
 
 #[test]
 fn revenue_survives_faults() {
-    let rows = shop().run(7).rows("publish");
-    let expected = ["acme, 0, 30.5", "acme, 3600000, 7.25", "bolt, 0, 5.0", "bolt, 3600000, 112.0"];
-    rows.select(&["merchant", "window_start", "euros"]).assert_eq(&expected);
-    shop().passes(0..3); // Each seed is compared with `revenue.jsonl`.
+    let shop = shop(topology(FirstPayment));
+    shop.passes(0..3);
+    let revenue: Vec<(String, u64)> = shop.run(7).records("publish");
+    assert_eq!(revenue, [("acme".into(), 100), ("bolt".into(), 100)]);
+}
+
+/// Remembers the payments in a field, which a restore empties.
+#[derive(Clone, Default)]
+struct Forgetful(BTreeSet<u32>);
+
+impl Bolt for Forgetful {
+    type Input = Payment;
+    type Output = Payment;
+
+    fn execute(&mut self, paid: Payment, cx: &mut Context<Payment>) -> Result<(), ComponentError> {
+        if self.0.insert(paid.id) {
+            cx.emit(paid);
+        }
+        Ok(())
+    }
 }
 
 #[test]
-fn an_order_counts_once() -> Outcome {
-    let mut job = TopologyHarness::new(&topology().build().unwrap());
-    job.record("orders", "o1,acme,1000,9.5")?;
-    job.record("orders", "o1,acme,1000,9.5")?;
-    job.record("payments", "o1,2000")?;
-    job.watermark("orders", 3_600_000)?;
-    job.watermark("payments", 3_600_000)?;
-    assert_eq!(job.take_published()[0][4], 9.5.into());
-    Ok(())
+fn a_set_in_a_field_is_found_and_its_bolt_is_named() {
+    let folder = crate::executable::Folder::new("shop-forgetful");
+    let shop = shop(topology(Forgetful::default())).cases_into(folder.path("cases"));
+    assert!(shop.clone().faults(&[]).run(0).outcome.violations().is_empty());
+    let runs = Vec::from_iter((0..10).map(|seed| shop.run(seed)));
+    let failed = Vec::from_iter(runs.iter().filter(|run| !run.outcome.violations().is_empty()));
+    assert!(failed.first().expect("a seed fails").page.contains("new-payments"));
+}
+
+#[test]
+fn a_counter_in_a_closure_is_found_after_two_restarts_in_a_row() {
+    let (flow, mut count) = (Dataflow::new("numbers"), 0_u32);
+    let number = move |_| {
+        count += 1;
+        count
+    };
+    flow.spout::<u32>("records", 1).map("number", 1, number).sink("publish", 1);
+    let crash =
+        |trigger| Fault { action: Action::Crash, target: Target::WorkerOf("number"), trigger };
+    let simulation = Simulation::new(flow.finish())
+        .input(&[0_u32; 100])
+        .faults(&[crash(Trigger::At(40)), crash(Trigger::Phase("replay", 40))]);
+    let run = simulation.run_without_case(0);
+    assert_eq!(run.outcome.restarts.len(), 2);
+    assert_eq!(run.outcome.summary(), "failed (repeatable)");
 }
 
 const GUIDE: &str = include_str!("../../../guide/test-your-topology.md");
-
-#[test]
-fn the_guide_shows_the_scenario() {
-    assert!(GUIDE.contains(include_str!("../../../guide/shop/shop.toml")));
-}
 
 /// Each type and constant of the API that the guide names is in the prelude.
 #[test]
@@ -86,9 +157,10 @@ fn the_prelude_has_all_that_the_guide_uses() {
     let indented = GUIDE.lines().filter(|line| line.starts_with("    "));
     let code = GUIDE.split('`').skip(1).step_by(2).chain(indented).flat_map(words);
     let is_item = |word: &String| word.starts_with(char::is_uppercase) && public.contains(word);
-    let used: Vec<String> = code.filter(is_item).collect();
+    // `Input` is also an associated type of a bolt.
+    let used: Vec<String> = code.filter(is_item).filter(|word| word != "Input").collect();
     assert!(
-        ["Join", "SUM", "TopologyHarness"]
+        ["Window", "Ttl", "TopologyHarness"]
             .iter()
             .all(|name| used.iter().any(|other| other == name))
     );

@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use stormglass::connector::*;
-use stormglass::prelude::*;
+use stormglass::prelude::untyped::*;
 use stormglass_api::topology::stream::DEFAULT_STREAM;
 use stormglass_cluster::micro_batches::batch_table::{BatchTable, TableKind};
 use stormglass_cluster::micro_batches::spouts::SpoutKind;

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
-use stormglass::prelude::*;
+use stormglass::prelude::untyped::*;
 
 use super::cluster::{first_output, items, partitions};
 use super::has_several_per_batch;

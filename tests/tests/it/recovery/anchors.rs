@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stormglass::prelude::*;
+use stormglass::prelude::untyped::*;
 use stormglass_api::tuple::MessageId;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::record_outcomes::OutcomeRule;

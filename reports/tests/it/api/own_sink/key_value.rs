@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass::connector::*;
-use stormglass::prelude::*;
+use stormglass::prelude::untyped::*;
 
 /// Name of a transaction. The generation separates the restarts of the job.
 type Name = (TaskId, Generation, CheckpointId);

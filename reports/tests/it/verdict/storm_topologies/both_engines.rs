@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
-use stormglass::prelude::*;
+use stormglass::prelude::untyped::*;
 use stormglass_applications::outcome::ApplicationEvent;
 use stormglass_applications::plan::parse_fault;
 use stormglass_applications::storm::trace::StormEvent;

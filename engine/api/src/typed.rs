@@ -1,0 +1,353 @@
+//! Topologies whose records, keys and state are your own serde types.
+//!
+//! A [`Dataflow`] starts with spouts. Each spout and bolt returns the [`Stream`] of its records,
+//! from which the next one reads:
+//!
+//! ```
+//! use serde::{Deserialize, Serialize};
+//! use stormglass_api::typed::Dataflow;
+//!
+//! #[derive(Serialize, Deserialize)]
+//! struct Scan {
+//!     parcel: u32,
+//!     depot: String,
+//! }
+//!
+//! let flow = Dataflow::new("parcels");
+//! flow.spout::<Scan>("scans", 2)
+//!     .fields(&["depot"])
+//!     .stateful_map("count", 3, |scan, count: &mut u64| {
+//!         *count += 1;
+//!         (scan.depot, *count)
+//!     })
+//!     .sink("publish", 1);
+//! flow.finish().build().unwrap();
+//! ```
+//!
+//! A bolt with several states, timers or side outputs is a type that implements [`Bolt`]. The
+//! result is an ordinary topology of tuples: [`Data`] says how a record becomes one.
+
+use alloc::format;
+use alloc::vec::Vec;
+use core::cell::RefCell;
+use core::marker::PhantomData;
+
+use smol_str::SmolStr;
+
+use self::adapters::{Closure, KeyAppender, RecordSpout, StatefulMap, TypedBolt};
+use self::record::Layout;
+use crate::component::{self, ComponentError, Record};
+use crate::time::WatermarkStrategy;
+use crate::topology::builder::{ComponentBuilder, TopologyBuilder};
+use crate::topology::stream::DEFAULT_STREAM;
+
+mod adapters;
+mod bolt;
+mod decode;
+mod encode;
+mod record;
+mod state;
+#[cfg(test)]
+mod tests;
+mod window;
+
+pub use bolt::{Bolt, Context, Declarer, SideOutput, Timer};
+pub use record::{Data, from_row, to_json};
+pub use state::{ListState, MapState, State, ValueState};
+pub use window::WindowBounds;
+
+/// The field that [`Stream::key_by`] appends to each tuple.
+const KEY_FIELD: &str = "(key)";
+
+/// Builds a topology from typed streams.
+#[derive(Debug)]
+pub struct Dataflow {
+    builder: RefCell<TopologyBuilder>,
+}
+
+/// Records of the type `T`, and the grouping by which the next bolt or sink gets them: [`Unkeyed`]
+/// or [`Keyed`]. Several bolts can read one stream.
+///
+/// In each method, `name` is that of the new component, and `tasks` is its parallelism. An error
+/// that the compiler cannot see, such as an unknown field, is reported when the topology is built.
+#[derive(Debug)]
+pub struct Stream<'a, T, G = Unkeyed> {
+    flow: &'a Dataflow,
+    /// Each component with the name of its stream. A union has several.
+    sources: Vec<(SmolStr, SmolStr)>,
+    grouping: Grouping,
+    types: PhantomData<fn(T, G)>,
+}
+
+/// Marks a stream without a key. Its records are shuffled, unless it says otherwise.
+#[derive(Debug)]
+pub struct Unkeyed;
+
+/// Marks a stream in which records with equal keys go to the same task, and share its keyed state.
+/// `K` is the type of the key, or `()` for a grouping by fields.
+#[derive(Debug)]
+pub struct Keyed<K>(PhantomData<K>);
+
+#[derive(Clone, Debug)]
+enum Grouping {
+    Shuffle,
+    Global,
+    All,
+    Fields(Vec<SmolStr>),
+}
+
+impl Dataflow {
+    /// Creates an empty topology. Scenario files refer to it by this name.
+    pub fn new(name: &str) -> Dataflow {
+        Dataflow { builder: RefCell::new(TopologyBuilder::new(name)) }
+    }
+
+    /// Adds a spout that reads records of the type `T`: those of a test, JSON objects, or the rows
+    /// of a CSV file whose header names the fields. A record that is no `T` ends the run.
+    pub fn spout<T: Data>(&self, name: &str, tasks: u16) -> Stream<'_, T> {
+        self.builder.borrow_mut().spout(name, RecordSpout::<T>::standard(), tasks);
+        self.stream(name, DEFAULT_STREAM)
+    }
+
+    /// Adds a spout that turns each record into any number of `T`, such as an `Option`.
+    pub fn spout_with<T: Data, I: IntoIterator<Item = T>>(
+        &self,
+        name: &str,
+        tasks: u16,
+        parse: impl Fn(&Record) -> Result<I, ComponentError> + Send + Sync + 'static,
+    ) -> Stream<'_, T> {
+        self.builder.borrow_mut().spout(name, RecordSpout::with_parser(parse), tasks);
+        self.stream(name, DEFAULT_STREAM)
+    }
+
+    /// Reads any stream of a component as records. The fields of a struct are found by their names.
+    pub fn stream<T: Data>(&self, component: &str, stream: &str) -> Stream<'_, T> {
+        let sources = Vec::from([(component.into(), stream.into())]);
+        Stream { flow: self, sources, grouping: Grouping::Shuffle, types: PhantomData }
+    }
+
+    /// Gives access to the untyped builder, for its options and its further groupings.
+    pub fn untyped(&self, change: impl FnOnce(&mut TopologyBuilder)) {
+        change(&mut self.builder.borrow_mut());
+    }
+
+    /// Returns the topology, which a registry or a simulation takes.
+    pub fn finish(self) -> TopologyBuilder {
+        self.builder.into_inner()
+    }
+}
+
+impl<'a, T: Data> Stream<'a, T> {
+    /// Lets the spout of this stream emit watermarks. The record's `field` is its event time, in
+    /// milliseconds since 1970.
+    #[must_use]
+    pub fn watermarks(self, field: &str, strategy: WatermarkStrategy) -> Self {
+        self.configure(|spout| _ = spout.watermarks(field, strategy))
+    }
+
+    /// Lets the spout of this stream read another topic than the input.
+    #[must_use]
+    pub fn reads(self, topic: &str) -> Self {
+        self.configure(|spout| _ = spout.reads(topic))
+    }
+
+    /// Changes the options of the component that emits this stream, such as its CPU time.
+    #[must_use]
+    pub fn configure(self, change: impl Fn(&mut ComponentBuilder)) -> Self {
+        for (name, _) in &self.sources {
+            self.flow.builder.borrow_mut().component_mut(name).map(&change);
+        }
+        self
+    }
+
+    /// Returns a side output of the bolt that emits this stream.
+    pub fn side_output<U: Data>(&self, output: SideOutput<U>) -> Stream<'a, U> {
+        let sources = self.sources.iter().map(|(bolt, _)| (bolt.clone(), output.name.into()));
+        Stream { sources: sources.collect(), ..self.flow.stream("", output.name) }
+    }
+
+    /// Returns the records of both streams.
+    #[must_use]
+    pub fn union(&self, other: &Stream<'a, T>) -> Self {
+        let sources = [&self.sources[..], &other.sources].concat();
+        Stream { sources, ..self.grouped(Grouping::Shuffle) }
+    }
+
+    /// Groups the records by these fields (Storm's fields grouping).
+    pub fn fields(&self, fields: &[&str]) -> Stream<'a, T, Keyed<()>> {
+        self.grouped(Grouping::Fields(fields.iter().map(SmolStr::new).collect()))
+    }
+
+    /// Groups the records by a function. A bolt called `SOURCE-key` computes it, and appends it as
+    /// the field `(key)`. Unlike with fields, the compiler checks that the keys of a join match.
+    pub fn key_by<K: Data>(
+        &self,
+        key: impl Fn(&T) -> K + Send + Sync + 'static,
+    ) -> Stream<'a, T, Keyed<K>> {
+        let mut builder = self.flow.builder.borrow_mut();
+        let source = &self.sources[0].0;
+        let tasks = builder.component_mut(source).map_or(1, |source| source.tasks());
+        let mut name = format!("{source}-key");
+        while builder.component_mut(&name).is_some() {
+            name += "-key";
+        }
+        let appender = KeyAppender::new(key, self.layouts(&builder));
+        let bolt = builder.bolt(&name, appender, tasks);
+        self.sources.iter().for_each(|(source, stream)| _ = bolt.forward(source, stream));
+        let keyed = self.flow.stream::<T>(&name, DEFAULT_STREAM);
+        keyed.grouped(Grouping::Fields(Vec::from([KEY_FIELD.into()])))
+    }
+
+    /// Sends all records to the first task of the next component.
+    #[must_use]
+    pub fn global(&self) -> Self {
+        self.grouped(Grouping::Global)
+    }
+
+    /// Sends each record to all tasks of the next component.
+    #[must_use]
+    pub fn all(&self) -> Self {
+        self.grouped(Grouping::All)
+    }
+
+    fn grouped<G>(&self, grouping: Grouping) -> Stream<'a, T, G> {
+        Stream { flow: self.flow, sources: self.sources.clone(), grouping, types: PhantomData }
+    }
+}
+
+impl<'a, T: Data, G> Stream<'a, T, G> {
+    /// Adds a bolt. Its input must be the type of this stream:
+    ///
+    /// ```compile_fail,E0271
+    /// # use stormglass_api::component::ComponentError;
+    /// # use stormglass_api::typed::{Bolt, Context, Dataflow};
+    /// #[derive(Clone)]
+    /// struct Double;
+    ///
+    /// impl Bolt for Double {
+    ///     type Input = i64;
+    ///     type Output = i64;
+    ///     fn execute(&mut self, n: i64, cx: &mut Context<i64>) -> Result<(), ComponentError> {
+    ///         Ok(cx.emit(2 * n))
+    ///     }
+    /// }
+    ///
+    /// // error: type mismatch resolving `<Double as Bolt>::Input == String`
+    /// Dataflow::new("words").spout::<String>("words", 1).bolt("double", 1, Double);
+    /// ```
+    pub fn bolt<B: Bolt<Input = T>>(
+        &self,
+        name: &str,
+        tasks: u16,
+        bolt: B,
+    ) -> Stream<'a, B::Output> {
+        let layouts = self.layouts(&self.flow.builder.borrow());
+        self.operator(name, tasks, TypedBolt::new(bolt, layouts))
+    }
+
+    /// Adds a bolt of the untyped layer, such as a pattern or `Deduplicate`. The fields of `U` are
+    /// found in its output by their names.
+    pub fn operator<U: Data>(
+        &self,
+        name: &str,
+        tasks: u16,
+        bolt: impl component::Bolt + 'static,
+    ) -> Stream<'a, U> {
+        self.subscribe(self.flow.builder.borrow_mut().bolt(name, bolt, tasks));
+        self.flow.stream(name, DEFAULT_STREAM)
+    }
+
+    /// Adds a bolt that calls a closure, which can emit records and fail.
+    ///
+    /// Each task has a copy of the closure, and a failure resets the variables that it captures.
+    pub fn process<U: Data, F>(&self, name: &str, tasks: u16, process: F) -> Stream<'a, U>
+    where
+        F: FnMut(T, &mut Context<'_, U>) -> Result<(), ComponentError>,
+        F: Clone + Send + Sync + 'static,
+    {
+        self.bolt(name, tasks, Closure(process, PhantomData))
+    }
+
+    /// Adds a bolt that emits the records that a closure returns. An `Option` makes it a filter.
+    pub fn flat_map<U: Data, I: IntoIterator<Item = U>>(
+        &self,
+        name: &str,
+        tasks: u16,
+        mut map: impl FnMut(T) -> I + Clone + Send + Sync + 'static,
+    ) -> Stream<'a, U> {
+        self.process(name, tasks, move |record, cx| {
+            map(record).into_iter().for_each(|output| cx.emit(output));
+            Ok(())
+        })
+    }
+
+    /// Adds a bolt that emits one record for each.
+    pub fn map<U: Data>(
+        &self,
+        name: &str,
+        tasks: u16,
+        mut map: impl FnMut(T) -> U + Clone + Send + Sync + 'static,
+    ) -> Stream<'a, U> {
+        self.flat_map(name, tasks, move |record| [map(record)])
+    }
+
+    /// Adds a sink that publishes each record exactly once, in transactions.
+    pub fn sink(&self, name: &str, tasks: u16) {
+        self.sink_with(name, tasks, |sink| sink);
+    }
+
+    /// Adds a sink with options, as in `|sink| sink.key(&["depot"]).idempotent()`.
+    pub fn sink_with(
+        &self,
+        name: &str,
+        tasks: u16,
+        options: impl FnOnce(&mut ComponentBuilder) -> &mut ComponentBuilder,
+    ) {
+        let mut builder = self.flow.builder.borrow_mut();
+        let sink = builder.sink(name, tasks);
+        self.subscribe(sink);
+        options(sink);
+    }
+
+    fn subscribe(&self, component: &mut ComponentBuilder) {
+        for (source, stream) in &self.sources {
+            match &self.grouping {
+                Grouping::Shuffle => component.shuffle_stream(source, stream),
+                Grouping::Global => component.global(source, stream),
+                Grouping::All => component.all(source, stream),
+                Grouping::Fields(key) => {
+                    let key = Vec::from_iter(key.iter().map(SmolStr::as_str));
+                    component.fields_stream(source, stream, &key)
+                }
+            };
+        }
+    }
+
+    /// Finds the fields of `T` in the tuples of each source.
+    fn layouts(&self, builder: &TopologyBuilder) -> Vec<Layout> {
+        let layout = |(source, name): &(SmolStr, SmolStr)| {
+            let stream = builder.streams_of(source).into_iter().find(|stream| stream.name == *name);
+            Layout::of::<T>(&stream.map(|stream| stream.fields.0).unwrap_or_default())
+        };
+        self.sources.iter().map(layout).collect()
+    }
+}
+
+impl<'a, T: Data, K> Stream<'a, T, Keyed<K>> {
+    /// Adds a bolt with one state per key, which starts as `S::default()` and has the bolt's name.
+    /// It emits one record for each. A stream without a key has no such method:
+    ///
+    /// ```compile_fail,E0599
+    /// # use stormglass_api::typed::Dataflow;
+    /// let flow = Dataflow::new("words");
+    /// flow.spout::<String>("words", 1).stateful_map("count", 1, |_, count: &mut u64| *count);
+    /// ```
+    pub fn stateful_map<S: Data + Default, U: Data>(
+        &self,
+        name: &'static str,
+        tasks: u16,
+        map: impl FnMut(T, &mut S) -> U + Clone + Send + Sync + 'static,
+    ) -> Stream<'a, U> {
+        self.bolt(name, tasks, StatefulMap(map, ValueState::new(name), PhantomData))
+    }
+}

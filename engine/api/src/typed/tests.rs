@@ -1,0 +1,178 @@
+use alloc::collections::BTreeMap;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use proptest::prelude::*;
+use serde::{Deserialize, Serialize};
+use stormglass_sim::time::{Instant, Span};
+
+use super::record::{Layout, Shape, from_value, to_value};
+use super::*;
+use crate::operators::window::Window;
+use crate::test_driver::TopologyHarness;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+enum Event {
+    Closed,
+    Paid(u64),
+    Moved(i8, char),
+    Named { name: Option<String>, weight: f64 },
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Account {
+    id: u64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    events: Vec<Event>,
+    limits: BTreeMap<i32, (bool, Option<i64>)>,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Click {
+    page: String,
+    time: i64,
+}
+
+fn accounts() -> impl Strategy<Value = Account> {
+    let event = prop_oneof![
+        Just(Event::Closed),
+        any::<u64>().prop_map(Event::Paid),
+        any::<(i8, char)>().prop_map(|(by, to)| Event::Moved(by, to)),
+        any::<(Option<String>, f64)>().prop_map(|(name, weight)| Event::Named { name, weight }),
+    ];
+    let limits = prop::collection::btree_map(any::<i32>(), any::<(bool, Option<i64>)>(), 0..3);
+    (any::<u64>(), prop::collection::vec(event, 0..4), limits)
+        .prop_map(|(id, events, limits)| Account { id, events, limits })
+}
+
+proptest! {
+    #[test]
+    fn data_survives_as_state_as_a_tuple_and_as_input(account in accounts()) {
+        prop_assert_eq!(&from_value::<Account>(&to_value(&account).unwrap()).unwrap(), &account);
+        let (shape, mut row) = (Shape::of::<Account>(), Vec::new());
+        shape.write(&account, &mut row).unwrap();
+        prop_assert_eq!(&from_row::<Account>(&shape.fields(), &row).unwrap(), &account);
+        let record = Record::new(Instant::ZERO, to_json(&account.events).unwrap());
+        prop_assert_eq!(Shape::Single.parse::<Vec<Event>>(&record).unwrap(), account.events);
+    }
+}
+
+#[test]
+fn what_would_change_silently_is_refused() {
+    assert!(to_value(&Some(None::<u8>)).is_err());
+    assert!(to_json(&Some(f64::INFINITY)).is_err());
+    assert!(from_value::<u64>(&to_value(&-1).unwrap()).is_err());
+    assert!(from_value::<Click>(&to_value(&('a', 1, 2)).unwrap()).is_err());
+}
+
+#[test]
+fn a_row_of_csv_is_parsed_by_the_types_of_the_fields() {
+    let parse = |text: &str| Shape::of::<Click>().parse::<Click>(&Record::new(Instant::ZERO, text));
+    assert_eq!(parse("12,7"), Ok(Click { page: "12".into(), time: 7 }));
+    assert!(parse("home,soon").unwrap_err().0.contains("Click`: invalid type: string \"soon\""));
+    let error = Layout::of::<Click>(&["page".into()]).positions.unwrap_err();
+    assert!(error.ends_with("Click` needs the field `time`, but gets `page`"), "{error}");
+}
+
+fn clicks<'a>(flow: &'a Dataflow, name: &str) -> Stream<'a, Click> {
+    flow.spout(name, 1).watermarks("time", WatermarkStrategy::bounded(Span::ZERO))
+}
+
+/// Runs records, each with its spout, to the end of time, and returns the published rows.
+fn published(flow: Dataflow, records: &[(&str, &str)]) -> Result<Vec<String>, ComponentError> {
+    let mut job = TopologyHarness::new(&flow.finish().build().unwrap());
+    records.iter().try_for_each(|(spout, text)| job.record(spout, text))?;
+    records.iter().try_for_each(|(spout, _)| job.watermark(spout, i64::MAX))?;
+    Ok(job.take_published().iter().map(|row| format!("{row:?}")).collect())
+}
+
+#[test]
+fn windows_and_joins_get_the_records_of_their_key() {
+    let (flow, second) = (Dataflow::new("test"), || (Window::tumbling(Span::secs(1)), "time"));
+    let [shown, clicked] =
+        ["shown", "clicked"].map(|name| clicks(&flow, name).key_by(|click| click.page.len()));
+    let joined = shown.join(&clicked, "join", 2, second(), |shown, clicked| Click {
+        page: shown.page.clone() + &clicked.page,
+        time: clicked.time,
+    });
+    joined
+        .fields(&["page"])
+        .window("count", 2, second(), |bounds, all| (all[0].page.clone(), bounds.end, all.len()))
+        .sink("publish", 1);
+    let records = [
+        ("shown", "a,1"),
+        ("shown", "a,2"),
+        ("shown", "cc,3"),
+        ("clicked", "b,999"),
+        ("clicked", "b,1000"),
+    ];
+    assert_eq!(published(flow, &records).unwrap(), [r#"["ab", 1000, 2]"#]);
+}
+
+const TIMES: ListState<i64> = ListState::new("times");
+const PARITIES: MapState<bool, u32> = MapState::new("parities");
+const FIRST: SideOutput<Click> = SideOutput::new("first");
+
+#[derive(Clone)]
+struct Summary {
+    declares_times: bool,
+}
+
+impl Bolt for Summary {
+    type Input = Click;
+    type Output = (String, Vec<i64>, Vec<(bool, u32)>);
+
+    fn declare(&self, declarer: &mut Declarer<'_>) {
+        declarer.state(PARITIES).timers().side_output(FIRST);
+        if self.declares_times {
+            declarer.state(TIMES);
+        }
+    }
+
+    fn execute(
+        &mut self,
+        click: Click,
+        cx: &mut Context<'_, Self::Output>,
+    ) -> Result<(), ComponentError> {
+        let is_even = click.time % 2 == 0;
+        let count = PARITIES.get(cx, &is_even).unwrap_or(0);
+        PARITIES.put(cx, &is_even, &(count + 1));
+        TIMES.add(cx, &click.time);
+        cx.set_timer(100);
+        if TIMES.get(cx).len() == 1 {
+            cx.emit_to(FIRST, click);
+        }
+        Ok(())
+    }
+
+    fn on_timer(
+        &mut self,
+        timer: Timer<'_>,
+        cx: &mut Context<'_, Self::Output>,
+    ) -> Result<(), ComponentError> {
+        let summary = (timer.key()?, TIMES.get(cx), PARITIES.entries(cx));
+        cx.emit(summary);
+        Ok(())
+    }
+}
+
+#[test]
+fn a_bolt_has_declared_state_timers_and_side_outputs() {
+    let run = |declares_times| {
+        let flow = Dataflow::new("test");
+        let summaries =
+            clicks(&flow, "in").fields(&["page"]).bolt("sum", 1, Summary { declares_times });
+        summaries.sink("summaries", 1);
+        summaries.side_output(FIRST).sink("first", 1);
+        published(flow, &[("in", "a,1"), ("in", "a,3"), ("in", "a,4")])
+    };
+    assert_eq!(run(true).unwrap(), [r#"["a", 1]"#, r#"["a", [1, 3, 4], [[false, 2], [true, 1]]]"#]);
+    assert!(run(false).unwrap_err().0.contains("state `times`: it is not declared"));
+}
+
+#[test]
+fn an_unknown_field_is_named_when_the_topology_is_built() {
+    let flow = Dataflow::new("test");
+    clicks(&flow, "in").fields(&["pgae"]).map("copy", 1, |click| click).sink("publish", 1);
+    assert!(flow.finish().build().unwrap_err().to_string().contains("`pgae`"));
+}

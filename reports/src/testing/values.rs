@@ -1,0 +1,224 @@
+//! The parts of a simulation as Rust values: its input, its cluster and its faults. Each becomes
+//! keys of a scenario, so a case file records them like any other.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use stormglass_api::topology::builder::TopologyBuilder;
+use stormglass_api::typed::{self, Data};
+use stormglass_format::problem::Diagnostic;
+use stormglass_format::scenario::{Override, Scenario};
+use stormglass_harness::case_file::RUNS_FOLDER;
+use stormglass_sim::settings::TreeKey;
+use stormglass_sim::time::Span;
+use stormglass_sim::units::Text;
+use stormglass_studies::failure::case::Lines;
+use stormglass_topologies::Registry;
+
+use super::{Simulation, or_panic, test_name};
+use crate::files::Files;
+
+/// The time over which the records of a test arrive.
+const INPUT_SECONDS: usize = 8;
+
+/// The scenario of [`Simulation::new`], after its name.
+const DEFAULTS: &str = r#"
+input = { rate = "100/s", words = { count = 800 } }
+cluster = { workers = 3, coordinators = 3, heartbeat-interval = "250ms", heartbeat-timeout = "1s" }
+checkpoint.interval = "500ms"
+fault = [{ at = "20%..80%", crash = { who = "worker" } }]
+chaos = [{ systems = {} }]
+"#;
+
+/// The size and the pace of a simulated cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cluster {
+    /// Number of machines that run tasks.
+    pub workers: u16,
+    /// Number of members of the Raft group that coordinates them.
+    pub coordinators: u16,
+    /// Time between two checkpoints.
+    pub checkpoint_interval: Span,
+}
+
+impl Default for Cluster {
+    fn default() -> Self {
+        Cluster { workers: 3, coordinators: 3, checkpoint_interval: Span::millis(500) }
+    }
+}
+
+/// A fault of one process. [`Simulation::setting`] takes all other kinds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fault {
+    /// What happens.
+    pub action: Action,
+    /// The process to which it happens.
+    pub target: Target,
+    /// When it happens.
+    pub trigger: Trigger,
+}
+
+/// What a fault does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// The process is killed, and starts again.
+    Crash,
+    /// Its machine loses power, and with it all unsynced writes, for this time.
+    PowerLoss(Span),
+    /// It stops for this time, and then goes on where it was.
+    Pause(Span),
+    /// It is cut off from the network for this time.
+    Isolate(Span),
+}
+
+/// The process that a fault strikes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// A worker that the seed chooses.
+    Worker,
+    /// A worker that runs a task of the component with this name.
+    WorkerOf(&'static str),
+    /// The coordinator that leads.
+    Leader,
+    /// The broker that holds the input.
+    Broker,
+    /// The store that holds the checkpoints.
+    Store,
+    /// The system that receives what sinks publish.
+    SinkSystem,
+}
+
+/// The time of a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trigger {
+    /// When this percentage of the input has arrived.
+    At(u8),
+    /// When a phase of a protocol, such as `"committing"`, first begins after this percentage. The
+    /// guide's reference lists the phases.
+    Phase(&'static str, u8),
+}
+
+impl Fault {
+    /// Returns the fault as an inline table of TOML.
+    fn table(&self) -> String {
+        let who = match self.target {
+            Target::Worker => "worker".into(),
+            Target::WorkerOf(component) => format!("worker-of:{component}"),
+            Target::Leader => "leader".into(),
+            Target::Broker => "broker".into(),
+            Target::Store => "store".into(),
+            Target::SinkSystem => "sink-system".into(),
+        };
+        let is_worker = who.starts_with("worker");
+        let (action, duration) = match self.action {
+            // The supervisor of a worker decides when that starts again.
+            Action::Crash if is_worker => ("crash", String::new()),
+            Action::Crash => ("crash", ", down = '500ms'".into()),
+            Action::PowerLoss(time) => ("crash-machine", format!(", down = '{}'", time.print())),
+            Action::Pause(time) => ("pause", format!(", for = '{}'", time.print())),
+            Action::Isolate(time) => ("isolate", format!(", for = '{}'", time.print())),
+        };
+        let when = match self.trigger {
+            Trigger::At(percent) => format!("at = '{percent}%'"),
+            Trigger::Phase(phase, percent) => {
+                format!("on = {{ phase = '{phase}', since = '{percent}%' }}")
+            }
+        };
+        format!("{{ {when}, {action} = {{ who = '{who}'{duration} }} }}")
+    }
+}
+
+impl Simulation {
+    /// Simulates a topology without a scenario file, on the default [`Cluster`]. In each seed a
+    /// worker crashes, and further faults strike at the steps of checkpoints and commits. Until you
+    /// give it an [`input`](Self::input), it reads random words.
+    #[track_caller]
+    pub fn new(topology: TopologyBuilder) -> Simulation {
+        let name = topology.name().to_string();
+        let text = format!("name = {name:?}\ntopology.name = {name:?}{DEFAULTS}");
+        let scenario = or_panic(Scenario::parse(&text, &name));
+        let registry = Registry::default().with_topology(topology);
+        let simulation = Simulation::of(&name, scenario, Files::Folder(".".into()), registry);
+        // Several tests can simulate one topology.
+        let folder = Path::new(RUNS_FOLDER).join(test_name().replace("::", "-"));
+        Simulation { owns_topology: true, ..simulation.cases_into(folder) }
+    }
+
+    /// Sets the input. The records arrive within eight seconds, in two partitions that take turns,
+    /// so their order is not that of the slice.
+    ///
+    /// # Panics
+    /// If there is no record, or JSON cannot represent one.
+    #[must_use]
+    #[track_caller]
+    pub fn input<T: Data>(self, records: &[T]) -> Simulation {
+        self.records("input", records)
+    }
+
+    /// As [`input`](Self::input), for a topic that a spout `reads`.
+    #[must_use]
+    #[track_caller]
+    pub fn topic<T: Data>(self, name: &str, records: &[T]) -> Simulation {
+        self.records(&format!("topics.{}", TreeKey(name)), records)
+    }
+
+    #[track_caller]
+    fn records<T: Data>(mut self, key: &str, records: &[T]) -> Simulation {
+        assert!(!records.is_empty(), "`{key}` needs at least one record");
+        let mut text = String::new();
+        for record in records {
+            text += &typed::to_json(record).unwrap_or_else(|error| panic!("`{key}`: {error}"));
+            text += "\n";
+        }
+        let (file, per_minute) = (format!("{key}.jsonl"), records.len() * 60 / INPUT_SECONDS);
+        let copies = Arc::new(BTreeMap::from([(file.clone(), Lines(text))]));
+        self.files = Files::Copies(copies, Box::new(self.files));
+        let pace = format!("rate = '{per_minute}/min', partitions = 2");
+        self.setting(&format!("{key}={{ {pace}, jsonl = {{ file = {file:?} }} }}"))
+    }
+
+    /// Sets the cluster.
+    ///
+    /// # Panics
+    /// If a number is out of range.
+    #[must_use]
+    #[track_caller]
+    pub fn cluster(self, cluster: Cluster) -> Simulation {
+        self.setting(&format!("cluster.workers={}", cluster.workers))
+            .setting(&format!("cluster.coordinators={}", cluster.coordinators))
+            .setting(&format!("checkpoint.interval={}", cluster.checkpoint_interval.print()))
+    }
+
+    /// Replaces all faults.
+    ///
+    /// # Panics
+    /// If a fault is invalid.
+    #[must_use]
+    #[track_caller]
+    pub fn faults(self, faults: &[Fault]) -> Simulation {
+        let tables = Vec::from_iter(faults.iter().map(Fault::table)).join(", ");
+        self.setting("chaos=[]")
+            .setting("phases.faults='0%..100%'")
+            .setting(&format!("fault=[{tables}]"))
+    }
+
+    /// Changes any key of the scenario, as `--set` does: `"guarantee=at-least-once"`.
+    ///
+    /// # Panics
+    /// If the scenario is invalid with it.
+    #[must_use]
+    #[track_caller]
+    pub fn setting(self, setting: &str) -> Simulation {
+        let origin = &self.scenario.origin;
+        let (text, earlier) = origin.text_and_settings().expect("it has been parsed from a text");
+        let settings = earlier.iter().map(String::as_str).chain([setting]).map(Override::from);
+        let settings = Vec::from_iter(settings);
+        let read = |name: &str| {
+            let file = self.files.load(name).and_then(|file| file.into_text(name));
+            file.map_err(|why| Diagnostic::new(name, why))
+        };
+        let changed = Scenario::parse_job(text, origin.source(), &settings, &read, &self.registry);
+        Simulation { scenario: Arc::new(or_panic(changed)), ..self }
+    }
+}
