@@ -39,5 +39,7 @@ pub mod test_driver;
 pub mod time;
 pub mod topology;
 pub mod tuple;
-pub mod typed;
 pub mod value;
+
+#[doc(inline)]
+pub use topology::typed;

@@ -76,6 +76,7 @@ pub mod calls;
 pub mod stream;
 #[cfg(test)]
 mod tests;
+pub mod typed;
 mod whole_input;
 
 pub use whole_input::{

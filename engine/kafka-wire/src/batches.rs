@@ -85,8 +85,8 @@ fn decompress_snappy(packed: &[u8]) -> Result<Bytes> {
     Ok(plain.into())
 }
 
-/// Gives an encoded batch the base offset and the leader epoch of the stored one. The checksum stays
-/// valid, because it covers neither.
+/// Gives an encoded batch the base offset and the leader epoch of the stored one. The checksum
+/// stays valid, because it covers neither.
 pub(crate) fn set_position(encoded: &mut [u8], stored: &StoredBatch) {
     const BASE_OFFSET: Range<usize> = 0..8;
     const LEADER_EPOCH: Range<usize> = 12..16;

@@ -2,17 +2,7 @@
 //!
 //! Combine them with your own strategy for the input. A failure then shrinks in all three, and
 //! proptest's regression file replays it, because a run depends only on these values and its seed.
-//!
-//! ```ignore
-//! proptest! {
-//!     #[test]
-//!     fn no_scan_is_lost(scans in vec(scans(), 1..50), faults in faults(0..4), cluster in clusters()) {
-//!         let simulation = Simulation::new(topology()).input(&scans).faults(&faults).cluster(cluster);
-//!         let run = check(&simulation, 0)?;
-//!         prop_assert_eq!(run.rows("publish").len(), scans.len());
-//!     }
-//! }
-//! ```
+//! The tests that `stormglass new` writes have an example.
 
 #![warn(missing_docs)]
 

@@ -3,7 +3,7 @@
 //!
 //! Each is a [`service`]. It acts only when the simulator polls it, so the same requests in the
 //! same order get the same answers. Before a call has its effect, the simulator can let it fail.
-//! On Windows, `unsupported` takes the place of the database.
+//! The `tables` of both databases are sinks. On Windows, `unsupported` replaces PostgreSQL.
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "the database is real")]
 

@@ -40,9 +40,8 @@ pub(super) fn errors_first(run: &ApplicationOutcome) -> String {
         ApplicationEvent::DatabaseError(_, message) => Some(message),
         _ => None,
     });
-    first.map_or(String::new(), |error| {
-        format!("the database reports `{error}`; if that is intended, ")
-    })
+    let Some(error) = first else { return String::new() };
+    format!("the database reports `{error}`; if that is intended, ")
 }
 
 pub(super) fn failed_call(name: &str, fault: CallFault) -> String {
@@ -123,7 +122,7 @@ pub(super) fn unserved(address: &str, protocol: Option<&str>) -> (String, String
             format!("a stub has no TLS: use an `http://` URL, and add --http; {otherwise}")
         }
         _ => format!(
-            "only Kafka, HTTP/1.1, PostgreSQL and the JDBC drivers of the usual databases are served; {otherwise}"
+            "only Kafka, HTTP/1.1, PostgreSQL and common JDBC drivers are served; {otherwise}"
         ),
     };
     let protocol = protocol.map_or("an unknown protocol".into(), |name| format!("probably {name}"));

@@ -126,7 +126,7 @@ pub struct Timing {
     pub input: Span,
     /// Time after which the controller replaces a silent broker: `broker.session.timeout.ms`.
     pub broker_session: Span,
-    /// Time after which a leader removes a follower from the in-sync set: `replica.lag.time.max.ms`.
+    /// Time after which a leader removes a follower from the ISR: `replica.lag.time.max.ms`.
     pub replica_lag: Span,
     /// Maximum length of a pause or a partition.
     pub outage: Span,

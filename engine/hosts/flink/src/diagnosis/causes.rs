@@ -8,7 +8,7 @@ use stormglass_sim::time::Span;
 
 use super::replay::{AtRestore, IDEAL, OperatorAt, Replay, merges_keys, rescaled_to};
 use super::results::Bag;
-use super::sinks::failed_call_cause;
+use crate::calls::CallFailure;
 use crate::graph::JobGraph;
 use crate::protocol::{HostFailure, Influence, OperatorField, SessionMode};
 use crate::session::Session;
@@ -179,7 +179,7 @@ impl<'a> Evidence<'a> {
         super::steps::describe(self.session, at, &self.actual[at], &self.shadow[at])
     }
 
-    /// Blames the failed call if the operator is like its shadow in a replay in which that succeeds.
+    /// Blames the failed call if the operator is like its shadow when that succeeds.
     pub(super) fn caused_by_failed_call(&self, at: OperatorAt) -> Option<String> {
         let cause = failed_call_cause(self.session)?;
         let mut session = self.session.clone();
@@ -256,4 +256,25 @@ impl<'a> Evidence<'a> {
             (lost, Some(altered)) => format!("{altered}; and {lost}"),
         })
     }
+}
+
+/// Describes the call that has failed in a session, if any, as the cause of wrong output.
+pub(super) fn failed_call_cause(session: &Session) -> Option<String> {
+    let how = session.mode.failed_call?.how;
+    let mut systems = session.called_systems().ok()?.into_iter();
+    let (system, call) = systems.find_map(|(system, call)| Some((system, call?)))?;
+    let (end, remedy) = match how {
+        CallFailure::Hang => ("took long", "wait for each pending write at a checkpoint"),
+        CallFailure::LoseAnswer => (
+            "took effect, but threw",
+            "fail the task before the next checkpoint, or make the retry idempotent",
+        ),
+        _ => ("failed", "repeat it with a new handle, or fail the task before the next checkpoint"),
+    };
+    let place = call.place.map(|place| format!(" at {place}")).unwrap_or_default();
+    Some(format!(
+        "a call of {} to the {system}{place} {end}; {remedy}, or exclude this with `--set \
+         topology.jar.failed-call=none`",
+        call.operator
+    ))
 }

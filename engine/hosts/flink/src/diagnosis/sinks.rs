@@ -6,10 +6,9 @@
 
 use stormglass_sim::time::Span;
 
-use super::causes::Evidence;
+use super::causes::{Evidence, failed_call_cause};
 use super::replay::OperatorAt;
 use super::{Diagnosis, RootCause, SinkComparison};
-use crate::calls::CallFailure;
 use crate::cluster::ClusterHost;
 use crate::graph::{JobGraph, JobSink};
 use crate::protocol::{HostFailure, SessionMode};
@@ -113,27 +112,6 @@ impl SinkComparison<'_> {
              does; {remedy}, or exclude this with `--set topology.jar.zombies=false`"
         )
     }
-}
-
-/// Describes the call that has failed in a session, if any, as the cause of wrong output.
-pub(super) fn failed_call_cause(session: &Session) -> Option<String> {
-    let how = session.mode.failed_call?.how;
-    let mut systems = session.called_systems().ok()?.into_iter();
-    let (system, call) = systems.find_map(|(system, call)| Some((system, call?)))?;
-    let (end, remedy) = match how {
-        CallFailure::Hang => ("took long", "wait for each pending write at a checkpoint"),
-        CallFailure::LoseAnswer => (
-            "took effect, but threw",
-            "fail the task before the next checkpoint, or make the retry idempotent",
-        ),
-        _ => ("failed", "repeat it with a new handle, or fail the task before the next checkpoint"),
-    };
-    let place = call.place.map(|place| format!(" at {place}")).unwrap_or_default();
-    Some(format!(
-        "a call of {} to the {system}{place} {end}; {remedy}, or exclude this with `--set \
-         topology.jar.failed-call=none`",
-        call.operator
-    ))
 }
 
 #[cfg(test)]

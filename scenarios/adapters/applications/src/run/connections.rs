@@ -94,8 +94,8 @@ impl Run<'_> {
         self.network.send(side, id, Some(bytes.into()));
     }
 
-    /// Ends the run if an address has never shown a protocol, or each client of the database insists
-    /// on TLS. After a fault, any client can be silent or leave.
+    /// Ends the run if an address has never shown a protocol, or each client of the database
+    /// insists on TLS. After a fault, any client can be silent or leave.
     pub(super) fn check_silent_connections(&mut self) {
         if self.record.faults().next().is_some() {
             return;

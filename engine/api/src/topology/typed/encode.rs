@@ -91,8 +91,10 @@ impl<'a> ser::Serializer for Encoder<'a> {
         serialize_tuple(_: usize) => None;
         serialize_tuple_struct(_: &'static str, _: usize) => None;
         serialize_struct(_: &'static str, _: usize) => None;
-        serialize_tuple_variant(_: &'static str, _: u32, name: &'static str, _: usize) => Some(name);
-        serialize_struct_variant(_: &'static str, _: u32, name: &'static str, _: usize) => Some(name);
+        serialize_tuple_variant(_: &'static str, _: u32, name: &'static str, _: usize)
+            => Some(name);
+        serialize_struct_variant(_: &'static str, _: u32, name: &'static str, _: usize)
+            => Some(name);
     }
 
     fn serialize_unit(self) -> Result<Value, Error> {
@@ -160,7 +162,11 @@ macro_rules! items {
             type Error = Error;
 
             #[inline]
-            fn $method<T: Serialize + ?Sized>(&mut self, $(_: $field,)? item: &T) -> Result<(), Error> {
+            fn $method<T: Serialize + ?Sized>(
+                &mut self,
+                $(_: $field,)?
+                item: &T,
+            ) -> Result<(), Error> {
                 self.push(item)
             }
 

@@ -44,7 +44,11 @@ use crate::value::{Value, clear_row};
 ///         Ok(())
 ///     }
 ///
-///     fn on_timer(&mut self, timer: Timer, cx: &mut Context<String>) -> Result<(), ComponentError> {
+///     fn on_timer(
+///         &mut self,
+///         timer: Timer,
+///         cx: &mut Context<String>,
+///     ) -> Result<(), ComponentError> {
 ///         if LAST.get(cx) == Some(timer.at - 60_000) {
 ///             cx.emit(timer.key()?);
 ///         }
