@@ -2,7 +2,12 @@
 //!
 //!     cargo bench --profile local -p stormglass-scenarios --bench typed
 
-#![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it measures real time")]
+#![expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    clippy::disallowed_macros,
+    reason = "it measures real time, and prints the result"
+)]
 
 use std::sync::Arc;
 use std::time::Instant;
