@@ -51,24 +51,24 @@ impl Default for Cluster {
 /// A fault of one process. [`Simulation::setting`] takes all other kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// What happens.
+    /// The effect.
     pub action: Action,
-    /// The process to which it happens.
+    /// The process that is struck.
     pub target: Target,
-    /// When it happens.
+    /// The time.
     pub trigger: Trigger,
 }
 
-/// What a fault does.
+/// The effect of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// The process is killed, and starts again.
     Crash,
-    /// Its machine loses power, and with it all unsynced writes, for this time.
+    /// A power loss of its machine for this time, which drops all unsynced writes.
     PowerLoss(Span),
-    /// It stops for this time, and then goes on where it was.
+    /// A pause of this length, after which the process goes on where it was.
     Pause(Span),
-    /// It is cut off from the network for this time.
+    /// A loss of the network for this time.
     Isolate(Span),
 }
 
@@ -92,9 +92,9 @@ pub enum Target {
 /// The time of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trigger {
-    /// When this percentage of the input has arrived.
+    /// The time at which this percentage of the input has arrived.
     At(u8),
-    /// When a phase of a protocol, such as `"committing"`, first begins after this percentage. The
+    /// The first start of a phase of a protocol, such as `"committing"`, after this percentage. The
     /// guide's reference lists the phases.
     Phase(&'static str, u8),
 }

@@ -18,13 +18,13 @@ const MAX_NTH: u64 = 4;
 pub enum CallFailure {
     #[default]
     None,
-    /// It throws, and has no effect.
+    /// An exception without an effect.
     Fail,
-    /// It takes effect, and throws.
+    /// An exception after the effect.
     LoseAnswer,
-    /// It throws, and so does each later call on its connection or stream.
+    /// An exception in this call and in each later one on its connection or stream.
     BreakHandle,
-    /// It takes effect after three seconds. This recurs, but only on the job's own threads.
+    /// A recurring delay of three seconds, only on the job's own threads.
     Hang,
 }
 

@@ -66,7 +66,7 @@ pub struct StoredRow {
     /// The primary key or the idempotency key; null if there is none.
     pub key: Value,
     pub value: Value,
-    /// It was written by the last [`ServiceEvent::Effect`] whose id is not higher than this.
+    /// The upper bound of the id of the [`ServiceEvent::Effect`] that has written the row.
     pub effect: u64,
 }
 

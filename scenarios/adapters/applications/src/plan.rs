@@ -180,13 +180,13 @@ pub enum Target {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CallFault {
-    /// It takes effect, but the caller gets an error, or loses its connection.
+    /// An error or a lost connection after the effect.
     LoseAnswer,
-    /// It has no effect, and the caller gets an error.
+    /// An error without an effect.
     Fail,
-    /// It has no effect, and neither has any later call on its connection or stream.
+    /// An error in this call and in each later one on its connection or stream.
     BreakHandle,
-    /// It takes effect late, even if the caller has given up.
+    /// A late effect, even if the caller has given up.
     Hang,
 }
 

@@ -16,7 +16,7 @@ use crate::value::Value;
 /// [`Declarer::state`](super::Declarer::state).
 #[derive(Debug)]
 pub struct State<S> {
-    /// Its slot is set when it is declared.
+    /// The untyped description, without a slot until it is declared.
     pub(super) cell: Cell,
     contents: PhantomData<fn(S)>,
 }

@@ -19,7 +19,7 @@ use crate::value::Value;
 /// The times of a window, in milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WindowBounds {
-    /// Its first millisecond.
+    /// The first millisecond.
     pub start: i64,
     /// The millisecond after its last. A later window must see `end - 1` as the time of a result.
     pub end: i64,

@@ -67,7 +67,7 @@ impl Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Silence {
     Idle,
-    /// It has reported that it waits for a lock.
+    /// A wait for a lock, which the backend has reported.
     Waiting,
     Ended,
 }

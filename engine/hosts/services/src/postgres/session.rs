@@ -21,7 +21,7 @@ pub(super) enum Stage {
     /// The next request is a call, and waits for a decision.
     Held,
     Decided(Decision),
-    /// Its backend waits for a lock, and is stopped.
+    /// A wait for a lock, during which the backend is stopped.
     Waiting,
 }
 

@@ -48,7 +48,7 @@ pub(super) fn rewrite(sql: &str) -> Cow<'_, str> {
     })
 }
 
-/// What the words of one or several statements say about them.
+/// The kinds of work that the words of one or several statements show.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Verbs {
     pub(super) begins: bool,

@@ -48,6 +48,15 @@ impl Project {
     }
 }
 
+fn assert_a_lock_wait_repeats(project: &Project) {
+    // The paused instance holds the lock of the one total.
+    let run = "run --fault 'pause any at 5s on db-query nth 2 for 9s' --timeline";
+    let [first, second] =
+        ["", "--no-cache"].map(|more| project.orders(&format!("{run} {more}"), "inbox"));
+    assert_says(&first, 0, "waits for a lock");
+    assert_eq!(first.out, second.out.replace(" --no-cache", ""));
+}
+
 #[test]
 #[ignore = "slow: a few seconds"]
 fn medium_a_commit_without_an_answer_is_found_and_explained() {
@@ -80,12 +89,7 @@ fn correct_ways_in_java_pass_and_repeat() {
     for way in RIGHT.into_iter().chain(["file"]) {
         assert_says(&project.orders("campaign --seeds 40", way), 0, "passed");
     }
-    // The paused instance holds the lock of the one total.
-    let run = "run --fault 'pause any at 5s on db-query nth 2 for 9s' --timeline";
-    let [first, second] =
-        ["", "--no-cache"].map(|more| project.orders(&format!("{run} {more}"), "inbox"));
-    assert_says(&first, 0, "waits for a lock");
-    assert_eq!(first.out, second.out.replace(" --no-cache", ""));
+    assert_a_lock_wait_repeats(&project);
 }
 
 #[test]
@@ -101,11 +105,7 @@ fn the_embedded_database_fails_as_a_server_does_and_is_named() {
     }
     // PostgreSQL fills the columns that an insert leaves out.
     assert_says(&project.orders("run", "upsert"), 2, "the embedded database cannot run");
-    let run = "run --fault 'pause any at 5s on db-query nth 2 for 9s' --timeline";
-    let [first, second] =
-        ["", "--no-cache"].map(|more| project.orders(&format!("{run} {more}"), "inbox"));
-    assert_says(&first, 0, "waits for a lock");
-    assert_eq!(first.out, second.out.replace(" --no-cache", ""));
+    assert_a_lock_wait_repeats(&project);
 }
 
 #[test]

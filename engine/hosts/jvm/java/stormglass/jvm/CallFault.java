@@ -4,11 +4,11 @@ import java.util.Locale;
 
 /** The ways in which a call to a database or a file ends with an error. */
 public enum CallFault {
-    /** It has no effect. */
+    /** An error without an effect. */
     FAIL,
-    /** It has its effect nevertheless. */
+    /** An error after the effect. */
     LOSE_ANSWER,
-    /** It has no effect, and neither has any later call on its connection or stream. */
+    /** An error in this call and in each later one on its connection or stream. */
     BREAK_HANDLE;
 
     /** Ends the message of each such error. `calls.rs` of the Flink host knows it, too. */

@@ -33,7 +33,7 @@ public final class DatabaseLink {
 
     private static final InetSocketAddress ADDRESS =
             InetSocketAddress.createUnresolved("stormglass-database", 1);
-    /** What threads wait for while another transaction has their lock. */
+    /** The object that threads await while another transaction has their lock. */
     private static final Object LOCKS = new Object();
 
     private static boolean replacesPostgres;
