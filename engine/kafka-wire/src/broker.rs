@@ -83,6 +83,8 @@ pub struct Served {
     /// Whether the broker has closed the connection.
     pub closes: bool,
     pub events: Vec<BrokerEvent>,
+    /// Whether the request is one of those that an idle consumer repeats, which change no log.
+    is_read: bool,
 }
 
 /// A request that has no answer yet. As in Kafka, it holds up the later ones of its connection.
@@ -114,6 +116,8 @@ struct Connection {
     broker: Option<usize>,
     input: Vec<u8>,
     waiting: Option<(RequestHeader, Waiting)>,
+    /// Whether its fetch has found nothing since the logs were last replicated.
+    has_found_nothing: bool,
     /// The offset, the isolation level and the time of the last fetch of each partition.
     positions: BTreeMap<TopicPartition, (u64, i8, i64)>,
 }
@@ -250,14 +254,10 @@ impl WireBroker {
     pub fn serve(&mut self, now: i64) -> Option<Served> {
         if !std::mem::replace(&mut self.is_replicated, true) {
             self.state.cluster.replicate(&mut self.state.topics, now);
+            self.connections.values_mut().for_each(|open| open.has_found_nothing = false);
         }
-        let served = self.serve_next(now)?;
-        self.is_replicated = false;
-        Some(served)
-    }
-
-    fn serve_next(&mut self, now: i64) -> Option<Served> {
         if now >= self.next_session_check {
+            self.is_replicated = false;
             return Some(Served { events: self.run_timers(now), ..Served::default() });
         }
         let (state, registry) = (&mut self.state, &mut self.registry);
@@ -268,6 +268,7 @@ impl WireBroker {
         if served.closes {
             self.close(id);
         }
+        self.is_replicated = served.is_read;
         Some(Served { connection: Some(id), broker, ..served })
     }
 
@@ -297,6 +298,11 @@ impl WireBroker {
         events.extend(before.iter().filter(has_ended).map(|old| old.lease.expired()));
         events
     }
+}
+
+fn served(call: Call, answer: Vec<u8>) -> Served {
+    let is_read = matches!(call.key, ApiKey::Fetch | ApiKey::Heartbeat);
+    Served { answer, events: call.events, is_read, ..Served::default() }
 }
 
 /// Closes a connection, because the broker lacks something.
@@ -335,9 +341,13 @@ impl Connection {
             return Ok(Some(Served { closes: true, ..Served::default() }));
         }
         if let Some((header, waiting)) = &self.waiting {
+            let is_early = matches!(waiting, Waiting::Fetch { deadline, .. } if now < *deadline);
+            if is_early && std::mem::replace(&mut self.has_found_nothing, true) {
+                return Ok(None);
+            }
             let mut call = call(header, state, &self.peer, broker, now)?;
             let Some(answer) = resume(&mut call, header, waiting)? else { return Ok(None) };
-            let served = Served { answer, events: call.events, ..Served::default() };
+            let served = served(call, answer);
             self.waiting = None;
             return Ok(Some(served));
         }
@@ -358,7 +368,8 @@ impl Connection {
         let is_refused = |event: &BrokerEvent| matches!(event, BrokerEvent::Refused { .. });
         let closes =
             answer.is_empty() && self.waiting.is_none() && call.events.iter().any(is_refused);
-        Ok(Some(Served { answer, closes, events: call.events, ..Served::default() }))
+        self.has_found_nothing = false;
+        Ok(Some(Served { closes, ..served(call, answer) }))
     }
 
     /// Removes the next request from the input, and returns its header and body. Returns `None` if

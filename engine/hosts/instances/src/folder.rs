@@ -73,13 +73,15 @@ impl RunFolder {
         while let Some(folder) = folders.pop() {
             for entry in fs::read_dir(self.root().join(&folder)).into_iter().flatten().flatten() {
                 // This does not follow the links to the user's files.
-                let Ok(metadata) = entry.metadata() else { continue };
-                let slash = if metadata.is_dir() { "/" } else { "" };
+                let Some(kind) = entry.file_type().ok().filter(|kind| !kind.is_symlink()) else {
+                    continue;
+                };
+                let slash = if kind.is_dir() { "/" } else { "" };
                 let path = format!("{folder}{}{slash}", entry.file_name().display());
-                match metadata.is_dir() {
-                    _ if IGNORED.is_match(&path) || metadata.is_symlink() => {}
+                match kind.is_dir() {
+                    _ if IGNORED.is_match(&path) => {}
                     true => folders.push(path),
-                    false => _ = sizes.insert(path, metadata.len()),
+                    false => sizes.extend(entry.metadata().map(|file| (path, file.len()))),
                 }
             }
         }

@@ -5,6 +5,7 @@
 //! instances to a simulated network, Kafka brokers and services. Its agenda holds the actions that
 //! are scheduled for later, such as feeding a record or injecting a fault.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_connectors::kafka::KafkaSettings;
@@ -59,6 +60,10 @@ pub(crate) type Expectation<'a> = &'a dyn Fn(&ApplicationOutcome) -> Standing;
 pub(crate) type LazyPostgres<'a> = &'a dyn Fn() -> Result<&'a Postgres, String>;
 /// Receives each line that an instance prints.
 pub type OnLine<'a> = &'a (dyn Fn(Instant, usize, &str) + Sync);
+
+/// Changes whenever the output can have changed: the length of the history, the time of the last
+/// write, and whether all records are replicated.
+type OutputVersion = (usize, Instant, bool);
 
 /// Removes the escape sequences that colour a text on a terminal.
 fn without_colours(line: &str) -> String {
@@ -128,6 +133,8 @@ pub(crate) struct Run<'a> {
     input: &'a [InputRecord],
     instances: &'a mut dyn Instances,
     expectation: Expectation<'a>,
+    /// The last answer of the expectation, and the output for which it holds.
+    standing: Cell<Option<(OutputVersion, Standing)>>,
     on_line: OnLine<'a>,
     network: Network,
     broker: WireBroker,
@@ -206,6 +213,7 @@ impl<'a> Run<'a> {
             input,
             instances,
             expectation,
+            standing: Cell::new(None),
             on_line,
             network: Network::new(plan.seed),
             broker,
@@ -268,6 +276,7 @@ impl<'a> Run<'a> {
                 self.record.last_lines.extend(lines);
             }
         }
+        self.scan_files(None);
         self.read_systems();
         self.outcome()
     }
@@ -558,6 +567,18 @@ impl<'a> Run<'a> {
             }
         }
         !partitions.is_empty()
+    }
+
+    /// Compares the output so far with the reference, unless it is unchanged since the last call.
+    fn standing(&self) -> Standing {
+        let version =
+            (self.record.history.len(), self.progress.wrote, self.broker.has_committed_all());
+        let standing = match self.standing.get() {
+            Some((known, standing)) if known == version => standing,
+            _ => (self.expectation)(&self.outcome()),
+        };
+        self.standing.set(Some((version, standing)));
+        standing
     }
 
     fn outcome(&self) -> ApplicationOutcome {

@@ -200,7 +200,6 @@ impl Run<'_> {
     /// Reads the sinks that are no topics into the record of the run. Returns false if a lock hides
     /// some. Only a change of a compared sink is progress, because a scheduler may write for ever.
     pub(super) fn read_systems(&mut self) -> bool {
-        self.scan_files(None);
         let mut all = vec![(System::File, self.files.sinks(self.instances.folder()))];
         for system in Vec::from_iter(self.services.keys().copied()) {
             let mut sinks = None;

@@ -76,8 +76,7 @@ impl Supervisor for KafkaSupervisor {
     }
 
     fn ending(&self, run: &mut Run<'_>) -> Option<Ending> {
-        let standing = || (run.expectation)(&run.outcome());
-        run.progress.ending(run.job, &run.broker, (run.now(), run.wall_clock()), standing)
+        run.progress.ending(run.job, &run.broker, (run.now(), run.wall_clock()), || run.standing())
     }
 }
 
