@@ -45,6 +45,9 @@ mod supervisor;
 
 /// Time between two checks of whether the application is ready, or done.
 const CHECK_INTERVAL: Span = Span::millis(500);
+/// The same for an application that has had all its input, and no progress for `IDLE_AFTER`.
+const IDLE_CHECK_INTERVAL: Span = Span::secs(2);
+const IDLE_AFTER: Span = Span::secs(16);
 /// Multiple of the progress timeout after which a run ends even if it progresses.
 const MAX_PROGRESS_TIMEOUTS: u64 = 4;
 /// Number of the most recent distinct printed lines that the outcome keeps.
@@ -466,7 +469,10 @@ impl<'a> Run<'a> {
     /// The periodic check: starts the input once the application is ready, feeds the next record if
     /// the input waits for commits, and decides whether the run has ended.
     fn check(&mut self) {
-        self.schedule(CHECK_INTERVAL, Action::Check);
+        let is_idle = self.has_input_begun
+            && self.fed == self.input.len()
+            && self.progress.stalled_for(self.now()) > IDLE_AFTER;
+        self.schedule(if is_idle { IDLE_CHECK_INTERVAL } else { CHECK_INTERVAL }, Action::Check);
         self.follow_control_plane();
         self.scan_files(None);
         self.check_silent_connections();
