@@ -222,7 +222,10 @@ impl<'a> ApplicationReport<'a> {
         page.add(part);
         // If the cause is unknown, the application's own output is the best clue.
         let is_unexplained = match finding {
-            Some(finding) => matches!(finding.cause, Cause::Unknown | Cause::CrashLoop { .. }),
+            Some(finding) => matches!(
+                finding.cause,
+                Cause::Unknown | Cause::CrashLoop { .. } | Cause::StuckInstance { .. }
+            ),
             None if matches!(outcome.ending, Ending::Unserved { .. }) => false,
             None => matches!(
                 inconclusive,

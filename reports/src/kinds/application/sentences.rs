@@ -8,7 +8,6 @@ use stormglass_applications::ledger::Entry;
 use stormglass_applications::outcome::{ApplicationOutcome, Ending, SESSION_EXPIRED};
 use stormglass_applications::rows::{Parts, Row, Shape};
 use stormglass_kafka_wire::events::{BrokerEvent, Position};
-use stormglass_sim::time::Instant;
 
 use super::{services, storm};
 use crate::text::words::{how_often, instant, join_with_and, plural, span};
@@ -75,20 +74,24 @@ pub(super) fn row(row: &Row) -> String {
 
 /// Tells the life of an input record.
 pub(super) fn record((position, entry): &(Position, Entry)) -> String {
-    let times = |verb: &str, times: &[Instant]| match times {
-        [] => format!("never {verb}"),
-        _ => format!(
-            "{verb} at {}",
-            join_with_and(&Vec::from_iter(times.iter().copied().map(instant)))
-        ),
-    };
+    let mut steps = [
+        ("fetched", "never fetched", &entry.fetches[..]),
+        ("took effect", "no effect remains", &entry.effects[..]),
+        ("committed", "never committed", entry.committed.as_slice()),
+    ];
+    // A zombie can fetch a record after its commit.
+    if entry.committed.is_some_and(|at| entry.fetches.first().is_some_and(|first| at < *first)) {
+        steps.rotate_right(1);
+    }
+    let steps = steps.map(|(verb, none, times)| match times {
+        [] => none.to_string(),
+        _ => {
+            let times = Vec::from_iter(times.iter().copied().map(instant));
+            format!("{verb} at {}", join_with_and(&times))
+        }
+    });
     let Position { topic, partition, offset } = position;
-    format!(
-        "offset {offset} of {topic}-{partition}: {}; {}; {}",
-        times("fetched", &entry.fetches),
-        times("took effect", &entry.effects),
-        times("committed", entry.committed.as_slice())
-    )
+    format!("offset {offset} of {topic}-{partition}: {}", steps.join("; "))
 }
 
 /// Describes a finding for the verdict line.
@@ -100,6 +103,7 @@ pub(super) fn finding(finding: &ApplicationFinding) -> String {
             Cause::RebalanceLoop { .. } => {
                 "the application drops out of its group while it works".into()
             }
+            Cause::StuckInstance { .. } => "an instance runs, but has stopped working".into(),
             _ => "the application does not finish its input".into(),
         };
     };
@@ -205,7 +209,7 @@ pub(super) fn cause(cause: &Cause) -> (String, &'static str) {
             "this is a bug in the client: send one batch at a time, or use another client",
         ),
         Cause::IgnoredWriteError { topic } => (
-            format!("Kafka rejected a write to `{topic}`, and probably the application went on"),
+            format!("a write to `{topic}` failed, and probably the application went on"),
             "check the result of each send before the commit, which `flush` does not; after an \
              abort, seek back to the committed offsets",
         ),
@@ -250,6 +254,10 @@ pub(super) fn cause(cause: &Cause) -> (String, &'static str) {
         Cause::CrashLoop { times } => (
             format!("instances exited on their own {}", how_often(*times)),
             "see their last output",
+        ),
+        Cause::StuckInstance { instance } => (
+            format!("instance-{} missed its poll timeout, and never returned", instance + 1),
+            "look for a call without a timeout, or for a connection that an error has leaked",
         ),
         Cause::Call(bug) => services::describe_bug(bug),
         Cause::Storm(bug) => storm::describe_bug(bug),

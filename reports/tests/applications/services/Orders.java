@@ -15,6 +15,7 @@ import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.clients.consumer.CommitFailedException;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -32,7 +33,8 @@ import org.apache.kafka.common.serialization.StringSerializer;
  *
  * <ul>
  *   <li>Correct: `upsert`, `inbox`, `offsets`, `outbox`, `keyed`, `file`.
- *   <li>Wrong: `early`, `insert`, `strict`, `dual`, `swallow`, `retry`, `fresh-key`, `lazy-file`.
+ *   <li>Wrong: `early`, `insert`, `strict`, `dual`, `swallow`, `retry`, `fresh-key`, `lazy-file`,
+ *       `stuck`, `drop`.
  * </ul>
  */
 public class Orders {
@@ -51,6 +53,10 @@ public class Orders {
             run();
         } catch (Exception failure) {
             failure.printStackTrace();
+            // As if it waited for a connection of a pool that the error has exhausted.
+            while (way.equals("stuck")) {
+                LockSupport.park();
+            }
             System.exit(1);
         }
     }
@@ -66,8 +72,10 @@ public class Orders {
                 false));
         var consumer =
                 new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
-        if (way.matches("dual|outbox")) {
-            producer = new KafkaProducer<>(BROKER, new StringSerializer(), new StringSerializer());
+        if (way.matches("dual|outbox|drop")) {
+            Map<String, Object> own = new java.util.HashMap<>(BROKER);
+            own.putAll(way.equals("drop") ? Map.of("retries", 0) : Map.of());
+            producer = new KafkaProducer<>(own, new StringSerializer(), new StringSerializer());
         }
         consumer.subscribe(List.of("in"), new Resume(consumer));
         while (true) {
@@ -99,7 +107,11 @@ public class Orders {
         String name = record.key();
         String item = record.value();
         switch (way) {
-            case "upsert", "early" -> update(UPSERT, name, item);
+            case "drop" -> {
+                producer.send(new ProducerRecord<>("out", name, item));
+                producer.flush();
+            }
+            case "upsert", "early", "stuck" -> update(UPSERT, name, item);
             case "strict" -> update("INSERT INTO orders VALUES (?, ?)", name, item);
             case "insert" -> update(APPEND, name, item);
             case "inbox", "outbox" -> {

@@ -55,7 +55,7 @@ pub enum Cause {
     },
     /// A producer has sent other records under a sequence number that it had used.
     SequenceReused,
-    /// Rows are missing after Kafka has rejected a batch of this topic.
+    /// Rows are missing after a write to this topic has failed.
     IgnoredWriteError {
         topic: String,
     },
@@ -78,6 +78,10 @@ pub enum Cause {
     /// Instances repeatedly exited by themselves.
     CrashLoop {
         times: u64,
+    },
+    /// An instance has stopped polling for good after a fault, and has not exited.
+    StuckInstance {
+        instance: usize,
     },
     /// A bug in the calls to a database, an HTTP service or a file.
     Call(CallBug),
@@ -108,6 +112,7 @@ impl Cause {
             Cause::RebalanceLoop { .. } => "rebalance-loop",
             Cause::EffectBeforeCommit { .. } => "effect-before-commit",
             Cause::CrashLoop { .. } => "crash-loop",
+            Cause::StuckInstance { .. } => "stuck-instance",
             Cause::Call(bug) => bug.kind.name(),
             Cause::Storm(bug) => bug.kind.name(),
             Cause::Unknown => "unknown-cause",
@@ -286,7 +291,15 @@ impl Cause {
         } else if !difference.missing.is_empty() && difference.unexpected.is_empty() {
             let has_committed_all =
                 !deliveries.lags.is_empty() && deliveries.lags.iter().sum::<u64>() == 0;
-            if has_committed_all { Cause::CommitBeforeEffect } else { Cause::Unknown }
+            match has_committed_all {
+                true if rule.system.is_none()
+                    && record.is_some_and(|entry| is_dropped_send(run, entry)) =>
+                {
+                    Cause::IgnoredWriteError { topic: sink.into() }
+                }
+                true => Cause::CommitBeforeEffect,
+                false => Cause::Unknown,
+            }
         } else if resent > 0 && (redelivered == 0 || run.faults().any(loses_responses)) {
             Cause::RetryWithoutIdempotence { records: resent }
         } else if redelivered == 0 || is_atomic {
@@ -302,6 +315,34 @@ impl Cause {
             })
         }
     }
+}
+
+/// Whether a record without a row was in flight during a fault of the brokers or the network, and
+/// the instance that has committed it has lived on. No crash can then have lost the row.
+fn is_dropped_send(run: &ApplicationOutcome, record: &Entry) -> bool {
+    let (Some(fetched), Some(committed)) = (record.fetches.first(), record.committed) else {
+        return false;
+    };
+    let is_commit = |entry: &&HistoryEntry| {
+        entry.at == committed
+            && matches!(entry.event, ApplicationEvent::Broker(BrokerEvent::Committed { .. }))
+    };
+    let Some(instance) = run.history.iter().find(is_commit).map(|commit| commit.instance) else {
+        return false;
+    };
+    let is_cut = |(index, entry): (usize, &HistoryEntry)| {
+        let fault = &run.plan.faults[index];
+        let cuts = matches!(fault.kind, FaultKind::BreakConnections | FaultKind::Isolate);
+        (entry.broker.is_some() || cuts && entry.instance == instance)
+            && (*fetched..=committed + fault.duration).contains(&(entry.at + fault.duration))
+    };
+    let ends = |entry: &HistoryEntry| match entry.event {
+        ApplicationEvent::Fault(index) => run.plan.faults[index].kind == FaultKind::Crash,
+        ApplicationEvent::Exited { .. } | ApplicationEvent::Started => true,
+        _ => false,
+    };
+    let mut later = run.history.iter().filter(|entry| entry.at >= committed);
+    run.faults().any(is_cut) && !later.any(|entry| entry.instance == instance && ends(entry))
 }
 
 /// Whether an instance has committed offsets without a generation after its session had expired.

@@ -470,7 +470,8 @@ impl Reference {
                 Cause::of_difference(&sink.name, &sink.difference, record, rule, run, &self.run);
             Some(ApplicationFinding { cause, sink: Some(sink) })
         });
-        split.chain(wrong).collect()
+        let stuck = run.deliveries.stuck_instance.map(|instance| Cause::StuckInstance { instance });
+        split.chain(wrong).chain(stuck.into_iter().flat_map(of_all_sinks)).collect()
     }
 
     /// Whether the run has permitted redeliveries whose effect is unknown, because the reference

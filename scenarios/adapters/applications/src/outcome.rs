@@ -126,6 +126,9 @@ pub struct Deliveries {
     pub lags: Vec<u64>,
     /// The reason for each time that a member left and rejoined its group without a fault.
     pub dropouts: Vec<String>,
+    /// An instance that has missed its poll timeout after a fault, and has never polled again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stuck_instance: Option<usize>,
     /// Whether a member whose session had expired has written to a changelog, outside of a
     /// transaction. Its old state then replaces that of its successor.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -1,5 +1,7 @@
 //! Names the bug behind the wrong rows of an application that calls a database, a stub or a file.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use stormglass_kafka_wire::events::BrokerEvent;
 use stormglass_runner::difference::RowDifference;
@@ -111,9 +113,8 @@ impl CallBug {
             Some(System::File) if is_torn(difference) => (CallBugKind::TornLine, sink),
             Some(System::Database) if is_lower && !is_short => {
                 let is_early = commits_first(baseline, DATABASE);
-                let bug = evidence
-                    .of_loss()
-                    .filter(|_| is_early || evidence.swallowed().next().is_some());
+                let is_swallowed = evidence.swallowed().next().is_some() && !evidence.is_retried();
+                let bug = evidence.of_loss().filter(|_| is_early || is_swallowed);
                 bug.unwrap_or((CallBugKind::LostUpdate, DATABASE))
             }
             _ if is_lower || is_short => evidence.of_loss()?,
@@ -190,6 +191,32 @@ impl<'a> Evidence<'a> {
 
     fn swallowed(&self) -> impl Iterator<Item = &'a str> {
         self.survived().map(|(system, _)| system)
+    }
+
+    /// Whether the failed calls seem to have been repeated: an effect has followed each before the
+    /// next commit of offsets, and each record has reached the database.
+    fn is_retried(&self) -> bool {
+        let Evidence { run, baseline, .. } = *self;
+        let mut failed = BTreeSet::new();
+        for entry in &run.history {
+            match entry.event {
+                ApplicationEvent::CallFailed(..) => _ = failed.insert(entry.instance),
+                ApplicationEvent::Effect(_) | ApplicationEvent::Started => {
+                    failed.remove(&entry.instance);
+                }
+                ApplicationEvent::Broker(BrokerEvent::Committed { .. })
+                    if failed.contains(&entry.instance) =>
+                {
+                    return false;
+                }
+                _ => {}
+            }
+        }
+        // A table with a row for each record, such as an inbox, shows that none was dropped.
+        baseline.systems.iter().any(|(table, system)| {
+            *system == System::Database
+                && [run, baseline].iter().all(|run| run.rows(table).len() >= run.arrivals.len())
+        })
     }
 
     fn of_surplus(&self) -> Option<(CallBugKind, &'a str)> {

@@ -25,6 +25,8 @@ const MAX_ENDED_REBALANCES: u32 = 2;
 const SHORT_SESSION: Span = Span::secs(2);
 /// The same for a killed producer's transaction. A successor has time to find it open.
 const SHORT_TRANSACTION: Span = Span::secs(6);
+/// The words in the reason with which the Java client leaves a group after `max.poll.interval.ms`.
+const POLL_TIMEOUT: &str = "poll timeout";
 
 /// Names and their values.
 type Pairs = Vec<(String, String)>;
@@ -76,7 +78,16 @@ impl Supervisor for KafkaSupervisor {
     }
 
     fn ending(&self, run: &mut Run<'_>) -> Option<Ending> {
-        run.progress.ending(run.job, &run.broker, (run.now(), run.wall_clock()), || run.standing())
+        let (now, standing) = (run.now(), || run.standing());
+        let ending =
+            run.progress.ending(run.job, &run.broker, (now, run.wall_clock()), standing)?;
+        // Another member may have done the work of a stuck one, which gets time to return.
+        let stuck = run.stuck_instance().filter(|_| ending == Ending::Quiet);
+        if stuck.is_some() && run.progress.stalled_for(now) < run.job.timing().progress_timeout {
+            return None;
+        }
+        run.record.deliveries.stuck_instance = stuck;
+        Some(ending)
     }
 }
 
@@ -300,12 +311,27 @@ impl Run<'_> {
         true
     }
 
+    /// Returns a running instance that has missed its poll timeout after a fault, and has no group.
+    fn stuck_instance(&self) -> Option<usize> {
+        self.record.faults().next()?;
+        (0..MAX_INSTANCES).find(|instance| {
+            let (client, dropout) = (self.client(*instance), &self.states[*instance].dropout);
+            dropout.as_ref().is_some_and(|(_, reason)| reason.contains(POLL_TIMEOUT))
+                && self.is_running(client)
+                && !self.is_member(client)
+        })
+    }
+
+    fn is_member(&self, client: Client) -> bool {
+        self.broker.leases().iter().any(|open| open.client == Some(client))
+    }
+
     /// Restarts a process that has left its groups for good, as a liveness probe would. Kafka
     /// Streams does that after a rejected write, and its JVM need not exit.
     pub(super) fn probe_liveness(&mut self, client: Client) {
-        let is_member = self.broker.leases().iter().any(|open| open.client == Some(client));
         let state = &self.states[client.instance];
-        let has_left = state.has_joined && !is_member && self.now() > state.disturbed_until;
+        let has_left =
+            state.has_joined && !self.is_member(client) && self.now() > state.disturbed_until;
         if self.is_running(client) && has_left {
             self.note(Some(client.instance), ApplicationEvent::Unresponsive);
             self.states[client.instance].is_struck = true;
@@ -385,7 +411,7 @@ impl Run<'_> {
             // Old clients give no reason. Unless they are closing, they leave only after a poll
             // timeout.
             BrokerEvent::Left { group, reason, .. }
-                if reason.is_empty() || reason.contains("poll timeout") =>
+                if reason.is_empty() || reason.contains(POLL_TIMEOUT) =>
             {
                 (self.client(sender?), group, reason.as_str())
             }
