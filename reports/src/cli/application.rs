@@ -11,7 +11,7 @@ use super::script::input;
 
 const GUARANTEES: [&str; 3] = ["exactly-once", "at-least-once", "at-most-once"];
 
-fn address(text: &str) -> Result<String, String> {
+pub(super) fn address(text: &str) -> Result<String, String> {
     let is_valid = |(host, port): (&str, &str)| {
         !host.is_empty() && !host.contains(['/', ' ']) && port.parse::<u16>().is_ok()
     };
@@ -19,11 +19,6 @@ fn address(text: &str) -> Result<String, String> {
         true => Ok(text.into()),
         false => Err("write a host and a port, such as billing:8080".into()),
     }
-}
-
-fn stub(text: &str) -> Result<(String, Option<PathBuf>), String> {
-    let (name, file) = text.split_once('=').map_or((text, None), |(name, file)| (name, Some(file)));
-    Ok((address(name)?, file.map(PathBuf::from)))
 }
 
 /// Arguments for the cache of an application's reference runs.
@@ -63,7 +58,7 @@ pub struct ApplicationArgs {
     /// Also run this application, as part of a pipeline; may be repeated
     ///
     /// It is a command, or beside a jar a main class of the class path with its arguments.
-    #[arg(long, value_name = "APPLICATION", conflicts_with = "port")]
+    #[arg(long, value_name = "APPLICATION", conflicts_with = "ports")]
     #[arg(help_heading = KAFKA, hide_short_help = true)]
     pub next: Vec<String>,
     /// Number of Kafka brokers [default: 3]
@@ -104,17 +99,6 @@ pub struct ApplicationArgs {
     /// Take printed lines that contain this text as the sink `effects`
     #[arg(long, value_name = "TEXT", help_heading = KAFKA, hide_short_help = true)]
     pub printed: Option<String>,
-    /// Serve this address with an HTTP stub, whose requests are a sink; may be repeated
-    ///
-    /// FILE has its answers, as in {"GET /users/*": {"status": 200, "body": {"name": "Ada"}}}.
-    /// Without it, each request gets status 200 and an empty object.
-    #[arg(long = "http", value_name = "HOST:PORT[=FILE]", value_parser = stub)]
-    #[arg(help_heading = KAFKA, hide_short_help = true)]
-    pub stubs: Vec<(String, Option<PathBuf>)>,
-    /// The header, or the field of the body, by which a stub counts a repeated request once
-    #[arg(long, value_name = "NAME", requires = "stubs")]
-    #[arg(help_heading = KAFKA, hide_short_help = true)]
-    pub idempotency_key: Option<String>,
     /// Let each connection to this address fail, such as that of an exporter; may be repeated
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     #[arg(help_heading = KAFKA, hide_short_help = true)]
@@ -139,10 +123,13 @@ pub struct ApplicationArgs {
     #[arg(long = "jvm-option", value_name = "OPTION", allow_hyphen_values = true)]
     #[arg(help_heading = KAFKA, hide_short_help = true)]
     pub jvm_options: Vec<String>,
-    /// Listen on this fixed port, for a command with a hard-coded broker address; runs one instance
-    #[arg(long, value_name = "N", requires = "program", conflicts_with = "instances")]
+    /// Listen on this port of localhost, for a command with a hard-coded address; may be repeated
+    ///
+    /// It leads to the stub that is declared for it, or else by its protocol to Kafka or the
+    /// database. One instance runs at a time.
+    #[arg(long = "port", value_name = "N", requires = "program", conflicts_with = "instances")]
     #[arg(help_heading = KAFKA, hide_short_help = true)]
-    pub port: Option<u16>,
+    pub ports: Vec<u16>,
     /// Time without output after which the application is done [default: 65s; for a command 5s]
     #[arg(long, value_name = "TIME", value_parser = values::span)]
     #[arg(help_heading = KAFKA, hide_short_help = true)]

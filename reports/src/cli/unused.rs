@@ -12,7 +12,7 @@ use crate::command::studies::sweep::SweepArgs;
 fn unused_by(command: &str) -> Vec<&'static str> {
     const FLUX: &[&str] = &["filter", "env_filter"];
     const VERDICT: &[&str] = &["expected", "allowed", "audit", "facts"];
-    const JAR: &[&str] = &["class", "replace", "arguments"];
+    const JAR: &[&str] = &["class", "replace", "arguments", "stubs", "idempotency_key"];
     const JVM: &[&str] = &["class_path", "database", "backend", "allow_access"];
     match command {
         "check" => [FLUX, JAR].concat(),

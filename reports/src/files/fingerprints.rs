@@ -34,6 +34,7 @@ fn paths(scenario: &Scenario, depth: usize) -> Vec<PathBuf> {
     let mut names = Vec::from_iter(copies::inputs(scenario).map(|(name, _)| name.clone()));
     names.extend(scenario.expected_rows.values().cloned());
     if let Some(jar) = topology.jar.as_ref().and_then(|jar| JarSettings::read(&jar.0).ok()) {
+        names.extend(jar.stubs().filter_map(|(_, file)| file.map(String::from)));
         names.extend([jar.file].into_iter().chain(jar.class_path).chain(jar.database));
     }
     let mut all = Vec::from_iter(names.iter().map(|name| folder.join(name)));

@@ -1,4 +1,5 @@
-//! The calls that operators make to the embedded database and to files. One call of a run can fail.
+//! The calls that operators make to the embedded database, HTTP stubs and files. One of them can
+//! fail in each run.
 //!
 //! The class `stormglass.sandbox.FailedCalls` counts them, so each replay of a session fails alike.
 
@@ -57,5 +58,5 @@ pub struct FailedCall {
     pub place: Option<String>,
 }
 
-/// The systems that a session has called, `database` and `files`, each with its failed call.
+/// The systems that a session has called, such as `database`, each with its failed call.
 pub type CalledSystems = BTreeMap<String, Option<FailedCall>>;

@@ -605,7 +605,11 @@ impl SinkComparison<'_> {
 
     /// Reports a sink whose table or files hold `found` instead of the `expected` rows.
     fn wrong_output(&self, cause: String, found: &Bag, expected: &Bag) -> RootCause {
-        let output = if self.has_table() { "Rows in its table" } else { "Lines in its files" };
+        let output = match self.has_table() {
+            true if self.has_stub() => "Its requests",
+            true => "Rows in its table",
+            false => "Lines in its files",
+        };
         let (difference, rows) = found.difference_from(expected);
         let effect = format!("{output}: {difference}");
         RootCause { rows, ..self.graph.root_cause(self.operator(), cause, effect) }

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use stormglass_multilang::Secrets;
 
+use crate::stubs::HostedStub;
+
 /// A jar and the way to call its `main`, or a script.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct JobSpec {
@@ -31,6 +33,9 @@ pub struct JobSpec {
     pub allowed: Vec<String>,
     /// Absolute path of the statements that fill the embedded database.
     pub database: Option<String>,
+    pub stubs: Vec<HostedStub>,
+    /// The header or the field by which the stubs count a repeated request once.
+    pub idempotency_key: Option<String>,
     /// Whether the user's classes report how they use their input, as a survey needs.
     pub is_watched: bool,
     /// The real values of the secret placeholders in the arguments and the options.

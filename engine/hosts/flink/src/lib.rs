@@ -9,7 +9,7 @@
 //! * [`jvm`] manages the child processes, and [`job`] the jobs that they load.
 //! * [`chain`] builds a topology from a job. [`cluster`] executes the calls of its tasks on the
 //!   records of `input`, and a [`session`] logs those calls. [`delays`] advance the clock at a
-//!   restore, and [`calls`] to the database and to files can fail.
+//!   restore, and [`calls`] to the database, HTTP [`stubs`] and files can fail.
 //! * [`local_run`] runs a job without a cluster, and [`survey`] finds the stubs and input it needs.
 //! * [`diagnosis`] checks the results.
 
@@ -28,4 +28,5 @@ pub mod jvm;
 pub mod local_run;
 pub mod protocol;
 pub mod session;
+pub mod stubs;
 pub mod survey;

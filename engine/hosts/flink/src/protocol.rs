@@ -30,6 +30,8 @@ pub enum HostRequest<'a> {
     Tasks { calls: &'a [TaskCall] },
     /// Closes the finished tasks of a bounded job. Answered by a list of [`WrittenFile`].
     Files,
+    /// Answered by a list of [`StubRequest`](crate::stubs::StubRequest).
+    Requests,
     /// Answered by [`CalledSystems`](crate::calls::CalledSystems).
     Systems,
     /// Answered by candidate samples for each source with topics. A JVM learns from the probes that

@@ -12,6 +12,7 @@ use crate::protocol::{
     HostFailure, HostFailureKind, HostRequest, RestoreFrom, SessionMode, StateMatch, TaskAction,
     TaskAnswer, TaskCall, TaskDeployment, WrittenFile,
 };
+use crate::stubs;
 
 /// Source of [`Exchange::id`]. The ids decide only whether a JVM must catch up.
 static EXCHANGES: AtomicU64 = AtomicU64::new(0);
@@ -150,7 +151,11 @@ impl Session {
             self.catch_up(jvm)?;
             // The request closes finished tasks, so the JVM cannot continue this session.
             jvm.last_exchange = None;
-            jvm.ask(&HostRequest::Files)
+            let mut files: Vec<WrittenFile> = jvm.ask(&HostRequest::Files)?;
+            if !self.job().spec.stubs.is_empty() {
+                files.extend(stubs::tables(&self.job().spec, jvm.ask(&HostRequest::Requests)?));
+            }
+            Ok(files)
         })
     }
 

@@ -46,26 +46,27 @@ pub struct ProcessRun {
 }
 
 impl ProcessRun {
-    /// Opens `endpoints` listeners for each of the `instances`, the first at `port` if one is
-    /// given. If the application writes an output file, `own_file`, it works in the folder of the
-    /// run, which links to the user's other files.
+    /// Opens `endpoints` listeners for each of the `instances`, and for the first one also at the
+    /// fixed `ports`. If the application writes an output file, `own_file`, it works in the folder
+    /// of the run, which links to the user's other files.
     ///
     /// # Errors
-    /// If the port is taken, or the folder cannot be made.
+    /// If a port is taken, or the folder cannot be made.
     pub fn begin(
         instances: usize,
         endpoints: usize,
-        port: Option<u16>,
+        ports: &[u16],
         own_file: Option<&str>,
     ) -> Result<ProcessRun, String> {
-        let listen = |instance, endpoint| {
-            let port = port.filter(|_| (instance, endpoint) == (0, 0)).unwrap_or(0);
+        let listen = |port: u16| {
             TcpListener::bind((Ipv4Addr::LOCALHOST, port))
                 .and_then(|listener| listener.set_nonblocking(true).map(|()| listener))
                 .map_err(|error| format!("port {port} of loopback cannot be opened: {error}"))
         };
-        let of_instance =
-            |instance| (0..endpoints).map(|endpoint| listen(instance, endpoint)).collect();
+        let of_instance = |instance| {
+            let fixed = if instance == 0 { ports } else { &[] };
+            std::iter::repeat_n(0, endpoints).chain(fixed.iter().copied()).map(listen).collect()
+        };
         let listeners = (0..instances).map(of_instance).collect::<Result<_, String>>()?;
         let no_folder = |error| format!("the folder of the run cannot be made: {error}");
         let folder = RunFolder::create(false).map_err(no_folder)?;

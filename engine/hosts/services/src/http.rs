@@ -5,6 +5,8 @@
 //! further one. Neither has a request that repeats an idempotency key.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fs;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -43,7 +45,13 @@ impl Default for Answer {
 }
 
 impl Answer {
-    fn encode(&self, request: &Request) -> Vec<u8> {
+    /// Returns the answer to a call that fails.
+    pub fn unavailable() -> Answer {
+        Answer { status: 503, body: "unavailable".into(), ..Answer::default() }
+    }
+
+    /// Returns the text of the answer in HTTP/1.1. That to `HEAD` has no body.
+    pub fn encode(&self, has_body: bool) -> String {
         let (kind, mut body) = match &self.body {
             Value::String(text) => ("text/plain", text.clone()),
             json => ("application/json", json.to_string()),
@@ -56,8 +64,7 @@ impl Answer {
         headers.insert("content-length".into(), body.len().to_string());
         let head =
             String::from_iter(headers.iter().map(|(name, text)| format!("{name}: {text}\r\n")));
-        let body = if request.method == "HEAD" { "" } else { &body };
-        format!("HTTP/1.1 {} \r\n{head}\r\n{body}", self.status).into_bytes()
+        format!("HTTP/1.1 {} \r\n{head}\r\n{}", self.status, if has_body { &body } else { "" })
     }
 }
 
@@ -69,6 +76,27 @@ fn matches(pattern: &str, text: &str) -> bool {
 }
 
 impl Stub {
+    /// Creates a stub with the answers in a JSON file, or without any.
+    ///
+    /// # Errors
+    /// If the file cannot be read or has no valid answers, with its name and the remedy.
+    pub fn read(address: &str, file: Option<&Path>) -> Result<Stub, String> {
+        let mut stub = Stub { address: address.into(), answers: BTreeMap::new() };
+        let Some(file) = file else { return Ok(stub) };
+        let help = r#"help: write answers such as {"GET /users/*": {"status": 200, "body": {}}}"#;
+        let invalid = |problem: String| format!("{}: {problem}\n{help}", file.display());
+        let text = fs::read_to_string(file).map_err(|error| invalid(error.to_string()))?;
+        stub.answers = serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
+        for (pattern, Answer { status, .. }) in &stub.answers {
+            if !pattern.contains(" /") {
+                return Err(invalid(format!("`{pattern}` is not a method and a path")));
+            } else if !(200..600).contains(status) {
+                return Err(invalid(format!("the status {status} is not in 200..=599")));
+            }
+        }
+        Ok(stub)
+    }
+
     /// Returns the name of its sink: `http/` and the host, with the port if another of the `stubs`
     /// shares that.
     pub fn name(&self, stubs: &[Stub]) -> String {
@@ -124,6 +152,16 @@ pub struct HttpStubs {
 impl HttpStubs {
     pub fn new(stubs: Vec<Stub>, idempotency_key: Option<String>) -> HttpStubs {
         HttpStubs { stubs, idempotency_key, ..HttpStubs::default() }
+    }
+
+    /// Records a request that another server has answered with success.
+    ///
+    /// # Errors
+    /// If `bytes` are not one HTTP/1.1 request, with the predicate of a sentence about it.
+    pub fn replay(&mut self, stub: usize, mut bytes: Vec<u8>) -> Result<(), String> {
+        let request = Request::take(&mut bytes)?.ok_or("is incomplete")?;
+        self.record(&request, stub);
+        Ok(())
     }
 
     /// Begins the next request of a connection, if it is complete.
@@ -217,12 +255,13 @@ impl Service for HttpStubs {
         let call = self.connections.get_mut(&id).and_then(|connection| connection.call.take());
         let Some((request, stub, mut answer)) = call else { return };
         if decision == Decision::Fail {
-            answer = Answer { status: 503, body: "unavailable".into(), ..Answer::default() };
+            answer = Answer::unavailable();
         } else if answer.status < 400 {
             let effect = self.record(&request, stub);
             self.events.extend(effect.map(|effect| (id, effect)));
         }
-        self.events.push_back((id, ServiceEvent::Answer(answer.encode(&request))));
+        let text = answer.encode(request.method != "HEAD");
+        self.events.push_back((id, ServiceEvent::Answer(text.into())));
         if request.header("connection").is_some_and(|text| text.eq_ignore_ascii_case("close")) {
             self.events.push_back((id, ServiceEvent::Closed));
         }

@@ -37,7 +37,7 @@ pub(super) fn job(
     recorded: &[InputTopic],
 ) -> Result<ApplicationJob, CommandError> {
     let (name, mut executable) = match &args.program {
-        Some(line) => command(line, path, args.port)?,
+        Some(line) => command(line, path, &args.ports)?,
         None if !Path::new(path).is_file() => {
             return Err(format!("{path}: no such file\nhelp: build the job first").into());
         }
@@ -135,7 +135,7 @@ pub(super) fn job(
 /// Reads the files of the database and of the stubs.
 fn services(script: &ScriptArgs, args: &ApplicationArgs) -> Result<Services, CommandError> {
     let mut services = Services {
-        idempotency_key: args.idempotency_key.clone(),
+        idempotency_key: script.jar.idempotency_key.clone(),
         unreachable: args.unreachable.clone(),
         embeds_postgres: !Postgres::is_installed(),
         ..Services::default()
@@ -143,31 +143,13 @@ fn services(script: &ScriptArgs, args: &ApplicationArgs) -> Result<Services, Com
     if let Some(file) = &script.jar.database {
         services.database = Some((file.display().to_string(), output::read(file)?));
     }
-    for (address, file) in &args.stubs {
+    for (address, file) in &script.jar.stubs {
         if services.stubs.iter().any(|stub| stub.address == *address)
             || args.unreachable.contains(address)
         {
             return Err(format!("{address} is declared twice\nhelp: keep one declaration").into());
         }
-        let mut stub = Stub { address: address.clone(), answers: BTreeMap::new() };
-        if let Some(file) = file {
-            let help =
-                r#"help: write answers such as {"GET /users/*": {"status": 200, "body": {}}}"#;
-            let invalid = |problem| format!("{}: {problem}\n{help}", file.display());
-            stub.answers = serde_json::from_str(&output::read(file)?)
-                .map_err(|error| invalid(error.to_string()))?;
-            if let Some(pattern) = stub.answers.keys().find(|pattern| !pattern.contains(" /")) {
-                return Err(invalid(format!("`{pattern}` is not a method and a path")).into());
-            }
-            if let Some(answer) =
-                stub.answers.values().find(|answer| !(200..600).contains(&answer.status))
-            {
-                return Err(
-                    invalid(format!("the status {} is not in 200..=599", answer.status)).into()
-                );
-            }
-        }
-        services.stubs.push(stub);
+        services.stubs.push(Stub::read(address, file.as_deref())?);
     }
     Ok(services)
 }
@@ -203,11 +185,7 @@ pub(super) fn split_folder(line: &str) -> (&str, &str) {
 
 /// Parses `--program`. The job is named after the last file in the command, or else after its
 /// executable.
-fn command(
-    line: &str,
-    path: &str,
-    port: Option<u16>,
-) -> Result<(String, Executable), CommandError> {
+fn command(line: &str, path: &str, ports: &[u16]) -> Result<(String, Executable), CommandError> {
     if !path.is_empty() {
         let help = "name a job, or a command with --program";
         return Err(format!("`{path}` and --program are two jobs\nhelp: {help}").into());
@@ -216,7 +194,7 @@ fn command(
     let mut words = rest.split_whitespace();
     let file = words.clone().rfind(|word| Path::new(folder).join(word).is_file()).or(words.next());
     let name = name_of(file.ok_or("--program is empty\nhelp: name a command")?);
-    Ok((name, Executable::Command { line: line.into(), port }))
+    Ok((name, Executable::Command { line: line.into(), ports: ports.to_vec() }))
 }
 
 /// Returns the name and the executable of a jar. A Flux file runs with Storm's `Flux` class.
@@ -275,7 +253,7 @@ fn check_services(job: &ApplicationJob, run: &ApplicationOutcome) -> Result<(), 
     let Services { database, stubs, idempotency_key, .. } = &job.services;
     let help = |placeholder: &str| match job.is_repeatable() {
         true => "check its configuration and the input, or leave the option out".to_string(),
-        false => format!("pass its address, as in `--env NAME={{{placeholder}}}`"),
+        false => format!("pass its address, as in `--env NAME={{{placeholder}}}`, or use --port"),
     };
     if database.is_some() && !run.called.contains(DATABASE) {
         let help = help("database");

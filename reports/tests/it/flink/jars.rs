@@ -336,6 +336,25 @@ fn a_sink_must_notice_a_call_that_fails_or_hangs() {
 
 #[test]
 #[ignore = "slow: JVMs"]
+fn the_requests_of_a_sink_are_its_rows_and_can_fail() {
+    let Some(project) = Project::new("http", &FLINK_2) else { return };
+    project.pack("job.jar", "pitfalls.Loader");
+    let campaign = |options: &str| {
+        project.stormglass(&format!("campaign job.jar --no-shrink --jobs 1 {options}"))
+    };
+    assert_says(&project.stormglass("run job.jar -- socket checks"), 2, "stub it with `--http`");
+    let keyed = "--http billing:8080 --idempotency-key id --max-fail 1";
+    for client in ["socket", "client"] {
+        let place = "to the service at billing:8080";
+        assert_says(&campaign(&format!("{keyed} -- {client} ignores")), 1, place);
+        assert_says(&campaign(&format!("{keyed} --seeds 22 -- {client} checks")), 0, "passed");
+    }
+    let unkeyed = "--http billing:8080 --set topology.jar.failed-call=none --max-fail 1";
+    assert_says(&campaign(&format!("{unkeyed} -- client checks")), 1, "--idempotency-key");
+}
+
+#[test]
+#[ignore = "slow: JVMs"]
 fn only_an_outage_lets_state_expire_before_its_timer() {
     let Some(project) = Project::new("expiry", &FLINK_2) else { return };
     project.folder.shell("seq 0 99 > numbers.txt");

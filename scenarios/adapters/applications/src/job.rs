@@ -39,8 +39,8 @@ pub enum Executable {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         jvm_options: Vec<String>,
     },
-    /// A line for the shell, which runs in real time. With a `port` there is one instance.
-    Command { line: String, port: Option<u16> },
+    /// A line for the shell, which runs in real time. With fixed `ports` there is one instance.
+    Command { line: String, ports: Vec<u16> },
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -198,7 +198,7 @@ impl ApplicationJob {
 
     /// Whether the application needs a certain port, so that one instance runs at a time.
     pub fn has_fixed_port(&self) -> bool {
-        matches!(self.executable, Executable::Command { port: Some(_), .. })
+        matches!(&self.executable, Executable::Command { ports, .. } if !ports.is_empty())
     }
 
     /// Returns the phase lengths. On the virtual clock they exceed Kafka's default timeouts; in

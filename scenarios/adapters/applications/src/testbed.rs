@@ -93,12 +93,14 @@ impl Launcher {
                 jvms.begin(plan.seed, self.epoch() + CLOCK_SHIFT * i64::from(plan.is_shifted))?,
             ),
             (None, executable) => {
-                let port =
-                    if let Executable::Command { port, .. } = executable { *port } else { None };
+                let ports = match executable {
+                    Executable::Command { ports, .. } => &ports[..],
+                    Executable::Jar { .. } => &[],
+                };
                 Box::new(ProcessRun::begin(
                     plan.most_instances(job),
                     job.endpoints().len(),
-                    port,
+                    ports,
                     job.effects_file.as_deref(),
                 )?)
             }

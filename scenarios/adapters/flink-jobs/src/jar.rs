@@ -2,6 +2,7 @@
 //! graph. A SQL script that runs on Flink is handled as such a job too.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use stormglass_api::topology::builder::TopologyBuilder;
@@ -10,6 +11,7 @@ use stormglass_flink_host::graph::{JobGraph, JobSource, JobSpec, ScriptSpec};
 use stormglass_flink_host::installation::FlinkInstallation;
 use stormglass_flink_host::job::LoadedJob;
 use stormglass_flink_host::protocol::{HostFailure, HostFailureKind};
+use stormglass_flink_host::stubs::HostedStub;
 use stormglass_format::host::{ALL_CHAINS, Hosting};
 use stormglass_format::problem::{Diagnostic, InvalidValue, invalid};
 use stormglass_format::scenario::{
@@ -83,7 +85,7 @@ fn load(
     let flink = FlinkInstallation::find(host.folder.as_deref().or(written.as_deref()))
         .map_err(|why| Diagnostic::new(file, why))?;
     check_release(origin, &flink)?;
-    LoadedJob::load(flink, spec(jar, file, origin), jar.timeout)
+    LoadedJob::load(flink, spec(jar, file, origin)?, jar.timeout)
         .map_err(|failure| load_failure(file, origin, failure))
 }
 
@@ -108,6 +110,7 @@ fn refusal(jar: &JarSettings, file: &str, origin: &SourceText) -> Diagnostic {
         ("arguments", jar.arguments.as_slice()),
         ("class path", jar.class_path.as_slice()),
         ("database", jar.database.as_slice()),
+        ("HTTP stubs", jar.http.as_slice()),
         ("Flink", jar.flink.as_slice()),
         ("access to", jar.allow_access.as_slice()),
     ] {
@@ -119,7 +122,7 @@ fn refusal(jar: &JarSettings, file: &str, origin: &SourceText) -> Diagnostic {
 }
 
 /// Returns the description from which the host JVM loads the job. Paths are made absolute.
-fn spec(jar: &JarSettings, file: &str, origin: &SourceText) -> JobSpec {
+fn spec(jar: &JarSettings, file: &str, origin: &SourceText) -> Result<JobSpec, Diagnostic> {
     let absolute = |name: &str| {
         let path = folder_of(origin.source()).join(name);
         std::path::absolute(&path).unwrap_or(path).display().to_string()
@@ -140,7 +143,12 @@ fn spec(jar: &JarSettings, file: &str, origin: &SourceText) -> JobSpec {
         .then_some(file)
         .into_iter()
         .chain(jar.class_path.iter().map(String::as_str));
-    JobSpec {
+    let mut stubs = Vec::new();
+    for (address, answers) in jar.stubs() {
+        let stub = HostedStub::read(address, answers.map(absolute).as_deref().map(Path::new));
+        stubs.push(stub.map_err(|problem| Diagnostic::new("", problem))?);
+    }
+    Ok(JobSpec {
         script,
         class_path: jars.map(absolute).collect(),
         class: jar.class.clone(),
@@ -153,8 +161,10 @@ fn spec(jar: &JarSettings, file: &str, origin: &SourceText) -> JobSpec {
         replaced: jar.replace.clone(),
         database: jar.database.as_deref().map(absolute),
         allowed: jar.allow_access.iter().map(place).collect(),
+        stubs,
+        idempotency_key: jar.idempotency_key.clone(),
         is_watched: false,
-    }
+    })
 }
 
 /// Returns the known release whose rules are nearest to those of an installation.

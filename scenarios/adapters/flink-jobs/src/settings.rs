@@ -32,6 +32,12 @@ pub struct JarSettings {
     /// A file of SQL that creates and fills the tables of the embedded database.
     #[setting(default)]
     pub database: Option<String>,
+    /// Addresses that an HTTP stub serves: "host:port", or "host:port=FILE" with its answers.
+    #[setting(default)]
+    pub http: Vec<String>,
+    /// The header, or the field of the body, by which a stub counts a repeated request once.
+    #[setting(default)]
+    pub idempotency_key: Option<String>,
     /// Flink's state backend: "heap" or "rocksdb". Results are compared with those on the heap.
     #[setting(default = JarBackend::Rocksdb)]
     pub backend: JarBackend,
@@ -44,7 +50,7 @@ pub struct JarSettings {
     /// source emit a watermark after its first record.
     #[setting(default = RestoreDelay::None)]
     pub restore_delay: RestoreDelay,
-    /// How one call to the embedded database or to a file fails: "fail", "lose-answer",
+    /// How one call to the embedded database, an HTTP stub or a file fails: "fail", "lose-answer",
     /// "break-handle" or "hang". The seed chooses the call.
     #[setting(default = CallFailure::None)]
     pub failed_call: CallFailure,
@@ -91,6 +97,14 @@ impl JarSettings {
     /// Whether an entry of `allow-access` is an address, and not a folder.
     pub fn is_address(place: &str) -> bool {
         place.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
+    }
+
+    /// Returns the address of each HTTP stub, and the file of its answers.
+    pub fn stubs(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
+        self.http.iter().map(|entry| match entry.split_once('=') {
+            Some((address, file)) => (address, Some(file)),
+            None => (entry.as_str(), None),
+        })
     }
 
     /// Returns the key under `topics` for a topic of the job. Kafka, too, treats `.` and `_` alike.

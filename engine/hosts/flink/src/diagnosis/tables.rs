@@ -17,6 +17,12 @@ fn without(table: &Bag, parts: &Parts) -> Bag {
 }
 
 impl SinkComparison<'_> {
+    pub(super) fn has_stub(&self) -> bool {
+        let mut tables = self.reference.results.files.iter().filter(|file| file.is_table);
+        tables.any(|table| table.path.starts_with("http/") && table.sink == Some(self.sink))
+    }
+
+    /// Whether the sink writes to a table. The requests to a stub count as one.
     pub(super) fn has_table(&self) -> bool {
         let mut files = self.reference.results.files.iter();
         files.any(|file| file.is_table && file.sink == Some(self.sink))
@@ -110,6 +116,10 @@ impl SinkComparison<'_> {
             true if missing > 0 => "after a restore it does not commit all rows that it receives",
             true => "it committed rows that are replayed after a restore",
             false if missing > 0 => self.cause_of_anomalies(true),
+            false if self.has_stub() => {
+                "a restore repeats its requests; give each a key that a replay keeps, and declare \
+                 it with `--idempotency-key`"
+            }
             false if changed > 0 => {
                 "a restore repeats its writes or loses some; upsert whole rows by primary key, and \
                  flush them at a checkpoint"

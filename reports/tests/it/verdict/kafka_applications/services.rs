@@ -27,7 +27,7 @@ fn project(test: &str, records: u64) -> Option<Project> {
 fn options(way: &str) -> &'static str {
     match way {
         "keyed" | "fresh-key" => STUB,
-        "file" | "lazy-file" => "",
+        "file" | "lazy-file" | "drop" => "",
         _ => "--database schema.sql",
     }
 }
@@ -76,10 +76,25 @@ fn bugs_in_java_are_found_and_named() {
         ("strict", "replay-rejected"),
         ("fresh-key", "replay-not-idempotent"),
         ("lazy-file", "swallowed-error"),
+        ("stuck", "stuck-instance"),
     ];
     for (way, finding) in BUGS.into_iter().chain(others) {
         assert_says(&project.orders("campaign --no-shrink", way), 1, &format!("`{finding}`"));
     }
+    let dropped = project.orders("run --fault 'isolate any at 5s on fetch for 35s'", "drop");
+    assert_says(&dropped, 1, "a write to `out` failed");
+}
+
+#[test]
+#[ignore = "slow: minutes"]
+fn a_command_finds_each_server_at_a_fixed_port() {
+    let Some(project) = project("services-ports", 6) else { return };
+    let kafka = "KAFKA_BOOTSTRAP_SERVERS=localhost:19092";
+    let database = "DATABASE_URL=postgresql://app@localhost:15432/app";
+    let job =
+        format!("--program '{kafka} {database} python3 orders.py upsert' --input in=in.jsonl");
+    let run = format!("run {job} --database schema.sql --port 19092 --port 15432 --fault none");
+    assert_says(&project.stormglass(&run), 0, "db/orders");
 }
 
 #[test]

@@ -20,7 +20,7 @@ use crate::rows::{Parts, Row, Shape};
 fn job(guarantee: Guarantee) -> ApplicationJob {
     ApplicationJob {
         name: "job".into(),
-        executable: Executable::Command { line: "job".into(), port: None },
+        executable: Executable::Command { line: "job".into(), ports: Vec::new() },
         variables: BTreeMap::new(),
         inputs: vec![InputTopic { lines: vec!["a".into()], ..InputTopic::default() }],
         instances: 2,

@@ -42,7 +42,7 @@ pub fn survey_jar(
         .map_err(|error| origin.locate_error(error))?;
     let flink = FlinkInstallation::find(host.folder.as_deref())
         .map_err(|why| Diagnostic::new(file, why))?;
-    let survey = survey(&flink, spec(&jar, file, &origin), jar.timeout, on_step)
+    let survey = survey(&flink, spec(&jar, file, &origin)?, jar.timeout, on_step)
         .map_err(|failure| load_failure(file, &origin, failure))?;
     keys.set("topology.jar.replace", survey.job.spec.replaced.write());
     let mut files = BTreeMap::new();

@@ -7,6 +7,8 @@ import stormglass.sandbox.Sandbox;
 import stormglass.stores.Database;
 import stormglass.stores.Lakes;
 import stormglass.stores.SchemaRegistry;
+import stormglass.stores.StubClient;
+import stormglass.stores.StubSocket;
 
 /** The Java agent: installs the sandbox and the embedded stores before the host starts. */
 public final class Agent {
@@ -17,6 +19,8 @@ public final class Agent {
         Database.install(patches);
         Lakes.install(patches);
         SchemaRegistry.install(patches);
+        StubSocket.install(patches);
+        StubClient.install(patches);
         Uses.install(patches);
         // Allows `createLocalEnvironment`, since the host captures its graph too.
         patches.instead(

@@ -17,6 +17,7 @@ import stormglass.sandbox.RunFolder;
 import stormglass.sandbox.Sandbox;
 import stormglass.sql.Script;
 import stormglass.stores.Database;
+import stormglass.stores.HttpStub;
 
 /**
  * Serves the Load request: builds a {@link Job} from the graph that `main` executes, or from a SQL
@@ -35,6 +36,7 @@ final class Load {
                 GraphCapture.strings(spec.get("class_path")),
                 spec.get("folder").asText(),
                 GraphCapture.strings(spec.get("allowed")));
+        HttpStub.declare(code, List.of(Main.JSON.treeToValue(spec.get("stubs"), HttpStub[].class)));
         if (spec.path("is_watched").asBoolean()) {
             code.watchWith(Watcher::watch);
         }

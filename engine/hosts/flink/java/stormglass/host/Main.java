@@ -26,6 +26,7 @@ import stormglass.sandbox.Failure;
 import stormglass.sandbox.Sandbox;
 import stormglass.sandbox.Watchdog;
 import stormglass.stores.Database;
+import stormglass.stores.HttpStub;
 import stormglass.stores.WrittenFile;
 
 /**
@@ -118,6 +119,7 @@ public final class Main {
                 closeSession();
                 Sandbox.reset();
                 Database.reset();
+                HttpStub.REQUESTS.clear();
                 session = new Session(jobs, Session.Mode.parse(request));
                 yield null;
             }
@@ -127,6 +129,7 @@ public final class Main {
                 // A null marks a record between a sink's operators that was never produced.
                 yield WrittenFile.list(!Outlet.KEPT.containsValue(null), Failures::rootCause);
             }
+            case "requests" -> HttpStub.REQUESTS;
             case "systems" -> FailedCalls.ONE.called;
             case "samples" ->
                 jobs.get(job)

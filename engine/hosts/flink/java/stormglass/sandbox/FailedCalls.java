@@ -1,5 +1,6 @@
 package stormglass.sandbox;
 
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
@@ -9,8 +10,8 @@ import stormglass.jvm.CallFault;
 import stormglass.jvm.FileFaults;
 
 /**
- * Counts the calls that the operators of a session make to the database and to files, and lets one
- * of them fail. Threads that run freely are left out, because their calls have no fixed order.
+ * Counts the calls that the operators of a session make to the database, HTTP stubs and files, and
+ * lets one of them fail. The calls of threads that run freely have no fixed order, and never fail.
  */
 public final class FailedCalls extends FileFaults {
     public static final FailedCalls ONE = new FailedCalls();
@@ -27,7 +28,7 @@ public final class FailedCalls extends FileFaults {
     public record Failed(String operator, String place) {}
 
     /** The systems that have been called, each with its failed call or with null. */
-    public final Map<String, Failed> called = new TreeMap<>();
+    public final Map<String, Failed> called = Collections.synchronizedMap(new TreeMap<>());
 
     private Plan plan;
     private final Set<Object> reads = new HashSet<>();
@@ -58,10 +59,12 @@ public final class FailedCalls extends FileFaults {
 
     /** Counts a call to a system. Returns how it fails, or null. */
     public CallFault pass(String system) {
+        if (Sandbox.operator() != null && !Sandbox.isLoading()) {
+            called.putIfAbsent(system, null);
+        }
         if (!isCounted()) {
             return null;
         }
-        called.putIfAbsent(system, null);
         if (plan != null && plan.how.equals("hang")) {
             hang(system);
         } else if (plan != null && reads.size() >= plan.afterReads && ++calls == plan.nth) {

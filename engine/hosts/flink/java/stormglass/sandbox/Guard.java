@@ -133,12 +133,19 @@ final class Guard extends AccessGuard {
     }
 
     private static Failure forbidAddress(String deed, String address) {
+        if (Sandbox.stubs().contains(address)) {
+            return forbid(
+                    deed + " " + address + " through a channel",
+                    "a stub serves only blocking sockets and the JDK's HttpClient",
+                    "use one of those");
+        }
         return forbid(
                 deed + " " + address,
                 "a run uses no network",
                 METADATA.matcher(address).lookingAt()
                         ? "give it test credentials: that address is a cloud metadata service"
-                        : "allow it with `--allow-access " + address + "`");
+                        : "allow it with `--allow-access " + address
+                                + "`, or stub it with `--http`");
     }
 
     /** Fails the request with the message "the job `deed`, but `rule`: `remedy`". */

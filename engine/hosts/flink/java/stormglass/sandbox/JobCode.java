@@ -18,6 +18,9 @@ import org.apache.flink.util.function.ThrowingConsumer;
  * fields. "The Load" is the request that runs `main` and captures the job graph.
  */
 public final class JobCode {
+    /** The `host:port` of each HTTP stub. */
+    public final List<String> stubs = new ArrayList<>();
+
     final Path folder;
     final Path filesOfLoad = Files.createTempDirectory(RunFolder.HOST, "load");
     final List<Guard.Address> addresses = new ArrayList<>();

@@ -4,6 +4,7 @@ import java.lang.StackWalker.StackFrame;
 import java.lang.instrument.Instrumentation;
 import java.nio.file.Path;
 import java.util.EnumSet;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
@@ -103,6 +104,20 @@ public final class Sandbox {
     /** The job of the latest request. */
     public static JobCode job() {
         return request.job;
+    }
+
+    /** The addresses of the HTTP stubs of the latest request's job. */
+    public static List<String> stubs() {
+        return request == null ? List.of() : request.job.stubs;
+    }
+
+    /** Runs work on a scheduled thread, or at once where threads run freely. */
+    public static void runInBackground(Runnable work) {
+        if (Threads.areAllFree()) {
+            work.run();
+        } else {
+            ThreadScheduler.add(new Thread(work));
+        }
     }
 
     /** Identifies a call of a task, also in a replay that leaves other calls out. */

@@ -104,7 +104,9 @@ final class Threads {
             ThreadScheduler.add(thread);
             return thread;
         }
-        if (!areAllFree() && Sandbox.request.job.addresses.isEmpty()) {
+        if (!areAllFree()
+                && Sandbox.job().addresses.isEmpty()
+                && Sandbox.stubs().isEmpty()) {
             throw forbidClient();
         }
         FREE.add(thread);
@@ -115,7 +117,7 @@ final class Threads {
         return Guard.forbid(
                 "starts a network client",
                 "a run uses no network",
-                "allow that server with `--allow-access HOST:PORT`");
+                "allow that server with `--allow-access HOST:PORT`, or stub it with `--http`");
     }
 
     private static void refuse(String deed) {
@@ -176,7 +178,7 @@ final class Threads {
     }
 
     /** Whether any thread that is started now is free: in a Load, by an operator that may start threads, or by a free thread. */
-    private static boolean areAllFree() {
+    static boolean areAllFree() {
         Operator running = Sandbox.operator();
         return Sandbox.isLoading()
                 || running != null && running.mayStartThreads

@@ -1,10 +1,16 @@
 package pitfalls;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.nio.file.StandardOpenOption.APPEND;
 import static java.nio.file.StandardOpenOption.CREATE;
 
 import common.Numbers;
 import java.io.IOException;
+import java.net.HttpURLConnection;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse.BodyHandlers;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.sql.DriverManager;
@@ -18,13 +24,17 @@ import org.apache.flink.api.connector.sink2.SinkWriter;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
 
 /**
- * Writes each row on a thread, to the "file" or the "table" (the first argument). The second says
- * what `flush` does: "checks" is right, "ignores" drops errors, and "returns" does not wait.
+ * Writes each row on a thread, to the "file", the "table", or an HTTP service by "socket" or
+ * "client" (the first argument). The second says what `flush` does: "checks" is right, "ignores"
+ * drops errors, and "returns" does not wait.
  */
 public class Loader implements Sink<Long>, SinkWriter<Long> {
+    private static final URI BILLING = URI.create("http://billing:8080/charges");
+
     private final String target;
     private final String flush;
     private transient ExecutorService thread;
+    private transient HttpClient client;
     private transient Future<?> last;
     private transient volatile Exception failure;
 
@@ -58,6 +68,20 @@ public class Loader implements Sink<Long>, SinkWriter<Long> {
     private void store(long number) throws Exception {
         if (target.equals("file")) {
             Files.write(Path.of("numbers.txt"), List.of("" + number), CREATE, APPEND);
+            return;
+        } else if (target.equals("socket")) {
+            var call = (HttpURLConnection) BILLING.toURL().openConnection();
+            call.setDoOutput(true);
+            call.getOutputStream().write(("{\"id\": " + number + "}").getBytes(UTF_8));
+            call.getInputStream().close();
+            return;
+        } else if (target.equals("client")) {
+            client = client == null ? HttpClient.newHttpClient() : client;
+            var body = HttpRequest.BodyPublishers.ofString("{\"id\": " + number + "}");
+            var request = HttpRequest.newBuilder(BILLING).POST(body).build();
+            if (client.sendAsync(request, BodyHandlers.ofString()).get().statusCode() != 200) {
+                throw new IOException("the charge is refused");
+            }
             return;
         }
         try (var database = DriverManager.getConnection("jdbc:mysql://db/shop")) {
