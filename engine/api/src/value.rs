@@ -769,6 +769,7 @@ impl From<f64> for Value {
     }
 }
 impl From<&str> for Value {
+    #[inline]
     fn from(s: &str) -> Self {
         match s.len() {
             // `new` moves a short string several times, and stalls each time.

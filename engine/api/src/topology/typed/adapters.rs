@@ -38,32 +38,47 @@ pub(super) fn check_layouts(layouts: &[Layout], declarer: &mut stream::Declarer)
     }
 }
 
-type Parser<T> = dyn Fn(&Record, &mut dyn FnMut(T) -> Outcome) -> Outcome + Send + Sync;
+/// Parses a record, and emits each result through a row of this shape.
+type Parser =
+    dyn Fn(&Record, Shape, &mut Vec<Value>, &mut dyn SpoutContext) -> Outcome + Send + Sync;
+
+#[inline]
+fn emit<T: Data>(
+    record: &T,
+    shape: Shape,
+    row: &mut Vec<Value>,
+    out: &mut dyn SpoutContext,
+) -> Outcome {
+    clear_row(row);
+    shape.write(record, row).map(|()| out.emit(row))
+}
 
 pub(super) struct RecordSpout<T> {
     /// `None` reads the standard formats.
-    parser: Option<Arc<Parser<T>>>,
+    parser: Option<Arc<Parser>>,
     shape: Shape,
     row: Vec<Value>,
+    record: PhantomData<fn(T)>,
 }
 debug_as_type!(RecordSpout<T>);
 
 impl<T> Clone for RecordSpout<T> {
     fn clone(&self) -> Self {
-        RecordSpout { parser: self.parser.clone(), shape: self.shape, row: Vec::new() }
+        RecordSpout { parser: self.parser.clone(), row: Vec::new(), ..*self }
     }
 }
 
 impl<T: Data> RecordSpout<T> {
     pub(super) fn standard() -> Self {
-        RecordSpout { parser: None, shape: Shape::of::<T>(), row: Vec::new() }
+        RecordSpout { parser: None, shape: Shape::of::<T>(), row: Vec::new(), record: PhantomData }
     }
 
     pub(super) fn with_parser<I: IntoIterator<Item = T>>(
         parse: impl Fn(&Record) -> Outcome<I> + Send + Sync + 'static,
     ) -> Self {
-        let parser: Arc<Parser<T>> =
-            Arc::new(move |record, emit| parse(record)?.into_iter().try_for_each(emit));
+        let parser: Arc<Parser> = Arc::new(move |record, shape, row, out| {
+            parse(record)?.into_iter().try_for_each(|parsed| emit(&parsed, shape, row, out))
+        });
         RecordSpout { parser: Some(parser), ..RecordSpout::standard() }
     }
 }
@@ -74,13 +89,9 @@ impl<T: Data> Spout for RecordSpout<T> {
     }
 
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let mut emit = |parsed: T| {
-            clear_row(&mut self.row);
-            self.shape.write(&parsed, &mut self.row).map(|()| out.emit(&self.row))
-        };
         match &self.parser {
-            Some(parser) => parser(record, &mut emit),
-            None => emit(self.shape.parse(record)?),
+            Some(parser) => parser(record, self.shape, &mut self.row, out),
+            None => emit(&self.shape.parse::<T>(record)?, self.shape, &mut self.row, out),
         }
     }
 

@@ -214,6 +214,16 @@ impl<T> Context<'_, T> {
         self.untyped.set_timer(at);
     }
 
+    /// Deletes a timer of the current key that [`Context::set_timer`] has set.
+    pub fn delete_timer(&mut self, at: i64) {
+        self.untyped.delete_timer(at);
+    }
+
+    /// Deletes all states of the current key.
+    pub fn clear(&mut self) {
+        self.untyped.clear();
+    }
+
     /// Sets a timer for the current key, which fires when [`Context::now`] reaches `at`.
     pub fn set_processing_timer(&mut self, at: i64) {
         self.untyped.set_processing_timer(at);
@@ -245,7 +255,7 @@ impl<T> Context<'_, T> {
         self.untyped.sometimes(name, condition);
     }
 
-    /// Returns the context of the untyped layer, which also deletes timers.
+    /// Returns the context of the untyped layer.
     pub fn untyped(&mut self) -> &mut dyn BoltContext {
         self.untyped
     }

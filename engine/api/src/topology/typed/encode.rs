@@ -12,21 +12,33 @@ use serde::ser::{self, Serialize};
 
 use crate::value::Value;
 
-/// With a `row`, the fields of a struct or tuple are appended to that, which saves an allocation.
-pub(super) struct Encoder<'a> {
-    pub(super) row: Option<&'a mut Vec<Value>>,
+/// Writes a value in place, because each move of a new one stalls the processor.
+pub(super) enum Encoder<'a> {
+    /// A slot that holds null.
+    Slot(&'a mut Value),
+    /// A row, to which the fields of a struct or tuple are appended.
+    Fields(&'a mut Vec<Value>),
 }
 
 /// Collects the items of a list.
 pub(super) struct Items<'a> {
-    row: Option<&'a mut Vec<Value>>,
+    target: Encoder<'a>,
     own: Vec<Value>,
     variant: Option<&'static str>,
 }
 
 #[inline]
-fn encode<T: Serialize + ?Sized>(data: &T) -> Result<Value, Error> {
-    data.serialize(Encoder { row: None })
+pub(super) fn encode<T: Serialize + ?Sized>(data: &T) -> Result<Value, Error> {
+    let mut value = Value::Null;
+    data.serialize(Encoder::Slot(&mut value)).map(|()| value)
+}
+
+/// Appends the value of `data` to a row.
+#[inline]
+pub(super) fn append<T: Serialize + ?Sized>(data: &T, row: &mut Vec<Value>) -> Result<(), Error> {
+    let index = row.len();
+    row.push(Value::Null);
+    data.serialize(Encoder::Slot(&mut row[index]))
 }
 
 fn list(items: impl Into<Vec<Value>>) -> Value {
@@ -36,7 +48,17 @@ fn list(items: impl Into<Vec<Value>>) -> Value {
 impl<'a> Encoder<'a> {
     #[inline]
     fn items(self, variant: Option<&'static str>) -> Result<Items<'a>, Error> {
-        Ok(Items { row: self.row, own: Vec::new(), variant })
+        Ok(Items { target: self, own: Vec::new(), variant })
+    }
+
+    #[inline]
+    fn put(self, value: Value) -> Result<(), Error> {
+        match self {
+            // Null has nothing to drop.
+            Encoder::Slot(slot) => core::mem::forget(core::mem::replace(slot, value)),
+            Encoder::Fields(row) => row.push(value),
+        }
+        Ok(())
     }
 }
 
@@ -44,8 +66,8 @@ impl<'a> Encoder<'a> {
 macro_rules! scalars {
     ($($($method:ident($ty:ty)),+ => $convert:expr;)+) => {$($(
         #[inline]
-        fn $method(self, value: $ty) -> Result<Value, Error> {
-            Ok($convert(value))
+        fn $method(self, value: $ty) -> Result<(), Error> {
+            self.put($convert(value))
         }
     )+)+};
 }
@@ -61,7 +83,7 @@ macro_rules! lists {
 }
 
 impl<'a> ser::Serializer for Encoder<'a> {
-    type Ok = Value;
+    type Ok = ();
     type Error = Error;
     type SerializeSeq = Items<'a>;
     type SerializeTuple = Items<'a>;
@@ -97,20 +119,20 @@ impl<'a> ser::Serializer for Encoder<'a> {
             => Some(name);
     }
 
-    fn serialize_unit(self) -> Result<Value, Error> {
-        Ok(Value::Null)
+    fn serialize_unit(self) -> Result<(), Error> {
+        self.put(Value::Null)
     }
 
-    fn serialize_none(self) -> Result<Value, Error> {
-        Ok(Value::Null)
+    fn serialize_none(self) -> Result<(), Error> {
+        self.put(Value::Null)
     }
 
-    fn serialize_some<T: Serialize + ?Sized>(self, inner: &T) -> Result<Value, Error> {
+    fn serialize_some<T: Serialize + ?Sized>(self, inner: &T) -> Result<(), Error> {
         match encode(inner)? {
             Value::Null => {
                 Err(ser::Error::custom("`Some(None)` or `Some(())` would become `None`"))
             }
-            value => Ok(value),
+            value => self.put(value),
         }
     }
 
@@ -118,12 +140,12 @@ impl<'a> ser::Serializer for Encoder<'a> {
         self,
         _: &'static str,
         inner: &T,
-    ) -> Result<Value, Error> {
-        encode(inner)
+    ) -> Result<(), Error> {
+        self.put(encode(inner)?)
     }
 
-    fn serialize_unit_variant(self, _: &str, _: u32, name: &str) -> Result<Value, Error> {
-        Ok(name.into())
+    fn serialize_unit_variant(self, _: &str, _: u32, name: &str) -> Result<(), Error> {
+        self.put(name.into())
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -132,25 +154,27 @@ impl<'a> ser::Serializer for Encoder<'a> {
         _: u32,
         name: &'static str,
         inner: &T,
-    ) -> Result<Value, Error> {
-        Ok(list([name.into(), encode(inner)?]))
+    ) -> Result<(), Error> {
+        self.put(list([name.into(), encode(inner)?]))
     }
 }
 
 impl Items<'_> {
     #[inline]
     fn push<T: Serialize + ?Sized>(&mut self, item: &T) -> Result<(), Error> {
-        self.row.as_deref_mut().unwrap_or(&mut self.own).push(encode(item)?);
-        Ok(())
+        match &mut self.target {
+            Encoder::Slot(_) => append(item, &mut self.own),
+            Encoder::Fields(row) => append(item, row),
+        }
     }
 
     #[inline]
-    fn finish(self) -> Result<Value, Error> {
-        Ok(match (self.row, self.variant) {
-            (Some(_), _) => Value::Null,
-            (None, None) => list(self.own),
-            (None, Some(name)) => list([name.into(), list(self.own)]),
-        })
+    fn finish(self) -> Result<(), Error> {
+        match (self.target, self.variant) {
+            (Encoder::Fields(_), _) => Ok(()),
+            (slot, None) => slot.put(list(self.own)),
+            (slot, Some(name)) => slot.put(list([name.into(), list(self.own)])),
+        }
     }
 }
 
@@ -158,7 +182,7 @@ impl Items<'_> {
 macro_rules! items {
     ($($name:ident::$method:ident($($field:ty)?);)+) => {$(
         impl ser::$name for Items<'_> {
-            type Ok = Value;
+            type Ok = ();
             type Error = Error;
 
             #[inline]
@@ -175,7 +199,7 @@ macro_rules! items {
             })?
 
             #[inline]
-            fn end(self) -> Result<Value, Error> {
+            fn end(self) -> Result<(), Error> {
                 self.finish()
             }
         }
@@ -192,7 +216,7 @@ items! {
 }
 
 impl ser::SerializeMap for Items<'_> {
-    type Ok = Value;
+    type Ok = ();
     type Error = Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
@@ -205,7 +229,7 @@ impl ser::SerializeMap for Items<'_> {
         Ok(())
     }
 
-    fn end(self) -> Result<Value, Error> {
+    fn end(self) -> Result<(), Error> {
         self.finish()
     }
 }

@@ -12,7 +12,7 @@ use smol_str::{SmolStr, ToSmolStr};
 use stormglass_sim::time::Instant;
 
 use super::decode::{self, Decoder};
-use super::encode::Encoder;
+use super::encode::{self, Encoder};
 use crate::component::csv::CsvFields;
 use crate::component::{ComponentError, Record};
 use crate::topology::stream::Declarer;
@@ -113,11 +113,11 @@ impl Shape {
         record: &T,
         row: &mut Vec<Value>,
     ) -> Result<(), ComponentError> {
-        let encoder = Encoder { row: (self != Shape::Single).then_some(&mut *row) };
-        let value = record.serialize(encoder).map_err(|error| unwritable::<T>(&error))?;
-        if self == Shape::Single {
-            row.push(value);
-        }
+        let written = match self {
+            Shape::Single => encode::append(record, row),
+            _ => record.serialize(Encoder::Fields(row)),
+        };
+        written.map_err(|error| unwritable::<T>(&error))?;
         match row.len() == self.len() {
             true => Ok(()),
             false => Err(unwritable::<T>(&"it writes other fields than it reads; see `Data`")),
@@ -192,7 +192,7 @@ impl Layout {
 
 #[inline]
 pub(super) fn to_value<T: Data>(data: &T) -> Result<Value, ComponentError> {
-    data.serialize(Encoder { row: None }).map_err(|error| unwritable::<T>(&error))
+    encode::encode(data).map_err(|error| unwritable::<T>(&error))
 }
 
 #[inline]

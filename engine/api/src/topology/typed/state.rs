@@ -89,7 +89,12 @@ impl<S> State<S> {
         work: impl FnOnce(Cell, &mut dyn BoltContext) -> Result<R, ComponentError>,
     ) -> Option<R> {
         let name = self.cell.name;
-        let result = match cx.cells.iter().find(|cell| cell.name == name) {
+        // The comparison of addresses only saves time.
+        let result = match cx
+            .cells
+            .iter()
+            .find(|cell| core::ptr::eq(cell.name, name) || cell.name == name)
+        {
             Some(cell) => work(*cell, cx.untyped),
             None => Err(ComponentError::new("it is not declared; add it in `Bolt::declare`")),
         };
