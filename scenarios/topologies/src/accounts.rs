@@ -9,32 +9,30 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
+use serde::{Deserialize, Serialize};
+use stormglass_api::component::Record;
 use stormglass_api::operators::changes::{RowKind, ToRetract};
 use stormglass_api::operators::event_sourcing::{EVENTS, EventSourced};
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::stream::Declarer;
 use stormglass_api::topology::{ReadRecord, WholeInput, WholeRun};
+use stormglass_api::typed::Dataflow;
 use stormglass_api::value::Value;
 use stormglass_sim::hash::fingerprint;
 
 use super::topic::{self, TopicSpout};
 
-/// Emits each record as a payment. An amount of 0 closes the account.
-#[derive(Clone, Debug)]
-pub struct Payments;
+#[derive(Serialize, Deserialize)]
+struct Payment {
+    account: String,
+    /// An amount of 0 closes the account.
+    amount: i64,
+}
 
-impl Spout for Payments {
-    fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["account", "amount"]);
-    }
-    fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let hash = fingerprint(record.text.as_bytes()) ^ record.arrival.nanos();
-        let drawn = fingerprint(&hash.to_le_bytes());
-        let amount = if drawn.is_multiple_of(20) { 0 } else { (drawn >> 8) as i64 % 200 - 100 };
-        out.emit(&[Value::from(&record.text), amount.into()]);
-        Ok(())
-    }
+fn payment(record: &Record) -> Payment {
+    let hash = fingerprint(record.text.as_bytes()) ^ record.arrival.nanos();
+    let drawn = fingerprint(&hash.to_le_bytes());
+    let amount = if drawn.is_multiple_of(20) { 0 } else { (drawn >> 8) as i64 % 200 - 100 };
+    Payment { account: record.text.to_string(), amount }
 }
 
 /// Event that closes an account. All other events are amounts.
@@ -59,8 +57,9 @@ fn apply(balance: &Value, event: &Value) -> Value {
 
 /// `payments` -> `accounts` by account -> `publish`, and the events to `journal`.
 pub fn topology() -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("accounts");
-    builder.spout("payments", Payments, 2);
+    let flow = Dataflow::new("accounts");
+    flow.spout_with("payments", 2, |record| Ok([payment(record)]));
+    let mut builder = flow.finish();
     let accounts = EventSourced::new(&["account"], "balance", decide, apply).snapshot_every(10);
     builder.bolt("accounts", accounts, 3).fields("payments", &["account"]);
     // One task publishes all balances of an account, so that they stay in order.

@@ -1,4 +1,5 @@
-//! A departure board per airport with recent delay statistics. Uses every kind of state.
+//! A departure board per airport with recent delay statistics. Uses every kind of state of the
+//! untyped layer.
 //!
 //! The input rows are those of [`flights`]. `alerts` broadcasts very late flights to all tasks of
 //! `board`. `board` keeps the statistics of each airport. `batch` buffers the updates and emits the
@@ -13,12 +14,13 @@ use stormglass_api::state::{
     ReducingState, StateFactory, UserState, ValueState,
 };
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::stream::Declarer;
+use stormglass_api::topology::stream::{DEFAULT_STREAM, Declarer};
 use stormglass_api::tuple::Tuple;
+use stormglass_api::typed::Dataflow;
 use stormglass_api::value::Value;
 use stormglass_sim::time::Span;
 
-use super::flights::{self, Clean, FLIGHTS, LineSpout};
+use super::flights;
 
 /// Last delays of an airport: at most `MAX_RECENT`, and none older than 4 s.
 pub const RECENT: ListState = ListState::new(0, "recent").ttl(Ttl::new(Span::secs(4)));
@@ -225,16 +227,13 @@ impl Bolt for BatchSums {
 /// `flights` -> `clean` -> `board` by origin -> `batch` -> `publish`, with `alerts` broadcast to
 /// `board`.
 pub fn topology() -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("flight-board");
-    builder.spout("flights", LineSpout, 2);
-    builder.bolt("clean", Clean, 2).shuffle("flights");
-    builder.bolt("alerts", Alerts, 2).load_aware_shuffle_grouping("clean", FLIGHTS);
-    builder
-        .bolt("board", Board, 3)
-        .fields_stream("clean", FLIGHTS, &["origin"])
-        .all("alerts", "default");
+    let flow = Dataflow::new("flight-board");
+    flights::flights(&flow, 2);
+    let mut builder = flow.finish();
+    builder.bolt("alerts", Alerts, 2).load_aware_shuffle_grouping("clean", DEFAULT_STREAM);
+    builder.bolt("board", Board, 3).fields("clean", &["origin"]).all("alerts", "default");
     builder.bolt("batch", BatchSums, 2).shuffle("board");
     builder.sink("publish", 1).shuffle("batch");
-    builder.sink("dead-letters", 1).shuffle_stream("clean", flights::DEAD_LETTERS);
+    builder.sink("dead-letters", 1).shuffle_stream("clean", "dead-letters");
     builder
 }

@@ -4,18 +4,20 @@
 //! continues. `strict-words` fails on it: the worker dies, restarts, reads the record again, and
 //! dies again.
 
-use stormglass_api::component::{Bolt, BoltContext, ComponentError, Outcome};
+use serde::{Deserialize, Serialize};
+use stormglass_api::component::{ComponentError, Outcome};
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::stream::Declarer;
-use stormglass_api::tuple::Tuple;
-use stormglass_api::value::Value;
+use stormglass_api::typed::{Bolt, Context, Dataflow, Declarer, SideOutput};
 
-use super::words::{Count, Words};
+use super::words::{Word, count, words};
 
-/// Stream of well-formed words.
-pub const WORDS: &str = "words";
-/// Stream of malformed records, each with the reason.
-pub const DEAD_LETTERS: &str = "dead-letters";
+const DEAD_LETTERS: SideOutput<Rejected> = SideOutput::new("dead-letters");
+
+#[derive(Serialize, Deserialize)]
+struct Rejected {
+    text: String,
+    reason: String,
+}
 
 /// Returns the reason why `text` is not a word, if any. A word consists of lowercase ASCII letters.
 fn rejection_reason(text: &str) -> Option<&'static str> {
@@ -27,25 +29,29 @@ fn rejection_reason(text: &str) -> Option<&'static str> {
 }
 
 /// Forwards words, and sends malformed records to the dead letters.
-#[derive(Clone, Debug)]
-pub struct Check {
+#[derive(Clone)]
+struct Check {
     /// Whether it fails on a bad record instead.
     is_strict: bool,
 }
 
 impl Bolt for Check {
+    type Input = Word;
+    type Output = Word;
+
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.named_stream(WORDS, &["word"]);
         if !self.is_strict {
-            declarer.named_stream(DEAD_LETTERS, &["text", "reason"]);
+            declarer.side_output(DEAD_LETTERS);
         }
     }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let text = &tuple.values[0];
-        match rejection_reason(text.as_str().unwrap_or_default()) {
-            None => cx.emit_to(WORDS, std::slice::from_ref(text)),
+
+    fn execute(&mut self, record: Word, cx: &mut Context<Word>) -> Outcome {
+        match rejection_reason(&record.word) {
+            None => cx.emit(record),
             Some(reason) if self.is_strict => return Err(ComponentError(reason.into())),
-            Some(reason) => cx.emit_to(DEAD_LETTERS, &[text.clone(), Value::from(reason)]),
+            Some(reason) => {
+                cx.emit_to(DEAD_LETTERS, Rejected { text: record.word, reason: reason.into() });
+            }
         }
         Ok(())
     }
@@ -53,25 +59,16 @@ impl Bolt for Check {
 
 /// `words` -> `check` -> `count` by word -> `publish`, and malformed records to `dead-letters`.
 pub fn checked() -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("checked-words");
-    builder.spout("words", Words, 2);
-    builder.bolt("check", Check { is_strict: false }, 2).shuffle("words");
-    add_counting(&mut builder);
-    builder.sink("dead-letters", 1).shuffle_stream("check", DEAD_LETTERS).key(&["text"]);
-    builder
+    let flow = Dataflow::new("checked-words");
+    let checked = words(&flow, "words", 2).bolt("check", 2, Check { is_strict: false });
+    count(&flow, &checked);
+    checked.side_output(DEAD_LETTERS).sink_with("dead-letters", 1, |sink| sink.key(&["text"]));
+    flow.finish()
 }
 
 /// Like [`checked`], but `check` fails on a malformed record.
 pub fn strict() -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("strict-words");
-    builder.spout("words", Words, 2);
-    builder.bolt("check", Check { is_strict: true }, 2).shuffle("words");
-    add_counting(&mut builder);
-    builder
-}
-
-fn add_counting(builder: &mut TopologyBuilder) {
-    builder.bolt("count", Count, 4).fields_stream("check", WORDS, &["word"]);
-    builder.sink("publish", 2).shuffle("count").key(&["word"]);
-    builder.commutative();
+    let flow = Dataflow::new("strict-words");
+    count(&flow, &words(&flow, "words", 2).bolt("check", 2, Check { is_strict: true }));
+    flow.finish()
 }

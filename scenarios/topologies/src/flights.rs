@@ -5,30 +5,35 @@
 
 use std::borrow::Cow;
 
+use serde::{Deserialize, Serialize};
 use stormglass_api::component::csv::{CsvFields, RecordLayout};
-use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
-use stormglass_api::state::ValueState;
+use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::stream::Declarer;
-use stormglass_api::tuple::Tuple;
+use stormglass_api::topology::stream::{self, DEFAULT_STREAM};
+use stormglass_api::typed::{
+    Bolt, Context, Data, Dataflow, Declarer, SideOutput, Stream, ValueState,
+};
 use stormglass_api::value::Value;
 
 /// Number of flights.
-pub const COUNT: ValueState = ValueState::new(0, "count");
+const COUNT: ValueState<u64> = ValueState::new("count");
 /// Total delay in minutes.
-pub const TOTAL: ValueState = ValueState::new(1, "total");
+const TOTAL: ValueState<i64> = ValueState::new("total");
 
-/// Stream of well-formed flights.
-pub const FLIGHTS: &str = "flights";
-/// Stream of malformed rows.
-pub const DEAD_LETTERS: &str = "dead-letters";
+const DEAD_LETTERS: SideOutput<Malformed> = SideOutput::new("dead-letters");
+
+#[derive(Serialize, Deserialize)]
+struct Malformed {
+    line: String,
+    reason: String,
+}
 
 /// Emits each record as an unparsed line.
 #[derive(Clone, Debug)]
-pub struct LineSpout;
+struct LineSpout;
 
 impl Spout for LineSpout {
-    fn declare(&self, declarer: &mut Declarer) {
+    fn declare(&self, declarer: &mut stream::Declarer) {
         declarer.stream(&["line"]);
     }
     fn record_layout(&self) -> Option<RecordLayout> {
@@ -42,44 +47,49 @@ impl Spout for LineSpout {
 }
 
 /// Parses lines into flights, and sends malformed ones to the dead letters.
-#[derive(Clone, Debug)]
-pub struct Clean;
+#[derive(Clone)]
+struct Clean;
 
 impl Bolt for Clean {
+    type Input = String;
+    type Output = Flight;
+
     fn declare(&self, declarer: &mut Declarer) {
-        declarer
-            .named_stream(FLIGHTS, &["origin", "destination", "delay"])
-            .named_stream(DEAD_LETTERS, &["line", "reason"]);
+        declarer.side_output(DEAD_LETTERS);
     }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let line = &tuple.values[0];
-        match Flight::parse(line.as_str().unwrap_or_default()) {
-            Ok(Flight { origin, destination, delay }) => {
-                cx.emit_to(FLIGHTS, &[origin.into(), destination.into(), Value::Int(delay)]);
-            }
-            Err(reason) => cx.emit_to(DEAD_LETTERS, &[line.clone(), reason.into()]),
+
+    fn execute(&mut self, line: String, cx: &mut Context<Flight>) -> Outcome {
+        match Flight::parse(&line) {
+            Ok(flight) => cx.emit(flight),
+            Err(reason) => cx.emit_to(DEAD_LETTERS, Malformed { line, reason: reason.into() }),
         }
         Ok(())
     }
 }
 
+/// Adds `flights` -> `clean`, each with this many tasks.
+pub(crate) fn flights(flow: &Dataflow, tasks: u16) -> Stream<'_, Flight> {
+    flow.untyped(|builder| _ = builder.spout("flights", LineSpout, tasks));
+    flow.stream("flights", DEFAULT_STREAM).bolt("clean", tasks, Clean)
+}
+
 /// The fields of a row that the topology uses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Flight<'a> {
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Flight {
     /// Departure airport, as three capital letters.
-    pub origin: &'a str,
+    pub origin: String,
     /// Arrival airport, as three capital letters.
-    pub destination: &'a str,
+    pub destination: String,
     /// Delay in minutes; negative if the flight was early.
     pub delay: i64,
 }
 
-impl<'a> Flight<'a> {
+impl Flight {
     /// Parses a row strictly.
     ///
     /// # Errors
     /// If the row is not of the form `2001-01-13T14:56,SAN,SJC,32,418`.
-    pub fn parse(row: &'a str) -> Result<Flight<'a>, &'static str> {
+    pub fn parse(row: &str) -> Result<Flight, &'static str> {
         let mut columns = CsvFields::new(row);
         let mut next = || match columns.next().ok_or("fewer than 5 columns")? {
             None => Ok(""),
@@ -103,7 +113,7 @@ impl<'a> Flight<'a> {
         };
         let minutes = parse_number(minutes.as_bytes()).ok_or("the delay is not a number")?;
         parse_number(distance.as_bytes()).ok_or("the distance is not a number")?;
-        Ok(Flight { origin, destination, delay: sign * minutes })
+        Ok(Flight { origin: origin.into(), destination: destination.into(), delay: sign * minutes })
     }
 }
 
@@ -136,44 +146,44 @@ fn parse_number(text: &[u8]) -> Option<i64> {
     })
 }
 
-/// Adds a delay to the key's count and total.
-fn add_delay(delay: &Value, cx: &mut dyn BoltContext) -> (Value, Value) {
-    let count = cx.get(COUNT).and_then(Value::as_int).unwrap_or(0) + 1;
-    let total = cx.get(TOTAL).and_then(Value::as_int).unwrap_or(0) + delay.as_int().unwrap_or(0);
-    let (count, total) = (Value::Int(count), Value::Int(total));
-    cx.put(COUNT, count.clone());
-    cx.put(TOTAL, total.clone());
-    (count, total)
+#[derive(Serialize, Deserialize)]
+struct OfOrigin {
+    origin: String,
+    count: u64,
+    total: i64,
 }
 
-/// Emits the number of flights and the total delay per origin.
-#[derive(Clone, Debug)]
-pub struct ByOrigin;
+#[derive(Serialize, Deserialize)]
+struct OfRoute {
+    origin: String,
+    destination: String,
+    count: u64,
+    total: i64,
+}
 
-impl Bolt for ByOrigin {
-    fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["origin", "count", "total"]).state(COUNT).state(TOTAL);
-    }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let [origin, _, delay] = tuple.values else { return Ok(()) };
-        let (count, total) = add_delay(delay, cx);
-        cx.emit(&[origin.clone(), count, total]);
-        Ok(())
+/// Counts the flights of each key and adds up their delays. Its function makes the result.
+struct Delays<T>(fn(Flight, u64, i64) -> T);
+
+impl<T> Clone for Delays<T> {
+    fn clone(&self) -> Self {
+        Delays(self.0)
     }
 }
 
-/// Emits the number of flights and the total delay per route.
-#[derive(Clone, Debug)]
-pub struct ByRoute;
+impl<T: Data> Bolt for Delays<T> {
+    type Input = Flight;
+    type Output = T;
 
-impl Bolt for ByRoute {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["origin", "destination", "count", "total"]).state(COUNT).state(TOTAL);
+        declarer.state(COUNT).state(TOTAL);
     }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let [origin, destination, delay] = tuple.values else { return Ok(()) };
-        let (count, total) = add_delay(delay, cx);
-        cx.emit(&[origin.clone(), destination.clone(), count, total]);
+
+    fn execute(&mut self, flight: Flight, cx: &mut Context<T>) -> Outcome {
+        let count = COUNT.get(cx).unwrap_or(0) + 1;
+        let total = TOTAL.get(cx).unwrap_or(0) + flight.delay;
+        COUNT.put(cx, &count);
+        TOTAL.put(cx, &total);
+        cx.emit((self.0)(flight, count, total));
         Ok(())
     }
 }
@@ -181,15 +191,19 @@ impl Bolt for ByRoute {
 /// `flights` -> `clean` -> `by-origin` and `by-route` -> `publish`, and malformed rows to
 /// `dead-letters`.
 pub fn topology() -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("flight-delays");
-    builder.spout("flights", LineSpout, 4);
-    builder.bolt("clean", Clean, 4).shuffle("flights");
-    builder.bolt("by-origin", ByOrigin, 4).fields_stream("clean", FLIGHTS, &["origin"]);
-    let route = ["origin", "destination"];
-    builder.bolt("by-route", ByRoute, 4).fields_stream("clean", FLIGHTS, &route);
-    let publish = builder.sink("publish", 2);
-    publish.shuffle("by-origin").key(&["origin"]).shuffle("by-route").key(&route);
-    builder.sink("dead-letters", 1).shuffle_stream("clean", DEAD_LETTERS).key(&["line"]);
-    builder.commutative();
-    builder
+    let flow = Dataflow::new("flight-delays");
+    let (flights, route) = (flights(&flow, 4), ["origin", "destination"]);
+    let of_origin = |Flight { origin, .. }, count, total| OfOrigin { origin, count, total };
+    let of_route = |Flight { origin, destination, .. }, count, total| OfRoute {
+        origin,
+        destination,
+        count,
+        total,
+    };
+    let by_origin = flights.fields(&["origin"]).bolt("by-origin", 4, Delays(of_origin));
+    flights.fields(&route).bolt("by-route", 4, Delays(of_route));
+    by_origin.sink_with("publish", 2, |sink| sink.key(&["origin"]).shuffle("by-route").key(&route));
+    flights.side_output(DEAD_LETTERS).sink_with("dead-letters", 1, |sink| sink.key(&["line"]));
+    flow.untyped(|builder| _ = builder.commutative());
+    flow.finish()
 }

@@ -4,14 +4,12 @@
 //! derived from a hash of the record and its arrival time. Each report has its own delay, so
 //! reports arrive out of order.
 
-use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use serde::{Deserialize, Serialize};
+use stormglass_api::component::{Outcome, Record};
 use stormglass_api::operators::window::{AVERAGE, LATE, Window};
-use stormglass_api::state::ValueState;
 use stormglass_api::time::WatermarkStrategy;
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::stream::Declarer;
-use stormglass_api::tuple::Tuple;
-use stormglass_api::value::Value;
+use stormglass_api::typed::{Bolt, Context, Dataflow, Declarer, ValueState};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
@@ -43,53 +41,66 @@ pub struct MachineLoad {
     pub idle: Span,
 }
 
-/// Emits each record as a report: machine, load in percent, and time.
-#[derive(Clone, Debug)]
-pub struct Reports {
-    delays: Delays,
+#[derive(Serialize, Deserialize)]
+struct Report {
+    machine: String,
+    /// In percent.
+    load: u64,
+    time: i64,
 }
 
 /// Interval at which the workload of a machine changes, in milliseconds.
 const WORKLOAD_PERIOD_MS: i64 = 10_000;
 
-impl Spout for Reports {
-    fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["machine", "load", "time"]);
-    }
-    fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let (draw, time) = self.delays.sample(record);
-        let machine = fingerprint(record.text.as_bytes());
-        let period_hash =
-            fingerprint(&(machine ^ (time / WORKLOAD_PERIOD_MS) as u64).to_le_bytes());
-        // The load is normally steady, and spikes in one of ten periods.
-        let work = if period_hash.is_multiple_of(10) { 50 } else { period_hash % 5 };
-        let load = 5 + machine % 35 + work + (draw >> 40) % 10;
-        out.emit(&[Value::from(&record.text), Value::Int(load as i64), time.into()]);
-        Ok(())
-    }
+fn report(record: &Record, delays: &Delays) -> Report {
+    let (draw, time) = delays.sample(record);
+    let machine = fingerprint(record.text.as_bytes());
+    let period_hash = fingerprint(&(machine ^ (time / WORKLOAD_PERIOD_MS) as u64).to_le_bytes());
+    // The load is normally steady, and spikes in one of ten periods.
+    let work = if period_hash.is_multiple_of(10) { 50 } else { period_hash % 5 };
+    let load = 5 + machine % 35 + work + (draw >> 40) % 10;
+    Report { machine: record.text.to_string(), load, time }
 }
 
-const MOVING_AVERAGE: ValueState = ValueState::new(0, "usual");
+#[derive(Serialize, Deserialize)]
+struct Average {
+    machine: String,
+    window_start: i64,
+    load: f64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Anomaly {
+    machine: String,
+    window_start: i64,
+    load: f64,
+    usual: f64,
+}
+
+const MOVING_AVERAGE: ValueState<f64> = ValueState::new("usual");
 
 /// Emits loads that are far from their machine's exponential moving average, in which each new load
 /// has a weight of 1/5. Anomalous loads also update the average, so a persistent change soon stops
 /// being reported.
-#[derive(Clone, Debug)]
-pub struct AnomalyDetector {
+#[derive(Clone)]
+struct AnomalyDetector {
     limit: f64,
 }
 
 impl Bolt for AnomalyDetector {
+    type Input = Average;
+    type Output = Anomaly;
+
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["machine", "window_start", "load", "usual"]).state(MOVING_AVERAGE);
+        declarer.state(MOVING_AVERAGE);
     }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let [machine, start, _, _, load] = tuple.values else { return Ok(()) };
-        let new = load.as_float().unwrap_or(0.0);
-        let usual = cx.get(MOVING_AVERAGE).and_then(Value::as_float).unwrap_or(new);
-        cx.put(MOVING_AVERAGE, (usual + (new - usual) / 5.0).into());
-        if (new - usual).abs() > self.limit {
-            cx.emit(&[machine.clone(), start.clone(), load.clone(), usual.into()]);
+
+    fn execute(&mut self, average: Average, cx: &mut Context<Anomaly>) -> Outcome {
+        let Average { machine, window_start, load } = average;
+        let usual = MOVING_AVERAGE.get(cx).unwrap_or(load);
+        MOVING_AVERAGE.put(cx, &(usual + (load - usual) / 5.0));
+        if (load - usual).abs() > self.limit {
+            cx.emit(Anomaly { machine, window_start, load, usual });
         }
         Ok(())
     }
@@ -98,20 +109,21 @@ impl Bolt for AnomalyDetector {
 /// `reports` -> `load`, by machine in windows -> `dashboard`, and `unusual` by machine -> `alarms`.
 /// Late reports go to `late`.
 pub fn topology(settings: &MachineLoad) -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("machine-load");
-    let reports = Reports { delays: Delays::new(settings.delay, settings.stragglers) };
+    let flow = Dataflow::new("machine-load");
+    let delays = Delays::new(settings.delay, settings.stragglers);
     let strategy = WatermarkStrategy::bounded(settings.disorder).idle_after(settings.idle);
-    builder.spout("reports", reports, 2).watermarks("time", strategy);
-    let machine = ["machine"];
-    let load = Window::tumbling(settings.window).aggregate(&machine, "time", ("load", AVERAGE));
-    builder.bolt("load", load, 3).fields("reports", &machine);
-    builder
-        .bolt("unusual", AnomalyDetector { limit: settings.limit.into() }, 2)
-        .fields("load", &machine);
-    let row = ["machine", "window_start"];
-    builder.sink("dashboard", 2).shuffle("load").key(&row);
-    builder.sink("alarms", 1).shuffle("unusual").key(&row);
-    builder.sink("late", 1).shuffle_stream("load", LATE).key(&["machine", "time"]);
-    builder.commutative_outputs();
-    builder
+    let (machine, row) = (["machine"], ["machine", "window_start"]);
+    let average = Window::tumbling(settings.window).aggregate(&machine, "time", ("load", AVERAGE));
+    let averages = flow
+        .spout_with("reports", 2, move |record| Ok([report(record, &delays)]))
+        .watermarks("time", strategy)
+        .fields(&machine)
+        .operator::<Average>("load", 3, average);
+    let detector = AnomalyDetector { limit: settings.limit.into() };
+    let anomalies = averages.fields(&machine).bolt("unusual", 2, detector);
+    averages.sink_with("dashboard", 2, |sink| sink.key(&row));
+    anomalies.sink_with("alarms", 1, |sink| sink.key(&row));
+    flow.stream::<Report>("load", LATE).sink_with("late", 1, |sink| sink.key(&["machine", "time"]));
+    flow.untyped(|builder| _ = builder.commutative_outputs());
+    flow.finish()
 }

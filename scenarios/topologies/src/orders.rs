@@ -9,14 +9,14 @@
 //! [`generate`] simulates the application: orders are opened, paid, renumbered and sent, and most
 //! are then deleted.
 
+use serde::{Deserialize, Serialize};
 use stormglass_api::component::csv::RecordLayout;
-use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use stormglass_api::component::{Outcome, Record, Spout, SpoutContext};
 use stormglass_api::ids::Root;
 use stormglass_api::operators::changes::RowKind;
-use stormglass_api::state::ValueState;
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::stream::Declarer;
-use stormglass_api::tuple::Tuple;
+use stormglass_api::topology::stream::{self, DEFAULT_STREAM};
+use stormglass_api::typed::{Bolt, Context, Dataflow, Declarer, SideOutput, ValueState};
 use stormglass_api::value::Value;
 use stormglass_connectors::postgres::model::publication::ChangeKind;
 use stormglass_connectors::postgres::model::record::ChangeRecord;
@@ -36,12 +36,27 @@ pub struct ViewUse {
     pub look_ups: bool,
 }
 
+/// A row of the table. A deleted one has no status and no amount.
+#[derive(Serialize, Deserialize)]
+struct Order {
+    order: i64,
+    status: Option<String>,
+    amount: Option<i64>,
+}
+
+/// The number of orders with a status and the sum of their amounts, or a change to both.
+#[derive(Serialize, Deserialize)]
+struct Sums {
+    status: String,
+    orders: i64,
+    amount: i64,
+}
+
 /// The status and amount of an order.
-const ROW: ValueState = ValueState::new(0, "row");
-/// Number of orders with a status, and the sum of their amounts.
-const TOTAL: ValueState = ValueState::new(0, "total");
-/// Stream of changes to the sums per status.
-const SUMS: &str = "sums";
+const ROW: ValueState<(String, Option<i64>)> = ValueState::new("row");
+const SUMS: SideOutput<Sums> = SideOutput::new("sums");
+/// The orders and the amount of a status.
+const TOTAL: ValueState<(i64, i64)> = ValueState::new("total");
 
 /// Number of orders per table whose changes are interleaved.
 const CONCURRENT_ORDERS: u64 = 40;
@@ -94,7 +109,7 @@ fn columns() -> [FormatColumn; 3] {
 pub struct Changes;
 
 impl Spout for Changes {
-    fn declare(&self, declarer: &mut Declarer) {
+    fn declare(&self, declarer: &mut stream::Declarer) {
         declarer.stream(&["order", "status", "amount"]);
     }
     fn record_layout(&self) -> Option<RecordLayout> {
@@ -125,59 +140,60 @@ impl Spout for Changes {
 }
 
 /// Stores the row of each order.
-#[derive(Clone, Debug)]
-pub struct View {
+#[derive(Clone)]
+struct View {
     /// Whether to emit the changes to the sums per status.
-    pub emit_sums: bool,
+    emit_sums: bool,
 }
 
 impl Bolt for View {
+    type Input = Order;
+    type Output = Order;
+
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["order", "status", "amount"]).state(ROW);
-        declarer.named_stream(SUMS, &["status", "orders", "amount"]);
+        declarer.state(ROW).side_output(SUMS);
     }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        if !self.emit_sums {
-            cx.emit(tuple.values);
-            return Ok(());
-        }
-        let (status, amount) = (&tuple.values[1], &tuple.values[2]);
-        let add = |sign: i64, status: &Value, amount: &Value, cx: &mut dyn BoltContext| {
-            let amount = sign * amount.as_int().unwrap_or(0);
-            cx.emit_to(SUMS, &[status.clone(), sign.into(), amount.into()]);
+
+    fn execute(&mut self, order: Order, cx: &mut Context<Order>) -> Outcome {
+        let change = |sign: i64, (status, amount): (String, Option<i64>)| Sums {
+            status,
+            orders: sign,
+            amount: sign * amount.unwrap_or(0),
         };
-        if let Some(Value::List(old)) = cx.get(ROW).cloned() {
-            add(-1, &old[0], &old[1], cx);
+        if self.emit_sums {
+            if let Some(old) = ROW.get(cx) {
+                cx.emit_to(SUMS, change(-1, old));
+            }
+            match order.status.clone().map(|status| (status, order.amount)) {
+                None => cx.clear(),
+                Some(new) => {
+                    ROW.put(cx, &new);
+                    cx.emit_to(SUMS, change(1, new));
+                }
+            }
         }
-        if *status == Value::Null {
-            cx.clear();
-        } else {
-            cx.put(ROW, Value::List(vec![status.clone(), amount.clone()].into()));
-            add(1, status, amount, cx);
-        }
-        cx.emit(tuple.values);
+        cx.emit(order);
         Ok(())
     }
 }
 
 /// Adds up the orders of each status.
-#[derive(Clone, Debug)]
-pub struct Totals;
+#[derive(Clone)]
+struct Totals;
 
 impl Bolt for Totals {
+    type Input = Sums;
+    type Output = Sums;
+
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["status", "orders", "amount"]).state(TOTAL);
+        declarer.state(TOTAL);
     }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let old = match cx.get(TOTAL) {
-            Some(Value::List(old)) => old.to_vec(),
-            _ => vec![Value::Int(0); 2],
-        };
-        let sums = old.iter().zip(&tuple.values[1..]);
-        let sums = sums.map(|(old, new)| old.as_int().unwrap_or(0) + new.as_int().unwrap_or(0));
-        let sums: Vec<Value> = sums.map(Value::Int).collect();
-        cx.emit(&[tuple.values[0].clone(), sums[0].clone(), sums[1].clone()]);
-        cx.put(TOTAL, Value::List(sums.into()));
+
+    fn execute(&mut self, change: Sums, cx: &mut Context<Sums>) -> Outcome {
+        let (orders, amount) = TOTAL.get(cx).unwrap_or_default();
+        let (orders, amount) = (orders + change.orders, amount + change.amount);
+        cx.emit(Sums { status: change.status, orders, amount });
+        TOTAL.put(cx, &(orders, amount));
         Ok(())
     }
 }
@@ -187,17 +203,17 @@ impl Bolt for Totals {
 /// With look-ups, the sums are left out, because a replay would count them twice. Instead there is
 /// `changes` -> `known` by order -> `seen`.
 pub fn topology(settings: &ViewUse) -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("order-view");
-    builder.spout("changes", Changes, 2);
-    builder.bolt("view", View { emit_sums: !settings.look_ups }, 4).fields("changes", &["order"]);
-    builder.sink("orders", 2).fields("view", &["order"]).idempotent();
+    let flow = Dataflow::new("order-view");
+    flow.untyped(|builder| _ = builder.spout("changes", Changes, 2));
+    let changes = flow.stream::<Order>("changes", DEFAULT_STREAM).fields(&["order"]);
+    let view = changes.bolt("view", 4, View { emit_sums: !settings.look_ups });
+    view.fields(&["order"]).sink_with("orders", 2, |sink| sink.idempotent());
     if settings.look_ups {
         let known = KnownRows { table: "orders", default_value: Value::Null };
-        builder.bolt("known", known, 2).fields("changes", &["order"]);
-        builder.sink("seen", 1).shuffle("known");
+        changes.operator::<(i64, Option<String>)>("known", 2, known).sink("seen", 1);
     } else {
-        builder.bolt("totals", Totals, 2).fields_stream("view", SUMS, &["status"]);
-        builder.sink("statuses", 1).fields("totals", &["status"]).idempotent();
+        let totals = view.side_output(SUMS).fields(&["status"]).bolt("totals", 2, Totals);
+        totals.fields(&["status"]).sink_with("statuses", 1, |sink| sink.idempotent());
     }
-    builder
+    flow.finish()
 }

@@ -4,10 +4,10 @@
 //! derived from a hash of the record and its arrival time. Each event has its own delay, so events
 //! arrive out of order.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use serde::{Deserialize, Serialize};
+use stormglass_api::component::{Bolt, BoltContext, Outcome, Record};
 use stormglass_api::operators::join::{Join, JoinInput, JoinKind};
 use stormglass_api::operators::pattern::{Pattern, Skip};
 use stormglass_api::operators::window::LATE;
@@ -15,6 +15,7 @@ use stormglass_api::time::WatermarkStrategy;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
+use stormglass_api::typed::{Dataflow, Stream};
 use stormglass_api::value::Value;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
@@ -45,54 +46,29 @@ pub struct ShopEvents {
     pub customers: u32,
 }
 
-/// Emits each record as an event: article, customer, number, amount and time.
-#[derive(Clone, Debug)]
-pub struct Shop {
-    delays: Delays,
-    customers: u64,
-}
-
-const FIELDS: [&str; 5] = ["article", "customer", "number", "amount", "time"];
-
-impl Spout for Shop {
-    fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&FIELDS);
-    }
-    fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let (draw, time) = self.delays.sample(record);
-        let customer = (draw >> 16) % self.customers.max(1);
-        let number = draw >> 36;
-        // One in ten amounts is large.
-        let amount = if number % 100 < 10 { 500 + number % 97 } else { number % 23 };
-        let numbers = [customer, number, amount].map(|number| Value::Int(number as i64));
-        let [customer, number, amount] = numbers;
-        out.emit(&[Value::from(&record.text), customer, number, amount, time.into()]);
-        Ok(())
-    }
-}
-
-/// Forwards the events whose kind is in a range. The kind is the last digit of an event's number.
-#[derive(Clone, Debug)]
-pub struct KindFilter(Range<i64>);
-
-impl Bolt for KindFilter {
-    fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&FIELDS);
-    }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        if self.0.contains(&(tuple.values[2].as_int().unwrap_or(0) % 10)) {
-            cx.emit(tuple.values);
-        }
-        Ok(())
-    }
+#[derive(Serialize, Deserialize)]
+struct Event {
+    article: String,
+    customer: u64,
+    /// Its last digit is the kind of the event.
+    number: u64,
+    amount: u64,
+    time: i64,
 }
 
 impl ShopEvents {
-    fn add_spout(&self, builder: &mut TopologyBuilder) {
+    fn spout<'a>(&self, flow: &'a Dataflow) -> Stream<'a, Event> {
         let delays = Delays::new(self.delay, self.stragglers);
+        let customers = u64::from(self.customers.max(1));
+        let event = move |record: &Record| {
+            let (draw, time) = delays.sample(record);
+            let (customer, number) = ((draw >> 16) % customers, draw >> 36);
+            // One in ten amounts is large.
+            let amount = if number % 100 < 10 { 500 + number % 97 } else { number % 23 };
+            Ok([Event { article: record.text.to_string(), customer, number, amount, time }])
+        };
         let strategy = WatermarkStrategy::bounded(self.disorder).idle_after(self.idle);
-        let shop = Shop { delays, customers: self.customers.into() };
-        builder.spout("events", shop, 2).watermarks("time", strategy);
+        flow.spout_with("events", 2, event).watermarks("time", strategy)
     }
 }
 
@@ -100,11 +76,13 @@ impl ShopEvents {
 /// it, and `costs` joins each click with the price at its time. Both go to `publish`. Late events
 /// go to `late`.
 pub fn clicks(settings: &ShopEvents) -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("ad-clicks");
-    settings.add_spout(&mut builder);
+    let flow = Dataflow::new("ad-clicks");
+    let events = settings.spout(&flow);
     for (name, kinds) in [("shown", 0..5), ("clicked", 5..9), ("priced", 9..10)] {
-        builder.bolt(name, KindFilter(kinds), 2).shuffle("events");
+        events
+            .flat_map(name, 2, move |event| kinds.contains(&(event.number % 10)).then_some(event));
     }
+    let mut builder = flow.finish();
     let join_key = ["article", "customer"];
     let event = JoinInput::new(&join_key, "time", &["number"]);
     let join = Join::new(event.clone(), event).kind(JoinKind::Left);
@@ -121,9 +99,10 @@ pub fn clicks(settings: &ShopEvents) -> TopologyBuilder {
     builder
 }
 
-/// Emits an alarm for a customer's suspicious payments.
+/// Emits an alarm for a customer's suspicious payments. The bolt is untyped, because its inputs
+/// have different fields.
 #[derive(Clone, Debug)]
-pub struct Alarm;
+struct Alarm;
 
 impl Bolt for Alarm {
     fn declare(&self, declarer: &mut Declarer) {
@@ -145,8 +124,9 @@ impl Bolt for Alarm {
 /// A theft is a large payment that follows small ones. A large payment is unconfirmed if no other
 /// payment for the same article follows within the window.
 pub fn fraud(settings: &ShopEvents) -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("card-fraud");
-    settings.add_spout(&mut builder);
+    let flow = Dataflow::new("card-fraud");
+    settings.spout(&flow);
+    let mut builder = flow.finish();
     let fields = ["article", "number", "amount"];
     let probes = Pattern::begin("probe", |event| event.int("amount") < 5).times_or_more(2);
     let thefts = probes

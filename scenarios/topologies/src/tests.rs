@@ -86,7 +86,7 @@ fn orders_change_as_rows_of_a_table_do() {
 
 #[test]
 fn a_row_is_read_strictly() {
-    let early = Flight { origin: "FLL", destination: "ISP", delay: -5 };
+    let early = Flight { origin: "FLL".into(), destination: "ISP".into(), delay: -5 };
     assert_eq!(Flight::parse("2001-01-31T16:40,FLL,ISP,-5,1093"), Ok(early));
     for (row, reason) in [
         ("", "fewer than 5 columns"),

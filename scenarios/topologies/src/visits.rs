@@ -5,14 +5,15 @@
 //!
 //! `page-totals` reads the topic that `page-views` publishes, and sums the views.
 
-use stormglass_api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
+use serde::{Deserialize, Serialize};
+use stormglass_api::component::{self, BoltContext, Outcome, Record};
 use stormglass_api::operators::window::{COUNT, DISTINCT, LATE, SUM, Window};
-use stormglass_api::state::ValueState;
-use stormglass_api::time::{Timer, WatermarkStrategy};
+use stormglass_api::time::{self, WatermarkStrategy};
 use stormglass_api::topology::builder::TopologyBuilder;
-use stormglass_api::topology::stream::Declarer;
 use stormglass_api::tuple::Tuple;
+use stormglass_api::typed::{Bolt, Context, Dataflow, Declarer, Stream, Timer, ValueState};
 use stormglass_api::value::Value;
+use stormglass_api::{state, topology};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::settings;
 use stormglass_sim::time::Span;
@@ -76,37 +77,28 @@ impl Delays {
     }
 }
 
-/// Emits each record as a visit: page, visitor and time.
-#[derive(Clone, Debug)]
-pub struct Visits {
-    delays: Delays,
-    visitors: u64,
+/// One view of a page.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Visit {
+    /// The name of the page.
+    pub page: String,
+    /// The number of the visitor.
+    pub visitor: u64,
+    /// The event time, in milliseconds since 1970.
+    pub time: i64,
 }
 
-impl Spout for Visits {
-    fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["page", "visitor", "time"]);
-    }
-    fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let (draw, time) = self.delays.sample(record);
-        let visitor = (draw >> 16) % self.visitors.max(1);
-        let page = Value::from(&record.text);
-        out.emit(&[page, Value::Int(visitor as i64), Value::Int(time)]);
-        Ok(())
-    }
-}
-
-const VIEWS: ValueState = ValueState::new(0, "views");
-const VISITORS: ValueState = ValueState::new(1, "visitors");
+const VIEWS: state::ValueState = state::ValueState::new(0, "views");
+const VISITORS: state::ValueState = state::ValueState::new(1, "visitors");
 
 /// Joins the view and visitor counts of a page and window. The two counts come from different bolts
 /// at different times. The row is emitted when the watermarks of both have reached the end of the
-/// window.
+/// window. The bolt is untyped, because its inputs have different fields.
 #[derive(Clone, Debug)]
-pub struct PageReport;
+struct PageReport;
 
-impl Bolt for PageReport {
-    fn declare(&self, declarer: &mut Declarer) {
+impl component::Bolt for PageReport {
+    fn declare(&self, declarer: &mut topology::stream::Declarer) {
         declarer.stream(&["page", "window_start", "views", "visitors"]);
         declarer.state(VIEWS).state(VISITORS).timers();
     }
@@ -117,7 +109,7 @@ impl Bolt for PageReport {
         cx.set_timer(time.as_int().unwrap_or(0));
         Ok(())
     }
-    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+    fn on_timer(&mut self, timer: &time::Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let result = |cell| cx.get(cell).cloned().unwrap_or(Value::Null);
         let row = [timer.key[0].clone(), timer.key[1].clone(), result(VIEWS), result(VISITORS)];
         cx.clear();
@@ -126,62 +118,83 @@ impl Bolt for PageReport {
     }
 }
 
-const LAST_VISIT: ValueState = ValueState::new(0, "last");
+const LAST_VISIT: ValueState<i64> = ValueState::new("last");
+
+#[derive(Serialize, Deserialize)]
+struct Departure {
+    visitor: u64,
+    time: i64,
+}
 
 /// Reports visitors who have not visited any page for `timeout_ms` of event time.
-#[derive(Clone, Debug)]
-pub struct VisitorTimeout {
+#[derive(Clone)]
+struct VisitorTimeout {
     timeout_ms: i64,
 }
 
 impl Bolt for VisitorTimeout {
+    type Input = Visit;
+    type Output = Departure;
+
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["visitor", "time"]).state(LAST_VISIT).timers();
+        declarer.state(LAST_VISIT).timers();
     }
-    fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let time = tuple.values[2].as_int().unwrap_or(0);
-        let last = cx.get(LAST_VISIT).and_then(Value::as_int);
+
+    fn execute(&mut self, Visit { time, .. }: Visit, cx: &mut Context<Departure>) -> Outcome {
+        let last = LAST_VISIT.get(cx);
         if last.is_none_or(|last| time > last) {
             if let Some(last) = last {
                 cx.delete_timer(last + self.timeout_ms);
             }
-            cx.put(LAST_VISIT, time.into());
+            LAST_VISIT.put(cx, &time);
             cx.set_timer(time + self.timeout_ms);
         }
         Ok(())
     }
-    fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
+
+    fn on_timer(&mut self, timer: Timer, cx: &mut Context<Departure>) -> Outcome {
         cx.clear();
-        cx.emit(&[timer.key[0].clone(), timer.at.into()]);
+        cx.emit(Departure { visitor: timer.key()?, time: timer.at });
         Ok(())
     }
 }
 
 impl PageViews {
     /// Adds the spout `visits`, with these delays and watermarks.
-    pub fn add_spout(&self, builder: &mut TopologyBuilder) {
+    pub fn spout<'a>(&self, flow: &'a Dataflow) -> Stream<'a, Visit> {
         let delays = Delays::new(self.delay, self.stragglers);
-        let visits = Visits { delays, visitors: self.visitors.into() };
+        let visitors = u64::from(self.visitors.max(1));
+        let visit = move |record: &Record| {
+            let (draw, time) = delays.sample(record);
+            Ok([Visit { page: record.text.to_string(), visitor: (draw >> 16) % visitors, time }])
+        };
         let strategy = WatermarkStrategy::bounded(self.disorder).idle_after(self.idle);
-        builder.spout("visits", visits, 2).watermarks("time", strategy);
+        flow.spout_with("visits", 2, visit).watermarks("time", strategy)
+    }
+
+    /// Returns a topology that has only [the spout](Self::spout).
+    pub fn builder(&self, name: &str) -> TopologyBuilder {
+        let flow = Dataflow::new(name);
+        self.spout(&flow);
+        flow.finish()
     }
 }
 
 /// `visits` -> `left` by visitor -> `publish`.
 pub fn visitors(settings: &PageViews) -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("visitors");
-    settings.add_spout(&mut builder);
-    let timeout_ms = settings.window.as_millis();
-    builder.bolt("left", VisitorTimeout { timeout_ms }, 3).fields("visits", &["visitor"]);
-    builder.sink("publish", 2).shuffle("left").key(&["visitor", "time"]);
-    builder
+    let flow = Dataflow::new("visitors");
+    settings
+        .spout(&flow)
+        .fields(&["visitor"])
+        .bolt("left", 3, VisitorTimeout { timeout_ms: settings.window.as_millis() })
+        .sink_with("publish", 2, |sink| sink.key(&["visitor", "time"]));
+    flow.finish()
 }
 
 /// `visits` -> `views` and `visitors`, by page in windows -> `report` -> `publish`. Visits that are
 /// late for `views` go to `late`.
 pub fn topology(settings: &PageViews) -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("page-views");
-    settings.add_spout(&mut builder);
+    let mut builder = settings.builder("page-views");
     let window = Window::tumbling(settings.window).lateness(settings.lateness);
     let views = window.clone().aggregate(&["page"], "time", ("views", COUNT));
     let visitors = window.aggregate(&["page"], "time", ("visitor", DISTINCT));

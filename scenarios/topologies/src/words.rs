@@ -73,20 +73,14 @@ pub(crate) fn words<'a>(flow: &'a Dataflow, name: &str, tasks: u16) -> Stream<'a
     flow.spout_with(name, tasks, |record| Ok([Word { word: record.text.to_string() }]))
 }
 
-/// `lines` -> `split`, without punctuation and in lower case -> `count` by word -> `publish`.
-pub fn lines() -> TopologyBuilder {
+/// Adds `count` by word -> `publish`.
+pub(crate) fn count(flow: &Dataflow, words: &Stream<'_, Word>) {
     #[derive(Serialize, Deserialize)]
     struct Counted {
         word: String,
         count: u64,
     }
-    let flow = Dataflow::new("line-count");
-    words(&flow, "lines", 2)
-        .flat_map("split", 2, |Word { word: line }| {
-            let words = line.split(|letter: char| !letter.is_alphanumeric());
-            let words = words.filter(|word| !word.is_empty());
-            Vec::from_iter(words.map(|word| Word { word: word.to_lowercase() }))
-        })
+    words
         .fields(&["word"])
         .stateful_map("count", 4, |Word { word }, count: &mut u64| {
             *count += 1;
@@ -94,6 +88,17 @@ pub fn lines() -> TopologyBuilder {
         })
         .sink_with("publish", 2, |sink| sink.key(&["word"]));
     flow.untyped(|builder| _ = builder.commutative());
+}
+
+/// `lines` -> `split`, without punctuation and in lower case -> `count` by word -> `publish`.
+pub fn lines() -> TopologyBuilder {
+    let flow = Dataflow::new("line-count");
+    let split = words(&flow, "lines", 2).flat_map("split", 2, |Word { word: line }| {
+        let words = line.split(|letter: char| !letter.is_alphanumeric());
+        let words = words.filter(|word| !word.is_empty());
+        Vec::from_iter(words.map(|word| Word { word: word.to_lowercase() }))
+    });
+    count(&flow, &split);
     flow.finish()
 }
 

@@ -131,7 +131,7 @@ const KAFKA: &[&str] = &[
 const EXTENSION: &[&str] = &[
     "topology.extends = true",
     "topology.components.seen = { kind = 'sink', key = ['word'], inputs = [{ from = 'check', \
-     stream = 'words', grouping = 'fields', fields = ['word'] }] }",
+     stream = 'default', grouping = 'fields', fields = ['word'] }] }",
 ];
 const QUERY: &[&str] = &[
     "topology.sql = 'CREATE TABLE input (word STRING);'",

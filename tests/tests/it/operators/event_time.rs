@@ -156,9 +156,8 @@ fn aligned_sources_wait_for_each_other() {
 /// Builds a topology that aggregates the visitors of each page per second, as a list in arrival
 /// order or as a count.
 fn by_second(aggregate: &'static dyn Aggregate) -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("by-second");
     let settings = PageViews { delay: Span::millis(300), ..PageViews::default() };
-    settings.add_spout(&mut builder);
+    let mut builder = settings.builder("by-second");
     let second =
         Window::tumbling(Span::secs(1)).aggregate(&["page"], "time", ("visitor", aggregate));
     builder.bolt("views", second, 2).fields("visits", &["page"]);

@@ -42,9 +42,8 @@ impl Bolt for DropTime {
 
 /// Builds a topology that detects each visitor's last visit.
 fn last_visits(with_time: bool) -> TopologyBuilder {
-    let mut builder = TopologyBuilder::new("last-visits");
     let settings = PageViews { delay: Span::millis(300), visitors: 2_000, ..PageViews::default() };
-    settings.add_spout(&mut builder);
+    let mut builder = settings.builder("last-visits");
     let last = Pattern::begin("visit", |_| true).not_followed_by("another", |_| true);
     let last = last.within(Span::secs(3)).sorted().detect(&["visitor"], "time", &["page"]);
     builder.bolt("views", last, 2).fields("visits", &["visitor"]);
