@@ -115,7 +115,7 @@ impl CoordinatorRecovery for CommitCoordinator {
         match token & !u64::from(u32::MAX) {
             STEP_TIMER => self.advance(env),
             TIMEOUT_TIMER if !env.cx.are_timeouts_suspended() => {
-                self.on_step_failed(token as u32, AbortReason::Expired, env)
+                self.on_step_failed(token as u32 ^ mark_of_term(env), AbortReason::Expired, env)
             }
             _ => {}
         }
@@ -182,7 +182,7 @@ impl CommitCoordinator {
                 let step =
                     CheckpointTuple { generation, from, to, lane, emission, action, txid, version };
                 env.send_to_workers(&Message::Step(step));
-                env.set_timer(self.timeout, TIMEOUT_TIMER | u64::from(number));
+                env.set_timer(self.timeout, TIMEOUT_TIMER | u64::from(number ^ mark_of_term(env)));
             }
         }
     }
@@ -243,6 +243,12 @@ impl CommitCoordinator {
         }
         self.advance(env);
     }
+}
+
+/// Returns the bits that set the timers of this term apart. Emissions are numbered anew in each
+/// term, and a timer outlives the leadership.
+fn mark_of_term(env: &Env) -> u32 {
+    env.log.replica.term().0 << 24
 }
 
 /// Returns the tasks that receive checkpoint tuples: all bolts and sinks.

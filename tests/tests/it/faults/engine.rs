@@ -19,6 +19,13 @@ fn run_passing(name: &str, settings: &[&str], seed: u64) -> RunOutcome {
 }
 
 #[test]
+fn a_timer_of_an_earlier_term_ends_no_step() {
+    for seed in 0..8 {
+        run_passing("timer-of-an-earlier-term", &[], seed);
+    }
+}
+
+#[test]
 fn a_slow_store_keeps_its_requests() {
     for packet in ["store.packet=64MB", "store.packet=500MB"] {
         let outcome = run_passing("slow-stores", &[packet], 1);
