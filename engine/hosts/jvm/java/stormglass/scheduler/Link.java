@@ -63,6 +63,14 @@ final class Link {
         }
     }
 
+    /**
+     * Whether the calling thread may use it. The JDK's finalizer and cleaner threads may not: they
+     * run at any time, even in a later run whose links have the same ids.
+     */
+    private boolean isOpen() {
+        return Scheduler.current() != null && OPEN.get(id) == this;
+    }
+
     boolean isReadable() {
         return isClosedByPeer || !arrived.isEmpty();
     }
@@ -75,7 +83,7 @@ final class Link {
     int read(ByteBuffer into) {
         ByteBuffer next = arrived.peek();
         if (next == null) {
-            return isClosedByPeer || !OPEN.containsKey(id) ? -1 : 0;
+            return isClosedByPeer || !isOpen() ? -1 : 0;
         }
         int count = Math.min(into.remaining(), next.remaining());
         into.put(next.array(), next.position(), count);
@@ -87,7 +95,7 @@ final class Link {
 
     int write(ByteBuffer... parts) throws IOException {
         Hooks.caught();
-        if (isClosedByPeer || !OPEN.containsKey(id)) {
+        if (isClosedByPeer || !isOpen()) {
             throw new SocketException("Broken pipe");
         }
         int length = 0;
@@ -110,8 +118,8 @@ final class Link {
     }
 
     void close() {
-        // The JDK's cleaner thread runs outside the scheduler.
-        if (Scheduler.current() != null && OPEN.remove(id) != null) {
+        if (isOpen()) {
+            OPEN.remove(id);
             Events.send("close", "" + id);
             Scheduler.signal(watcher);
         }
