@@ -8,7 +8,7 @@ use std::path::Path;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
 use stormglass_services::http::{Answer, HttpStubs, Stub};
-use stormglass_services::service::Service;
+use stormglass_services::service::{Service, StoredRow};
 
 use crate::graph::JobSpec;
 use crate::protocol::WrittenFile;
@@ -34,6 +34,7 @@ impl HostedStub {
             answer.headers.insert("connection".into(), "close".into());
             answer.encode(true)
         };
+        // As in `Stub`, the longest pattern applies, and of equally long ones the last.
         let mut answers = Vec::from_iter(Stub::read(address, file)?.answers.into_iter().rev());
         if answers.is_empty() {
             answers.push(("*".into(), Answer::default()));
@@ -50,7 +51,8 @@ impl HostedStub {
 /// A request that a stub has answered with success.
 #[derive(Debug, Deserialize)]
 pub struct StubRequest {
-    sink: usize,
+    /// `None` for another operator.
+    sink: Option<usize>,
     /// An index into [`JobSpec::stubs`].
     stub: usize,
     bytes: String,
@@ -59,30 +61,73 @@ pub struct StubRequest {
 /// Returns a table for each stub and each sink that has sent requests to it.
 pub(crate) fn tables(spec: &JobSpec, requests: Vec<StubRequest>) -> Vec<WrittenFile> {
     let plain = |stub: &HostedStub| Stub { address: stub.address.clone(), answers: [].into() };
-    let new =
-        || HttpStubs::new(spec.stubs.iter().map(plain).collect(), spec.idempotency_key.clone());
-    let (mut of_sinks, mut failures) = (BTreeMap::new(), BTreeMap::new());
+    let key = &spec.idempotency_key;
+    let new = || HttpStubs::new(spec.stubs.iter().map(plain).collect(), key.clone());
+    let (mut of_sinks, mut failure) = (BTreeMap::new(), None);
     for StubRequest { sink, stub, bytes } in requests {
         let bytes = BASE64_STANDARD.decode(bytes).unwrap_or_default();
         if let Err(problem) = of_sinks.entry(sink).or_insert_with(new).replay(stub, bytes) {
-            failures.insert(sink, format!("a request that {problem}"));
+            failure = Some(format!("a request that {problem}"));
         }
     }
     let mut tables = Vec::new();
     for (sink, mut stubs) in of_sinks {
-        let table = |path, lines, failure| WrittenFile {
-            path,
-            sink: Some(sink),
-            lines,
-            failure,
-            is_committed: true,
-            is_table: true,
-        };
-        for (name, rows) in stubs.sinks().into_iter().flatten().flatten() {
-            let lines = rows.iter().map(|row| row.value.to_string()).collect();
-            tables.push(table(name, Some(lines), None));
-        }
-        tables.extend(failures.remove(&sink).map(|why| table("http/".into(), None, Some(why))));
+        let of_stubs = stubs.sinks().into_iter().flatten().flatten();
+        tables.extend(of_stubs.map(|(name, rows)| (sink, name, rows)));
     }
-    tables
+    if tables.iter().flat_map(|(.., rows)| rows).all(|row| row.key.is_null()) {
+        failure = failure.or(key.as_ref().map(|key| format!("no idempotency key `{key}`")));
+    }
+    let table = |(sink, path, rows): (_, _, Vec<StoredRow>)| WrittenFile {
+        path,
+        sink,
+        lines: failure.is_none().then(|| effective(&rows)),
+        failure: failure.clone(),
+        is_committed: true,
+        is_table: true,
+    };
+    tables.into_iter().map(table).collect()
+}
+
+/// Returns the requests whose effect lasts: a `PUT` or a `DELETE` replaces the earlier ones of its
+/// path.
+fn effective(rows: &[StoredRow]) -> Vec<String> {
+    fn replaced_path(row: &StoredRow) -> Option<&str> {
+        let replaces = row.value["method"] == "PUT" || row.value["method"] == "DELETE";
+        row.value["path"].as_str().filter(|_| replaces)
+    }
+    let last = rows.iter().filter_map(|row| Some((replaced_path(row)?, row.effect)));
+    let last = BTreeMap::from_iter(last);
+    let lasts = |row: &&StoredRow| replaced_path(row).is_none_or(|path| last[path] == row.effect);
+    rows.iter().filter(lasts).map(|row| row.value.to_string()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn table(key: Option<&str>, lines: &[&str]) -> WrittenFile {
+        let stubs = vec![HostedStub::read("api:80", None).unwrap()];
+        let spec = JobSpec { stubs, idempotency_key: key.map(String::from), ..JobSpec::default() };
+        let request = |line: &&str| {
+            let (head, body) = line.rsplit_once(' ').unwrap();
+            let text = format!("{head} HTTP/1.1\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            StubRequest { sink: Some(0), stub: 0, bytes: BASE64_STANDARD.encode(text) }
+        };
+        tables(&spec, lines.iter().map(request).collect()).remove(0)
+    }
+
+    #[test]
+    fn a_replay_repeats_posts_but_no_puts() {
+        let rows = |lines| table(None, lines).lines.unwrap();
+        assert_eq!(rows(&["PUT /a 1", "PUT /a 2", "PUT /a 1", "PUT /a 2"]), rows(&["PUT /a 2"]));
+        assert_eq!(rows(&["POST /a 1", "POST /a 1"]).len(), 2);
+    }
+
+    #[test]
+    fn an_idempotency_key_must_occur() {
+        let twice = [r#"POST /a {"id":1}"#; 2];
+        assert_eq!(table(Some("id"), &twice).lines.unwrap().len(), 1);
+        assert_eq!(table(Some("idd"), &twice).failure.unwrap(), "no idempotency key `idd`");
+    }
 }

@@ -1,6 +1,6 @@
 //! The scenario keys below `topology.jar`, which describe a Flink job in Java.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_flink_host::calls::CallFailure;
 use stormglass_flink_host::delays::RestoreDelay;
@@ -120,6 +120,16 @@ impl JarSettings {
 
     pub(crate) fn check(&self, scenario: &Scenario) -> Result<(), InvalidValue> {
         self.check_ranges().map_err(|wrong| wrong.under(JOB_TABLE))?;
+        let mut addresses = BTreeSet::new();
+        for (address, _) in self.stubs() {
+            if !JarSettings::is_address(address) || !addresses.insert(address) {
+                let message = format!("`{address}` is no address, or is declared twice");
+                return invalid("topology.jar.http", &message, "write each once, as billing:8080");
+            }
+        }
+        if self.idempotency_key.is_some() && addresses.is_empty() {
+            return invalid("topology.jar.idempotency-key", "there is no stub", "set `http`");
+        }
         let is_upgraded = scenario.operations.iter().any(|spec| spec.operation.new_jar().is_some());
         if self.restore_delay != RestoreDelay::None
             && (is_upgraded || scenario.hosting() == Hosting::Script)

@@ -17,9 +17,11 @@ fn without(table: &Bag, parts: &Parts) -> Bag {
 }
 
 impl SinkComparison<'_> {
+    /// Whether the sink writes only to HTTP stubs.
     pub(super) fn has_stub(&self) -> bool {
-        let mut tables = self.reference.results.files.iter().filter(|file| file.is_table);
-        tables.any(|table| table.path.starts_with("http/") && table.sink == Some(self.sink))
+        let files = self.reference.results.files.iter();
+        let mut own = files.filter(|file| file.sink == Some(self.sink));
+        self.has_table() && own.all(|file| file.is_table && file.path.starts_with("http/"))
     }
 
     /// Whether the sink writes to a table. The requests to a stub count as one.
@@ -116,7 +118,7 @@ impl SinkComparison<'_> {
             true if missing > 0 => "after a restore it does not commit all rows that it receives",
             true => "it committed rows that are replayed after a restore",
             false if missing > 0 => self.cause_of_anomalies(true),
-            false if self.has_stub() => {
+            false if self.has_stub() && changed == 0 => {
                 "a restore repeats its requests; give each a key that a replay keeps, and declare \
                  it with `--idempotency-key`"
             }

@@ -130,7 +130,13 @@ public final class Main {
                 yield WrittenFile.list(!Outlet.KEPT.containsValue(null), Failures::rootCause);
             }
             case "requests" -> HttpStub.REQUESTS;
-            case "systems" -> FailedCalls.ONE.called;
+            case "systems" -> {
+                // The verdict also names a stub that the job has not called.
+                Sandbox.stubs()
+                        .forEach(stub ->
+                                FailedCalls.ONE.called.putIfAbsent(HttpStub.system(stub), null));
+                yield FailedCalls.ONE.called;
+            }
             case "samples" ->
                 jobs.get(job)
                         .samples(

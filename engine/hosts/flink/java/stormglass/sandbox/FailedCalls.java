@@ -59,7 +59,7 @@ public final class FailedCalls extends FileFaults {
 
     /** Counts a call to a system. Returns how it fails, or null. */
     public CallFault pass(String system) {
-        if (Sandbox.operator() != null && !Sandbox.isLoading()) {
+        if (Sandbox.isInOperator() && !Sandbox.isLoading()) {
             called.putIfAbsent(system, null);
         }
         if (!isCounted()) {

@@ -226,6 +226,18 @@ public final class Sandbox {
         return operator;
     }
 
+    /**
+     * Whether the calling thread works for the running operator. A free thread does so only in an
+     * asynchronous function, whose result the task awaits.
+     */
+    public static boolean isInOperator() {
+        Operator running = operator;
+        return running != null
+                && (running.mayStartThreads
+                        || Thread.currentThread() == request.driver
+                        || ThreadScheduler.isCurrent());
+    }
+
     /** Sets the running operator, and returns the previous one. */
     public static Operator switchTo(Operator next) {
         Operator previous = operator;

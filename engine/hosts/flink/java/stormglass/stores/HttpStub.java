@@ -6,6 +6,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.io.IOException;
 import java.net.SocketException;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.WeakHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -14,13 +15,12 @@ import stormglass.jvm.CallFault;
 import stormglass.sandbox.FailedCalls;
 import stormglass.sandbox.Failure;
 import stormglass.sandbox.JobCode;
-import stormglass.sandbox.Operator;
 import stormglass.sandbox.Sandbox;
 
-/** The protocol's HostedStub. It answers requests, and keeps those that sinks have sent. */
+/** The protocol's HostedStub. It answers requests, and keeps those that tasks have sent. */
 public record HttpStub(String address, List<List<String>> answers, String unavailable) {
-    /** The protocol's StubRequest. */
-    public record Request(int sink, int stub, byte[] bytes) {}
+    /** The protocol's StubRequest. `sink` is null for any other operator. */
+    public record Request(Integer sink, int stub, byte[] bytes) {}
 
     public static final List<Request> REQUESTS = new CopyOnWriteArrayList<>();
     private static final Map<JobCode, List<HttpStub>> OF_JOBS = new WeakHashMap<>();
@@ -32,22 +32,40 @@ public record HttpStub(String address, List<List<String>> answers, String unavai
 
     /** Returns the running job's stub for an address, or null. */
     static HttpStub at(String host, int port) {
-        int index = Sandbox.stubs().indexOf(host + ":" + port);
-        return index < 0 ? null : OF_JOBS.get(Sandbox.job()).get(index);
+        String address = normal(host + ":" + port);
+        return Sandbox.stubs().isEmpty()
+                ? null
+                : OF_JOBS.get(Sandbox.job()).stream()
+                        .filter(stub -> normal(stub.address).equals(address))
+                        .findFirst()
+                        .orElse(null);
+    }
+
+    static String normal(String address) {
+        return address.toLowerCase(Locale.ROOT).replace("127.0.0.1", "localhost");
+    }
+
+    /** The name under which its calls are counted. */
+    public static String system(String address) {
+        return "service at " + address;
     }
 
     /** Answers a complete request. This is a call that can fail. */
     byte[] answer(byte[] request) throws IOException {
         String[] words = new String(request, ISO_8859_1).split("\\s", 3);
         String answer = answerTo(words[0] + " " + (words.length > 1 ? words[1] : ""));
-        CallFault fault = FailedCalls.ONE.pass("service at " + address);
-        Operator caller = Sandbox.isLoading() ? null : Sandbox.operator();
+        boolean isKept = !Sandbox.isLoading() && !words[0].matches("GET|HEAD|OPTIONS");
+        if (isKept && !Sandbox.isInOperator()) {
+            throw Sandbox.fail(
+                    Failure.Kind.UNSUPPORTED,
+                    "a client sends `" + words[0] + "` to " + address + " on a thread of its own,"
+                            + " which cannot be scheduled; make a blocking call in an executor");
+        }
+        CallFault fault = FailedCalls.ONE.pass(system(address));
         boolean hasEffect = fault == null || fault == CallFault.LOSE_ANSWER;
-        if (hasEffect
-                && answer.matches("(?s)\\S+ [23].*")
-                && caller != null
-                && caller.sink != null) {
-            REQUESTS.add(new Request(caller.sink, Sandbox.stubs().indexOf(address), request));
+        if (isKept && hasEffect && answer.matches("(?s)\\S+ [23].*")) {
+            int index = Sandbox.stubs().indexOf(address);
+            REQUESTS.add(new Request(Sandbox.operator().sink, index, request));
         }
         if (fault != null && fault != CallFault.FAIL) {
             throw new SocketException("Connection reset" + CallFault.MARK);

@@ -17,7 +17,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.Flow;
-import org.apache.flink.util.function.FunctionUtils;
+import org.apache.commons.lang3.exception.ExceptionUtils;
 import stormglass.jvm.Patches;
 import stormglass.sandbox.Reflection;
 import stormglass.sandbox.Sandbox;
@@ -28,9 +28,14 @@ public final class StubClient {
 
     public static void install(Patches patches) {
         String client = "jdk.internal.net.http.HttpClientFacade";
-        patches.instead(client, "send\\(", FunctionUtils.uncheckedFunction(call -> {
-            return stubOf(call) == null ? null : send(call);
-        }));
+        patches.instead(client, "send\\(", call -> {
+            try {
+                return stubOf(call) == null ? null : send(call);
+            } catch (IOException failure) {
+                // The caller must see the checked exception itself.
+                return ExceptionUtils.rethrow(failure);
+            }
+        });
         patches.instead(client, "sendAsync\\(", call -> stubOf(call) == null ? null : start(call));
     }
 

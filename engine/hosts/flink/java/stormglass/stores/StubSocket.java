@@ -53,9 +53,13 @@ public final class StubSocket extends InputStream {
                 FunctionUtils.uncheckedFunction(call -> resolve((String) call[1])));
     }
 
-    /** Returns the loopback address under the name of a stub's host, or else null. */
+    /** Returns the loopback address for the host of a stub, unless the job may really reach that. */
     private static InetAddress[] resolve(String host) throws IOException {
-        return Sandbox.stubs().stream().anyMatch(address -> address.startsWith(host + ":"))
+        String prefix = HttpStub.normal(host + ":");
+        return Sandbox.stubs().stream()
+                                .map(HttpStub::normal)
+                                .anyMatch(stub -> stub.startsWith(prefix))
+                        && !Sandbox.job().mayReach(host)
                 ? new InetAddress[] {InetAddress.getByAddress(host, new byte[] {127, 0, 0, 1})}
                 : null;
     }

@@ -79,7 +79,10 @@ public class Loader implements Sink<Long>, SinkWriter<Long> {
             client = client == null ? HttpClient.newHttpClient() : client;
             var body = HttpRequest.BodyPublishers.ofString("{\"id\": " + number + "}");
             var request = HttpRequest.newBuilder(BILLING).POST(body).build();
-            if (client.sendAsync(request, BodyHandlers.ofString()).get().statusCode() != 200) {
+            var answer = number % 2 == 0
+                    ? client.sendAsync(request, BodyHandlers.ofString()).get()
+                    : client.send(request, BodyHandlers.ofString());
+            if (answer.statusCode() != 200) {
                 throw new IOException("the charge is refused");
             }
             return;
