@@ -66,8 +66,8 @@ const MAX_REQUEST_BYTES: usize = 4 << 20;
 const MAX_BACKLOG_BYTES: usize = 64 << 20;
 /// Milliseconds for which a coordinator waits for its followers: `offsets.commit.timeout.ms`.
 const COMMIT_TIMEOUT: i64 = 5_000;
-/// Minimum milliseconds between checks for the expired sessions of group members and brokers. A
-/// check waits as long again for other work, because each stop of a JVM has its cost.
+/// Minimum milliseconds between checks for the expired sessions of group members and brokers. Each
+/// stop of a JVM has its cost, so a check runs with other work, or else after twice this time.
 const SESSION_CHECK: i64 = 250;
 /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`.
 pub const TRANSACTION_CHECK: i64 = 10_000;

@@ -241,8 +241,13 @@ fn refuse_secrets(args: &ApplicationArgs, arguments: &[String]) -> Result<(), Co
     let words = Vec::from_iter(command.chain(arguments.iter().map(String::as_str)));
     let place = match named {
         Some((name, _)) => format!("`{name}`"),
-        None if hide_arguments("arguments", &words, secrets) != words => "an argument".into(),
-        None => return Ok(()),
+        None => {
+            let hidden = hide_arguments("arguments", &words, secrets);
+            match hidden.iter().zip(&words).find(|(hidden, word)| hidden != *word) {
+                Some((hidden, _)) => format!("the argument `{hidden}`"),
+                None => return Ok(()),
+            }
+        }
     };
     let help = "export it instead; as the whole value of a variable or property, `any` is accepted";
     Err(format!("{place} looks like a secret, which a case would store\nhelp: {help}").into())

@@ -136,6 +136,10 @@ impl<'a> ApplicationReport<'a> {
                 "a bolt fails some records even without faults, and their spout gives them up";
             all.push(("given-up", text.into()));
         }
+        let failing = self.reference.and_then(|reference| reference.run.error_of_each_record());
+        all.extend(failing.map(|error| {
+            ("fails-on-records", format!("even without faults, records cause errors: {error}"))
+        }));
         if !outcome.skipped_files.is_empty() {
             let files = quoted(&outcome.skipped_files);
             all.push(("skipped-files", format!("logs and binary files are not compared: {files}")));

@@ -387,6 +387,9 @@ pub(super) fn inconclusive(
                     "check its arguments (after `--`), --env and --property; --logs shows its \
                      output. A job for Flink needs `--flink auto`"
                 }
+                false if job.has_fixed_port() => {
+                    "--port serves only localhost; let any other name of its broker resolve to that"
+                }
                 false => "let it read KAFKA_BOOTSTRAP_SERVERS, pass {broker}, or use --port",
             },
             "unconnected",
@@ -400,6 +403,12 @@ pub(super) fn inconclusive(
             "give each of its source topics an --input, if need be an empty file, and check \
              --partitions",
             "unread",
+        ),
+        _ if let Some(request) = unsupported(run).first() => (
+            format!("the application does not finish its input; {request}"),
+            "the brokers answer as Kafka 4, which has dropped old versions; set or upgrade the \
+             version of its client",
+            "stalled",
         ),
         _ => ("the application does not finish its input".into(), "", "stalled"),
     };

@@ -144,6 +144,7 @@ impl Cause {
             .map(Cause::Call)
             .or(Cause::rebalance_loop(run))
             .or(crashes)
+            .or(run.deliveries.stuck_instance.map(|instance| Cause::StuckInstance { instance }))
             .unwrap_or(Cause::Unknown)
     }
 
@@ -334,7 +335,8 @@ fn is_dropped_send(run: &ApplicationOutcome, record: &Entry) -> bool {
         let fault = &run.plan.faults[index];
         let cuts = matches!(fault.kind, FaultKind::BreakConnections | FaultKind::Isolate);
         (entry.broker.is_some() || cuts && entry.instance == instance)
-            && (*fetched..=committed + fault.duration).contains(&(entry.at + fault.duration))
+            && entry.at <= committed
+            && *fetched <= entry.at + fault.duration
     };
     let ends = |entry: &HistoryEntry| match entry.event {
         ApplicationEvent::Fault(index) => run.plan.faults[index].kind == FaultKind::Crash,

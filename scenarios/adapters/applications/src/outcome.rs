@@ -215,6 +215,21 @@ impl ApplicationOutcome {
         })
     }
 
+    /// Returns the first error that is printed after the input has begun, if there are about as
+    /// many as records. The application then probably does not do its work.
+    pub fn error_of_each_record(&self) -> Option<&str> {
+        /// The history keeps only the first hundred errors, including those of the start.
+        const ENOUGH: usize = 50;
+        let events = self.history.iter().map(|entry| &entry.event);
+        let events = events.skip_while(|event| **event != ApplicationEvent::InputBegan);
+        let errors = Vec::from_iter(events.filter_map(|event| match event {
+            ApplicationEvent::Error(line) => Some(line.as_str()),
+            _ => None,
+        }));
+        let is_many = !self.arrivals.is_empty() && errors.len() >= self.arrivals.len().min(ENOUGH);
+        errors.first().copied().filter(|_| is_many)
+    }
+
     /// Returns the time, the system and the fault of each call that a fault has hit.
     pub fn failed_calls(&self) -> impl Iterator<Item = (Instant, &str, CallFault)> {
         self.history.iter().filter_map(|entry| match &entry.event {

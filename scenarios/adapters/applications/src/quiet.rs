@@ -257,7 +257,10 @@ impl Progress {
                 repeated += range.end - range.start - new;
             }
             let lag = Progress::lag(topics, partition);
-            deliveries.lags.extend(lag);
+            // Without its first commit, a partition lags by all that has been fetched from it.
+            let mut committed = self.highest_commits.keys();
+            let is_owed = end > 0 && committed.any(|(_, other)| other.topic == partition.topic);
+            deliveries.lags.extend(lag.or(is_owed.then_some(end)));
             // Each instance reads a global table, for which it commits no offset.
             if lag.is_some() || self.highest_commits.is_empty() {
                 deliveries.repeated += repeated;

@@ -279,6 +279,9 @@ impl<'a> Run<'a> {
                 self.record.last_lines.extend(lines);
             }
         }
+        if self.ending == Some(Ending::Stalled) {
+            self.record.deliveries.stuck_instance = self.stuck_instance();
+        }
         self.scan_files(None);
         self.read_systems();
         self.outcome()

@@ -88,6 +88,14 @@ pub(super) struct Cluster {
     cleaner: Child,
 }
 
+/// Turns each `\connect` into a comment, unless the SQL creates a database to connect to.
+fn without_lone_connect(sql: &str) -> String {
+    let creates_database = sql.to_lowercase().contains("create database");
+    let connects = |line: &str| line.starts_with("\\connect ") || line.starts_with("\\c ");
+    let lines = sql.split_inclusive('\n');
+    lines.map(|line| if connects(line) && !creates_database { "--\n" } else { line }).collect()
+}
+
 impl Cluster {
     pub(super) fn create(file: &str, schema: &str) -> Result<Cluster, String> {
         let no_folder = |error| format!("the folder of the database cannot be made: {error}");
@@ -193,7 +201,7 @@ impl Cluster {
         psql.args(["-c", "SET client_min_messages = error; SELECT setseed(0)", "-f", "-"]);
         let input = (|| {
             let mut file = tempfile::tempfile()?;
-            io::Write::write_all(&mut file, rewrite(schema).as_bytes())?;
+            io::Write::write_all(&mut file, rewrite(&without_lone_connect(schema)).as_bytes())?;
             io::Seek::rewind(&mut file).map(|()| file)
         })();
         let errors = run(psql.stdin(input.map_err(|error| error.to_string())?))?;

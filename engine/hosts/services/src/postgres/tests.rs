@@ -85,6 +85,12 @@ fn medium_lock_waits_deadlocks_and_failed_commits_repeat() {
 
 #[test]
 #[ignore = "slow: a few seconds"]
+fn medium_a_dump_may_connect_to_a_database_that_it_does_not_create() {
+    postgres("\\connect \"shop\";\nCREATE TABLE t (id integer);");
+}
+
+#[test]
+#[ignore = "slow: a few seconds"]
 fn medium_a_failed_statement_of_the_schema_is_named() {
     if let Err(error) = Postgres::create("a.sql", "SELECT 1;\nCREATE TABLE t (id integr);")
         && !error.contains("not installed")

@@ -81,7 +81,7 @@ fn bugs_in_java_are_found_and_named() {
     for (way, finding) in BUGS.into_iter().chain(others) {
         assert_says(&project.orders("campaign --no-shrink", way), 1, &format!("`{finding}`"));
     }
-    let dropped = project.orders("run --fault 'isolate any at 5s on fetch for 35s'", "drop");
+    let dropped = project.orders("run --fault 'isolate broker at 5s on fetch for 35s'", "drop");
     assert_says(&dropped, 1, "a write to `out` failed");
 }
 

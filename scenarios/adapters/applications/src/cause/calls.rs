@@ -113,7 +113,7 @@ impl CallBug {
             Some(System::File) if is_torn(difference) => (CallBugKind::TornLine, sink),
             Some(System::Database) if is_lower && !is_short => {
                 let is_early = commits_first(baseline, DATABASE);
-                let is_swallowed = evidence.swallowed().next().is_some() && !evidence.is_retried();
+                let is_swallowed = evidence.swallowed().next().is_some() && !evidence.is_race();
                 let bug = evidence.of_loss().filter(|_| is_early || is_swallowed);
                 bug.unwrap_or((CallBugKind::LostUpdate, DATABASE))
             }
@@ -193,14 +193,15 @@ impl<'a> Evidence<'a> {
         self.survived().map(|(system, _)| system)
     }
 
-    /// Whether the failed calls seem to have been repeated: an effect has followed each before the
-    /// next commit of offsets, and each record has reached the database.
-    fn is_retried(&self) -> bool {
+    /// Whether a race is likelier than a swallowed error: writers have met at a lock, each record
+    /// has reached the database, and a write has followed each failed call before the next commit.
+    fn is_race(&self) -> bool {
         let Evidence { run, baseline, .. } = *self;
         let mut failed = BTreeSet::new();
         for entry in &run.history {
             match entry.event {
                 ApplicationEvent::CallFailed(..) => _ = failed.insert(entry.instance),
+                ApplicationEvent::Effect(ref system) if system != DATABASE => {}
                 ApplicationEvent::Effect(_) | ApplicationEvent::Started => {
                     failed.remove(&entry.instance);
                 }
@@ -213,10 +214,11 @@ impl<'a> Evidence<'a> {
             }
         }
         // A table with a row for each record, such as an inbox, shows that none was dropped.
-        baseline.systems.iter().any(|(table, system)| {
+        let has_all_records = baseline.systems.iter().any(|(table, system)| {
             *system == System::Database
                 && [run, baseline].iter().all(|run| run.rows(table).len() >= run.arrivals.len())
-        })
+        });
+        has_all_records && run.history.iter().any(|entry| entry.event == ApplicationEvent::LockWait)
     }
 
     fn of_surplus(&self) -> Option<(CallBugKind, &'a str)> {

@@ -119,6 +119,8 @@ pub(super) struct InstanceState {
     pub(super) disturbed_until: Instant,
     /// The group that it has left, and why, until it joins that again.
     dropout: Option<(String, String)>,
+    /// Whether it has left a group after its poll timeout, and has not joined one since.
+    has_missed_poll: bool,
     /// Whether this incarnation has been a member of a group.
     has_joined: bool,
     /// Whether its session has expired, and it has not joined again.
@@ -250,7 +252,7 @@ impl Run<'_> {
         let state = &mut self.states[instance];
         state.status =
             if restart_after.is_some() { InstanceStatus::Restarting } else { InstanceStatus::Gone };
-        (state.pause, state.dropout) = (None, None);
+        (state.pause, state.dropout, state.has_missed_poll) = (None, None, false);
         state.is_struck &= restart_after.is_some();
         for connection in std::mem::take(&mut state.connections) {
             self.network.send(Side::Instance(instance), connection, None);
@@ -312,11 +314,11 @@ impl Run<'_> {
     }
 
     /// Returns a running instance that has missed its poll timeout after a fault, and has no group.
-    fn stuck_instance(&self) -> Option<usize> {
+    pub(super) fn stuck_instance(&self) -> Option<usize> {
         self.record.faults().next()?;
         (0..MAX_INSTANCES).find(|instance| {
-            let (client, dropout) = (self.client(*instance), &self.states[*instance].dropout);
-            dropout.as_ref().is_some_and(|(_, reason)| reason.contains(POLL_TIMEOUT))
+            let client = self.client(*instance);
+            self.states[*instance].has_missed_poll
                 && self.is_running(client)
                 && !self.is_member(client)
         })
@@ -383,6 +385,7 @@ impl Run<'_> {
     ) -> Option<usize> {
         let (client, group, reason) = match event {
             BrokerEvent::Joining { group, .. } => {
+                self.states[sender?].has_missed_poll = false;
                 let dropout = self.states[sender?].dropout.take_if(|(left, _)| left == group);
                 self.record.deliveries.dropouts.extend(dropout.map(|(_, reason)| reason));
                 return sender;
@@ -413,6 +416,7 @@ impl Run<'_> {
             BrokerEvent::Left { group, reason, .. }
                 if reason.is_empty() || reason.contains(POLL_TIMEOUT) =>
             {
+                self.states[sender?].has_missed_poll |= !reason.is_empty();
                 (self.client(sender?), group, reason.as_str())
             }
             _ => return sender,
