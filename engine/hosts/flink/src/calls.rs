@@ -9,8 +9,6 @@ use serde::{Deserialize, Serialize};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::units::Names;
 
-/// The words by which the class `CallFault` marks the errors that it causes.
-pub const INJECTED: &str = "(injected fault)";
 /// The highest [`CallPlan::nth`]. A few calls take a sink from its first write to its commit.
 const MAX_NTH: u64 = 4;
 

@@ -3,7 +3,6 @@
 //!
 //! The host runs the job's real Flink operators in a JVM on behalf of the simulated tasks.
 
-use stormglass_flink_host::calls::INJECTED;
 use stormglass_flink_host::chain::job_of;
 use stormglass_flink_host::cluster::ClusterHost;
 use stormglass_flink_host::delays::RestoreDelay;
@@ -30,8 +29,9 @@ pub(crate) fn check_run(host: &ClusterHost, run: &mut EndedRun<'_>, outcome: &mu
     // A session that cannot answer has ended the run already.
     let called = host.session.called_systems().unwrap_or_default().into_iter();
     outcome.called_systems.extend(called.map(|(system, failed)| (system, failed.is_some())));
-    // The operator is right to throw this error, and no record is to blame.
-    outcome.errors.retain(|facts| !facts.error.contains(INJECTED));
+    // An operator is right to throw after a failed call. A bad record would fail again.
+    let has_failed_call = outcome.called_systems.values().any(|has_failed| *has_failed);
+    outcome.errors.retain(|facts| !has_failed_call || facts.times > 1);
     update_states(run, host, outcome);
     let (setup, late) = (run.setup(), &mut run.late_rows);
     let scenario = &setup.scenario;

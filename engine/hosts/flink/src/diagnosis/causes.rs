@@ -269,6 +269,11 @@ pub(super) fn failed_call_cause(session: &Session) -> Option<String> {
             "took effect, but threw",
             "fail the task before the next checkpoint, or make the retry idempotent",
         ),
+        CallFailure::Fail if system.starts_with("service") => (
+            "got status 503",
+            "check each status, and retry before a later write, or fail the task before the next \
+             checkpoint",
+        ),
         _ => ("failed", "repeat it with a new handle, or fail the task before the next checkpoint"),
     };
     let place = call.place.map(|place| format!(" at {place}")).unwrap_or_default();

@@ -119,8 +119,15 @@ impl SinkComparison<'_> {
             true => "it committed rows that are replayed after a restore",
             false if missing > 0 => self.cause_of_anomalies(true),
             false if self.has_stub() && changed == 0 => {
-                "a restore repeats its requests; give each a key that a replay keeps, and declare \
-                 it with `--idempotency-key`"
+                match self.host.session.job().spec.idempotency_key {
+                    Some(_) => {
+                        "a request is repeated under another key; derive that from the record"
+                    }
+                    None => {
+                        "a restore or a retry repeats its requests; give each a key that they keep, \
+                     and declare it with `--idempotency-key`"
+                    }
+                }
             }
             false if changed > 0 => {
                 "a restore repeats its writes or loses some; upsert whole rows by primary key, and \

@@ -11,7 +11,7 @@ public enum CallFault {
     /** An error in this call and in each later one on its connection or stream. */
     BREAK_HANDLE;
 
-    /** Ends the message of each such error. `calls.rs` of the Flink host knows it, too. */
+    /** Ends the message of each such error. */
     public static final String MARK = " (injected fault)";
 
     /** Takes a name as the user writes it, such as `lose-answer`. */
