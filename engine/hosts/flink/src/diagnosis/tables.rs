@@ -114,20 +114,18 @@ impl SinkComparison<'_> {
         let changed = rows.missing.len().min(rows.unexpected.len()) as u64;
         let missing = rows.missing.len() as u64 - changed;
         let repeated = rows.surplus().count() as u64 - changed;
+        let repeats_requests = self.has_stub() && changed == 0;
+        let has_key = self.host.session.job().spec.idempotency_key.is_some();
         let cause = match self.kind() == JobSinkKind::Committing {
             true if missing > 0 => "after a restore it does not commit all rows that it receives",
             true => "it committed rows that are replayed after a restore",
             false if missing > 0 => self.cause_of_anomalies(true),
-            false if self.has_stub() && changed == 0 => {
-                match self.host.session.job().spec.idempotency_key {
-                    Some(_) => {
-                        "a request is repeated under another key; derive that from the record"
-                    }
-                    None => {
-                        "a restore or a retry repeats its requests; give each a key that they keep, \
-                     and declare it with `--idempotency-key`"
-                    }
-                }
+            false if repeats_requests && has_key => {
+                "a request is repeated under another key; derive that from the record"
+            }
+            false if repeats_requests => {
+                "a restore or a retry repeats its requests; give each a key that they keep, and \
+                 declare it with `--idempotency-key`"
             }
             false if changed > 0 => {
                 "a restore repeats its writes or loses some; upsert whole rows by primary key, and \
