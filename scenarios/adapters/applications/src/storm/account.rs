@@ -72,6 +72,8 @@ impl Habits {
     /// `doubled`, spouts emit each tuple twice. In `natural`, they keep their own pace.
     pub(crate) fn learn([even, other, doubled, natural]: [&Trace; 4]) -> Habits {
         let mut habits = Habits::default();
+        // The number of replays depends on when a run ends, and says nothing about a value.
+        let step = u64::from(!even.has_failures() && !other.has_failures());
         let cells = |trace: &Trace| {
             let cells = trace.emits().flat_map(|emit| {
                 let name = trace.topology.component(emit.task);
@@ -81,7 +83,7 @@ impl Habits {
                     .map(|(position, text)| (name.to_string(), position, text.clone()))
             });
             let mut counts = BTreeMap::new();
-            cells.for_each(|cell| *counts.entry(cell).or_insert(0) += 1);
+            cells.for_each(|cell| *counts.entry(cell).or_insert(0) += step);
             BTreeSet::from_iter(counts)
         };
         // A value is nondeterministic if it occurs more often in one run than in the other.

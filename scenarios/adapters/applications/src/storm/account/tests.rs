@@ -147,3 +147,15 @@ fn only_a_record_that_also_fails_without_faults_and_is_given_up_is_excused() {
     let endless = Vec::from_iter((1..6).map(|tuple| failed(tuple, "bad")));
     assert_eq!(verdict_with(&habits, &endless), "fails-again-and-again of split");
 }
+
+/// The id of `KafkaSpout` has the number of failures, so only the values identify a replay.
+#[test]
+fn replays_without_faults_make_no_value_nondeterministic() {
+    let attempt = |tuple: u64| {
+        [root(tuple, Some(&tuple.to_string())), answer(tuple, 2, "failed"), timeout(tuple)].concat()
+    };
+    let [short, long] = [6, 7].map(|end| Vec::from_iter((1..end).map(attempt)));
+    let [even, other] = [&short, &long].map(|events| trace(events));
+    let habits = Habits::learn([&even, &other, &even, &even]);
+    assert_eq!(verdict_with(&habits, &short), "fails-again-and-again of split");
+}
