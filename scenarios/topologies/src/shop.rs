@@ -50,7 +50,7 @@ pub struct ShopEvents {
 struct Event {
     article: String,
     customer: u64,
-    /// Its last digit is the kind of the event.
+    /// A number whose last digit is the kind of the event.
     number: u64,
     amount: u64,
     time: i64,
