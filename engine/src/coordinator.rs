@@ -184,6 +184,8 @@ impl Coordinator {
                 self.on_leader_event(event, cx);
                 // Most events are heartbeats, which lead to no proposal.
                 if self.log.is_idle(cx.now()) {
+                    // An idle replica has at most reports of planted bugs.
+                    self.log.replica.poll_output(cx);
                     return self.assert_nothing_left_undone();
                 }
             }

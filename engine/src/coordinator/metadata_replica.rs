@@ -142,7 +142,13 @@ impl Replica {
     /// Whether this replica is the leader and has applied everything that earlier leaders
     /// committed.
     pub fn may_lead(&self) -> bool {
-        self.outputs.is_empty() && self.raft.as_ref().is_some_and(Raft::is_ready_leader)
+        !self.has_outputs() && self.raft.as_ref().is_some_and(Raft::is_ready_leader)
+    }
+
+    /// Whether an output of Raft is not performed yet. The report of a planted bug does not count,
+    /// because watching bugs must not change a run.
+    fn has_outputs(&self) -> bool {
+        self.outputs.iter().any(|output| !matches!(output, RaftOutput::BugReached(_)))
     }
 
     /// Returns the coordinator that this replica believes to be the leader, if any.
@@ -251,7 +257,7 @@ impl Replica {
     pub fn is_idle(&self, now: Instant) -> bool {
         let now = now - self.skipped;
         let is_seal_due = self.unsealed_since.is_some_and(|since| now >= since + SEAL_AFTER);
-        self.outputs.is_empty() && self.queued_writes.is_empty() && !is_seal_due
+        !self.has_outputs() && self.queued_writes.is_empty() && !is_seal_due
     }
 
     /// Clears the replica's timer and returns true if `timer` is that timer.
@@ -502,7 +508,7 @@ impl Replica {
         let threshold = if early { 1 } else { u64::from(self.cluster.raft.snapshot_after) };
         let Some(applied) = self.raft.as_ref().map(Raft::applied) else { return };
         if applied.0 >= self.snapshot_index.0 + threshold {
-            assert!(self.outputs.is_empty(), "a snapshot includes every applied entry");
+            assert!(!self.has_outputs(), "a snapshot includes every applied entry");
             self.snapshot_index = applied;
             self.with_raft(|raft, out| raft.compact(applied, encode(), out));
         }

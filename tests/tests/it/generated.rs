@@ -130,6 +130,17 @@ fn run_saved(name: &str, seed: u64, reason: Option<&str>) -> RunOutcome {
 }
 
 #[test]
+#[ignore = "slow: a few seconds"]
+fn medium_watching_planted_bugs_changes_no_run() {
+    let text = include_str!("../../cases/generated/bugs-are-watched.toml");
+    let scenario = Arc::new(Scenario::parse(text, "general.toml").unwrap());
+    let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1249).unwrap();
+    // The run is compared with its rehearsal, which watches no bugs.
+    let watched = setup.recording(|record| record.disabled_bugs = true).run();
+    assert!(watched.findings.is_empty(), "{:?}", watched.findings);
+}
+
+#[test]
 fn rows_with_another_outcome_are_not_required() {
     run_saved("stop-before-values", 0, None);
     run_saved("expected-rows-expire", 0, None);
