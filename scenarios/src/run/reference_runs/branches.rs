@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use stormglass_format::plan::{PlannedFault, Trigger};
+use stormglass_format::scenario::Target;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::metrics::Timeliness;
@@ -128,14 +129,23 @@ impl FaultBranches {
     }
 }
 
-/// Injects the first timed fault alone into the first job: into a branch, and into a whole run.
-/// Returns its time, and whether both then have the same events.
+/// Injects one fault alone into the first job: into a branch, and into a whole run. Returns its
+/// time, and whether both then have the same events.
 pub(super) fn compare_with_whole_run(origin: &Setup) -> Option<(Span, bool)> {
-    let (at, fault) = origin.plan.faults.iter().find_map(|fault| Some((fault.at()?, fault)))?;
+    let needs_no_event =
+        |fault: &&PlannedFault| !matches!(fault.target, Target::Reporter | Target::Other(_));
+    let fault = origin.plan.faults.iter().find(needs_no_event)?;
+    // A branch needs a fixed time at which the input still arrives.
+    let halfway = Instant::ZERO + origin.input_duration().scale(1, 2);
+    let at = fault.at().map_or(halfway, |at| at.min(halfway));
     let mut setup =
         Setup { upgrade: None, submitted: Vec::new(), ..origin.clone() }.without_faults();
     setup.plan.operations.clear();
-    setup.plan.faults.push(PlannedFault { resolved: None, ..fault.clone() });
+    setup.plan.faults.push(PlannedFault {
+        trigger: Trigger::At(at),
+        resolved: None,
+        ..fault.clone()
+    });
     let mut branch = FaultBranches::new(setup.clone(), at)?.branch(at)?;
     let mut whole = Run::start(setup);
     whole.first.quiet.is_on = false;
