@@ -2,7 +2,8 @@
 //!
 //! * A lost machine recovers no sooner than a killed process.
 //! * A longer interval, a longer heartbeat timeout or a larger state never shortens the mean
-//!   recovery by more than the spread of the seeds.
+//!   recovery by more than the spread of the seeds. For the interval this holds without the wait
+//!   for the next commit, since a longer interval can happen to end just after the catch-up.
 //! * `run`, `sweep`, `plot` and `advise` agree within 10 %.
 //!
 //! The snapshots of these jobs are cheap. Where they take much of the spare capacity, a longer
@@ -124,7 +125,8 @@ impl Job {
         let point = |(interval, cell): (f64, &CellResults)| {
             let time = cell.summary(Measure::RecoveryTime);
             assert_eq!((time.samples, cell.failed()), (3, 0), "{settings:?} at {interval} s");
-            Point { interval, mean: time.mean, spread: time.max - time.min }
+            let commit_wait = cell.summary(Measure::CommitWait).mean;
+            Point { interval, mean: time.mean, spread: time.max - time.min, commit_wait }
         };
         SweepResults::new(&sweep.grid, rows).along_first_axis().into_iter().map(point).collect()
     }
@@ -136,9 +138,15 @@ struct Point {
     interval: f64,
     mean: f64,
     spread: f64,
+    /// The part of `mean` between the catch-up and the next commit.
+    commit_wait: f64,
 }
 
 impl Point {
+    fn until_caught_up(self) -> Point {
+        Point { mean: self.mean - self.commit_wait, commit_wait: 0.0, ..self }
+    }
+
     fn is_sooner_than(self, other: Point) -> bool {
         self.mean < other.mean - self.spread.max(other.spread) - RESOLUTION
     }
@@ -147,12 +155,17 @@ impl Point {
 fn points(figure: &Value) -> Vec<Point> {
     let intervals = figure["grid"]["axes"][0]["points"].as_array().unwrap();
     let point = |(cell, interval): (usize, &Value)| {
-        let time = |name: &str| {
-            let time = figure["points"][cell]["measures"]["recovery-time"][name].as_f64();
-            time.unwrap_or_else(|| panic!("no recovery at {interval}: {}", figure["notes"]))
+        let measure = |measure: &str, name: &str| {
+            let time = figure["points"][cell]["measures"][measure][name].as_f64();
+            time.unwrap_or_else(|| panic!("no {measure} at {interval}: {}", figure["notes"]))
         };
-        let interval = interval["number"].as_f64().unwrap();
-        Point { interval, mean: time("mean"), spread: time("max") - time("min") }
+        let time = |name| measure("recovery-time", name);
+        Point {
+            interval: interval["number"].as_f64().unwrap(),
+            mean: time("mean"),
+            spread: time("max") - time("min"),
+            commit_wait: measure("commit-wait", "mean"),
+        }
     };
     intervals.iter().enumerate().map(point).collect()
 }
@@ -175,7 +188,9 @@ fn violations(test: &str, seed: u64) -> Vec<String> {
         }
     };
     for (index, shorter) in machine.iter().enumerate() {
-        machine[index..].iter().for_each(|longer| compare("interval", *shorter, *longer));
+        for longer in &machine[index..] {
+            compare("interval", shorter.until_caught_up(), longer.until_caught_up());
+        }
     }
     for (process, lost) in job.replot(&machine, FailureKind::Process, &[]).iter().zip(&machine) {
         compare("machine", *process, *lost);
