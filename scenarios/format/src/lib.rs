@@ -8,7 +8,7 @@
 //!
 //! * [`units`]: numbers with units.
 //! * [`problem`]: error messages.
-//! * [`renamed`]: the former names of keys and of random streams.
+//! * [`renamed`]: the former names of random streams.
 //! * [`json`]: settings as JSON.
 //! * [`secrets`]: redacts passwords and tokens in settings.
 //! * [`scenario`]: the contents of a scenario.

@@ -35,7 +35,6 @@ use super::script::{ScenarioScript, flink_version, release_number};
 use super::topology::component::FunctionSpec;
 use crate::problem::source_map::project_marks;
 use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
-use crate::renamed::rename_keys;
 use crate::secrets::{Secrets, hide_in_snippet, hide_in_toml, hide_in_tree};
 
 /// Source text of a scenario, kept to show errors at their location. All values compare equal, so
@@ -883,10 +882,11 @@ pub(super) fn parse(text: &str, start: usize) -> Result<TreeNode, SettingsError>
 fn convert_table(table: DeTable<'_>, start: usize) -> SettingsTree {
     let entry = |(key, value): (Spanned<_>, _)| {
         let key_span = start + key.span().start..start + key.span().end;
-        let key = String::from(key.into_inner());
-        let mut value = convert_value(value, start);
-        rename_keys(&key, &mut value);
-        TreeEntry { key, key_span, value }
+        TreeEntry {
+            key: String::from(key.into_inner()),
+            key_span,
+            value: convert_value(value, start),
+        }
     };
     SettingsTree::Table(table.into_iter().map(entry).collect())
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use stormglass_format::problem::{Diagnostic, SourceLocation};
-use stormglass_format::renamed::current_key;
 use stormglass_format::scenario::{RecoveryMechanism, Scenario};
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::units::Text;
@@ -96,7 +95,7 @@ fn setting_variants(
     let keys: BTreeSet<&str> = keys.map(|(key, _)| key.trim()).collect();
     let label = |scenario: &Scenario| {
         let tree = scenario.write();
-        let value = |key: &&str| match tree.find(&current_key(key)) {
+        let value = |key: &&str| match tree.find(key) {
             Some(value) => value.as_text().map_or_else(|| value.to_string(), str::to_string),
             None => "(default)".to_string(),
         };

@@ -5,31 +5,6 @@ use stormglass_sim::units::{Between, Share};
 use super::*;
 
 #[test]
-fn renamed_keys_are_read_under_their_former_names() {
-    let job = "topology.name = 'word-count'\ninput = { rate = '30/s', words.count = 180 }";
-    for (table, former, current) in crate::renamed::RENAMED_KEYS {
-        let value = if current == "faults" { "15%..85%" } else { "7min" };
-        let parse = |line: &str, settings: &[String]| {
-            let text = format!("name = 'job'\nbase = 'swarm'\n{job}\n{line}");
-            Scenario::parse_with(&text, "job.toml", settings).unwrap()
-        };
-        let expected = parse(&format!("{table}.{current} = '{value}'"), &[]);
-        assert_ne!(parse("", &[]), expected);
-        let key = crate::renamed::current_key(&format!("{table}.{former}"));
-        assert_eq!(key, format!("{table}.{current}"));
-        for scenario in [
-            parse(&format!("[{table}]\n{former} = '{value}'"), &[]),
-            parse(&format!("{table} = {{ {former} = '{value}' }}"), &[]),
-            parse(&format!("{table}.{former} = '{value}'"), &[]),
-            parse("", &[format!("{table}.{former}={value}")]),
-        ] {
-            assert_eq!(scenario, expected);
-            assert!(scenario.origin.as_written().has_key(&format!("{table}.{current}")));
-        }
-    }
-}
-
-#[test]
 fn settings() {
     let set = |setting: &str| examples::load("reference", &[setting]);
     assert_eq!(set("checkpoint.interval=5s").unwrap().checkpoint.interval, Span::secs(5));
