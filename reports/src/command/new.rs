@@ -9,7 +9,7 @@ use stormglass_format::problem::Diagnostic;
 use stormglass_harness::case_file;
 
 use crate::command::result::{CommandResult, Error};
-use crate::files::describe_io_error;
+use crate::files::{describe_io_error, version};
 use crate::shell;
 
 #[cfg(test)]
@@ -17,37 +17,37 @@ mod tests;
 
 /// Arguments of `new`.
 #[derive(Clone, Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("plain").conflicts_with_all(["protocol", "git", "local"]))]
 pub struct NewArgs {
     /// Folder of the project, which also names it
     pub name: String,
     /// A Flink SQL script with tests for pytest
-    #[arg(long, conflicts_with_all = ["git", "protocol", "python"], help_heading = "Without Rust")]
+    #[arg(long, group = "plain", help_heading = "Without Rust")]
     pub sql: bool,
     /// A topology in Python, with a Flux file and tests for pytest
-    #[arg(long, conflicts_with_all = ["git", "protocol"], help_heading = "Without Rust")]
+    #[arg(long, group = "plain", help_heading = "Without Rust")]
     pub python: bool,
     /// A Flink job in Java, with Maven and a JUnit test
-    #[arg(long, conflicts_with_all = ["git", "protocol", "python", "sql"])]
-    #[arg(help_heading = "Without Rust")]
+    #[arg(long, group = "plain", help_heading = "Without Rust")]
     pub java: bool,
     /// A Kafka Streams application, with Maven and a JUnit test
-    #[arg(long, conflicts_with_all = ["git", "java", "protocol", "python", "sql"])]
-    #[arg(help_heading = "Without Rust")]
+    #[arg(long, group = "plain", help_heading = "Without Rust")]
     pub kafka_streams: bool,
     /// A Kafka consumer in Java that writes to PostgreSQL, with Maven and a JUnit test
-    #[arg(long, conflicts_with_all = ["git", "java", "kafka_streams", "protocol", "python", "sql"])]
-    #[arg(conflicts_with = "storm", help_heading = "Without Rust")]
+    #[arg(long, group = "plain", help_heading = "Without Rust")]
     pub kafka_postgres: bool,
     /// A Storm topology in Java, with Maven and a JUnit test
-    #[arg(long, conflicts_with_all = ["git", "java", "kafka_streams", "protocol", "python", "sql"])]
-    #[arg(help_heading = "Without Rust")]
+    #[arg(long, group = "plain", help_heading = "Without Rust")]
     pub storm: bool,
     /// A protocol of your own instead of a topology; it compiles no stream engine
     #[arg(long, help_heading = "In Rust (the default)")]
     pub protocol: bool,
-    /// Take Stormglass from this Git repository, not from the folder that built this binary
+    /// Take Stormglass from this Git repository, not from the one that built this binary
     #[arg(long, value_name = "URL", help_heading = "In Rust (the default)")]
     pub git: Option<String>,
+    /// Take Stormglass from the folder that built this binary, even if its commit is pushed
+    #[arg(long, conflicts_with = "git", help_heading = "In Rust (the default)")]
+    pub local: bool,
 }
 
 /// An example crate.
@@ -222,14 +222,22 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     check_folder(folder)?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
     let template = if args.protocol { &PROTOCOL } else { &TOPOLOGY };
-    let files =
-        crate_files(template, &name, &|package| dependency(package, args.git.as_deref(), source))?;
+    let pushed = version::pushed_commit(source).filter(|_| args.git.is_none() && !args.local);
+    let files = crate_files(template, &name, &|package| match &pushed {
+        Some((url, commit)) => Ok(format!("git = {}, rev = \"{commit}\"", toml_string(url))),
+        None => dependency(package, args.git.as_deref(), source),
+    })?;
+    let is_local = files.iter().any(|(_, text)| text.contains(" = { path = "));
     for (path, text) in files.into_iter().chain(lock_file(source)) {
         case_file::write(&folder.join(path), &text)?;
     }
     let (Template { contents, next, .. }, folder) = (template, shell::quote(&args.name));
-    let text =
+    let mut text =
         format!("Created the crate `{name}`: {contents}.\n\nNext:\n  cd {folder}\n  {next}\n");
+    if is_local && !args.local {
+        text += "\nIt builds only on this machine, because your copy of Stormglass has changes or \
+                 is on no server.\nFor CI, commit and push it, or use --git URL.\n";
+    }
     Ok(CommandResult::plain(text))
 }
 

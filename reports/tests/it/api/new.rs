@@ -27,7 +27,7 @@ fn a_new_crate_is_a_workspace_of_its_own() {
 #[test]
 fn the_crate_of_a_protocol_compiles_no_engine() {
     let folder = Folder::new("new_protocol");
-    assert_eq!(folder.run(&["new", "locks", "--protocol"]).code, Some(0));
+    assert_eq!(folder.run(&["new", "locks", "--protocol", "--local"]).code, Some(0));
     assert!(
         folder.read("locks/tests/cases/lost-write.case.json").contains(r#""protocol": "locks""#)
     );
