@@ -625,7 +625,7 @@ impl EpochReplay<'_> {
                     out.watermark = watermark(self.component, task.operator_state);
                     if first.root.is_timer() && first.from.task() == Some(self.task) {
                         rest = &rest[1..];
-                        self.on_processing_timer(first, &mut task, out)?;
+                        self.on_processing_timer(first, &mut task, shadow.as_deref_mut(), out)?;
                         continue;
                     }
                     let (entries, channel, first_tuple) =
@@ -641,7 +641,13 @@ impl EpochReplay<'_> {
                             let values = sent.values(arena);
                             self.check_group(entry, sent, None)?;
                             out.kind = sent.kind;
-                            self.on_time_signal(entry, values, &mut task, out)?;
+                            self.on_time_signal(
+                                entry,
+                                values,
+                                &mut task,
+                                shadow.as_deref_mut(),
+                                out,
+                            )?;
                         }
                     } else {
                         let lost_watermark =
@@ -755,14 +761,18 @@ impl EpochReplay<'_> {
             let from = entry.from.task().unwrap_or_default();
             tuple_step(from, input.stream, &input.grouping, tuple.values)
         };
-        let Some(shadow_result) = shadow.and_then(|shadow| shadow.execute(tuple, execution)) else {
+        let shadow_result = shadow.and_then(|shadow| {
+            let result = shadow.call(execution, &|bolt, cx| bolt.execute(tuple, cx));
+            shadow.count_input();
+            result
+        });
+        let Some(shadow_result) = shadow_result else {
             let outcome = execution.step(describe, |cx| bolt.execute(tuple, cx));
             return self.check_execution(entry, outcome, execution.out, execution.undeclared);
         };
-        execution.out.digest = Some(0);
+        execution.begin_result();
         let outcome = execution.step(describe, |cx| bolt.execute(tuple, cx));
-        let result = execution.result();
-        execution.out.digest = None;
+        let result = execution.take_result();
         self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
         self.check_repeatable(entry, &result, &shadow_result)
     }
@@ -775,6 +785,7 @@ impl EpochReplay<'_> {
         entry: &ExecutionEntry,
         values: &[Value],
         task: &mut BoltTask<'_>,
+        shadow: Option<&mut ShadowBolt>,
         out: &mut OracleCollector<'_>,
     ) -> CheckResult<()> {
         let (component, topology) = (self.component, &self.dataflow.topology);
@@ -808,7 +819,7 @@ impl EpochReplay<'_> {
             table.has_late_timer_input |= table.has_timer(TimeDomain::Event, before, groups);
         }
         let until = new_watermark.map(|new_watermark| (TimeDomain::Event, new_watermark));
-        let (outcome, undeclared) = self.fire_timers(until, None, task, out);
+        let (outcome, undeclared) = self.fire_timers(entry, until, None, task, shadow, out)?;
         if let Some(new_watermark) = new_watermark {
             out.emit_time_signal(Value::Int(new_watermark));
         }
@@ -824,6 +835,7 @@ impl EpochReplay<'_> {
         &self,
         entry: &ExecutionEntry,
         task: &mut BoltTask<'_>,
+        shadow: Option<&mut ShadowBolt>,
         out: &mut OracleCollector<'_>,
     ) -> CheckResult<()> {
         out.begin_input(entry.tuple(), entry.nondet_count);
@@ -835,19 +847,22 @@ impl EpochReplay<'_> {
         let wall_clock = out.next_nondet();
         let until = self.component.timing.fires_until((wall_clock / 1_000_000) as i64);
         let until = Some((TimeDomain::Processing, until));
-        let (outcome, undeclared) = self.fire_timers(until, Some(wall_clock), task, out);
+        let (outcome, undeclared) =
+            self.fire_timers(entry, until, Some(wall_clock), task, shadow, out)?;
         self.check_execution(entry, outcome, out, undeclared)
     }
 
     /// Fires the timers up to `until`, in order. `wall_clock` is the clock reading, if there was
-    /// one. Returns the outcome and any undeclared cell that was written.
+    /// one. Returns the outcome and any undeclared cell that was written, unless `shadow` differs.
     fn fire_timers(
         &self,
+        entry: &ExecutionEntry,
         until: Option<(TimeDomain, i64)>,
         mut wall_clock: Option<u64>,
         task: &mut BoltTask<'_>,
+        mut shadow: Option<&mut ShadowBolt>,
         out: &mut OracleCollector<'_>,
-    ) -> (Outcome, Option<u16>) {
+    ) -> CheckResult<(Outcome, Option<u16>)> {
         let groups = out.emitter.assigner.groups;
         let owned = owned_groups(self.index, self.component.parallelism, groups);
         let (mut outcome, mut undeclared) = (Ok(()), None);
@@ -862,15 +877,23 @@ impl EpochReplay<'_> {
                 cx.clock = wall_clock;
                 let describe =
                     || (StepKind::Timer { domain, at: timer.at }, Some(timer.key.to_vec()));
+                let shadow_result = shadow
+                    .as_mut()
+                    .and_then(|shadow| shadow.call(cx, &|bolt, cx| bolt.on_timer(timer, cx)));
+                if shadow_result.is_some() {
+                    cx.begin_result();
+                }
                 outcome = cx.step(describe, |cx| bolt.on_timer(timer, cx));
                 (undeclared, wall_clock) = (undeclared.or(cx.undeclared), cx.clock);
+                shadow_result.map(|shadow_result| (cx.take_result(), shadow_result))
             });
-            if fired.is_none() {
-                break;
+            let Some(results) = fired else { break };
+            if let Some((result, shadow_result)) = results.filter(|_| outcome.is_ok()) {
+                self.check_repeatable(entry, &result, &shadow_result)?;
             }
         }
         out.kind = input_kind;
-        (outcome, undeclared)
+        Ok((outcome, undeclared))
     }
 
     /// Checks that a state read returned the row that the oracle has now.

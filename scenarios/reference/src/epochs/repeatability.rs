@@ -1,5 +1,5 @@
 //! Verifies that bolts are repeatable (`repeatable`). Two copies of a bolt execute the first inputs
-//! of each generation on the same state.
+//! of each generation, and the timers between them, on the same state.
 //!
 //! Before the first failure, both copies are fresh: if they differ, the bolt depends on the clock,
 //! on randomness or on hash map order. After a failure, one copy survives from the previous
@@ -14,8 +14,7 @@
 //! cell per declared state.
 
 use smallvec::SmallVec;
-use stormglass_api::component::Bolt;
-use stormglass_api::tuple::Tuple;
+use stormglass_api::component::{Bolt, BoltContext, Outcome};
 use stormglass_api::value::Value;
 
 use super::collector::{Emitter, OracleExecution, add_to_digest};
@@ -56,15 +55,17 @@ pub(crate) struct ExecutionResult {
 }
 
 impl OracleExecution<'_, '_> {
-    /// Returns the result of the primary copy's execution.
-    pub(crate) fn result(&self) -> ExecutionResult {
+    /// Starts to record the result of the primary copy's execution.
+    pub(crate) fn begin_result(&mut self) {
+        self.out.digest = Some(0);
+    }
+
+    /// Ends that recording, and returns the result.
+    pub(crate) fn take_result(&mut self) -> ExecutionResult {
+        let digest = self.out.digest.take().unwrap_or(0);
         let (row, operator_state) = self.rows();
         let row = row.and_then(KeyRow::existing);
-        ExecutionResult {
-            digest: self.out.digest.unwrap_or(0),
-            row: row.map(copy),
-            operator_state: copy(operator_state),
-        }
+        ExecutionResult { digest, row: row.map(copy), operator_state: copy(operator_state) }
     }
 }
 
@@ -91,14 +92,21 @@ impl ShadowBolt {
         self.remaining == 0
     }
 
-    /// Executes an input on a copy of the state that `primary` has. Returns the result and whether
+    /// Counts an input as compared.
+    pub(super) fn count_input(&mut self) {
+        self.remaining = self.remaining.saturating_sub(1);
+    }
+
+    /// Calls the bolt on a copy of the state that `primary` has. Returns the result and whether
     /// this copy is a survivor; `None` if enough inputs have been compared or the bolt fails.
-    pub(super) fn execute(
+    pub(super) fn call(
         &mut self,
-        tuple: &Tuple<'_>,
         primary: &OracleExecution<'_, '_>,
+        method: &dyn Fn(&mut dyn Bolt, &mut dyn BoltContext) -> Outcome,
     ) -> Option<(ExecutionResult, bool)> {
-        self.remaining = self.remaining.checked_sub(1)?;
+        if self.is_done() {
+            return None;
+        }
         let Emitter { component, routing, task, .. } = primary.out.emitter;
         let mut digest = 0;
         let mut collector = RecordedHost {
@@ -118,7 +126,8 @@ impl ShadowBolt {
         let timers = &mut Default::default();
         let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists, timers });
         let mut execution = Execution::new(&mut collector, row, &mut shadow_state);
-        if self.bolt.execute(tuple, &mut execution).is_err() {
+        execution.clock = primary.clock;
+        if method(&mut *self.bolt, &mut execution).is_err() {
             // A failure is not a result to compare: in the engine, the worker would exit.
             self.remaining = 0;
             return None;
