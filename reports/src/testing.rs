@@ -44,8 +44,9 @@ use stormglass_harness::command::job_reference::JobReference;
 use stormglass_harness::report::obligation::{Obligations, Policy};
 use stormglass_multilang::Programs;
 use stormglass_scenarios::outcome::rows::RowRecording;
-use stormglass_scenarios::outcome::{RunOutcome, Verdict};
+use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
+use stormglass_sim::units::Share;
 use stormglass_studies::failure::case::Case;
 use stormglass_studies::planted_bugs;
 use stormglass_topologies::Registry;
@@ -72,6 +73,16 @@ pub use values::{Action, Cluster, Fault, Target, Trigger};
 /// Environment variable that names a case file. A test that uses the case's scenario replays the
 /// case instead of running its seeds.
 pub const REPLAY: &str = "STORMGLASS_REPLAY";
+
+/// The share of seeds that may reach no verdict, as in `campaign`.
+const MAX_INCONCLUSIVE: Share = Share(50_000);
+
+/// The options of the command line that a report can advise, and their forms in a test.
+const OPTIONS_IN_TESTS: [(&str, &str); 3] = [
+    ("--rows FILE", "`.run(SEED).records(SINK)`"),
+    ("`--set ", "`.setting(\"KEY=VALUE\")`"),
+    ("`--allow ", "`.setting(\"allow-hazards=['NAME']\")`"),
+];
 
 /// A scenario that can be run in a test.
 ///
@@ -202,14 +213,14 @@ impl Simulation {
     ///
     /// # Panics
     /// If a seed violates an invariant, with the report and the command that replays the case. Also
-    /// if all seeds are inconclusive, or none exercises a declared fault, expected result,
-    /// threshold or `sometimes`.
+    /// if the job fails for good in a seed, more than 5 % of the seeds reach no verdict, or none
+    /// exercises a declared fault, expected result, threshold or `sometimes`.
     #[track_caller]
     pub fn passes(&self, seeds: Range<u64>) {
         let is_replay = or_panic(self.replay_case()).is_some();
         let mut inconclusive_message = format!("there is no seed in {seeds:?}");
         let (mut any_passed, mut warned) = (false, BTreeSet::new());
-        let mut exercised = Obligations::default();
+        let (mut exercised, mut undecided) = (Obligations::default(), Vec::new());
         for seed in seeds.clone() {
             let TestRun { outcome, page, warnings, obligations, .. } =
                 self.run_with(seed, RowRecording::First, false);
@@ -219,22 +230,28 @@ impl Simulation {
                 }
             }
             exercised.merge(obligations);
-            match outcome.verdict {
-                Verdict::Failed | Verdict::Hazard => {
-                    panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name)
-                }
-                Verdict::Passed => any_passed = true,
-                Verdict::Inconclusive => {
-                    inconclusive_message = format!("all seeds are inconclusive\n\n{page}")
-                }
+            let mut reasons = outcome.findings.inconclusive_reasons.iter();
+            if outcome.verdict.is_failure() || reasons.any(|why| why.cause == Cause::JobFailed) {
+                panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name);
+            } else if outcome.verdict == Verdict::Passed {
+                any_passed = true;
+            } else if outcome.passes_or_is_vacuous() {
+                inconclusive_message = format!("all seeds are inconclusive\n\n{page}");
+            } else {
+                undecided.push(page.clone());
             }
             if is_replay {
                 println!("{page}");
                 break;
             }
         }
+        let runs = (!is_replay).then_some(seeds.end.saturating_sub(seeds.start));
+        if let Some(page) = undecided.first() {
+            let (count, all) = (undecided.len() as u64, runs.unwrap_or(1));
+            let are_few = Verdict::of_inconclusive(count, all, MAX_INCONCLUSIVE) == Verdict::Passed;
+            assert!(are_few, "{count} of {all} seeds are inconclusive; the first:\n\n{page}");
+        }
         assert!(any_passed, "{inconclusive_message}");
-        let runs = (!is_replay).then_some(seeds.end - seeds.start);
         let gaps = exercised.untested(runs, &self.policy).gaps;
         assert!(
             gaps.is_empty(),
@@ -305,7 +322,10 @@ impl Simulation {
         let mut report = Report::of_run(&setup, &outcome, &rerun_command);
         report.terminal = Terminal::NONE;
         let panic = panic.map_or(String::new(), |panic| format!("panic    {}\n", panic.location));
-        let page = report.page().text(report.terminal) + &panic;
+        let mut page = report.page().text(report.terminal) + &panic;
+        if outcome.verdict != Verdict::Passed {
+            page = with_options_in_tests(&page);
+        }
         let warnings = report.warnings();
         let history = snapshot::history(&report);
         let obligations = obligations::of_run(&self.scenario, &setup, &outcome);
@@ -332,6 +352,15 @@ impl Simulation {
         written.map_err(|error| Diagnostic::new(&error.path, error.message))?;
         Ok(path)
     }
+}
+
+/// Says, before the last lines of a report, what a test writes for each option that it names.
+fn with_options_in_tests(page: &str) -> String {
+    let mut lines = String::new();
+    for (advice, form) in OPTIONS_IN_TESTS.iter().filter(|(advice, _)| page.contains(advice)) {
+        lines += &format!("\nin Rust  {} is {form}", advice.trim_matches(['`', ' ']));
+    }
+    page.replacen("\ndigest ", &format!("{lines}\ndigest "), 1)
 }
 
 /// Returns the command that replays a case in the calling test.

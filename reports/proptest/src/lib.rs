@@ -33,8 +33,11 @@ pub fn faults(count: impl Into<SizeRange>) -> impl Strategy<Value = Vec<Fault>> 
         (1..=99_u8).prop_map(Trigger::At),
         (select(PHASES), 1..=80_u8).prop_map(|(phase, since)| Trigger::Phase(phase, since)),
     ];
-    let fault = (action, target, trigger);
-    vec(fault.prop_map(|(action, target, trigger)| Fault { action, target, trigger }), count)
+    // A sink that dies between the two phases of its commit must finish it after the restart.
+    let in_commit = (1..=80_u8).prop_map(|since| Trigger::Phase("committing", since));
+    let aim = prop_oneof![2 => (target, trigger), 1 => (Just(Target::PreCommittedSink), in_commit)];
+    let fault = (action, aim);
+    vec(fault.prop_map(|(action, (target, trigger))| Fault { action, target, trigger }), count)
 }
 
 /// Returns clusters of one to four workers. They shrink towards the smallest.

@@ -145,14 +145,14 @@ impl TestRun {
         Rows { fields: sink.fields.clone(), rows: sink.table() }
     }
 
-    /// Returns the [`rows`](Self::rows) of a sink as records, sorted by their fields. The fields of
-    /// a struct are found by their names.
+    /// Returns the [`rows`](Self::rows) of a sink as records, sorted by their fields (a variant
+    /// by its name). The fields of a struct are found by their names.
     ///
     /// # Panics
-    /// If the run has violated an invariant, the topology has no such sink, or a row is no `T`.
+    /// If the run has failed or not finished, the topology has no such sink, or a row is no `T`.
     #[track_caller]
     pub fn records<T: Data>(&self, sink: &str) -> Vec<T> {
-        assert!(self.outcome.violations().is_empty(), "the run has failed\n\n{}", self.page);
+        assert!(self.outcome.passes_or_is_vacuous(), "the run has not passed\n\n{}", self.page);
         let (rows, mut records) = (self.rows(sink), Vec::new());
         let fields = Vec::from_iter(rows.fields.iter().map(|field| field.name.as_str().into()));
         for row in &rows {

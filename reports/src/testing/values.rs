@@ -79,6 +79,8 @@ pub enum Target {
     Worker,
     /// A worker that runs a task of the component with this name.
     WorkerOf(&'static str),
+    /// The worker of a sink whose transaction is pre-committed, and not visible yet.
+    PreCommittedSink,
     /// The coordinator that leads.
     Leader,
     /// The broker that holds the input.
@@ -105,12 +107,14 @@ impl Fault {
         let who = match self.target {
             Target::Worker => "worker".into(),
             Target::WorkerOf(component) => format!("worker-of:{component}"),
+            Target::PreCommittedSink => "pre-committed-sink".into(),
             Target::Leader => "leader".into(),
             Target::Broker => "broker".into(),
             Target::Store => "store".into(),
             Target::SinkSystem => "sink-system".into(),
         };
-        let is_worker = who.starts_with("worker");
+        let is_worker =
+            matches!(self.target, Target::Worker | Target::WorkerOf(_) | Target::PreCommittedSink);
         let (action, duration) = match self.action {
             // The supervisor of a worker decides when that starts again.
             Action::Crash if is_worker => ("crash", String::new()),
@@ -146,7 +150,8 @@ impl Simulation {
     }
 
     /// Sets the input. The records arrive within eight seconds, in two partitions that take turns,
-    /// so their order is not that of the slice.
+    /// so their order is not that of the slice. A spout with a parser of its own gets a string of
+    /// one line as it is, and all else as JSON.
     ///
     /// # Panics
     /// If there is no record, or JSON cannot represent one.
@@ -168,7 +173,7 @@ impl Simulation {
         assert!(!records.is_empty(), "`{key}` needs at least one record");
         let mut text = String::new();
         for record in records {
-            text += &typed::to_json(record).unwrap_or_else(|error| panic!("`{key}`: {error}"));
+            text += &typed::to_line(record).unwrap_or_else(|error| panic!("`{key}`: {error}"));
             text += "\n";
         }
         let (file, per_minute) = (format!("{key}.jsonl"), records.len() * 60 / INPUT_SECONDS);

@@ -1,5 +1,6 @@
 //! Tests of a user's own topologies and connectors, written with the public API only.
 
+pub(crate) mod compile_errors;
 pub(crate) mod errors;
 pub(crate) mod new;
 pub(crate) mod own_lookup;

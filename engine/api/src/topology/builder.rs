@@ -498,6 +498,12 @@ impl ComponentBuilder {
             _ => self.reject_call("only a sink has `.key(..)`: the key of a bolt is `.fields(..)`"),
         }
     }
+    /// Gives the first `count` subscriptions the key of the last of them.
+    pub(crate) fn share_key(&mut self, count: usize) {
+        if let Some([others @ .., last]) = self.inputs.get_mut(..count) {
+            others.iter_mut().for_each(|input| input.key.clone_from(&last.key));
+        }
+    }
     /// Makes a sink idempotent: it writes each tuple immediately under its key, and the last write
     /// of a key wins. Each input needs a [`ComponentBuilder::key`] or a grouping by fields, so that
     /// one task writes all rows of a key.

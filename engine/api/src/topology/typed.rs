@@ -52,7 +52,7 @@ mod tests;
 mod window;
 
 pub use bolt::{Bolt, Context, Declarer, SideOutput, Timer};
-pub use record::{Data, from_row, to_json};
+pub use record::{Data, from_row, from_values, to_line};
 pub use state::{ListState, MapState, State, ValueState};
 pub use window::WindowBounds;
 
@@ -87,6 +87,17 @@ pub struct Unkeyed;
 /// `K` is the type of the key, or `()` for a grouping by fields.
 #[derive(Debug)]
 pub struct Keyed<K>(PhantomData<K>);
+
+/// The groupings that state and windows need. Its purpose is the compiler's message.
+#[diagnostic::on_unimplemented(
+    message = "this stream has no key",
+    label = "state, windows and joins are kept by key",
+    note = "first group it with `.fields(&[\"FIELD\"])` or `.key_by(|record| KEY)`"
+)]
+pub trait HasKey {}
+
+#[diagnostic::do_not_recommend]
+impl<K> HasKey for Keyed<K> {}
 
 #[derive(Clone, Debug)]
 enum Grouping {
@@ -166,7 +177,7 @@ impl<'a, T: Data> Stream<'a, T> {
         Stream { sources: sources.collect(), ..self.flow.stream("", output.name) }
     }
 
-    /// Returns the records of both streams.
+    /// Returns the records of two different streams.
     #[must_use]
     pub fn union(&self, other: &Stream<'a, T>) -> Self {
         let sources = [&self.sources[..], &other.sources].concat();
@@ -291,7 +302,29 @@ impl<'a, T: Data, G> Stream<'a, T, G> {
         self.flat_map(name, tasks, move |record| [map(record)])
     }
 
-    /// Adds a sink that publishes each record exactly once, in transactions.
+    /// Adds a bolt with one state per key, which starts as `S::default()` and has the bolt's name.
+    /// It emits one record for each. The stream must have a key:
+    ///
+    /// ```compile_fail,E0277
+    /// # use stormglass_api::typed::Dataflow;
+    /// let flow = Dataflow::new("words");
+    /// // error: this stream has no key
+    /// flow.spout::<String>("words", 1).stateful_map("count", 1, |_, count: &mut u64| *count);
+    /// ```
+    pub fn stateful_map<S: Data + Default, U: Data>(
+        &self,
+        name: &'static str,
+        tasks: u16,
+        map: impl FnMut(T, &mut S) -> U + Clone + Send + Sync + 'static,
+    ) -> Stream<'a, U>
+    where
+        G: HasKey,
+    {
+        self.bolt(name, tasks, StatefulMap(map, ValueState::new(name), PhantomData))
+    }
+
+    /// Adds a sink that publishes each record exactly once, in transactions. The setting
+    /// `topology.services` can lead it to a connector of your own; see "Write a sink" in the guide.
     pub fn sink(&self, name: &str, tasks: u16) {
         self.sink_with(name, tasks, |sink| sink);
     }
@@ -306,7 +339,7 @@ impl<'a, T: Data, G> Stream<'a, T, G> {
         let mut builder = self.flow.builder.borrow_mut();
         let sink = builder.sink(name, tasks);
         self.subscribe(sink);
-        options(sink);
+        options(sink).share_key(self.sources.len());
     }
 
     fn subscribe(&self, component: &mut ComponentBuilder) {
@@ -330,24 +363,5 @@ impl<'a, T: Data, G> Stream<'a, T, G> {
             Layout::of::<T>(&stream.map(|stream| stream.fields.0).unwrap_or_default())
         };
         self.sources.iter().map(layout).collect()
-    }
-}
-
-impl<'a, T: Data, K> Stream<'a, T, Keyed<K>> {
-    /// Adds a bolt with one state per key, which starts as `S::default()` and has the bolt's name.
-    /// It emits one record for each. A stream without a key has no such method:
-    ///
-    /// ```compile_fail,E0599
-    /// # use stormglass_api::typed::Dataflow;
-    /// let flow = Dataflow::new("words");
-    /// flow.spout::<String>("words", 1).stateful_map("count", 1, |_, count: &mut u64| *count);
-    /// ```
-    pub fn stateful_map<S: Data + Default, U: Data>(
-        &self,
-        name: &'static str,
-        tasks: u16,
-        map: impl FnMut(T, &mut S) -> U + Clone + Send + Sync + 'static,
-    ) -> Stream<'a, U> {
-        self.bolt(name, tasks, StatefulMap(map, ValueState::new(name), PhantomData))
     }
 }

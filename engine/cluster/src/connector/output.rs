@@ -9,8 +9,10 @@
 use alloc::vec::Vec;
 
 use stormglass_api::codec::{Decode, Encode};
+use stormglass_api::component::ComponentError;
 use stormglass_api::ids::{CheckpointId, Child, CommitNumber, Generation, Root, TaskId};
 use stormglass_api::topology::Delivery;
+use stormglass_api::typed::{self, Data};
 use stormglass_api::value::{Value, fingerprint};
 
 use crate::context::Cx;
@@ -66,6 +68,14 @@ impl SinkRecord {
     /// checkers notice a change.
     pub fn checked_id(&self) -> OutputId {
         OutputId { fingerprint: fingerprint(&self.values), ..self.id }
+    }
+
+    /// Returns the values as a record of the typed stream that the sink reads.
+    ///
+    /// # Errors
+    /// If the stream has another type.
+    pub fn read<T: Data>(&self) -> Result<T, ComponentError> {
+        typed::from_values(&self.values)
     }
 
     /// Size of the values in bytes.

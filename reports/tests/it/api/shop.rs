@@ -13,7 +13,7 @@ struct Order {
     cents: u64,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Payment {
     id: u32,
     time: i64,
@@ -129,6 +129,101 @@ fn a_counter_in_a_closure_is_found_after_two_restarts_in_a_row() {
     let run = simulation.run_without_case(0);
     assert_eq!(run.outcome.restarts.len(), 2);
     assert_eq!(run.outcome.summary(), "failed (repeatable)");
+    assert!(run.page.contains("in Rust  --rows FILE is `.run(SEED).records(SINK)`\n"));
+}
+
+/// Holds each payment back for a second of event time or of the clock, in a field or in state.
+#[derive(Clone)]
+struct Delay {
+    field: Option<Vec<Payment>>,
+    uses_clock: bool,
+}
+
+const WAITING: ListState<Payment> = ListState::new("waiting");
+
+impl Bolt for Delay {
+    type Input = Payment;
+    type Output = Payment;
+
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.state(WAITING);
+        _ = if self.uses_clock { declarer.processing_timers() } else { declarer.timers() };
+    }
+
+    fn execute(&mut self, paid: Payment, cx: &mut Context<Payment>) -> Result<(), ComponentError> {
+        if self.uses_clock {
+            let due = cx.now() + 1_000;
+            cx.set_processing_timer(due);
+        } else {
+            cx.set_timer(paid.time + 1_000);
+        }
+        match &mut self.field {
+            Some(field) => field.push(paid),
+            None => WAITING.add(cx, &paid),
+        }
+        Ok(())
+    }
+
+    fn on_timer(&mut self, _: Timer, cx: &mut Context<Payment>) -> Result<(), ComponentError> {
+        let waiting = self.field.as_mut().map_or_else(|| WAITING.get(cx), std::mem::take);
+        WAITING.clear(cx);
+        waiting.into_iter().for_each(|paid| cx.emit(paid));
+        Ok(())
+    }
+}
+
+#[test]
+fn a_field_that_only_a_timer_reads_is_found() {
+    let payments = Vec::from_iter((0..100).map(|id| Payment { id, time: 80 * i64::from(id) }));
+    let crash = |percent| Fault {
+        action: Action::Crash,
+        target: Target::WorkerOf("delay"),
+        trigger: Trigger::At(percent),
+    };
+    let verdict = |delay: Delay| {
+        let (flow, strategy) = (Dataflow::new("delay"), WatermarkStrategy::bounded(Span::ZERO));
+        let paid = flow.spout::<Payment>("payments", 1).watermarks("time", strategy);
+        paid.fields(&["id"]).bolt("delay", 1, delay).sink("publish", 1);
+        let simulation = Simulation::new(flow.finish()).input(&payments);
+        simulation.faults(&[crash(30), crash(60)]).run_without_case(0).outcome.summary()
+    };
+    for uses_clock in [false, true] {
+        assert_eq!(verdict(Delay { field: Some(Vec::new()), uses_clock }), "failed (repeatable)");
+        assert_eq!(verdict(Delay { field: None, uses_clock }), "passed");
+    }
+}
+
+#[test]
+#[allow(clippy::disallowed_types, reason = "users keep them in their state")]
+fn hash_maps_and_sets_can_be_state() {
+    use std::collections::{HashMap, HashSet};
+
+    let flow = Dataflow::new("distinct");
+    let count = |number: u32, seen: &mut HashMap<u32, HashSet<u32>>| {
+        seen.entry(number % 7).or_default().insert(number);
+        seen[&(number % 7)].len()
+    };
+    flow.spout::<u32>("numbers", 1).key_by(|_| 0).stateful_map("count", 1, count).sink("out", 1);
+    Simulation::new(flow.finish()).input(&Vec::from_iter(0..60_u32)).passes(0..2);
+}
+
+#[test]
+fn a_job_that_fails_for_good_fails_its_first_seed_and_has_no_records() {
+    let flow = Dataflow::new("fragile");
+    let fail_at_13 = |number: u32, cx: &mut Context<u32>| {
+        cx.emit(number);
+        if number == 13 { Err(ComponentError::new("unlucky")) } else { Ok(()) }
+    };
+    flow.spout::<u32>("records", 1).process("check", 1, fail_at_13).sink("publish", 1);
+    let simulation = Simulation::new(flow.finish()).input(&Vec::from_iter(0..20_u32));
+    let message = |test: &dyn Fn()| {
+        let panic = std::panic::catch_unwind(std::panic::AssertUnwindSafe(test)).unwrap_err();
+        panic.downcast_ref::<String>().unwrap().clone()
+    };
+    let text = message(&|| simulation.passes(0..40));
+    assert!(text.starts_with("seed 0 of fragile failed") && text.contains("unlucky"), "{text}");
+    let text = message(&|| drop(simulation.run(0).records::<u32>("publish")));
+    assert!(text.starts_with("the run has not passed"), "{text}");
 }
 
 const GUIDE: &str = include_str!("../../../guide/test-your-topology.md");

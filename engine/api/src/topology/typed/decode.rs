@@ -1,6 +1,5 @@
 //! Deserializes from a [`Value`] that `encode` has written. Text is also read as a number or a
-//! Boolean, because that is how a CSV file has them. Null is also read as an empty string or
-//! collection, which is what a CSV file or a skipped field means by it.
+//! Boolean, because that is how a CSV file has them.
 
 use serde::de::value::{Error, MapDeserializer, SeqDeserializer};
 use serde::de::{self, Error as _, IntoDeserializer, Visitor};
@@ -12,7 +11,14 @@ use crate::value::Value;
 pub(super) struct Decoder<'a>(pub(super) &'a Value);
 
 /// The fields of a struct or a tuple, in their order.
-pub(super) struct Fields<I>(pub(super) I);
+pub(super) struct Fields<I> {
+    pub(super) values: I,
+    /// Whether null stands for an empty field of CSV.
+    pub(super) is_csv: bool,
+}
+
+/// An empty field of CSV: `None` for an option, otherwise empty text.
+struct EmptyField;
 
 impl<'de> IntoDeserializer<'de, Error> for Decoder<'_> {
     type Deserializer = Self;
@@ -47,7 +53,9 @@ impl<'de> de::Deserializer<'de> for Decoder<'_> {
             Value::Bool(is_true) => visitor.visit_bool(*is_true),
             Value::Null => visitor.visit_unit(),
             Value::Bytes(bytes) => visitor.visit_bytes(bytes),
-            Value::List(items) => Fields(items.iter()).deserialize_any(visitor),
+            Value::List(items) => {
+                SeqDeserializer::new(items.iter().map(Decoder)).deserialize_any(visitor)
+            }
         }
     }
 
@@ -66,21 +74,6 @@ impl<'de> de::Deserializer<'de> for Decoder<'_> {
         }
     }
 
-    #[inline]
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.0 {
-            Value::Null => visitor.visit_str(""),
-            _ => self.deserialize_any(visitor),
-        }
-    }
-
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.0 {
-            Value::Null => Fields([].iter()).deserialize_any(visitor),
-            _ => self.deserialize_any(visitor),
-        }
-    }
-
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         if *self.0 == Value::Null { visitor.visit_none() } else { visitor.visit_some(self) }
     }
@@ -94,7 +87,7 @@ impl<'de> de::Deserializer<'de> for Decoder<'_> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if !matches!(self.0, Value::List(_) | Value::Null) {
+        if !matches!(self.0, Value::List(_)) {
             return self.deserialize_any(visitor);
         }
         let entries = self.0.items().iter().map(|pair| {
@@ -111,7 +104,7 @@ impl<'de> de::Deserializer<'de> for Decoder<'_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         let Value::List(items) = self.0 else { return self.deserialize_any(visitor) };
-        Fields(items.iter()).deserialize_struct(name, fields, visitor)
+        Fields { values: items.iter(), is_csv: false }.deserialize_struct(name, fields, visitor)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -129,7 +122,7 @@ impl<'de> de::Deserializer<'de> for Decoder<'_> {
     }
 
     forward_to_deserialize_any! {
-        char str bytes byte_buf unit unit_struct tuple tuple_struct identifier ignored_any
+        char str string bytes byte_buf unit unit_struct seq tuple tuple_struct identifier ignored_any
     }
 }
 
@@ -176,7 +169,7 @@ impl<'de, 'a, I: ExactSizeIterator<Item = &'a Value>> de::Deserializer<'de> for 
 
     #[inline]
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        SeqDeserializer::new(self.0.map(Decoder)).deserialize_any(visitor)
+        visitor.visit_seq(self)
     }
 
     #[inline]
@@ -186,7 +179,7 @@ impl<'de, 'a, I: ExactSizeIterator<Item = &'a Value>> de::Deserializer<'de> for 
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        match self.0.len() == fields.len() {
+        match self.values.len() == fields.len() {
             true => self.deserialize_any(visitor),
             false => Err(Error::custom("it reads other fields than it writes; see `Data`")),
         }
@@ -195,5 +188,41 @@ impl<'de, 'a, I: ExactSizeIterator<Item = &'a Value>> de::Deserializer<'de> for 
     forward_to_deserialize_any! {
         bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit
         unit_struct newtype_struct seq tuple tuple_struct map enum identifier ignored_any
+    }
+}
+
+impl<'de, 'a, I: Iterator<Item = &'a Value>> de::SeqAccess<'de> for Fields<I> {
+    type Error = Error;
+
+    /// A field that refuses null is missing, as after `skip_serializing_if`. Serde then takes its
+    /// `default`, or fails.
+    #[inline]
+    fn next_element_seed<S: de::DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, Error> {
+        match self.values.next() {
+            None => Ok(None),
+            Some(Value::Null) if self.is_csv => Ok(seed.deserialize(EmptyField).ok()),
+            Some(null @ Value::Null) => Ok(seed.deserialize(Decoder(null)).ok()),
+            Some(value) => seed.deserialize(Decoder(value)).map(Some),
+        }
+    }
+}
+
+impl<'de> de::Deserializer<'de> for EmptyField {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_str("")
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_none()
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit unit_struct
+        newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
     }
 }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use serde::de::value::Error;
 use serde::ser::{self, Serialize};
 
-use crate::value::Value;
+use crate::value::{Value, push_new, push_text};
 
 /// Writes a value in place, because each move of a new one stalls the processor.
 pub(super) enum Encoder<'a> {
@@ -28,7 +28,7 @@ pub(super) struct Items<'a> {
 }
 
 #[inline]
-pub(super) fn encode<T: Serialize + ?Sized>(data: &T) -> Result<Value, Error> {
+fn encode<T: Serialize + ?Sized>(data: &T) -> Result<Value, Error> {
     let mut value = Value::Null;
     data.serialize(Encoder::Slot(&mut value)).map(|()| value)
 }
@@ -37,12 +37,22 @@ pub(super) fn encode<T: Serialize + ?Sized>(data: &T) -> Result<Value, Error> {
 #[inline]
 pub(super) fn append<T: Serialize + ?Sized>(data: &T, row: &mut Vec<Value>) -> Result<(), Error> {
     let index = row.len();
-    row.push(Value::Null);
+    push_new(row, || Value::Null);
     data.serialize(Encoder::Slot(&mut row[index]))
 }
 
 fn list(items: impl Into<Vec<Value>>) -> Value {
     Value::List(Arc::new(items.into()))
+}
+
+/// Returns the items of a collection of the type `C` as a list. Those of a hash map or set are
+/// sorted, because its order differs between runs. Serde does not tell these from other collections.
+fn collection<C>(mut items: Vec<Value>) -> Value {
+    let outer_type = core::any::type_name::<C>().split('<').next().unwrap_or_default();
+    if outer_type.ends_with("HashMap") || outer_type.ends_with("HashSet") {
+        items.sort();
+    }
+    list(items)
 }
 
 impl<'a> Encoder<'a> {
@@ -96,8 +106,7 @@ impl<'a> ser::Serializer for Encoder<'a> {
     scalars! {
         serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_u8(u8),
             serialize_u16(u16), serialize_u32(u32) => |number| Value::Int(i64::from(number));
-        serialize_bool(bool), serialize_i64(i64), serialize_f64(f64), serialize_str(&str)
-            => Value::from;
+        serialize_bool(bool), serialize_i64(i64), serialize_f64(f64) => Value::from;
         serialize_u64(u64) => |number: u64| {
             i64::try_from(number).map_or_else(|_| number.to_string().into(), Value::Int)
         };
@@ -117,6 +126,28 @@ impl<'a> ser::Serializer for Encoder<'a> {
             => Some(name);
         serialize_struct_variant(_: &'static str, _: u32, name: &'static str, _: usize)
             => Some(name);
+    }
+
+    #[inline]
+    fn serialize_str(self, text: &str) -> Result<(), Error> {
+        match self {
+            Encoder::Slot(slot) => slot.set_text(text),
+            Encoder::Fields(row) => push_text(row, text),
+        }
+        Ok(())
+    }
+
+    fn collect_seq<C: IntoIterator<Item: Serialize>>(self, items: C) -> Result<(), Error> {
+        let items: Result<_, _> = items.into_iter().map(|item| encode(&item)).collect();
+        self.put(collection::<C>(items?))
+    }
+
+    fn collect_map<K: Serialize, V: Serialize, C: IntoIterator<Item = (K, V)>>(
+        self,
+        entries: C,
+    ) -> Result<(), Error> {
+        let pairs: Result<_, _> = entries.into_iter().map(|pair| encode(&pair)).collect();
+        self.put(collection::<C>(pairs?))
     }
 
     fn serialize_unit(self) -> Result<(), Error> {

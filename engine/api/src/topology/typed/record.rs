@@ -29,8 +29,15 @@ const SINGLE_FIELD: &str = "value";
 ///
 /// Nested structs are stored without their names, so `flatten`, `alias`, `untagged` and
 /// `serde_json::Value` do not work, and neither do 128-bit integers or `Some(None)`. A field with
-/// `skip` is reset each time. Use a `BTreeMap` or `BTreeSet`, because the order of a `HashMap` or
-/// `HashSet` differs between runs.
+/// `skip` is reset each time, and a skipped `Option` becomes `None`.
+///
+/// It must own its data, so write `String` for `&str`. Any other type is refused:
+///
+/// ```compile_fail,E0277
+/// struct Scan(u32);
+/// // error: cannot be a record, a key or a state
+/// stormglass_api::typed::Dataflow::new("scans").spout::<Scan>("scans", 1);
+/// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be a record, a key or a state",
     note = "add `#[derive(Serialize, Deserialize)]`, and let it own its data"
@@ -124,29 +131,33 @@ impl Shape {
         }
     }
 
-    /// Parses an input record: a JSON object as [`to_json`] writes it, or else a row of CSV.
+    /// Parses an input record: a line as [`to_line`] writes it, or else a row of CSV.
     pub(super) fn parse<T: Data>(self, record: &Record) -> Result<T, ComponentError> {
         let text = record.text.as_str();
         let is_object = text.trim_start().starts_with('{');
         let parsed = match self {
             Shape::Struct(_) if is_object => serde_json::from_str(text),
-            _ if is_object && text.contains("\"value\"") => {
+            _ if text.starts_with(WRAPPED) => {
                 serde_json::from_str(text).map(|Wrapped { value }| value)
             }
             Shape::Single => return from_value(&(&record.text).into()),
             _ => {
                 let field = |text: Option<_>| text.as_deref().map_or(Value::Null, Value::from);
                 let row = Vec::from_iter(CsvFields::new(text).map(field));
-                return Layout::leading::<T>().read(&row);
+                return Layout { is_csv: true, ..Layout::leading::<T>() }.read(&row);
             }
         };
         parsed.map_err(|error| unreadable::<T>(&text, &error))
     }
 }
 
+/// The start of a [`Wrapped`] record.
+const WRAPPED: &str = r#"{"(record)":"#;
+
 /// The JSON form of an input record that is no struct.
 #[derive(Serialize, Deserialize)]
 struct Wrapped<T> {
+    #[serde(rename = "(record)")]
     value: T,
 }
 
@@ -156,6 +167,7 @@ pub(super) struct Layout {
     shape: Shape,
     /// The error names a field that the stream lacks.
     pub(super) positions: Result<Vec<usize>, String>,
+    is_csv: bool,
 }
 
 impl Layout {
@@ -170,12 +182,13 @@ impl Layout {
             let (record, known) = (type_name::<T>(), fields.join("`, `"));
             found.ok_or_else(|| format!("`{record}` needs the field `{name}`, but gets `{known}`"))
         };
-        Layout { shape, positions: shape.fields().into_iter().enumerate().map(position).collect() }
+        let positions = shape.fields().into_iter().enumerate().map(position).collect();
+        Layout { shape, positions, is_csv: false }
     }
 
     pub(super) fn leading<T: Data>() -> Layout {
         let shape = Shape::of::<T>();
-        Layout { shape, positions: Ok((0..shape.len()).collect()) }
+        Layout { shape, positions: Ok((0..shape.len()).collect()), is_csv: false }
     }
 
     #[inline]
@@ -184,15 +197,21 @@ impl Layout {
         let mut values = positions.iter().map(|at| row.get(*at).unwrap_or(&Value::Null));
         let record = match self.shape {
             Shape::Single => T::deserialize(Decoder(values.next().unwrap_or(&Value::Null))),
-            _ => T::deserialize(decode::Fields(values)),
+            _ => T::deserialize(decode::Fields { values, is_csv: self.is_csv }),
         };
         record.map_err(|error| unreadable::<T>(&row, &error))
     }
 }
 
-#[inline]
 pub(super) fn to_value<T: Data>(data: &T) -> Result<Value, ComponentError> {
-    encode::encode(data).map_err(|error| unwritable::<T>(&error))
+    let mut value = Value::Null;
+    write_value(data, &mut value).map(|()| value)
+}
+
+/// As [`to_value`], into a slot that holds null.
+#[inline]
+pub(super) fn write_value<T: Data>(data: &T, slot: &mut Value) -> Result<(), ComponentError> {
+    data.serialize(Encoder::Slot(slot)).map_err(|error| unwritable::<T>(&error))
 }
 
 #[inline]
@@ -208,19 +227,32 @@ pub fn from_row<T: Data>(fields: &[SmolStr], values: &[Value]) -> Result<T, Comp
     Layout::of::<T>(fields).read(values)
 }
 
-/// Returns the line of JSON from which [`Dataflow::spout`](super::Dataflow::spout) reads a record.
+/// As [`from_row`], for values in the order of the fields of `T`.
+///
+/// # Errors
+/// If a value does not have the type of its field.
+pub fn from_values<T: Data>(values: &[Value]) -> Result<T, ComponentError> {
+    Layout::leading::<T>().read(values)
+}
+
+/// Returns the line from which [`Dataflow::spout`](super::Dataflow::spout) reads a record. A string
+/// of one line that is not blank stays as it is; all else becomes JSON.
 ///
 /// # Errors
 /// If JSON cannot represent the record, as an infinite number or a map whose keys are structs.
-pub fn to_json<T: Data>(record: &T) -> Result<String, ComponentError> {
-    let shape = Shape::of::<T>();
-    let line = match shape {
-        Shape::Struct(_) => serde_json::to_string(record),
+pub fn to_line<T: Data>(record: &T) -> Result<String, ComponentError> {
+    let (shape, value) = (Shape::of::<T>(), to_value(record)?);
+    let is_line = |text: &str| {
+        !(text.trim().is_empty() || text.contains(['\n', '\r']) || text.starts_with(WRAPPED))
+    };
+    let line = match (shape, value.as_str()) {
+        (Shape::Single, Some(text)) if is_line(text) => Ok(text.into()),
+        (Shape::Struct(_), _) => serde_json::to_string(record),
         _ => serde_json::to_string(&Wrapped { value: record }),
     };
     let line = line.map_err(|error| unwritable::<T>(&error))?;
     let read: T = shape.parse(&Record::new(Instant::ZERO, &*line))?;
-    match to_value(&read)? == to_value(record)? {
+    match to_value(&read)? == value {
         true => Ok(line),
         false => Err(unwritable::<T>(&format!("JSON changes it into {line}"))),
     }

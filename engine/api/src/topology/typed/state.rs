@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::marker::PhantomData;
 
 use super::bolt::Context;
-use super::record::{Data, from_value, to_value};
+use super::record::{Data, from_value, to_value, write_value};
 use crate::component::{BoltContext, ComponentError};
 use crate::state::cell::{Cell, CellKind, Ttl};
 use crate::state::{self as untyped};
@@ -28,7 +28,8 @@ pub struct State<S> {
 /// const COUNT: ValueState<u64> = ValueState::new("count");
 ///
 /// fn reset(cx: &mut Context<String>) {
-///     COUNT.put(cx, &"zero"); // error: expected `&u64`, found `&&str`
+///     // error: expected `&u64`, found `&&str`
+///     COUNT.put(cx, &"zero");
 /// }
 /// ```
 pub type ValueState<T> = State<One<T>>;
@@ -90,11 +91,8 @@ impl<S> State<S> {
     ) -> Option<R> {
         let name = self.cell.name;
         // The comparison of addresses only saves time.
-        let result = match cx
-            .cells
-            .iter()
-            .find(|cell| core::ptr::eq(cell.name, name) || cell.name == name)
-        {
+        let has_name = |cell: &&Cell| core::ptr::eq(cell.name, name) || cell.name == name;
+        let result = match cx.cells.iter().find(has_name) {
             Some(cell) => work(*cell, cx.untyped),
             None => Err(ComponentError::new("it is not declared; add it in `Bolt::declare`")),
         };
@@ -120,11 +118,13 @@ impl<T: Data> ValueState<T> {
     #[inline]
     pub fn put<O>(&self, cx: &mut Context<'_, O>, value: &T) {
         self.access(cx, |cell, cx| {
-            let state = untyped::ValueState { cell };
-            to_value(value).map(|value| match cell.ttl {
-                None => cx.put(state, value),
-                Some(_) => state.put(cx, value),
-            })
+            let (state, mut stored) = (untyped::ValueState { cell }, Value::Null);
+            write_value(value, &mut stored)?;
+            match cell.ttl {
+                None => cx.put(state, stored),
+                Some(_) => state.put(cx, stored),
+            }
+            Ok(())
         });
     }
 }
@@ -163,7 +163,10 @@ impl<K: Data, V: Data> MapState<K, V> {
     }
 
     /// Returns the entries that have not expired, ordered by their keys.
-    pub fn entries<O>(&self, cx: &mut Context<'_, O>) -> Vec<(K, V)> {
+    pub fn entries<O>(&self, cx: &mut Context<'_, O>) -> Vec<(K, V)>
+    where
+        K: Ord,
+    {
         let entries = |cell, cx: &mut dyn BoltContext| {
             let state = untyped::MapState { cell };
             state
@@ -171,7 +174,10 @@ impl<K: Data, V: Data> MapState<K, V> {
                 .map(|(key, value)| Ok((from_value(key)?, from_value(value)?)))
                 .collect()
         };
-        self.access(cx, entries).unwrap_or_default()
+        let mut entries: Vec<(K, V)> = self.access(cx, entries).unwrap_or_default();
+        // The stored order is another one: a variant is stored as its name.
+        entries.sort_by(|(a, _), (b, _)| a.cmp(b));
+        entries
     }
 
     /// Inserts or replaces an entry.

@@ -52,7 +52,8 @@ proptest! {
         let (shape, mut row) = (Shape::of::<Account>(), Vec::new());
         shape.write(&account, &mut row).unwrap();
         prop_assert_eq!(&from_row::<Account>(&shape.fields(), &row).unwrap(), &account);
-        let record = Record::new(Instant::ZERO, to_json(&account.events).unwrap());
+        prop_assert_eq!(&from_values::<Account>(&row).unwrap(), &account);
+        let record = Record::new(Instant::ZERO, to_line(&account.events).unwrap());
         prop_assert_eq!(Shape::Single.parse::<Vec<Event>>(&record).unwrap(), account.events);
     }
 }
@@ -60,15 +61,57 @@ proptest! {
 #[test]
 fn what_would_change_silently_is_refused() {
     assert!(to_value(&Some(None::<u8>)).is_err());
-    assert!(to_json(&Some(f64::INFINITY)).is_err());
+    assert!(to_line(&Some(f64::INFINITY)).is_err());
     assert!(from_value::<u64>(&to_value(&-1).unwrap()).is_err());
     assert!(from_value::<Click>(&to_value(&('a', 1, 2)).unwrap()).is_err());
+}
+
+#[test]
+fn a_skipped_field_gets_its_default() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Price {
+        #[serde(default = "euro", skip_serializing_if = "is_euro")]
+        currency: String,
+        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        is_net: bool,
+        cents: u32,
+    }
+    fn euro() -> String {
+        "EUR".into()
+    }
+    fn is_euro(currency: &str) -> bool {
+        currency == "EUR"
+    }
+    let price = Price { currency: euro(), is_net: false, cents: 5 };
+    assert_eq!(from_value(&to_value(&price).unwrap()), Ok(price));
+}
+
+#[test]
+fn a_line_of_text_stays_as_it_is() {
+    let parse = |line: &str| Shape::Single.parse::<String>(&Record::new(Instant::ZERO, line));
+    for text in ["a b", r#"{"id":1,"value":"x"}"#] {
+        assert_eq!(to_line(&text.to_string()).unwrap(), text);
+        assert_eq!(parse(text).unwrap(), text);
+    }
+    for text in ["", "a\nb", r#"{"(record)":1}"#] {
+        assert_eq!(parse(&to_line(&text.to_string()).unwrap()).unwrap(), text);
+    }
+}
+
+#[test]
+fn the_key_of_a_sink_applies_to_each_stream_of_a_union() {
+    let flow = Dataflow::new("test");
+    let both = clicks(&flow, "left").union(&clicks(&flow, "right"));
+    both.sink_with("publish", 2, |sink| sink.key(&["page"]).idempotent());
+    flow.finish().build().unwrap();
 }
 
 #[test]
 fn a_row_of_csv_is_parsed_by_the_types_of_the_fields() {
     let parse = |text: &str| Shape::of::<Click>().parse::<Click>(&Record::new(Instant::ZERO, text));
     assert_eq!(parse("12,7"), Ok(Click { page: "12".into(), time: 7 }));
+    assert_eq!(parse(",7"), Ok(Click { page: String::new(), time: 7 }));
+    assert!(parse("home,").is_err());
     assert!(parse("home,soon").unwrap_err().0.contains("Click`: invalid type: string \"soon\""));
     let error = Layout::of::<Click>(&["page".into()]).positions.unwrap_err();
     assert!(error.ends_with("Click` needs the field `time`, but gets `page`"), "{error}");

@@ -8,7 +8,7 @@ use smol_str::SmolStr;
 
 use super::adapters::{check_layouts, debug_as_type};
 use super::record::{Data, Layout, Shape};
-use super::{Keyed, Stream};
+use super::{HasKey, Stream};
 use crate::component::{Bolt, BoltContext, Outcome};
 use crate::operators::window::{COLLECT, Window, WindowEffects, WindowOperator};
 use crate::time::{LateKind, TimeDomain, Timer};
@@ -116,7 +116,7 @@ impl Bolt for WindowBolt {
 
 /// In these methods, `window` is a definition and the field that holds the event time of a record.
 /// A record that is late for all its windows is dropped, and the report counts it.
-impl<'a, T: Data, K> Stream<'a, T, Keyed<K>> {
+impl<'a, T: Data, G> Stream<'a, T, G> {
     /// Adds a bolt that emits one result for each window of each key, from its records.
     pub fn window<U: Data>(
         &self,
@@ -124,7 +124,10 @@ impl<'a, T: Data, K> Stream<'a, T, Keyed<K>> {
         tasks: u16,
         window: (Window, &str),
         result: impl Fn(WindowBounds, Vec<T>) -> U + Send + Sync + 'static,
-    ) -> Stream<'a, U> {
+    ) -> Stream<'a, U>
+    where
+        G: HasKey,
+    {
         let layouts = self.layouts(&self.flow.builder.borrow());
         let bolt = WindowBolt::new(window, layouts, move |bounds, contents| {
             Ok([result(bounds, contents.records(..)?)])
@@ -136,12 +139,15 @@ impl<'a, T: Data, K> Stream<'a, T, Keyed<K>> {
     /// lists can be empty, so this also makes outer joins.
     pub fn co_group<R: Data, U: Data, I: IntoIterator<Item = U>>(
         &self,
-        right: &Stream<'a, R, Keyed<K>>,
+        right: &Stream<'a, R, G>,
         name: &str,
         tasks: u16,
         window: (Window, &str),
         results: impl Fn(WindowBounds, Vec<T>, Vec<R>) -> I + Send + Sync + 'static,
-    ) -> Stream<'a, U> {
+    ) -> Stream<'a, U>
+    where
+        G: HasKey,
+    {
         let mut builder = self.flow.builder.borrow_mut();
         let (layouts, split) =
             ([self.layouts(&builder), right.layouts(&builder)].concat(), self.sources.len());
@@ -158,12 +164,15 @@ impl<'a, T: Data, K> Stream<'a, T, Keyed<K>> {
     /// To join a stream with itself, use [`window`](Self::window).
     pub fn join<R: Data, U: Data>(
         &self,
-        right: &Stream<'a, R, Keyed<K>>,
+        right: &Stream<'a, R, G>,
         name: &str,
         tasks: u16,
         window: (Window, &str),
         result: impl Fn(&T, &R) -> U + Send + Sync + 'static,
-    ) -> Stream<'a, U> {
+    ) -> Stream<'a, U>
+    where
+        G: HasKey,
+    {
         self.co_group(right, name, tasks, window, move |_, lefts, rights| {
             let pairs = lefts.iter().flat_map(|left| rights.iter().map(move |right| (left, right)));
             Vec::from_iter(pairs.map(|(left, right)| result(left, right)))
