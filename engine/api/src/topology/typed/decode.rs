@@ -122,7 +122,8 @@ impl<'de> de::Deserializer<'de> for Decoder<'_> {
     }
 
     forward_to_deserialize_any! {
-        char str string bytes byte_buf unit unit_struct seq tuple tuple_struct identifier ignored_any
+        char str string bytes byte_buf unit unit_struct seq tuple tuple_struct identifier
+        ignored_any
     }
 }
 

@@ -46,7 +46,7 @@ fn list(items: impl Into<Vec<Value>>) -> Value {
 }
 
 /// Returns the items of a collection of the type `C` as a list. Those of a hash map or set are
-/// sorted, because its order differs between runs. Serde does not tell these from other collections.
+/// sorted, because its order differs between runs. Only the name of the type tells which it is.
 fn collection<C>(mut items: Vec<Value>) -> Value {
     let outer_type = core::any::type_name::<C>().split('<').next().unwrap_or_default();
     if outer_type.ends_with("HashMap") || outer_type.ends_with("HashSet") {
