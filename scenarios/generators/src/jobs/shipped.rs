@@ -85,7 +85,7 @@ const TOPOLOGIES: &[Weighted<ShippedJob>] = &[
     ("ad-clicks", 2, other_keys(&[WORDS, SHORT_WINDOW, FEW_CUSTOMERS])),
     ("balances", 3, other_keys(&[BALANCES])),
     ("card-fraud", 1, other_keys(&[WORDS, SHORT_WINDOW, FEW_CUSTOMERS])),
-    ("checked-words", 2, same_keys(&[WORDS, POISON])),
+    ("checked-words", 2, same_keys(&[WORDS, POISON, NAMED_STREAM])),
     ("documents", 1, same_keys(&[WORDS, &["state.bytes-per-key = '10kB'"]])),
     ("editor-views", 1, other_keys(&[WORDS])),
     ("flight-board", 2, other_keys(&[FLIGHTS])),
@@ -131,7 +131,12 @@ const KAFKA: &[&str] = &[
 const EXTENSION: &[&str] = &[
     "topology.extends = true",
     "topology.components.seen = { kind = 'sink', key = ['word'], inputs = [{ from = 'check', \
-     stream = 'default', grouping = 'fields', fields = ['word'] }] }",
+     grouping = 'fields', fields = ['word'] }] }",
+];
+const NAMED_STREAM: &[&str] = &[
+    "topology.extends = true",
+    "topology.components.rejected = { kind = 'sink', key = ['text'], inputs = [{ from = 'check', \
+     stream = 'dead-letters', grouping = 'fields', fields = ['text'] }] }",
 ];
 const QUERY: &[&str] = &[
     "topology.sql = 'CREATE TABLE input (word STRING);'",
