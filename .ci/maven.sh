@@ -33,7 +33,7 @@ download_jars() (
   trap 'rm -rf "$scratch"' EXIT
   write_pom >"$scratch/pom.xml"
   mvn --quiet --batch-mode --strict-checksums \
-    --file "$scratch/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.9.0:copy >&2 || exit
+    --file "$scratch/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy >&2 || exit
   for index in "${!jar_files[@]}"; do
     sum=$(sha256sum <"$scratch/$index.jar")
     line="${sum%% *}  ${jar_coordinates[index]}"

@@ -18,7 +18,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
-        with: { python-version: "3.12" }
+        with: { python-version: "3.15" }
       - run: pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt
       - run: pytest
   seeds:
@@ -41,7 +41,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
-        with: { python-version: "3.12" }
+        with: { python-version: "3.15" }
       - run: pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt
       # 1 (failed) and 2 (inconclusive) are results: the last job reports them.
       - run: >
@@ -61,7 +61,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
-        with: { python-version: "3.12" }
+        with: { python-version: "3.15" }
       - run: pip install "${STORMGLASS_WHEEL:?}" -r requirements.txt
       - uses: actions/download-artifact@v4
         with:

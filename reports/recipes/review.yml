@@ -18,7 +18,7 @@ jobs:
       - uses: actions/checkout@v4
         with: { fetch-depth: 2, persist-credentials: false }
       - uses: actions/setup-python@v5
-        with: { python-version: "3.12" }
+        with: { python-version: "3.15" }
       - run: pip install "${STORMGLASS_WHEEL:?}"
       - env:
           DESCRIPTION: ${{ github.event.pull_request.body }}

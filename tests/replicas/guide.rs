@@ -14,8 +14,8 @@ fn the_guide_shows_the_output_of_the_binary() {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../reports/guide/test-your-protocol.md");
     let (page, folder) = (std::fs::read_to_string(&path).unwrap(), tempfile::tempdir().unwrap());
     let (mut lines, mut now, mut commands) = (page.lines().peekable(), String::new(), 0);
-    // The binary is in the folder above that of this test.
-    let binaries = std::env::current_exe().unwrap().with_file_name("..");
+    let binary = Path::new(env!(concat!("CARGO_BIN_EXE_", env!("CARGO_PKG_NAME"))));
+    let binaries = binary.parent().unwrap();
     while let Some(line) = lines.next() {
         now += &format!("{line}\n");
         if line.starts_with(concat!("$ ", env!("CARGO_PKG_NAME"), " ")) {
@@ -24,7 +24,7 @@ fn the_guide_shows_the_output_of_the_binary() {
                 .is_some()
             {}
             let mut shell = Command::new("sh");
-            shell.args(["-c", &format!("PATH=\"$0:$PATH\"; {}", &line[2..])]).arg(&binaries);
+            shell.args(["-c", &format!("PATH=\"$0:$PATH\"; {}", &line[2..])]).arg(binaries);
             let output =
                 shell.current_dir(&folder).env_remove("CARGO_MANIFEST_DIR").output().unwrap();
             assert!(

@@ -27,56 +27,68 @@ macro_rules! number {
 
 number!(
     /// A component of a topology: its position in name order.
-    ComponentId(u16), "c"
+    ComponentId(u16),
+    "c"
 );
 number!(
     /// A task: one parallel instance of a component. Numbered from 1 over the components in name
     /// order, as in Storm (`StormCommon.stormTaskInfoImpl`).
-    TaskId(u16), "t"
+    TaskId(u16),
+    "t"
 );
 number!(
     /// A declared output stream: its position among its component's streams.
-    StreamId(u16), "s"
+    StreamId(u16),
+    "s"
 );
 number!(
     /// Number of an assignment of tasks to workers, which also serves as a fencing token. Every
     /// restart or reassignment starts a higher generation; 0 means "none yet".
-    Generation(u32), "g"
+    Generation(u32),
+    "g"
 );
 number!(
     /// An attempt to execute a task; every deployment of the task is a new one.
-    Attempt(u32), "a"
+    Attempt(u32),
+    "a"
 );
 number!(
     /// A checkpoint. Ids rise and are never used twice, not even by a new coordinator.
-    CheckpointId(u32), "chk"
+    CheckpointId(u32),
+    "chk"
 );
 number!(
     /// A transaction of the checkpoint spout (Storm's txid); 0 is none yet. A transaction that was
     /// rolled back is tried again under the same number.
-    Txid(u32), "tx"
+    Txid(u32),
+    "tx"
 );
 number!(
     /// A key group: the unit in which keyed state is distributed. See
     /// [`KeyGroups`](crate::state::key_groups::KeyGroups).
-    KeyGroup(u16), "kg"
+    KeyGroup(u16),
+    "kg"
 );
 number!(
     /// A service: its position in [`Topology::services`](crate::topology::Topology::services).
-    ServiceId(u16), "service"
+    ServiceId(u16),
+    "service"
 );
 number!(
     /// A commit of a service, counted from 1.
-    CommitNumber(u32), ""
+    CommitNumber(u32),
+    ""
 );
 number!(
     /// A partition of the input log.
-    Partition(u16), "p"
+    Partition(u16),
+    "p"
 );
 number!(
     /// Id of a tuple within the tree of its source record, derived from its parent's id by
     /// [`Child::step`].
-    Child(u32), "."
+    Child(u32),
+    "."
 );
 
 impl TaskId {

@@ -8,7 +8,7 @@
 use std::io;
 use std::sync::Arc;
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
 #[expect(
@@ -55,10 +55,9 @@ impl Image {
     }
 
     /// Runs a file operation of redb, or fails it if the image is detached.
-    fn access<R>(&self, f: impl FnOnce(&mut File) -> io::Result<R>) -> io::Result<R> {
-        self.with(
-            |file| if file.is_detached { Err(io::ErrorKind::NotConnected.into()) } else { f(file) },
-        )
+    fn access<R>(&self, f: impl FnOnce(&mut File) -> io::Result<R>) -> Result<R, BackendError> {
+        let detached = || Err(io::ErrorKind::NotConnected.into());
+        Ok(self.with(|file| if file.is_detached { detached() } else { f(file) })?)
     }
 
     fn with<R>(&self, f: impl FnOnce(&mut File) -> R) -> R {
@@ -83,11 +82,11 @@ pub(crate) fn replay(
 }
 
 impl StorageBackend for Image {
-    fn len(&self) -> Result<u64, io::Error> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.access(|file| Ok(file.bytes.len() as u64))
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), io::Error> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let eof = || io::Error::from(io::ErrorKind::UnexpectedEof);
         self.access(|file| {
             let from = usize::try_from(offset).map_err(|_| eof())?;
@@ -97,7 +96,7 @@ impl StorageBackend for Image {
         })
     }
 
-    fn set_len(&self, len: u64) -> Result<(), io::Error> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let new_len =
             usize::try_from(len).map_err(|_| io::Error::from(io::ErrorKind::OutOfMemory))?;
         self.access(|file| {
@@ -107,14 +106,14 @@ impl StorageBackend for Image {
         })
     }
 
-    fn sync_data(&self) -> Result<(), io::Error> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.access(|file| {
             file.ops.push(FileOp::Sync);
             Ok(())
         })
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> Result<(), io::Error> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let eof = || io::Error::from(io::ErrorKind::UnexpectedEof);
         self.access(|file| {
             let from = usize::try_from(offset).map_err(|_| eof())?;

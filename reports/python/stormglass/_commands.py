@@ -1,7 +1,5 @@
 """The commands `run`, `check` and `review`."""
 
-from __future__ import annotations
-
 import dataclasses
 import os
 import warnings

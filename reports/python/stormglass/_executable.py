@@ -1,7 +1,5 @@
 """Finds and calls the executable."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Command results, and the exceptions for unexpected verdicts and errors."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Literal
 

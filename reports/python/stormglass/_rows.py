@@ -1,20 +1,18 @@
 """Converts between Python values and Stormglass's row files."""
 
-from __future__ import annotations
-
 import json
 import math
 import os
 from collections.abc import Callable, Iterable, Mapping
-from datetime import date, datetime, time, timezone
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from numbers import Integral
-from typing import Any, TypedDict, Union
+from typing import Any, TypedDict
 from uuid import UUID
 
-File = Union[str, os.PathLike[str]]
+File = str | os.PathLike[str]
 Row = dict[str, Any]
-Rows = Union[File, Iterable[Mapping[str, object]], Iterable[str]]
+Rows = File | Iterable[Mapping[str, object]] | Iterable[str]
 """A file, dicts keyed by column name, or raw records in the format of their table."""
 
 
@@ -99,23 +97,13 @@ def _untyped(value: Any) -> Any:
     return float(value) if isinstance(value, Decimal) else value
 
 
-def _with_microseconds(text: str) -> str:
-    """Before Python 3.11, `fromisoformat` takes no `Z`, and only 3 or 6 digits of a fraction."""
-    seconds, _, fraction = text.removesuffix("Z").partition(".")
-    return f"{seconds}.{fraction:0<6.6}"
-
-
-def _timestamp(text: str) -> datetime:
-    return datetime.fromisoformat(_with_microseconds(text))
-
-
 _PARSERS: dict[str, Callable[[Any], object]] = {
     "DECIMAL": Decimal,
     "FLOAT": float,
     "DOUBLE": float,
     "BYTES": bytes.fromhex,
     "DATE": date.fromisoformat,
-    "TIME": lambda text: time.fromisoformat(_with_microseconds(text)),
-    "TIMESTAMP": _timestamp,
-    "TIMESTAMP_LTZ": lambda text: _timestamp(text).replace(tzinfo=timezone.utc),
+    "TIME": time.fromisoformat,
+    "TIMESTAMP": datetime.fromisoformat,
+    "TIMESTAMP_LTZ": lambda text: datetime.fromisoformat(text).replace(tzinfo=UTC),
 }

@@ -169,7 +169,7 @@ const KAFKA_STREAMS: PlainTemplate = PlainTemplate {
         "src/test/snapshots/rows.txt", "src/test/snapshots/history.txt"),
     gitignore: "/target\n/stormglass-runs\n",
     contents: "a Kafka Streams application, its input, and a test",
-    environment: "with a JDK 17 or later and Maven",
+    environment: "with a JDK 25 and Maven",
     next: "mvn verify\n  stormglass run --allow-programs",
 };
 
@@ -179,7 +179,7 @@ const KAFKA_POSTGRES: PlainTemplate = PlainTemplate {
         "src/main/java/example/Balances.java", "src/test/java/example/FaultsIT.java"),
     gitignore: "/target\n/stormglass-runs\n",
     contents: "a Kafka consumer that writes to PostgreSQL, its schema, its input, and a test",
-    environment: "with a JDK 17 or later, Maven and PostgreSQL",
+    environment: "with a JDK 25, Maven and PostgreSQL",
     next: "mvn verify\n  stormglass run --allow-programs",
 };
 

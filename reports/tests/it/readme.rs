@@ -195,7 +195,7 @@ fn what_the_guide_lists_is_there() {
     let mut names = 0;
     for (_, cell) in shown {
         let parts: Vec<&str> = cell.split('`').collect();
-        for pair in parts.chunks_exact(2) {
+        for pair in parts.as_chunks::<2>().0 {
             let is_there = match pair[0].ends_with("test ") {
                 true => tests.join(pair[1].replace("::", "/") + ".rs").is_file(),
                 false => catalog::list().iter().any(|entry| entry.name == pair[1]),

@@ -40,7 +40,7 @@ pub struct ChangelogOracle {
 #[derive(Clone, Debug, Default)]
 struct PendingTuples {
     first: u64,
-    records: VecDeque<SmallVec<[EmittedTuple; 1]>>,
+    records: VecDeque<SmallVec<EmittedTuple, 1>>,
 }
 
 #[derive(Clone, Debug)]

@@ -268,7 +268,7 @@ impl WatermarkMerger {
         signal: &Value,
         saves_watermark: bool,
     ) -> (Option<i64>, Option<bool>) {
-        let mut words: SmallVec<[i64; 32]> = match &*state {
+        let mut words: SmallVec<i64, 32> = match &*state {
             Value::List(items) => items.iter().filter_map(Value::as_int).collect(),
             _ => self.initial_state(BEGINNING).into(),
         };
@@ -309,7 +309,7 @@ impl WatermarkMerger {
 
     /// Returns the offset of each input in `state`; `None` if the state has the layout of other
     /// inputs.
-    fn input_offsets(&self, state: &[i64]) -> Option<SmallVec<[usize; 2]>> {
+    fn input_offsets(&self, state: &[i64]) -> Option<SmallVec<usize, 2>> {
         let (mut offset, mut offsets) = (1, SmallVec::new());
         for (_, tasks, ..) in &self.0 {
             if state.get(offset) != Some(&(*tasks as i64)) {

@@ -66,9 +66,9 @@ impl RootSet {
 struct Emissions {
     generation: Generation,
     /// Indices in the trace, each with whether the step is in focus.
-    steps: SmallVec<[(usize, bool); 1]>,
+    steps: SmallVec<(usize, bool), 1>,
     /// The number of these tuples that each subscriber has executed.
-    taken: SmallVec<[(ComponentId, u32); 2]>,
+    taken: SmallVec<(ComponentId, u32), 2>,
 }
 
 impl Emissions {

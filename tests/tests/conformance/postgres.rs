@@ -107,7 +107,7 @@ impl Options {
         });
         let texts: Vec<String> = texts.collect();
         let option = |name: &str| {
-            let found = texts.chunks_exact(2).find(|pair| pair[0] == name);
+            let found = texts.as_chunks::<2>().0.iter().find(|pair| pair[0] == name);
             found.map_or("", |pair| pair[1].as_str())
         };
         let names = option("publication_names").split(',');

@@ -112,6 +112,10 @@ def run(arguments):
     if not LIBRARIES & preload(*arguments):
         for name in [name for name in sys.modules if name.partition(".")[0] in LIBRARIES]:
             del sys.modules[name]
+    # Since Python 3.13, a traceback would quote this server's text for any code from a string.
+    if linecache := sys.modules.get("linecache"):
+        linecache.clearcache()
+        getattr(linecache, "_interactive_cache", {}).clear()
     main = sys.modules["__main__"] = type(sys)("__main__")
     main.__builtins__ = __builtins__
     sys.path.insert(0, search_folder(arguments))

@@ -559,17 +559,12 @@ impl Accumulators {
                 _ if *state == Value::Null => state.clone_from(other),
                 _ if call.distinct => {
                     let fields = list_mut(state);
-                    for pair in parts[1].items().chunks_exact(2) {
-                        let (counts, added) = (list_mut(&mut fields[1]), int(&pair[1]));
-                        let count = update_count(counts, &pair[0], call.args[0].ty, added);
+                    for [value, added] in parts[1].items().as_chunks().0 {
+                        let (counts, added) = (list_mut(&mut fields[1]), int(added));
+                        let count = update_count(counts, value, call.args[0].ty, added);
                         let (was_present, is_present) = (count > added, count > 0);
                         if is_present != was_present {
-                            self.update_call(
-                                call,
-                                &mut fields[0],
-                                pair[0].clone(),
-                                added.signum(),
-                            )?;
+                            self.update_call(call, &mut fields[0], value.clone(), added.signum())?;
                         }
                     }
                 }
@@ -582,8 +577,8 @@ impl Accumulators {
                     };
                 }
                 Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
-                    for pair in parts.chunks_exact(2) {
-                        update_count(list_mut(state), &pair[0], call.args[0].ty, int(&pair[1]));
+                    for [value, added] in parts.as_chunks().0 {
+                        update_count(list_mut(state), value, call.args[0].ty, int(added));
                     }
                 }
                 _ => self.update_call(call, state, other.clone(), 1)?,
@@ -612,7 +607,7 @@ impl Accumulators {
             _ if call.distinct => list_mut(&mut list_mut(state)[1]),
             _ => list_mut(state),
         };
-        if let Some(index) = counts.chunks_exact(2).position(|pair| pair[0] == *value) {
+        if let Some(index) = counts.as_chunks().0.iter().position(|[counted, _]| counted == value) {
             counts.drain(2 * index..2 * index + 2);
         }
     }
@@ -727,10 +722,11 @@ impl Accumulators {
                 cast::from_float(if root { variance.sqrt() } else { variance }, call.ty)
             }
             Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
-                if let [stored] = values.chunks_exact(2).remainder() {
+                let (pairs, rest) = values.as_chunks();
+                if let [stored] = rest {
                     return stored.items()[0].clone();
                 }
-                let mut present = values.chunks_exact(2).filter(|pair| pair[1] > Value::Int(0));
+                let mut present = pairs.iter().filter(|[_, count]| *count > Value::Int(0));
                 let extreme = match call.function {
                     Aggregate::Minimum => present.next(),
                     _ => present.next_back(),
@@ -748,8 +744,8 @@ impl Accumulators {
                 if texts.is_empty() { Value::Null } else { texts.join(&call.separator()).into() }
             }
             function if function.counts_values() => {
-                let pairs = values.chunks_exact(2);
-                let counts = pairs.map(|pair| (&pair[0], pair[1].as_int().unwrap_or(0)));
+                let pairs = values.as_chunks().0.iter();
+                let counts = pairs.map(|[value, count]| (value, count.as_int().unwrap_or(0)));
                 call.result_of_counts(&Vec::from_iter(counts))
             }
             Aggregate::ArrayAgg if values.is_empty() => Value::Null,

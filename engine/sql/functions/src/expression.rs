@@ -521,9 +521,9 @@ impl Expression {
                 }
             }
             Operation::Case => {
-                for pair in args.chunks_exact(2) {
-                    if eval(&pair[0])? == Value::Bool(true) {
-                        return eval(&pair[1]);
+                for [condition, result] in args.as_chunks().0 {
+                    if eval(condition)? == Value::Bool(true) {
+                        return eval(result);
                     }
                 }
                 eval(&args[args.len() - 1])?

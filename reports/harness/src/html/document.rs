@@ -4,7 +4,8 @@
 use std::fmt;
 
 use minijinja::filters::urlencode;
-use minijinja::value::merge_maps;
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::{Serde, merge_maps};
 use minijinja::{Environment, HtmlEscape, UndefinedBehavior, Value, context};
 use serde::Serialize;
 use stormglass_sim::time::Instant;
@@ -289,10 +290,11 @@ impl Document {
         let style =
             Value::from_safe_string(format!(":root {{ {}}}\n{STYLE}", String::from_iter(colours)));
         let common = context! { style, version => env!("CARGO_PKG_VERSION") };
-        let values = merge_maps([common, Value::from_serialize(&self), more]);
+        let values = merge_maps([common, Value::from(Serde(&self)), more]);
         let mut templates = Environment::new();
         templates.set_undefined_behavior(UndefinedBehavior::Strict);
-        templates.set_keep_trailing_newline(true);
+        let syntax = SyntaxConfig::builder().keep_trailing_newline(true).build();
+        templates.set_syntax(syntax.expect("the delimiters are the default ones"));
         let added =
             TEMPLATES.iter().try_for_each(|(name, text)| templates.add_template(name, text));
         added

@@ -235,7 +235,8 @@ impl Testbed {
             return Err(format!(
                 "a record of `{topic}` names a partition beyond the topic's {count}; raise \
                  --partitions"
-            ))?;
+            )
+            .into());
         }
         let embedded = EmbeddedSetup {
             schema: job.services.database.as_ref().map_or("", |(_, sql)| sql),

@@ -35,13 +35,13 @@ pub(crate) struct ShadowBolt {
 }
 
 /// A copy of a row. Most rows have one cell.
-type Cells = SmallVec<[Value; 1]>;
+type Cells = SmallVec<Value, 1>;
 
 #[inline]
 fn copy(cells: &[Value]) -> Cells {
     match cells {
         [] => Cells::new(),
-        [only] => Cells::from_buf([only.clone()]),
+        [only] => Cells::from([only.clone()]),
         all => Cells::from_vec(all.to_vec()),
     }
 }

@@ -47,7 +47,7 @@ pub(crate) enum OffsetSet {
     /// Sorted offsets, as long as a bitmap would be larger. Timer outputs have many child numbers
     /// with few records each.
     Sparse {
-        sorted: SmallVec<[u64; MAX_INLINE]>,
+        sorted: SmallVec<u64, MAX_INLINE>,
         /// The last offset plus one. Reading it from the list would miss the CPU cache.
         end: u64,
     },

@@ -224,7 +224,7 @@ impl Type {
                 let entry = |entry: &[&[u8]]| {
                     Datum::Collection(vec![key.decode(entry[0]), inner.decode(entry[1])])
                 };
-                Datum::Collection(parts.chunks_exact(2).map(entry).collect())
+                Datum::Collection(parts.as_chunks::<2>().0.iter().map(|pair| entry(pair)).collect())
             }
         }
     }

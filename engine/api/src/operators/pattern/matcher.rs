@@ -49,8 +49,8 @@ impl PartialMatch {
     fn from_value(value: &Value) -> PartialMatch {
         let numbers: Vec<i64> = value.items().iter().filter_map(Value::as_int).collect();
         let Some((state, path)) = numbers.split_first() else { return PartialMatch::default() };
-        let pair = |pair: &[i64]| Taken { stage: pair[0] as usize, event: pair[1] };
-        PartialMatch { state: *state as usize, path: path.chunks_exact(2).map(pair).collect() }
+        let pair = |&[stage, event]: &[i64; 2]| Taken { stage: stage as usize, event };
+        PartialMatch { state: *state as usize, path: path.as_chunks().0.iter().map(pair).collect() }
     }
 }
 
@@ -162,17 +162,17 @@ impl Matcher {
 
     pub(super) fn from_value(value: &Value, automaton: &Automaton) -> Matcher {
         let [events, partial, complete] = value.items() else { return Matcher::new(automaton) };
-        let event = |fields: &[Value]| BufferedEvent {
-            number: fields[0].as_int().unwrap_or(0),
-            time: fields[1].as_int().unwrap_or(0),
-            row: fields[2].clone(),
+        let event = |[number, time, row]: &[Value; 3]| BufferedEvent {
+            number: number.as_int().unwrap_or(0),
+            time: time.as_int().unwrap_or(0),
+            row: row.clone(),
         };
         let matches =
             |value: &Value| MatchHeap(value.items().iter().map(PartialMatch::from_value).collect());
         Matcher {
             partial: matches(partial),
             complete: matches(complete),
-            events: events.items().chunks_exact(3).map(event).collect(),
+            events: events.items().as_chunks().0.iter().map(event).collect(),
         }
     }
 

@@ -107,7 +107,7 @@ impl Backend {
             input: Vec::new(),
             // This message alone has no kind.
             unsent: Message::new(0, body).encode().split_off(1),
-            owed: [b'S'].into(),
+            owed: (*b"S").into(),
             skips: false,
             is_copying: false,
             process_id: 0,

@@ -298,7 +298,7 @@ impl Table {
             let start = if event.starts_with(envelope) { envelope.len() } else { 0 };
             let fields = fields.to_string().into_bytes();
             let unclosed = &fields[..fields.len() - 1];
-            event.splice(start..=start, unclosed.iter().copied().chain([b',']));
+            event.splice(start..=start, unclosed.iter().copied().chain(*b","));
         }
         let mut record = Record::from_value(Instant::ZERO, value.as_deref());
         if let Some(part) = &self.parts.key

@@ -231,7 +231,7 @@ pub(super) const FUNCTIONS: &[ScalarFunction] = &[
             return Err("a key of JSON_OBJECT is null".into());
         }
         let members =
-            a.chunks_exact(2).filter_map(|pair| pair[0].0.as_str().zip(pair[1].0.as_str()));
+            a.as_chunks().0.iter().filter_map(|[key, value]| key.0.as_str().zip(value.0.as_str()));
         text_result(object(members))
     }),
     lenient("JSON_ARRAY", (0, MANY), TEXT_TO_TEXT, |a, _| {

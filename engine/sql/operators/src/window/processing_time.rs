@@ -77,7 +77,7 @@ impl StreamOperator for ClockAggregate {
         let Some(first_end) = first_end else { return Ok(()) };
         // A row that extends a session replaces its timer.
         if let ClockShape::Sessions(gap) = self.shape
-            && let Some(last) = cx.list(&ROWS).chunks_exact(3).next_back().map(time_of)
+            && let Some(last) = cx.list(&ROWS).as_chunks::<3>().0.last().map(|row| time_of(row))
             && now < last + gap
         {
             cx.bolt.delete_processing_timer(last + gap);

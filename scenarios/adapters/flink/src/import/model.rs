@@ -489,7 +489,7 @@ fn changed_share(job: &FlinkJob<'_>) -> Option<f64> {
     let is_incremental = job.checkpoints().any(|checkpoint| {
         number(&checkpoint["checkpointed_size"]) < number(&checkpoint["state_size"])
     });
-    Some(job.median("checkpointed_size")? / job.median("state_size")?).filter(|_| is_incremental)
+    is_incremental.then_some(job.median("checkpointed_size")? / job.median("state_size")?)
 }
 
 /// Returns the options of the cluster, with those that the job itself sets: `/checkpoints/config`.

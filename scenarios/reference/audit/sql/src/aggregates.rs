@@ -169,7 +169,7 @@ impl Group {
 pub(crate) struct Summary {
     rows: i64,
     /// By call: its result, if it is covered.
-    results: smallvec::SmallVec<[Value; 2]>,
+    results: smallvec::SmallVec<Value, 2>,
 }
 
 /// Returns the argument of a call, unless its filter rejects the row.

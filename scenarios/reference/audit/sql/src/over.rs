@@ -144,7 +144,7 @@ impl Partition {
 /// `OVER` on an insert-only input, ordered by event time or processing time. Each result is final.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ByTime {
-    waiting: BTreeMap<i64, SmallVec<[Row; 1]>>,
+    waiting: BTreeMap<i64, SmallVec<Row, 1>>,
     emitted: Partition,
     last_emitted: Option<i64>,
 }

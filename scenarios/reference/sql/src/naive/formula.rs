@@ -87,7 +87,7 @@ impl Formula {
             return cells[at].clone();
         }
         let read = || self.columns.iter().map(|at| &cells[*at]);
-        let values: SmallVec<[Value; 4]> = read().map_while(|cell| cell.exact().cloned()).collect();
+        let values: SmallVec<Value, 4> = read().map_while(|cell| cell.exact().cloned()).collect();
         if self.is_deterministic && values.len() == self.columns.len() {
             return self.eval_exact(&self.expression, &values);
         }

@@ -21,7 +21,7 @@ use crate::line::Truth;
 const MAX_STATES: usize = 512;
 
 /// The number of rows of each variable, up to the last that has one.
-type Counts = SmallVec<[usize; 4]>;
+type Counts = SmallVec<usize, 4>;
 
 /// The rows of a match, or of its beginning.
 #[derive(Clone, Copy)]

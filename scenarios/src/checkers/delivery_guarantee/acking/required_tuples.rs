@@ -21,11 +21,11 @@ pub(super) struct RequiredTuples(BTreeMap<Root, LastDelivery>);
 #[derive(Clone, Debug, Default)]
 struct LastDelivery {
     /// Tuples that keyed components and sinks have executed.
-    executed: SmallVec<[(ComponentId, Child); 2]>,
+    executed: SmallVec<(ComponentId, Child), 2>,
     /// Unanchored tuples, which may be lost.
     unanchored: BTreeSet<(ComponentId, Child)>,
     /// Each spout that has read the record, when it last did, and whether its tree was acked.
-    readers: SmallVec<[(u16, Generation, bool); 1]>,
+    readers: SmallVec<(u16, Generation, bool), 1>,
     /// Whether further tuples are ignored, because they may belong to a tree other than the one
     /// whose ack allows the commit. Observations do not identify the tree of a tuple.
     is_closed: bool,
@@ -33,7 +33,7 @@ struct LastDelivery {
     /// tree. Only tuples that every delivery repeats are required then.
     has_failed: bool,
     /// Components that have read a clock or a random number in any delivery of the record.
-    random_components: SmallVec<[u16; 2]>,
+    random_components: SmallVec<u16, 2>,
 }
 
 impl RequiredTuples {

@@ -44,7 +44,12 @@ impl Table {
         let mut times: Vec<usize> = (0..5 + rng.below(9)).map(|n| 2 * n + rng.below(2)).collect();
         if mode == Insert {
             // Out of order, but never late.
-            times.chunks_exact_mut(2).filter(|_| rng.percent(40)).for_each(|pair| pair.swap(0, 1));
+            times
+                .as_chunks_mut::<2>()
+                .0
+                .iter_mut()
+                .filter(|_| rng.percent(40))
+                .for_each(|pair| pair.swap(0, 1));
         }
         let deletes = rng.pick(&[0, 40, 60]);
         for time in times {

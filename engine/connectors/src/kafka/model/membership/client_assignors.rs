@@ -167,7 +167,8 @@ impl GroupMembers {
             }
             self.phase = Phase::Stable;
         }
-        Ok(Some(self.member(sender)?.assignment.clone()).filter(|_| self.is_stable()))
+        let member = self.member(sender)?;
+        Ok(self.is_stable().then(|| member.assignment.clone()))
     }
 
     /// Handles `Heartbeat`.

@@ -302,7 +302,7 @@ impl<'a> Interpreter<'a> {
             (_, "of", [zone]) if self.source(*node).starts_with("ZoneId") => zone.clone(),
             (_, "of", _) if self.source(*node).starts_with("Map") => {
                 let pairs =
-                    values.chunks_exact(2).map(|pair| (self.text(&pair[0]), pair[1].clone()));
+                    values.as_chunks().0.iter().map(|[key, value]| (self.text(key), value.clone()));
                 self.allocate(ObjectKind::Map, pairs.collect())
             }
             (_, "of" | "aslist", _) => self.list(values),

@@ -33,7 +33,7 @@ pub(crate) fn is_short(SliceAggregate { slicing, calls }: &SliceAggregate) -> bo
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ShortHop {
     /// The end of each slice, ascending.
-    ends: SmallVec<[i64; 16]>,
+    ends: SmallVec<i64, 16>,
     /// For each end: the result of each call over that slice.
     results: Vec<Value>,
     /// The end of the next window to emit.
