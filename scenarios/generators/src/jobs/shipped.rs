@@ -54,6 +54,7 @@ const VISITS: &[&str] = &[
 const POISON: &[&str] = &["<<input.poison = '5%'|expected-rows.dead-letters = 'none'>>"];
 const SCALED: &[&str] = &[
     "scale = 2",
+    "audit = 'all'",
     "input.rate = '60/s'",
     "input.words.count = 360",
     "input.words.vocabulary = <<12|2000>>",
@@ -270,9 +271,18 @@ fn draw_table(draft: &mut Draft<'_>) {
     draft.set_all(table);
 }
 
+/// The only generated faults outside the budget. They may make a run inconclusive, but the job must
+/// not be blamed for them.
+const LOST_CHANGES: &[&str] = &[
+    "fault += { at = '20%..80%', repeat-snapshot = { who = 'broker', down = '100ms..1s' } }",
+    "fault += { at = '20%..80%', restore-offsets = { who = 'broker', age = '100ms..1s' } }",
+    "fault += { at = '20%..80%', cut-key-change = { who = 'broker' } }",
+];
+
 /// Draws the source from which a topology reads a database's changes.
 fn draw_changes(draft: &mut Draft<'_>) {
-    if draft.weighted("changes", &[("topic", 1, false), ("database", 2, true)]) {
+    let is_database = draft.weighted("changes", &[("topic", 1, false), ("database", 2, true)]);
+    if is_database {
         draft.set("services.broker.kind", "'debezium'");
     }
     if draft.between(0, 3) == 0 {
@@ -280,6 +290,9 @@ fn draw_changes(draft: &mut Draft<'_>) {
             "topology.settings.look-ups = true",
             "services.sink-system.kind = 'postgres'",
         ]);
+    }
+    if is_database && draft.has(("run", "any faults")) && draft.between(0, 2) == 0 {
+        draft.set_all(LOST_CHANGES);
     }
 }
 

@@ -1,4 +1,4 @@
-//! The faults of a generated job. All stay within its fault budget.
+//! The faults of a generated job's cluster. All stay within its fault budget.
 //!
 //! Most come from the chaos generator `systems`. They are written into the job's text, so that a
 //! saved job keeps them. The lists here and in `consensus` add faults at random times, and more

@@ -25,7 +25,6 @@ macro_rules! broker {
         } says " to {keep} records",
         /// Debezium crashes without saved offsets, and takes another snapshot. No delete event is
         /// sent for a row that is deleted in between.
-        /// Not drawn: no job has to tolerate it.
         RepeatSnapshot = "repeat-snapshot" on Process as LostChanges {
             /// The database.
             who;
@@ -34,14 +33,12 @@ macro_rules! broker {
         } says ", down {down}",
         /// Debezium saves its offsets after the delete event of the next primary key change, and
         /// crashes. The matching create event is never sent.
-        /// Not drawn: no job has to tolerate it.
         CutKeyChange = "cut-key-change" on Process as LostChanges {
             /// The database.
             who;
         } says "",
         /// Debezium is restored from a backup of its offsets and its output. The replication slot
         /// skips the changes that were confirmed since.
-        /// Not drawn: no job has to tolerate it.
         RestoreOffsets = "restore-offsets" on Process as LostChanges {
             /// The database.
             who;
