@@ -32,8 +32,9 @@ download_jars() (
   scratch=$(mktemp -d)
   trap 'rm -rf "$scratch"' EXIT
   write_pom >"$scratch/pom.xml"
+  # Version 3.11 of the plugin also downloads the POMs of each jar, which are not pinned.
   mvn --quiet --batch-mode --strict-checksums \
-    --file "$scratch/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy >&2 || exit
+    --file "$scratch/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.9.0:copy >&2 || exit
   for index in "${!jar_files[@]}"; do
     sum=$(sha256sum <"$scratch/$index.jar")
     line="${sum%% *}  ${jar_coordinates[index]}"
