@@ -508,6 +508,13 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     fn definition(&self) -> Option<&dyn Any> {
         None
     }
+    // Whether the bolt could keep state in fields that no specification describes. The oracle then
+    // compares it, after a restart, with a copy that has kept them. An adapter answers for the code
+    // that it wraps.
+    #[doc(hidden)]
+    fn may_keep_state_in_fields(&self) -> bool {
+        size_of_val(self) > 0 && self.definition().is_none()
+    }
 }
 
 /// A request for one row of a table in a service.

@@ -194,6 +194,19 @@ fn a_field_that_only_a_timer_reads_is_found() {
 }
 
 #[test]
+fn a_field_that_matters_long_after_the_restart_is_found() {
+    let (flow, mut seen) = (Dataflow::new("repeats"), BTreeSet::new());
+    let first_only = move |id: u32| seen.insert(id).then_some(id);
+    flow.spout::<u32>("ids", 1).flat_map("first", 1, first_only).sink("publish", 1);
+    // Only the last record repeats an id, 700 records after the crash.
+    let ids = Vec::from_iter((0..1_000_u32).chain([0]));
+    let crash =
+        Fault { action: Action::Crash, target: Target::WorkerOf("first"), trigger: Trigger::At(30) };
+    let run = Simulation::new(flow.finish()).input(&ids).faults(&[crash]).run_without_case(0);
+    assert_eq!(run.outcome.summary(), "failed (repeatable)");
+}
+
+#[test]
 #[allow(clippy::disallowed_types, reason = "users keep them in their state")]
 fn hash_maps_and_sets_can_be_state() {
     use std::collections::{HashMap, HashSet};

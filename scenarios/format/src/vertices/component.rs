@@ -232,4 +232,8 @@ impl Bolt for Stub {
         }
         Ok(())
     }
+
+    fn may_keep_state_in_fields(&self) -> bool {
+        false
+    }
 }

@@ -1,13 +1,14 @@
-//! Verifies that bolts are repeatable (`repeatable`). Two copies of a bolt execute the first inputs
-//! of each generation, and the timers between them, on the same state.
+//! Verifies that bolts are repeatable (`repeatable`). Two copies of a bolt execute the inputs and
+//! timers of each generation on the same state.
 //!
 //! Before the first failure, both copies are fresh: if they differ, the bolt depends on the clock,
 //! on randomness or on hash map order. After a failure, one copy survives from the previous
-//! generation: if they differ, the bolt keeps state in a field.
+//! generation: if they differ, the bolt keeps state in a field. A field may matter only much later,
+//! so this comparison lasts until the end of the run for each bolt that could have such a field.
 //!
-//! Spouts and later inputs are executed by the engine and once by the oracle. A difference between
-//! those two violates `state-equals-oracle` or `output-equals-oracle`. No check finds a field that
-//! both lose in a restart, if it is a spout's or matters only after many more inputs.
+//! All other comparisons end after the first inputs. Spouts and later inputs are executed by the
+//! engine and once by the oracle. A difference between those two violates `state-equals-oracle` or
+//! `output-equals-oracle`. No check finds a field of a spout that both lose in a restart.
 //!
 //! The oracle executes the job's code again, outside the cluster. Its own copy of a bolt is the
 //! *primary*, and the second copy is the *shadow*. A row is the keyed state of one key, with one
@@ -21,15 +22,15 @@ use super::collector::{Emitter, OracleExecution, add_to_digest};
 use crate::keyed_state::KeyRow;
 use crate::user_code::{Execution, RecordedHost, UserCode};
 
-/// Number of inputs per generation that both copies execute.
-const COMPARED_INPUTS: u32 = 200;
+/// Number of inputs per generation that both copies execute at least.
+const COMPARED_INPUTS: u64 = 200;
 
 /// The second copy of a task's bolt.
 #[derive(Clone, Debug)]
 pub(crate) struct ShadowBolt {
     bolt: Box<dyn Bolt>,
     /// Number of inputs still to compare.
-    remaining: u32,
+    remaining: u64,
     /// Whether this copy survived a restart with its fields intact.
     is_survivor: bool,
 }
@@ -77,13 +78,17 @@ impl ShadowBolt {
     }
     /// Wraps the copy from the previous generation, for comparison with a fresh copy.
     pub(crate) fn survivor(code: UserCode) -> Option<ShadowBolt> {
-        Some(ShadowBolt { is_survivor: true, ..ShadowBolt::new(code)? })
+        ShadowBolt::new(code).map(ShadowBolt::survive)
+    }
+
+    fn survive(self) -> ShadowBolt {
+        let remaining = if self.bolt.may_keep_state_in_fields() { u64::MAX } else { COMPARED_INPUTS };
+        ShadowBolt { remaining, is_survivor: true, ..self }
     }
 
     /// Keeps a survivor through another restart, if it has executed all inputs since the last one.
     pub(crate) fn surviving_again(self) -> Option<ShadowBolt> {
-        (self.is_survivor && !self.is_done())
-            .then_some(ShadowBolt { remaining: COMPARED_INPUTS, ..self })
+        (self.is_survivor && !self.is_done()).then(|| self.survive())
     }
 
     /// Whether enough inputs have been compared.

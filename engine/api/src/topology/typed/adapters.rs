@@ -152,6 +152,10 @@ impl<B: Bolt> component::Bolt for TypedBolt<B> {
     fn on_timer(&mut self, timer: &time::Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         self.call(cx, |bolt, cx| bolt.on_timer(Timer { at: timer.at, key: timer.key }, cx))
     }
+
+    fn may_keep_state_in_fields(&self) -> bool {
+        B::HAS_FIELDS
+    }
 }
 
 pub(super) struct Closure<F, T, U>(pub(super) F, pub(super) PhantomData<fn(T) -> U>);
@@ -192,6 +196,8 @@ where
 {
     type Input = T;
     type Output = U;
+
+    const HAS_FIELDS: bool = size_of::<F>() > 0;
 
     fn declare(&self, declarer: &mut Declarer<'_>) {
         declarer.state(self.1);
@@ -242,5 +248,9 @@ impl component::Bolt for KeyAppender {
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         (self.append)(&self.layouts[tuple.input], tuple.values).map(|row| cx.emit(&row))
+    }
+
+    fn may_keep_state_in_fields(&self) -> bool {
+        false
     }
 }

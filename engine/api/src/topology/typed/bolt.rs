@@ -62,6 +62,9 @@ pub trait Bolt: Clone + Send + Sync + 'static {
     /// The records that it emits.
     type Output: Data;
 
+    #[doc(hidden)]
+    const HAS_FIELDS: bool = size_of::<Self>() > 0;
+
     /// Declares its states, timers and side outputs.
     fn declare(&self, _declarer: &mut Declarer<'_>) {}
 

@@ -112,6 +112,10 @@ impl Bolt for WindowBolt {
     fn on_timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         self.apply(self.windows.on_timer(timer.at, cx), cx)
     }
+
+    fn may_keep_state_in_fields(&self) -> bool {
+        false
+    }
 }
 
 /// In these methods, `window` is a definition and the field that holds the event time of a record.
