@@ -1,5 +1,4 @@
-//! Everything that a connector of your own needs in addition to the
-//! [untyped prelude](crate::prelude::untyped).
+//! Everything that a connector of your own needs in addition to the [prelude](crate::prelude).
 //!
 //! The guide's page "Write a sink" builds one. Register it with
 //! [`Registry::with_connector`](stormglass_topologies::Registry::with_connector).

@@ -33,7 +33,7 @@ pub use stormglass_api::operators::pattern::{Pattern, Skip};
 pub use stormglass_api::operators::window::{Evictor, SessionGap, Window, WindowTrigger};
 pub use stormglass_api::state::cell::Ttl;
 pub use stormglass_api::test_driver::TopologyHarness;
-pub use stormglass_api::time::WatermarkStrategy;
+pub use stormglass_api::time::{TimeDomain, WatermarkStrategy};
 pub use stormglass_api::topology::builder::TopologyBuilder;
 pub use stormglass_api::typed::{
     Bolt, Context, Data, Dataflow, Declarer, Keyed, ListState, MapState, SideOutput, Stream, Timer,
@@ -49,7 +49,7 @@ pub use crate::files::hosts::Hosts;
 pub use crate::testing::{Action, Cluster, Fault, Rows, Simulation, Target, Trigger};
 
 /// The prelude of the layer below the typed one, in which records are tuples of [`Value`]s. Use it
-/// for connectors, manual acks, look-ups, and operator or broadcast state.
+/// for manual acks, look-ups, and operator or broadcast state.
 ///
 /// [`Value`]: stormglass_api::value::Value
 pub mod untyped {

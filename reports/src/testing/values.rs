@@ -25,8 +25,7 @@ const INPUT_SECONDS: usize = 8;
 /// The scenario of [`Simulation::new`], after its name.
 const DEFAULTS: &str = r#"
 input = { rate = "100/s", words = { count = 800 } }
-cluster = { workers = 3, coordinators = 3, heartbeat-interval = "250ms", heartbeat-timeout = "1s" }
-checkpoint.interval = "500ms"
+cluster = { heartbeat-interval = "250ms", heartbeat-timeout = "1s" }
 fault = [{ at = "20%..80%", crash = { who = "worker" } }]
 chaos = [{ systems = {} }]
 "#;
@@ -147,6 +146,7 @@ impl Simulation {
         // Several tests can simulate one topology.
         let folder = Path::new(RUNS_FOLDER).join(test_name().replace("::", "-"));
         Simulation { owns_topology: true, ..simulation.cases_into(folder) }
+            .cluster(Cluster::default())
     }
 
     /// Sets the input. The records arrive within eight seconds, in two partitions that take turns,

@@ -3,13 +3,13 @@
 //!
 //! ```
 //! use stormglass_api::topology::builder::TopologyBuilder;
-//! use stormglass_topologies::{Registry, words};
+//! use stormglass_api::typed::Dataflow;
+//! use stormglass_topologies::Registry;
 //!
 //! fn mine() -> TopologyBuilder {
-//!     let mut builder = TopologyBuilder::new("mine");
-//!     builder.spout("words", words::Words, 1);
-//!     builder.sink("publish", 1).shuffle("words");
-//!     builder
+//!     let flow = Dataflow::new("mine");
+//!     flow.spout::<String>("words", 1).sink("publish", 1);
+//!     flow.finish()
 //! }
 //! let registry = Registry::default().with("mine", mine);
 //! let names: Vec<&str> = registry.names().collect();
@@ -21,7 +21,8 @@
 //!
 //! ```
 //! # use stormglass_api::topology::builder::TopologyBuilder;
-//! # use stormglass_topologies::{Registry, words};
+//! # use stormglass_api::typed::Dataflow;
+//! # use stormglass_topologies::Registry;
 //! # use schemars::JsonSchema;
 //! # use serde::{Deserialize, Serialize};
 //! #[derive(Serialize, Deserialize, JsonSchema)]
@@ -29,10 +30,9 @@
 //!     readers: Option<u16>,
 //! }
 //! fn wide(width: &Width) -> TopologyBuilder {
-//!     let mut builder = TopologyBuilder::new("wide");
-//!     builder.spout("words", words::Words, width.readers.unwrap_or(2));
-//!     builder.sink("publish", 1).shuffle("words");
-//!     builder
+//!     let flow = Dataflow::new("wide");
+//!     flow.spout::<String>("words", width.readers.unwrap_or(2)).sink("publish", 1);
+//!     flow.finish()
 //! }
 //! let registry = Registry::default().with_settings("wide", wide);
 //! assert_eq!(registry.get("wide").unwrap().build().unwrap().tasks(), 3);

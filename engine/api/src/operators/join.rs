@@ -180,13 +180,7 @@ impl Join {
             false => (2, "2: first the left input of the join, then the right one"),
         };
         declarer.input_count = Some((count, count, description));
-        let [left, right] = self.inputs.each_ref().map(|input| input.keys.len());
-        if left != right {
-            declarer.refuse(format!(
-                "the keys of its inputs have {left} and {right} fields, so nothing can match: use \
-                 the same number of key fields"
-            ));
-        }
+        check_key_lengths(self.inputs.each_ref().map(|input| input.keys.len()), declarer);
         for (side, JoinInput { keys, time, fields }) in self.inputs.iter().enumerate() {
             declarer.input_key(side..=side, keys);
             if domain == TimeDomain::Event {
@@ -225,6 +219,16 @@ impl Join {
             }
         }
         row
+    }
+}
+
+/// Refuses a join whose inputs have keys with different numbers of fields.
+pub(crate) fn check_key_lengths([left, right]: [usize; 2], declarer: &mut Declarer) {
+    if left != right {
+        declarer.refuse(format!(
+            "the keys of its inputs have {left} and {right} fields, so nothing can match: use the \
+             same number of key fields"
+        ));
     }
 }
 

@@ -23,6 +23,7 @@ use crate::state_table::Key;
 use crate::time::{LateTuple, TimeDomain, Timing, WatermarkSource};
 use crate::topology::stream::DEFAULT_STREAM;
 use crate::topology::{Component, ComponentKind, Grouping, Topology};
+use crate::typed::{self, Data};
 use crate::value::{Value, fingerprint};
 
 /// Test harness for a whole topology, driven by hand. Each record or watermark is processed
@@ -161,12 +162,23 @@ impl TopologyHarness {
     }
 
     /// As [`TopologyHarness::take_published`], for one sink.
+    ///
+    /// # Panics
+    /// If there is no such sink.
     pub fn take_published_by(&mut self, sink: &str) -> Vec<Vec<Value>> {
-        let sink = self.topology.find(sink).map(|sink| sink.id);
+        let sink = self.topology.find(sink).expect("the topology has this sink").id;
         self.published
-            .extract_if(.., |(publisher, _)| Some(*publisher) == sink)
+            .extract_if(.., |(publisher, _)| *publisher == sink)
             .map(|(_, row)| row)
             .collect()
+    }
+
+    /// As [`TopologyHarness::take_published_by`], for a sink of typed records.
+    ///
+    /// # Errors
+    /// If a row is no `T`.
+    pub fn take_records<T: Data>(&mut self, sink: &str) -> Outcome<Vec<T>> {
+        self.take_published_by(sink).iter().map(|row| typed::from_values(row)).collect()
     }
 
     /// Takes a snapshot of all state, as a checkpoint does.
@@ -308,6 +320,14 @@ impl TopologyHarness {
         let id = self.topology.find(spout).expect("the topology has this spout").id;
         let position = Root(self.spouts[usize::from(id.0)].offset);
         self.record_at(spout, position, &Record::new(Instant::ZERO, text))
+    }
+
+    /// As [`TopologyHarness::record`], for a spout of typed records.
+    ///
+    /// # Errors
+    /// If JSON cannot represent the record, or a spout or bolt returns an error.
+    pub fn send<T: Data>(&mut self, spout: &str, record: &T) -> Outcome {
+        self.record(spout, &typed::to_line(record)?)
     }
 
     /// As [`TopologyHarness::record`], for any record at a partition and an offset.

@@ -34,17 +34,19 @@ use core::marker::PhantomData;
 
 use smol_str::SmolStr;
 
-use self::adapters::{Closure, KeyAppender, RecordSpout, StatefulMap, TypedBolt};
-use self::record::Layout;
+use self::adapters::{Closure, Converter, RecordSpout, StatefulMap, TypedBolt};
+use self::record::{Layout, Shape, to_value};
 use crate::component::{self, ComponentError, Record};
 use crate::time::WatermarkStrategy;
 use crate::topology::builder::{ComponentBuilder, TopologyBuilder};
 use crate::topology::stream::DEFAULT_STREAM;
+use crate::tuple::Tuple;
 
 mod adapters;
 mod bolt;
 mod decode;
 mod encode;
+mod join;
 mod record;
 mod state;
 #[cfg(test)]
@@ -73,10 +75,17 @@ pub struct Dataflow {
 #[derive(Debug)]
 pub struct Stream<'a, T, G = Unkeyed> {
     flow: &'a Dataflow,
-    /// Each component with the name of its stream. A union has several.
-    sources: Vec<(SmolStr, SmolStr)>,
-    grouping: Grouping,
+    /// A union has several.
+    sources: Vec<Source>,
     types: PhantomData<fn(T, G)>,
+}
+
+/// A stream of one component, and the grouping by which it is read.
+#[derive(Clone, Debug)]
+struct Source {
+    component: SmolStr,
+    stream: SmolStr,
+    grouping: Grouping,
 }
 
 /// Marks a stream without a key. Its records are shuffled, unless it says otherwise.
@@ -104,6 +113,7 @@ enum Grouping {
     Shuffle,
     Global,
     All,
+    Forward,
     Fields(Vec<SmolStr>),
 }
 
@@ -133,8 +143,9 @@ impl Dataflow {
 
     /// Reads any stream of a component as records. The fields of a struct are found by their names.
     pub fn stream<T: Data>(&self, component: &str, stream: &str) -> Stream<'_, T> {
-        let sources = Vec::from([(component.into(), stream.into())]);
-        Stream { flow: self, sources, grouping: Grouping::Shuffle, types: PhantomData }
+        let (component, stream) = (component.into(), stream.into());
+        let sources = Vec::from([Source { component, stream, grouping: Grouping::Shuffle }]);
+        Stream { flow: self, sources, types: PhantomData }
     }
 
     /// Gives access to the untyped builder, for its options and its further groupings.
@@ -165,28 +176,32 @@ impl<'a, T: Data> Stream<'a, T> {
     /// Changes the options of the component that emits this stream, such as its CPU time.
     #[must_use]
     pub fn configure(self, change: impl Fn(&mut ComponentBuilder)) -> Self {
-        for (name, _) in &self.sources {
-            self.flow.builder.borrow_mut().component_mut(name).map(&change);
+        for source in &self.sources {
+            self.flow.builder.borrow_mut().component_mut(&source.component).map(&change);
         }
         self
     }
 
     /// Returns a side output of the bolt that emits this stream.
     pub fn side_output<U: Data>(&self, output: SideOutput<U>) -> Stream<'a, U> {
-        let sources = self.sources.iter().map(|(bolt, _)| (bolt.clone(), output.name.into()));
-        Stream { sources: sources.collect(), ..self.flow.stream("", output.name) }
+        let mut side = self.regrouped(&Grouping::Shuffle);
+        for source in &mut side.sources {
+            source.stream = output.name.into();
+        }
+        side
     }
 
-    /// Returns the records of two different streams.
+    /// Returns the records of two different streams. Each keeps its grouping, so
+    /// `rules.all().union(&events)` sends each rule to all tasks, and each event to one.
     #[must_use]
     pub fn union(&self, other: &Stream<'a, T>) -> Self {
         let sources = [&self.sources[..], &other.sources].concat();
-        Stream { sources, ..self.grouped(Grouping::Shuffle) }
+        Stream { flow: self.flow, sources, types: PhantomData }
     }
 
     /// Groups the records by these fields (Storm's fields grouping).
     pub fn fields(&self, fields: &[&str]) -> Stream<'a, T, Keyed<()>> {
-        self.grouped(Grouping::Fields(fields.iter().map(SmolStr::new).collect()))
+        self.regrouped(&Grouping::Fields(fields.iter().map(SmolStr::new).collect()))
     }
 
     /// Groups the records by a function. A bolt called `SOURCE-key` computes it, and appends it as
@@ -195,34 +210,49 @@ impl<'a, T: Data> Stream<'a, T> {
         &self,
         key: impl Fn(&T) -> K + Send + Sync + 'static,
     ) -> Stream<'a, T, Keyed<K>> {
+        let (layouts, shape) = (self.layouts(), Shape::of::<T>());
+        let fields = [shape.fields(), Vec::from([KEY_FIELD.into()])].concat();
+        let appender = Converter::new(fields, layouts.clone(), move |tuple: &Tuple<'_>, row| {
+            let record = layouts[tuple.input].read(tuple.values)?;
+            shape.write(&record, row)?;
+            to_value(&key(&record)).map(|key| row.push(key))
+        });
+
         let mut builder = self.flow.builder.borrow_mut();
-        let source = &self.sources[0].0;
+        let source = &self.sources[0].component;
         let tasks = builder.component_mut(source).map_or(1, |source| source.tasks());
         let mut name = format!("{source}-key");
         while builder.component_mut(&name).is_some() {
             name += "-key";
         }
-        let appender = KeyAppender::new(key, self.layouts(&builder));
-        let bolt = builder.bolt(&name, appender, tasks);
-        self.sources.iter().for_each(|(source, stream)| _ = bolt.forward(source, stream));
+        self.forward().subscribe(builder.bolt(&name, appender, tasks));
         let keyed = self.flow.stream::<T>(&name, DEFAULT_STREAM);
-        keyed.grouped(Grouping::Fields(Vec::from([KEY_FIELD.into()])))
+        keyed.regrouped(&Grouping::Fields(Vec::from([KEY_FIELD.into()])))
     }
 
     /// Sends all records to the first task of the next component.
     #[must_use]
     pub fn global(&self) -> Self {
-        self.grouped(Grouping::Global)
+        self.regrouped(&Grouping::Global)
     }
 
     /// Sends each record to all tasks of the next component.
     #[must_use]
     pub fn all(&self) -> Self {
-        self.grouped(Grouping::All)
+        self.regrouped(&Grouping::All)
     }
 
-    fn grouped<G>(&self, grouping: Grouping) -> Stream<'a, T, G> {
-        Stream { flow: self.flow, sources: self.sources.clone(), grouping, types: PhantomData }
+    /// Sends the records of each task to the next component's task with the same index. They stay
+    /// in order if both have the same number of tasks.
+    #[must_use]
+    pub fn forward(&self) -> Self {
+        self.regrouped(&Grouping::Forward)
+    }
+
+    fn regrouped<U, G>(&self, grouping: &Grouping) -> Stream<'a, U, G> {
+        let regroup = |source: &Source| Source { grouping: grouping.clone(), ..source.clone() };
+        let sources = self.sources.iter().map(regroup).collect();
+        Stream { flow: self.flow, sources, types: PhantomData }
     }
 }
 
@@ -252,8 +282,7 @@ impl<'a, T: Data, G> Stream<'a, T, G> {
         tasks: u16,
         bolt: B,
     ) -> Stream<'a, B::Output> {
-        let layouts = self.layouts(&self.flow.builder.borrow());
-        self.operator(name, tasks, TypedBolt::new(bolt, layouts))
+        self.operator(name, tasks, TypedBolt::new(bolt, self.layouts()))
     }
 
     /// Adds a bolt of the untyped layer, such as a pattern or `Deduplicate`. The fields of `U` are
@@ -336,6 +365,11 @@ impl<'a, T: Data, G> Stream<'a, T, G> {
         tasks: u16,
         options: impl FnOnce(&mut ComponentBuilder) -> &mut ComponentBuilder,
     ) {
+        if self.key_fields() == [KEY_FIELD] {
+            // A sink publishes all fields of a tuple, so a bolt first removes the appended key.
+            let records = self.map(&format!("{name}-records"), tasks, core::convert::identity);
+            return records.forward().sink_with(name, tasks, options);
+        }
         let mut builder = self.flow.builder.borrow_mut();
         let sink = builder.sink(name, tasks);
         self.subscribe(sink);
@@ -343,11 +377,12 @@ impl<'a, T: Data, G> Stream<'a, T, G> {
     }
 
     fn subscribe(&self, component: &mut ComponentBuilder) {
-        for (source, stream) in &self.sources {
-            match &self.grouping {
+        for Source { component: source, stream, grouping } in &self.sources {
+            match grouping {
                 Grouping::Shuffle => component.shuffle_stream(source, stream),
                 Grouping::Global => component.global(source, stream),
                 Grouping::All => component.all(source, stream),
+                Grouping::Forward => component.forward(source, stream),
                 Grouping::Fields(key) => {
                     let key = Vec::from_iter(key.iter().map(SmolStr::as_str));
                     component.fields_stream(source, stream, &key)
@@ -356,10 +391,20 @@ impl<'a, T: Data, G> Stream<'a, T, G> {
         }
     }
 
+    /// Returns the fields by which the records are grouped; none without a key.
+    fn key_fields(&self) -> &[SmolStr] {
+        match &self.sources[0].grouping {
+            Grouping::Fields(fields) => fields,
+            _ => &[],
+        }
+    }
+
     /// Finds the fields of `T` in the tuples of each source.
-    fn layouts(&self, builder: &TopologyBuilder) -> Vec<Layout> {
-        let layout = |(source, name): &(SmolStr, SmolStr)| {
-            let stream = builder.streams_of(source).into_iter().find(|stream| stream.name == *name);
+    fn layouts(&self) -> Vec<Layout> {
+        let builder = self.flow.builder.borrow();
+        let layout = |source: &Source| {
+            let streams = builder.streams_of(&source.component);
+            let stream = streams.into_iter().find(|stream| stream.name == source.stream);
             Layout::of::<T>(&stream.map(|stream| stream.fields.0).unwrap_or_default())
         };
         self.sources.iter().map(layout).collect()

@@ -83,8 +83,41 @@ fn shop(topology: TopologyBuilder) -> Simulation {
 fn revenue_survives_faults() {
     let shop = shop(topology(FirstPayment));
     shop.passes(0..3);
-    let revenue: Vec<(String, u64)> = shop.run(7).records("publish");
-    assert_eq!(revenue, [("acme".into(), 100), ("bolt".into(), 100)]);
+    for seed in 0..3 {
+        let revenue: Vec<(String, u64)> = shop.run(seed).records("publish");
+        assert_eq!(revenue, [("acme".into(), 100), ("bolt".into(), 100)]);
+    }
+}
+
+#[test]
+fn a_repeated_payment_counts_once() -> Result<(), ComponentError> {
+    let mut job = TopologyHarness::new(&topology(FirstPayment).build().unwrap());
+    job.send("orders", &Order { id: 1, merchant: "Acme".into(), time: 1_000, cents: 950 })?;
+    job.send("payments", &Payment { id: 1, time: 2_000 })?;
+    job.send("payments", &Payment { id: 1, time: 2_000 })?;
+    job.watermark("orders", 3_600_000)?;
+    job.watermark("payments", 3_600_000)?;
+    assert_eq!(job.take_records::<(String, u64)>("publish")?, [("acme".into(), 950)]);
+    Ok(())
+}
+
+#[test]
+fn interval_and_temporal_joins_survive_faults() {
+    let (flow, strategy) = (Dataflow::new("joins"), WatermarkStrategy::bounded(Span::secs(5)));
+    let orders = flow.spout::<Order>("orders", 2).watermarks("time", strategy).fields(&["id"]);
+    let payments = flow.spout::<Payment>("payments", 2).reads("paid").watermarks("time", strategy);
+    let payments = payments.fields(&["id"]);
+    orders
+        .interval_join(&payments, "paid", 2, (0..=10, "time"), |order, _| order.cents)
+        .sink("amounts", 1);
+    payments
+        .temporal_join(&orders, "ordered", 2, "time", |_, order| order.map(|order| order.cents))
+        .sink("prices", 1);
+    let shop = shop(flow.finish());
+    for run in (0..3).map(|seed| shop.run(seed)) {
+        assert_eq!(run.records::<u64>("amounts"), [5; 120]);
+        assert_eq!(run.records::<Option<u64>>("prices"), [Some(5); 120]);
+    }
 }
 
 /// Remembers the payments in a field, which a restore empties.
@@ -200,8 +233,11 @@ fn a_field_that_matters_long_after_the_restart_is_found() {
     flow.spout::<u32>("ids", 1).flat_map("first", 1, first_only).sink("publish", 1);
     // Only the last record repeats an id, 700 records after the crash.
     let ids = Vec::from_iter((0..1_000_u32).chain([0]));
-    let crash =
-        Fault { action: Action::Crash, target: Target::WorkerOf("first"), trigger: Trigger::At(30) };
+    let crash = Fault {
+        action: Action::Crash,
+        target: Target::WorkerOf("first"),
+        trigger: Trigger::At(30),
+    };
     let run = Simulation::new(flow.finish()).input(&ids).faults(&[crash]).run_without_case(0);
     assert_eq!(run.outcome.summary(), "failed (repeatable)");
 }

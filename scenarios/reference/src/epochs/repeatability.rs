@@ -82,7 +82,8 @@ impl ShadowBolt {
     }
 
     fn survive(self) -> ShadowBolt {
-        let remaining = if self.bolt.may_keep_state_in_fields() { u64::MAX } else { COMPARED_INPUTS };
+        let remaining =
+            if self.bolt.may_keep_state_in_fields() { u64::MAX } else { COMPARED_INPUTS };
         ShadowBolt { remaining, is_survivor: true, ..self }
     }
 

@@ -7,12 +7,11 @@ use core::marker::PhantomData;
 
 use smol_str::SmolStr;
 
-use super::KEY_FIELD;
 use super::bolt::{Bolt, Context, Declarer, Timer};
-use super::record::{Data, Layout, Shape, to_value};
+use super::record::{Data, Layout, Shape, from_value, to_value};
 use super::state::ValueState;
 use crate::component::csv::RecordLayout;
-use crate::component::{self, BoltContext, ComponentError, Outcome, Record, Spout, SpoutContext};
+use crate::component::{self, BoltContext, Outcome, Record, Spout, SpoutContext};
 use crate::state::cell::Cell;
 use crate::time;
 use crate::topology::stream::{self, DEFAULT_STREAM};
@@ -150,7 +149,8 @@ impl<B: Bolt> component::Bolt for TypedBolt<B> {
     }
 
     fn on_timer(&mut self, timer: &time::Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        self.call(cx, |bolt, cx| bolt.on_timer(Timer { at: timer.at, key: timer.key }, cx))
+        let time::Timer { domain, at, key } = *timer;
+        self.call(cx, |bolt, cx| bolt.on_timer(Timer { domain, at, key }, cx))
     }
 
     fn may_keep_state_in_fields(&self) -> bool {
@@ -201,6 +201,13 @@ where
 
     fn declare(&self, declarer: &mut Declarer<'_>) {
         declarer.state(self.1);
+        let can_be_none = from_value::<S>(&Value::Null).is_ok();
+        if can_be_none && to_value(&S::default()).is_ok_and(|default| default != Value::Null) {
+            declarer.0.refuse(
+                "its state can be `None`, which deletes it, but starts as another value: give the \
+                 state's type a named field",
+            );
+        }
     }
 
     fn execute(&mut self, record: T, cx: &mut Context<'_, U>) -> Outcome {
@@ -212,42 +219,38 @@ where
     }
 }
 
-type Append = dyn Fn(&Layout, &[Value]) -> Outcome<Vec<Value>> + Send + Sync;
+type Convert = dyn Fn(&Tuple<'_>, &mut Vec<Value>) -> Outcome + Send + Sync;
 
-/// Emits each record with its key as a further field, because the engine groups by fields.
+/// A bolt without state that writes one row for each tuple.
 #[derive(Clone)]
-pub(super) struct KeyAppender {
-    append: Arc<Append>,
+pub(super) struct Converter {
+    /// The fields of its output.
+    fields: Vec<SmolStr>,
+    /// By input.
     layouts: Vec<Layout>,
-    shape: Shape,
+    convert: Arc<Convert>,
 }
-debug_as_type!(KeyAppender);
+debug_as_type!(Converter);
 
-impl KeyAppender {
-    pub(super) fn new<T: Data, K: Data>(
-        key: impl Fn(&T) -> K + Send + Sync + 'static,
+impl Converter {
+    pub(super) fn new(
+        fields: Vec<SmolStr>,
         layouts: Vec<Layout>,
+        convert: impl Fn(&Tuple<'_>, &mut Vec<Value>) -> Outcome + Send + Sync + 'static,
     ) -> Self {
-        let shape = Shape::of::<T>();
-        let append = move |layout: &Layout, values: &[Value]| {
-            let (record, mut row) = (layout.read(values)?, Vec::new());
-            shape.write(&record, &mut row)?;
-            row.push(to_value(&key(&record))?);
-            Ok::<_, ComponentError>(row)
-        };
-        KeyAppender { append: Arc::new(append), layouts, shape }
+        Converter { fields, layouts, convert: Arc::new(convert) }
     }
 }
 
-impl component::Bolt for KeyAppender {
+impl component::Bolt for Converter {
     fn declare(&self, declarer: &mut stream::Declarer) {
-        let fields = self.shape.fields();
-        declarer.stream(&Vec::from_iter(fields.iter().map(SmolStr::as_str).chain([KEY_FIELD])));
+        declarer.stream(&Vec::from_iter(self.fields.iter().map(SmolStr::as_str)));
         check_layouts(&self.layouts, declarer);
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        (self.append)(&self.layouts[tuple.input], tuple.values).map(|row| cx.emit(&row))
+        let mut row = Vec::new();
+        (self.convert)(tuple, &mut row).map(|()| cx.emit(&row))
     }
 
     fn may_keep_state_in_fields(&self) -> bool {

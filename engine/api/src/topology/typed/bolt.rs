@@ -3,10 +3,11 @@
 use alloc::vec::Vec;
 use core::marker::PhantomData;
 
-use super::record::{self, Data, Layout, Shape};
+use super::record::{self, Data, Shape};
 use super::state::State;
 use crate::component::{BoltContext, ComponentError};
 use crate::state::cell::Cell;
+use crate::time::TimeDomain;
 use crate::topology::stream;
 use crate::value::{Value, clear_row};
 
@@ -95,6 +96,8 @@ pub trait Bolt: Clone + Send + Sync + 'static {
 /// A timer that fires.
 #[derive(Clone, Copy, Debug)]
 pub struct Timer<'a> {
+    /// Whether it was set in event time or in processing time.
+    pub domain: TimeDomain,
     /// The time for which it was set, in milliseconds since 1970.
     pub at: i64,
     pub(super) key: &'a [Value],
@@ -108,7 +111,7 @@ impl Timer<'_> {
     pub fn key<K: Data>(&self) -> Result<K, ComponentError> {
         match self.key {
             [key] => record::from_value(key),
-            fields => Layout::leading::<K>().read(fields),
+            fields => record::from_values(fields),
         }
     }
 }
@@ -230,6 +233,11 @@ impl<T> Context<'_, T> {
     /// Sets a timer for the current key, which fires when [`Context::now`] reaches `at`.
     pub fn set_processing_timer(&mut self, at: i64) {
         self.untyped.set_processing_timer(at);
+    }
+
+    /// Deletes a timer of the current key that [`Context::set_processing_timer`] has set.
+    pub fn delete_processing_timer(&mut self, at: i64) {
+        self.untyped.delete_processing_timer(at);
     }
 
     /// Returns the event time up to which records are late, in milliseconds since 1970.

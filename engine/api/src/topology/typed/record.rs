@@ -27,9 +27,10 @@ const SINGLE_FIELD: &str = "value";
 /// show. The fields of a Rust tuple are called `0`, `1` and so on. Any other type has the one field
 /// `value`.
 ///
-/// Nested structs are stored without their names, so `flatten`, `alias`, `untagged` and
-/// `serde_json::Value` do not work, and neither do 128-bit integers or `Some(None)`. A field with
-/// `skip` is reset each time, and a skipped `Option` becomes `None`.
+/// Nested structs are stored without their names, so `flatten`, `alias`, `untagged`, `tag`,
+/// `skip_serializing`, `skip_deserializing` and `serde_json::Value` do not work, and neither do
+/// 128-bit integers or `Some(None)`. A field with `skip` is reset each time, and a skipped `Option`
+/// becomes `None`.
 ///
 /// It must own its data, so write `String` for `&str`. Any other type is refused:
 ///
@@ -101,7 +102,7 @@ impl Shape {
         }
     }
 
-    fn len(self) -> usize {
+    pub(super) fn len(self) -> usize {
         match self {
             Shape::Struct(fields) => fields.len(),
             Shape::Tuple(len) => len,
@@ -134,7 +135,9 @@ impl Shape {
     /// Parses an input record: a line as [`to_line`] writes it, or else a row of CSV.
     pub(super) fn parse<T: Data>(self, record: &Record) -> Result<T, ComponentError> {
         let text = record.text.as_str();
-        let is_object = text.trim_start().starts_with('{');
+        // A field of CSV can begin with a brace, too.
+        let members = text.trim_start().strip_prefix('{');
+        let is_object = members.is_some_and(|members| members.trim_start().starts_with(['"', '}']));
         let parsed = match self {
             Shape::Struct(_) if is_object => serde_json::from_str(text),
             _ if text.starts_with(WRAPPED) => {
@@ -144,7 +147,7 @@ impl Shape {
             _ => {
                 let field = |text: Option<_>| text.as_deref().map_or(Value::Null, Value::from);
                 let row = Vec::from_iter(CsvFields::new(text).map(field));
-                return Layout { is_csv: true, ..Layout::leading::<T>() }.read(&row);
+                return Layout { is_csv: true, ..Layout::whole::<T>(row.len()) }.read(&row);
             }
         };
         parsed.map_err(|error| unreadable::<T>(&text, &error))
@@ -186,9 +189,18 @@ impl Layout {
         Layout { shape, positions, is_csv: false }
     }
 
-    pub(super) fn leading<T: Data>() -> Layout {
+    /// Reads a row of this width, which must have one value for each field, in their order.
+    fn whole<T: Data>(width: usize) -> Layout {
         let shape = Shape::of::<T>();
-        Layout { shape, positions: Ok((0..shape.len()).collect()), is_csv: false }
+        let positions = match width == shape.len() {
+            true => Ok((0..width).collect()),
+            false => Err(format!(
+                "a `{}` has the fields `{}`, but the number of values in the row is {width}",
+                type_name::<T>(),
+                shape.fields().join("`, `")
+            )),
+        };
+        Layout { shape, positions, is_csv: false }
     }
 
     #[inline]
@@ -224,15 +236,18 @@ pub(super) fn from_value<T: Data>(value: &Value) -> Result<T, ComponentError> {
 /// # Errors
 /// If a field of `T` is missing, or has another type.
 pub fn from_row<T: Data>(fields: &[SmolStr], values: &[Value]) -> Result<T, ComponentError> {
-    Layout::of::<T>(fields).read(values)
+    match Shape::of::<T>() {
+        Shape::Struct(_) => Layout::of::<T>(fields).read(values),
+        _ => from_values(values),
+    }
 }
 
 /// As [`from_row`], for values in the order of the fields of `T`.
 ///
 /// # Errors
-/// If a value does not have the type of its field.
+/// If `T` has another number of fields, or a value does not have the type of its field.
 pub fn from_values<T: Data>(values: &[Value]) -> Result<T, ComponentError> {
-    Layout::leading::<T>().read(values)
+    Layout::whole::<T>(values.len()).read(values)
 }
 
 /// Returns the line from which [`Dataflow::spout`](super::Dataflow::spout) reads a record. A string

@@ -114,7 +114,7 @@ impl<T: Data> ValueState<T> {
         })?
     }
 
-    /// Sets the value of the current key. `None` and `()` delete it.
+    /// Sets the value of the current key. `None` and `()` delete it, also inside a newtype.
     #[inline]
     pub fn put<O>(&self, cx: &mut Context<'_, O>, value: &T) {
         self.access(cx, |cell, cx| {

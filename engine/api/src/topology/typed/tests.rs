@@ -64,6 +64,7 @@ fn what_would_change_silently_is_refused() {
     assert!(to_line(&Some(f64::INFINITY)).is_err());
     assert!(from_value::<u64>(&to_value(&-1).unwrap()).is_err());
     assert!(from_value::<Click>(&to_value(&('a', 1, 2)).unwrap()).is_err());
+    assert!(from_row::<i64>(&["a".into(), "b".into()], &[1.into(), 2.into()]).is_err());
 }
 
 #[test]
@@ -111,7 +112,9 @@ fn a_row_of_csv_is_parsed_by_the_types_of_the_fields() {
     let parse = |text: &str| Shape::of::<Click>().parse::<Click>(&Record::new(Instant::ZERO, text));
     assert_eq!(parse("12,7"), Ok(Click { page: "12".into(), time: 7 }));
     assert_eq!(parse(",7"), Ok(Click { page: String::new(), time: 7 }));
-    assert!(parse("home,").is_err());
+    assert_eq!(parse("{6F96},7"), Ok(Click { page: "{6F96}".into(), time: 7 }));
+    assert!(parse("home,").is_err() && parse("home,7,8").is_err());
+    assert!(parse("home").unwrap_err().0.contains("the number of values in the row is 1"));
     assert!(parse("home,soon").unwrap_err().0.contains("Click`: invalid type: string \"soon\""));
     let error = Layout::of::<Click>(&["page".into()]).positions.unwrap_err();
     assert!(error.ends_with("Click` needs the field `time`, but gets `page`"), "{error}");
@@ -150,6 +153,83 @@ fn windows_and_joins_get_the_records_of_their_key() {
         ("clicked", "b,1000"),
     ];
     assert_eq!(published(flow, &records).unwrap(), [r#"["ab", 1000, 2]"#]);
+}
+
+#[test]
+fn interval_and_temporal_joins_get_both_records() {
+    let run = |is_temporal| {
+        let flow = Dataflow::new("test");
+        let shown = clicks(&flow, "shown").key_by(|click| click.page.to_lowercase());
+        let clicked = clicks(&flow, "clicked").key_by(|click| click.page.clone());
+        let joined = match is_temporal {
+            true => clicked.temporal_join(&shown, "join", 2, "time", |clicked, shown| {
+                (clicked.time, shown.map(|shown| shown.time))
+            }),
+            false => shown.interval_join(&clicked, "join", 2, (0..=5, "time"), |shown, clicked| {
+                (clicked.time, Some(shown.time))
+            }),
+        };
+        joined.sink("publish", 1);
+        let clicked = ["a,1", "a,7", "a,30"].map(|text| ("clicked", text));
+        published(flow, &[&clicked[..], &[("shown", "A,2"), ("shown", "A,20")]].concat()).unwrap()
+    };
+    assert_eq!(run(false), ["[7, 2]"]);
+    assert_eq!(run(true), ["[1, null]", "[7, 2]", "[30, 20]"]);
+}
+
+#[test]
+fn a_window_passes_its_late_records_on() -> Result<(), ComponentError> {
+    let (flow, second) = (Dataflow::new("test"), (Window::tumbling(Span::secs(1)), "time"));
+    let by_page = clicks(&flow, "in").key_by(|click| click.page.clone());
+    let (counts, late) = by_page.window_with_late("count", 1, second, |_, all| all.len());
+    counts.sink("counts", 1);
+    late.sink("late", 1);
+    let mut job = TopologyHarness::new(&flow.finish().build().unwrap());
+    let click = |time| Click { page: "a".into(), time };
+    job.send("in", &click(1))?;
+    job.watermark("in", 999)?;
+    job.send("in", &click(2))?;
+    assert_eq!(job.take_records::<usize>("counts")?, [1]);
+    assert_eq!(job.take_records::<Click>("late")?, [click(2)]);
+    Ok(())
+}
+
+#[test]
+fn a_sink_does_not_publish_the_result_of_a_key_function() {
+    let flow = Dataflow::new("test");
+    clicks(&flow, "in").key_by(|click| click.page.len()).sink("publish", 2);
+    assert_eq!(published(flow, &[("in", "a,7")]).unwrap(), [r#"["a", 7]"#]);
+}
+
+#[test]
+fn each_stream_of_a_union_keeps_its_grouping() {
+    let flow = Dataflow::new("test");
+    clicks(&flow, "rules").all().union(&clicks(&flow, "events")).sink("publish", 2);
+    let topology = flow.finish().build().unwrap();
+    let inputs = &topology.find("publish").unwrap().inputs;
+    let groupings = Vec::from_iter(inputs.iter().map(|input| input.grouping.to_string()));
+    assert_eq!(groupings, ["all", "shuffle"]);
+}
+
+#[test]
+fn a_join_that_cannot_match_and_a_state_that_would_revert_are_refused() {
+    #[derive(Serialize, Deserialize)]
+    struct Limit(Option<u32>);
+    impl Default for Limit {
+        fn default() -> Self {
+            Limit(Some(10))
+        }
+    }
+    let error = |flow: Dataflow| flow.finish().build().unwrap_err().message;
+
+    let (flow, second) = (Dataflow::new("test"), (Window::tumbling(Span::secs(1)), "time"));
+    let [left, right] = ["left", "right"].map(|name| clicks(&flow, name));
+    left.fields(&["page", "time"]).join(&right.fields(&["page"]), "join", 1, second, |_, _| 0);
+    assert!(error(flow).starts_with("the keys of its inputs have 2 and 1 fields"));
+
+    let flow = Dataflow::new("test");
+    clicks(&flow, "in").fields(&["page"]).stateful_map("limit", 1, |_, limit: &mut Limit| limit.0);
+    assert!(error(flow).starts_with("its state can be `None`"));
 }
 
 const TIMES: ListState<i64> = ListState::new("times");

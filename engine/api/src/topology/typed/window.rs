@@ -10,7 +10,8 @@ use super::adapters::{check_layouts, debug_as_type};
 use super::record::{Data, Layout, Shape};
 use super::{HasKey, Stream};
 use crate::component::{Bolt, BoltContext, Outcome};
-use crate::operators::window::{COLLECT, Window, WindowEffects, WindowOperator};
+use crate::operators::join::check_key_lengths;
+use crate::operators::window::{COLLECT, LATE, Window, WindowEffects, WindowOperator};
 use crate::time::{LateKind, TimeDomain, Timer};
 use crate::topology::stream::{DEFAULT_STREAM, Declarer};
 use crate::tuple::Tuple;
@@ -57,6 +58,10 @@ struct WindowBolt {
     layouts: Vec<Layout>,
     output: Shape,
     fire: Arc<Fire>,
+    /// The fields of the stream for late records. Without one, they are dropped.
+    late: Option<Shape>,
+    /// The number of key fields of each side of a join.
+    key_lengths: [usize; 2],
 }
 debug_as_type!(WindowBolt);
 
@@ -74,7 +79,15 @@ impl WindowBolt {
             })
         });
         let windows = WindowOperator { window, aggregate: COLLECT };
-        WindowBolt { windows, time: time.into(), layouts, output, fire }
+        WindowBolt {
+            windows,
+            time: time.into(),
+            layouts,
+            output,
+            fire,
+            late: None,
+            key_lengths: [0; 2],
+        }
     }
 
     fn apply(&self, mut effects: WindowEffects, cx: &mut dyn BoltContext) -> Outcome {
@@ -93,6 +106,10 @@ impl Bolt for WindowBolt {
         if self.windows.window.domain == TimeDomain::Event {
             declarer.input_fields(.., &[&self.time]);
         }
+        if let Some(shape) = self.late {
+            shape.declare(LATE, declarer);
+        }
+        check_key_lengths(self.key_lengths, declarer);
         check_layouts(&self.layouts, declarer);
         self.windows.declare(declarer);
     }
@@ -103,8 +120,14 @@ impl Bolt for WindowBolt {
         let pair = Value::List(Arc::new([Value::Int(tuple.input as i64), values].into()));
         let gap = self.windows.window.gap(tuple)?;
         let (is_accepted, effects) = self.windows.insert(time, &pair, gap, now, cx);
-        if !is_accepted && time <= now {
-            cx.late(LateKind::Dropped, time, tuple.values);
+        if !is_accepted && time.saturating_add(self.windows.window.lateness) <= now {
+            match (self.late, &self.layouts[tuple.input].positions) {
+                (Some(_), Ok(fields)) => {
+                    let record = fields.iter().map(|field| tuple.values[*field].clone());
+                    cx.emit_to(LATE, &Vec::from_iter(record));
+                }
+                _ => cx.late(LateKind::Dropped, time, tuple.values),
+            }
         }
         self.apply(effects, cx)
     }
@@ -132,11 +155,33 @@ impl<'a, T: Data, G> Stream<'a, T, G> {
     where
         G: HasKey,
     {
-        let layouts = self.layouts(&self.flow.builder.borrow());
-        let bolt = WindowBolt::new(window, layouts, move |bounds, contents| {
+        self.operator(name, tasks, self.window_bolt(window, result))
+    }
+
+    /// As [`window`](Self::window), and also returns the stream of the late records (Flink's
+    /// `sideOutputLateData`).
+    pub fn window_with_late<U: Data>(
+        &self,
+        name: &str,
+        tasks: u16,
+        window: (Window, &str),
+        result: impl Fn(WindowBounds, Vec<T>) -> U + Send + Sync + 'static,
+    ) -> (Stream<'a, U>, Stream<'a, T>)
+    where
+        G: HasKey,
+    {
+        let bolt = WindowBolt { late: Some(Shape::of::<T>()), ..self.window_bolt(window, result) };
+        (self.operator(name, tasks, bolt), self.flow.stream(name, LATE))
+    }
+
+    fn window_bolt<U: Data>(
+        &self,
+        window: (Window, &str),
+        result: impl Fn(WindowBounds, Vec<T>) -> U + Send + Sync + 'static,
+    ) -> WindowBolt {
+        WindowBolt::new(window, self.layouts(), move |bounds, contents| {
             Ok([result(bounds, contents.records(..)?)])
-        });
-        self.operator(name, tasks, bolt)
+        })
     }
 
     /// Adds a bolt that gets the records of both streams in each window of each key. One of the two
@@ -152,15 +197,12 @@ impl<'a, T: Data, G> Stream<'a, T, G> {
     where
         G: HasKey,
     {
-        let mut builder = self.flow.builder.borrow_mut();
-        let (layouts, split) =
-            ([self.layouts(&builder), right.layouts(&builder)].concat(), self.sources.len());
+        let (layouts, split) = ([self.layouts(), right.layouts()].concat(), self.sources.len());
         let bolt = WindowBolt::new(window, layouts, move |bounds, contents| {
             Ok(results(bounds, contents.records(..split)?, contents.records(split..)?))
         });
-        let component = builder.bolt(name, bolt, tasks);
-        self.subscribe(component);
-        right.subscribe(component);
+        let key_lengths = [self.key_fields().len(), right.key_fields().len()];
+        self.add_join(right, name, tasks, WindowBolt { key_lengths, ..bolt });
         self.flow.stream(name, DEFAULT_STREAM)
     }
 

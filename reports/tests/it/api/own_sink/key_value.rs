@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stormglass::connector::*;
-use stormglass::prelude::untyped::*;
+use stormglass::prelude::*;
 
 /// Name of a transaction. The generation separates the restarts of the job.
 type Name = (TaskId, Generation, CheckpointId);
@@ -19,11 +19,11 @@ pub enum Request {
 
 impl MessageBody for Request {}
 
-/// The simulated store. The first value of a record is its key, and each key keeps all versions.
+/// The simulated store. It keeps all versions of the count of each word.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     pub prepared: BTreeMap<Name, Vec<SinkRecord>>,
-    versions: BTreeMap<Value, Vec<SinkRecord>>,
+    versions: BTreeMap<String, Vec<SinkRecord>>,
 }
 
 impl Store {
@@ -32,7 +32,8 @@ impl Store {
         for records in names.iter().filter_map(|name| self.prepared.remove(name)) {
             cx.publish(&records);
             for record in records {
-                self.versions.entry(record.values[0].clone()).or_default().push(record);
+                let (word, _): (String, u64) = record.read().expect("the job counts words");
+                self.versions.entry(word).or_default().push(record);
             }
         }
     }
