@@ -24,11 +24,14 @@ fn the_readme_shows_how_the_bug_is_found_and_fixed() {
     let binaries = [env!("CARGO_BIN_EXE_forgetful"), env!("CARGO_BIN_EXE_parcels")];
     for (block, binary) in blocks.into_iter().zip(binaries) {
         let mut printed = String::new();
+        let program = format!("parcels() {{ '{binary}' \"$@\"; echo $? >> exit-codes; }}");
         for command in block.lines().filter_map(|line| line.strip_prefix("$ ")) {
-            let output = shell(&command.replace("cargo run --", &format!("'{binary}'")));
+            let output =
+                shell(&format!("{program}; {}", command.replace("cargo run --", "parcels")));
             assert!(!output.is_empty(), "`{command}` has no output");
             printed += &format!("$ {command}\n{output}");
         }
         assert!(printed == block, "the README must show this:\n{printed}");
     }
+    assert_eq!(shell("xargs < exit-codes"), "0 1 1 1 0\n");
 }

@@ -134,6 +134,18 @@ fn readme_and_guide_show_the_output_of_the_binary() {
     assert!(complaints.is_empty(), "{complaints}");
 }
 
+#[test]
+#[ignore = "slow: a plot of 35 runs"]
+fn the_figure_in_the_readme_is_the_output_of_the_binary() {
+    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
+    let command = readme.lines().find(|line| line.starts_with("    stormglass plot ")).unwrap();
+    let folder = Folder::new("readme-figure");
+    assert_eq!(folder.shell(command).code, Some(0));
+    let figure = folder.read("stormglass-runs/plot-recovery/figure.svg");
+    let stored = root().join("reports/guide/trade-off.svg");
+    crate::stored::check("guide", &stored, &figure).unwrap_or_else(|error| panic!("{error}"));
+}
+
 /// Runs the commands of a page, and returns the complaints.
 fn check_outputs(path: &Path) -> String {
     let name = path.strip_prefix(root()).unwrap().to_string_lossy();
