@@ -123,7 +123,6 @@ fn an_option_of_another_kind_is_refused_by_the_name_of_this_one() {
         ("plot example.sql --instances 3", "`--instances` has no effect on a SQL script"),
         ("run --program true --bug x", "`--bug` has no effect on a Kafka application"),
         ("advise --mtbf 1d --program true", "`advise` does not support a Kafka application"),
-        ("plot --mtbf 1d --program true", "`--mtbf` has no effect on a Kafka application"),
         ("run word-count --fault none --fault 'crash worker at 1s'", "`none` cannot be combined"),
         ("run", "no job is named"),
     ] {
@@ -152,8 +151,23 @@ fn an_option_that_a_command_would_ignore_is_refused() {
     folder.write("stormglass.toml", "job = 'word-count'\nbug = 'restore-one-too-far'");
     let sweep = folder.shell("stormglass sweep . --seeds 1 --vary checkpoint.interval=1s,2s");
     assert_says(&sweep, 0, "`bug` has no effect on `sweep`");
+}
+
+#[test]
+#[cfg(feature = "kafka")]
+fn the_options_of_a_kafka_application_are_checked() {
+    let folder = Folder::new("kinds-kafka");
+    let plot = folder.shell("stormglass plot --mtbf 1d --program true");
+    assert_says(&plot, 64, "`--mtbf` has no effect on a Kafka application");
     folder.write("stormglass.toml", "program = 'true'");
     assert_says(&folder.shell("stormglass plot"), 64, "need an input");
+
+    folder.write("in.jsonl", "a\n");
+    folder.write("stormglass.toml", "program = 'old'\ninput.in = 'in.jsonl'");
+    assert_says(&folder.run(&["run", "--program", "new"]), 64, "this file starts `new`");
+    folder.write("job.toml", "name = 'job'");
+    folder.write("stormglass.toml", "job = 'job.toml'\ninput.in = 'in.jsonl'");
+    assert_says(&folder.run(&["run", "--program", "new"]), 2, "`new`, 1 instance");
 }
 
 #[test]
@@ -174,11 +188,6 @@ fn a_project_file_has_paths_of_its_own_and_yields_to_the_command_line() {
     assert_says(&plan(crash, "--fault none"), 0, "no faults");
     assert_says(&plan("set.name = 'a'", ""), 0, "a with seed 0");
     assert_says(&plan("set.name = 'a'", "--set name=b"), 0, "b with seed 0");
-    folder.write("in.jsonl", "a\n");
-    folder.write("stormglass.toml", "program = 'old'\ninput.in = 'in.jsonl'");
-    assert_says(&folder.run(&["run", "--program", "new"]), 64, "this file starts `new`");
-    folder.write("stormglass.toml", "job = 'shop/job.toml'\ninput.in = 'in.jsonl'");
-    assert_says(&folder.run(&["run", "--program", "new"]), 2, "`new`, 1 instance");
     folder.write("stormglass.toml", "job = '--allow-programs'\nprogram = 'true'");
     assert_says(&folder.run(&["run"]), 64, "`job` must name a job");
     folder.write("stormglass.toml", "scripts = ['example.sql']\nexpectd = {}");
