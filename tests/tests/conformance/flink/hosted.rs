@@ -131,6 +131,8 @@ fn the_hosted_flink_takes_statements_as_its_client_does() {
     for flink in ["1.20", "2.3"].into_iter().filter_map(installed) {
         let folder = tempfile::tempdir().unwrap();
         let mut javac = Command::new(format!("{tools}javac"));
+        // Flink's planner reads the class files of functions, but not those of Java 25.
+        javac.args(["--release", "17"]);
         javac.args(["-proc:none", "-d", "classes", "-cp"]).arg(flink.home.join("lib/*"));
         javac.arg(format!("{FOLDER}/Functions.java")).current_dir(folder.path());
         assert!(javac.status().unwrap().success());

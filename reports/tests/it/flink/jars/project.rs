@@ -62,7 +62,9 @@ impl Project {
     /// Compiles the packages in a folder, and returns the folder of their classes.
     pub(super) fn compile(&self, sources: &str) -> String {
         let libraries = format!("{}/lib/*:{}/*", self.flink, self.kafka);
-        self.build("javac", &format!("-proc:none -d classes -cp '{libraries}' '{sources}'/*/*"));
+        // Flink's planner reads the class files of functions, but not those of Java 25.
+        let options = format!("--release 17 -proc:none -d classes -cp '{libraries}'");
+        self.build("javac", &format!("{options} '{sources}'/*/*"));
         self.folder.path("classes")
     }
 
