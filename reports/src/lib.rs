@@ -1,5 +1,8 @@
-//! The user interface: the command line, run summaries, failure explanations, timelines, and the
-//! tables of campaigns.
+//! Deterministic simulation testing for stream processing.
+//!
+//! Write a topology with a [`Dataflow`](prelude::Dataflow), and test it under faults with a
+//! [`Simulation`](prelude::Simulation). [`testing`] has a whole example, and [`prelude`] has the
+//! types that it needs. [`connector`] is for sources and sinks of your own.
 //!
 //! A crate with topologies of its own gets the whole command line with one call. `stormglass new`
 //! writes such a crate.
@@ -21,7 +24,7 @@
 //! Standard output depends only on the arguments and the files read, not on the machine, the time
 //! or the number of threads. Progress and notes go to standard error.
 //!
-//! In reading order:
+//! The modules, in reading order for contributors:
 //!
 //! - [`cli`]: arguments, exit codes, and the handling of internal errors.
 //! - [`kinds`]: the kinds of job, for which the harness provides `run`, `campaign`, `replay` and

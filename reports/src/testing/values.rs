@@ -149,9 +149,9 @@ impl Simulation {
             .cluster(Cluster::default())
     }
 
-    /// Sets the input. The records arrive within eight seconds, in two partitions that take turns,
-    /// so their order is not that of the slice. A spout with a parser of its own gets a string of
-    /// one line as it is, and all else as JSON.
+    /// Sets the input. The records arrive at even intervals, the last one after about eight
+    /// seconds. Two partitions take turns, so their order is not that of the slice. A spout with a
+    /// parser of its own gets a string of one line as it is, and all else as JSON.
     ///
     /// # Panics
     /// If there is no record, or JSON cannot represent one.

@@ -62,6 +62,7 @@ pub(super) fn final_checks(
         sink_rows::compare_with_whole_input(cluster, progress, are_rows_stranded, without_expiry);
     }
     inspect::inspect_leaks(cluster);
+    inspect::fields::check(cluster, faults.states.iter().any(|fault| fault.resolved.is_some()));
     let is_last = true;
     cluster.sample_gauges(is_last);
     let violations = cluster.world.watcher().checkers.violations().to_vec();

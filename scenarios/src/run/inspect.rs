@@ -41,6 +41,7 @@ pub(super) mod account;
 pub(super) mod assumptions;
 pub(super) mod checkpoint_files;
 pub(super) mod endless;
+pub(super) mod fields;
 pub(super) mod healthy_core;
 pub(super) mod job_limits;
 pub(super) mod kafka;

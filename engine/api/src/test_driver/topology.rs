@@ -12,7 +12,9 @@ use alloc::vec::Vec;
 use stormglass_sim::time::Instant;
 
 use super::bundle::{Bundle, BundlePolicy};
-use super::{AuditListener, BoltHarness, Emitted, HarnessSnapshot, draw, instant_at};
+use super::{
+    AuditListener, BoltHarness, Emitted, HarnessSnapshot, draw, instant_at, instantiate_bolt,
+};
 use crate::component::{Collector, Outcome, Record, SpoutContext};
 use crate::grouping::java;
 use crate::ids::{ComponentId, Root, TaskId};
@@ -162,13 +164,10 @@ impl TopologyHarness {
     }
 
     /// As [`TopologyHarness::take_published`], for one sink.
-    ///
-    /// # Panics
-    /// If there is no such sink.
     pub fn take_published_by(&mut self, sink: &str) -> Vec<Vec<Value>> {
-        let sink = self.topology.find(sink).expect("the topology has this sink").id;
+        let sink = self.topology.find(sink).map(|sink| sink.id);
         self.published
-            .extract_if(.., |(publisher, _)| *publisher == sink)
+            .extract_if(.., |(publisher, _)| Some(*publisher) == sink)
             .map(|(_, row)| row)
             .collect()
     }
@@ -177,7 +176,11 @@ impl TopologyHarness {
     ///
     /// # Errors
     /// If a row is no `T`.
+    ///
+    /// # Panics
+    /// If there is no such sink.
     pub fn take_records<T: Data>(&mut self, sink: &str) -> Outcome<Vec<T>> {
+        assert!(self.topology.sinks().any(|other| other.name == sink), "`{sink}` is not a sink");
         self.take_published_by(sink).iter().map(|row| typed::from_values(row)).collect()
     }
 
@@ -198,6 +201,18 @@ impl TopologyHarness {
                 bolt.restore(state, event_time);
             }
         }
+    }
+
+    /// Replaces a bolt with a new copy, as a restart does. Its state stays as it is.
+    pub fn reset_fields(&mut self, bolt: ComponentId) {
+        if let Some(task) = &mut self.bolts[usize::from(bolt.0)] {
+            task.bolt = instantiate_bolt(self.topology.component(bolt));
+        }
+    }
+
+    /// Returns how many random numbers a bolt has drawn.
+    pub fn random_draws(&self, bolt: ComponentId) -> i64 {
+        self.bolts[usize::from(bolt.0)].as_ref().map_or(0, |task| task.output.draws)
     }
 
     /// Reorders the timers of equal time as Flink's restore does, which reads them by key group.

@@ -141,9 +141,9 @@ fn a_set_in_a_field_is_found_and_its_bolt_is_named() {
     let folder = crate::executable::Folder::new("shop-forgetful");
     let shop = shop(topology(Forgetful::default())).cases_into(folder.path("cases"));
     assert!(shop.clone().faults(&[]).run(0).outcome.violations().is_empty());
-    let runs = Vec::from_iter((0..10).map(|seed| shop.run(seed)));
-    let failed = Vec::from_iter(runs.iter().filter(|run| !run.outcome.violations().is_empty()));
-    assert!(failed.first().expect("a seed fails").page.contains("new-payments"));
+    let failed =
+        (0..10).map(|seed| shop.run(seed)).find(|run| !run.outcome.violations().is_empty());
+    assert!(failed.expect("a seed fails").page.contains("new-payments"));
 }
 
 #[test]
@@ -240,6 +240,37 @@ fn a_field_that_matters_long_after_the_restart_is_found() {
     };
     let run = Simulation::new(flow.finish()).input(&ids).faults(&[crash]).run_without_case(0);
     assert_eq!(run.outcome.summary(), "failed (repeatable)");
+}
+
+#[test]
+fn a_counter_in_a_closure_is_found_with_each_way_to_lose_it() {
+    let crash = Fault {
+        action: Action::Crash,
+        target: Target::WorkerOf("number"),
+        trigger: Trigger::At(50),
+    };
+    let verdict = |uses_state: bool, faults: &[Fault], settings: &[&str]| {
+        let (flow, mut field) = (Dataflow::new("numbers"), 0_u32);
+        let number = move |_, state: &mut u32| {
+            (*state, field) = (*state + 1, field + 1);
+            if uses_state { *state } else { field }
+        };
+        let records = flow.spout::<u32>("records", 1).fields(&["value"]);
+        records.stateful_map("number", 1, number).sink("publish", 1);
+        let simulation = Simulation::new(flow.finish()).input(&[0_u32; 100]).faults(faults);
+        let simulation = settings.iter().fold(simulation, |all, setting| all.setting(setting));
+        simulation.run_without_case(0).outcome.summary()
+    };
+    let plain = ["guarantee=at-least-once", "topology.sinks.publish=plain"];
+    for (faults, settings) in [
+        (&[][..], &["operation=[{ at = '50%', upgrade = {} }]"][..]),
+        (&[], &["rescaled-from.number=3"]),
+        (&[crash], &[plain[0], plain[1], "checkpoint.mode=at-least-once"]),
+        (&[crash], &[plain[0], plain[1], "recovery=stateful-bolts"]),
+    ] {
+        assert_eq!(verdict(false, faults, settings), "failed (repeatable)", "{settings:?}");
+        assert_eq!(verdict(true, faults, settings), "passed", "{settings:?}");
+    }
 }
 
 #[test]

@@ -1,0 +1,132 @@
+//! Looks for state in the fields of bolts where the oracle could not.
+//!
+//! Under exactly-once checkpoints, the oracle compares a restarted bolt with a copy that has kept
+//! its fields. It cannot follow other mechanisms, and no copy outlives a redeployment. In those
+//! runs the job is executed twice without a cluster: once as it is, and once with a bolt that loses
+//! its fields before each record. Both must publish the same rows.
+
+use stormglass_api::component::{Outcome, Record};
+use stormglass_api::ids::{Partition, Root};
+use stormglass_api::log::InputLog;
+use stormglass_api::test_driver::TopologyHarness;
+use stormglass_api::time::END;
+use stormglass_api::topology::stream::TableAccess;
+use stormglass_api::topology::{Component, ComponentKind, Topology};
+use stormglass_format::budget::Name;
+use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
+use stormglass_sim::sorted::ColdSort;
+use stormglass_verdict::checks::CheckKind;
+use stormglass_verdict::finding::{Finding, Subject};
+
+use super::repetition;
+use crate::run::cluster::SimulatedCluster;
+use crate::run::setup::Setup;
+
+/// Number of records of each partition that are executed.
+const RECORDS: u64 = 5_000;
+/// Milliseconds after the last record within which processing-time timers still fire.
+const LAST_TIMERS: i64 = 60_000;
+
+/// Reports the first bolt whose fields change the output, if the run can have lost them unnoticed.
+pub(crate) fn check(cluster: &mut SimulatedCluster, has_faults: bool) {
+    let (setup, checkers) = (&*cluster.setup, &cluster.world.watcher().checkers);
+    let has_oracle =
+        checkers.checks().iter().any(|ran| ran.check == CheckKind::State && ran.skipped.is_none());
+    let has_restarted = has_faults || !cluster.restarts().is_empty();
+    let is_unchecked = setup.old_run().is_some() || has_restarted && !has_oracle;
+    if !is_unchecked || !checkers.violations().is_empty() || !applies_to(setup) {
+        return;
+    }
+    let mut suspects = setup.topology.components().iter().filter(|bolt| is_suspect(bolt));
+    let found = suspects.find_map(|bolt| Some((bolt, first_difference(setup, bolt).ok()??)));
+    if let Some((bolt, root)) = found {
+        let subject = Subject::Component(Name(bolt.name.to_string()));
+        let finding = Finding::StateInField { component: bolt.id, root };
+        cluster.world.watcher_mut().checkers.report(subject, finding);
+    }
+}
+
+/// Whether the job must keep its state, and can be executed without a cluster.
+fn applies_to(setup: &Setup) -> bool {
+    // These two restore no state, and a replay fills the fields again.
+    let restores_state =
+        !matches!(setup.scenario.recovery, RecoveryMechanism::Acking | RecoveryMechanism::Replay);
+    let needs_cluster = |component: &Component| {
+        component.is_external || component.tick.is_some() || component.table != TableAccess::None
+    };
+    restores_state
+        && setup.scenario.guarantee != Guarantee::AtMostOnce
+        && repetition::is_checked(setup)
+        && !setup.topology.components().iter().any(needs_cluster)
+}
+
+/// A bolt that acks by hand may hold tuples in its fields, because they are replayed.
+fn is_suspect(component: &Component) -> bool {
+    let ComponentKind::Bolt(bolt) = &component.kind else { return false };
+    bolt.may_keep_state_in_fields() && !component.manual_ack
+}
+
+/// Returns the record after which the rows differ, or the last one if only timers show it. An error
+/// of the job in this order of records says nothing about its fields.
+fn first_difference(setup: &Setup, bolt: &Component) -> Outcome<Option<Root>> {
+    let mut pair = Pair { bolt, jobs: [(); 2].map(|()| TopologyHarness::new(&setup.topology)) };
+    let records = records_by_arrival(&setup.topology, &setup.log);
+    let clock = |record: &Record| (record.arrival.nanos() / 1_000_000) as i64;
+    for (spout, root, record) in &records {
+        let read = |job: &mut TopologyHarness| {
+            job.processing_time(clock(record))?;
+            job.record_at(&spout.name, *root, record)
+        };
+        if pair.differs_after(&read)? {
+            return Ok(Some(*root));
+        }
+    }
+    let Some((_, last, record)) = records.last() else { return Ok(None) };
+    let end_input = |job: &mut TopologyHarness| {
+        for spout in setup.topology.spouts() {
+            // The watermark of an endless input stays behind, and so may a job that sets timers.
+            let latest = job.max_event_time(&spout.name).unwrap_or(i64::MIN);
+            job.watermark(&spout.name, if setup.log.is_unbounded { latest } else { END })?;
+        }
+        job.processing_time(clock(record) + LAST_TIMERS)
+    };
+    Ok(pair.differs_after(&end_input)?.then_some(*last))
+}
+
+/// Two executions of a job. In the second, `bolt` loses its fields before each step.
+struct Pair<'a> {
+    bolt: &'a Component,
+    jobs: [TopologyHarness; 2],
+}
+
+impl Pair<'_> {
+    fn differs_after(&mut self, step: &dyn Fn(&mut TopologyHarness) -> Outcome) -> Outcome<bool> {
+        let [kept, lost] = &mut self.jobs;
+        lost.reset_fields(self.bolt.id);
+        step(kept)?;
+        step(lost)?;
+        // A cache may draw a random number when it is filled, which shifts all later ones.
+        let has_same_draws = kept.random_draws(self.bolt.id) == lost.random_draws(self.bolt.id);
+        Ok(kept.take_published() != lost.take_published() && has_same_draws)
+    }
+}
+
+fn records_by_arrival<'a>(
+    topology: &'a Topology,
+    log: &InputLog,
+) -> Vec<(&'a Component, Root, Record)> {
+    let mut records = Vec::new();
+    for spout in topology.spouts() {
+        let partitions = (0..).zip(log.partitions.iter());
+        for (number, partition) in
+            partitions.filter(|(number, _)| spout.partitions.contains(number))
+        {
+            for offset in 0..partition.len().min(RECORDS) {
+                let root = Root::new(Partition(number), offset);
+                records.extend(partition.record(offset).map(|record| (spout, root, record)));
+            }
+        }
+    }
+    records.cold_sort_by_key(|(_, _, record)| record.arrival);
+    records
+}
