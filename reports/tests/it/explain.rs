@@ -37,7 +37,8 @@ fn a_short_explanation_has_the_records_and_the_conclusion_on_faults() {
 }
 
 #[test]
-fn the_explanation_is_available_as_json() {
+#[ignore = "slow: a few seconds"]
+fn medium_the_explanation_is_available_as_json() {
     let output = saved_case("explained_json", true).run(&[&SHORT[..], &["--json"]].concat());
     assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
     let json: serde_json::Value = serde_json::from_str(&output.out).expect("it is JSON");

@@ -170,7 +170,8 @@ fn a_subprocess_that_misbehaves_is_named() {
 }
 
 #[test]
-fn a_bolt_that_never_acks_violates_progress() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_bolt_that_never_acks_violates_progress() {
     let Some(folder) = job("never-acks", RELIABLE, "emit(*values)") else { return };
     let run = folder.shell(
         "stormglass run job.yaml --set topology.storm.timeout=3s --set input.words.count=40 \

@@ -371,7 +371,8 @@ fn a_start_from_offsets_emits_literal_rows_again() {
 }
 
 #[test]
-fn a_stored_job_runs_alike_at_any_position() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_stored_job_runs_alike_at_any_position() {
     for position in 0..12 {
         let digest = |seed| {
             let job = GeneratedJob::of_recipe(&Recipe::of_seed(position), seed);

@@ -12,7 +12,8 @@ SET 'table.exec.sink.require-on-conflict' = 'false';
 INSERT INTO o SELECT ";
 
 #[test]
-fn a_collision_is_a_hazard_only_if_the_query_causes_it() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_collision_is_a_hazard_only_if_the_query_causes_it() {
     let random = "CREATE TABLE g (id INT PRIMARY KEY NOT ENFORCED, v INT)
         WITH ('connector' = 'datagen', 'fields.id.min' = '1', 'fields.id.max' = '9');";
     let folder = project("collisions", &[("job.sql", &format!("{random}{TABLES}* FROM g"))]);
@@ -39,7 +40,8 @@ fn a_collision_is_a_hazard_only_if_the_query_causes_it() {
 }
 
 #[test]
-fn a_tie_of_copied_sort_keys_is_a_hazard_only_in_a_sample() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_tie_of_copied_sort_keys_is_a_hazard_only_in_a_sample() {
     let latest = "id, amount FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY id ORDER BY at_ DESC)
         AS n FROM orders) WHERE n = 1";
     let folder = project("ties", &[("job.sql", &format!("{TABLES}{latest}"))]);

@@ -37,7 +37,8 @@ fn generated_rows_suit_the_jobs_behind_their_reader() {
 }
 
 #[test]
-fn check_and_review_follow_rows_from_job_to_job() {
+#[ignore = "slow: a few seconds"]
+fn medium_check_and_review_follow_rows_from_job_to_job() {
     let once = "'json', 'sink.delivery-guarantee' = 'exactly-once', \
         'sink.transactional-id-prefix' = 'm');\nINSERT";
     let first = writer("5s").replace("'json');\nINSERT", once);
@@ -117,7 +118,8 @@ fn each_job_runs_with_its_own_settings() {
 }
 
 #[test]
-fn a_case_has_no_comment_and_no_option_that_nothing_reads() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_case_has_no_comment_and_no_option_that_nothing_reads() {
     let sink = "CREATE TABLE o (page STRING COMMENT 'private') -- private 1
         WITH ('connector' = 'http', 'url' = 'https://h/${HOOK}',
             /* private 2 */ 'sk' = 'private 3');

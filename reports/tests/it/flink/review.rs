@@ -165,7 +165,8 @@ fn medium_a_revision_has_its_own_files() {
 }
 
 #[test]
-fn each_job_of_a_folder_has_its_own_savepoint() {
+#[ignore = "slow: a few seconds"]
+fn medium_each_job_of_a_folder_has_its_own_savepoint() {
     let folder = &Folder::new("review-jobs");
     let plain = JOB.replace("a + 1 FROM t WHERE b > 0", "a FROM t").replace(" o ", " plain ");
     folder.write("b.sql", &sums());
@@ -194,7 +195,8 @@ fn views_names_and_the_order_of_conditions_change_nothing() {
 }
 
 #[test]
-fn rows_are_asked_for_only_if_an_edit_is_not_reached() {
+#[ignore = "slow: a few seconds"]
+fn medium_rows_are_asked_for_only_if_an_edit_is_not_reached() {
     let folder = &Folder::new("review-reach");
     edit(folder, [JOB, "a + 1", "1 + a"], "", 0, "the input reaches the edit");
     let rare = JOB.replace("a + 1", "CASE WHEN MD5(k) = 'abc' THEN 1 ELSE a END");

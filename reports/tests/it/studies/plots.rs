@@ -43,7 +43,8 @@ fn assert_by_hand(plot: &Value, by_hand: impl Fn(f64) -> [f64; 2]) {
 
 /// The worker is back after 1 s. The first checkpoint comes an interval later, and commits all.
 #[test]
-fn a_half_loaded_job_is_as_calculated() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_half_loaded_job_is_as_calculated() {
     let folder = folder_with("plot-half", HALF_LOADED);
     let plot = json(&folder, "plot job.toml --mtbf 200s --seeds 1 -o out");
     assert_by_hand(&plot, |t| [1.0 / t + (1.0 + 0.4 * (t / 2.0 + 1.0)) / 200.0, 1.0 + t + 1.0]);

@@ -105,7 +105,8 @@ fn medium_what_is_published_again_is_appended_once() {
 /// next record has expired reports it and stops, and the run proves which records are gone. A
 /// source that silently skips ahead loses them, which only the checker notices.
 #[test]
-fn expired_records_are_reported() {
+#[ignore = "slow: a few seconds"]
+fn medium_expired_records_are_reported() {
     let long = ["input.retention=3s", "fault.1.crash.who=broker", "fault.1.crash.down=6s"];
     let short = ["input.retention=20s", "fault.1.crash.who=broker", "fault.1.crash.down=6s"];
     for seed in SEEDS {
@@ -166,7 +167,8 @@ fn a_slow_sink_system_slows_the_sources_down() {
 /// batches do. A source skips the records that it has already read. Without the offset check they
 /// count twice.
 #[test]
-fn a_source_reads_what_it_asked_for() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_source_reads_what_it_asked_for() {
     let fault = r#"
 [[fault]]
 at = "30%..60%"
@@ -219,7 +221,8 @@ crash = { who = "worker" }
 
 /// The engine tolerates all input anomalies at once.
 #[test]
-fn the_data_storm_passes() {
+#[ignore = "slow: a few seconds"]
+fn medium_the_data_storm_passes() {
     let storm = scenario("data-storm", &[]);
     let mut effective = [0; 6];
     for seed in 0..8 {

@@ -125,7 +125,8 @@ fn without_high_availability_the_job_ends_with_its_job_manager() {
 
 /// Flink's tasks failed during a pause beyond the heartbeat timeout, and restarted after it.
 #[test]
-fn a_paused_job_manager_keeps_its_session() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_paused_job_manager_keeps_its_session() {
     for settings in [STANDBY, &[]] {
         let pause =
             |time| run(FLINK, &format!("pause = {{ who = 'leader', for = '{time}' }}"), settings);

@@ -39,7 +39,8 @@ fn trials(mut trunk: Trunk, seeds: impl IntoIterator<Item = u64>) -> Vec<RunOutc
 }
 
 #[test]
-fn a_trial_is_the_same_from_a_trunk_from_its_seed_and_from_its_plan() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_trial_is_the_same_from_a_trunk_from_its_seed_and_from_its_plan() {
     let scenario = scenario(&[SWARM]);
     for outcome in trials(trunk(&scenario, &[]), 0..3) {
         assert_passes(&outcome);

@@ -103,7 +103,8 @@ fn a_fenced_leader_holds_its_producers_until_their_requests_time_out() {
 
 /// Kafka 4.4.0: a producer with `acks=1` lost all 155 records of that cut.
 #[test]
-fn a_fenced_leader_accepts_and_loses_records_without_acks_from_all() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_fenced_leader_accepts_and_loses_records_without_acks_from_all() {
     for acks in ["services.out.acks=1", "services.out.acks=0"] {
         let outcome = run_plain(&[FENCED, acks]);
         let finding = &outcome.violations()[0].finding;
@@ -114,7 +115,8 @@ fn a_fenced_leader_accepts_and_loses_records_without_acks_from_all() {
 
 /// Checkpoints complete while the records wait for a dead follower, but they are not lost.
 #[test]
-fn records_that_are_replicated_late_are_not_lost() {
+#[ignore = "slow: a few seconds"]
+fn medium_records_that_are_replicated_late_are_not_lost() {
     let fault = "fault=[{ at='40s', crash={ who='out-3', down='20s' } }]";
     for acks in ["services.out.acks=1", "services.out.acks=0"] {
         assert_passes(&run_plain(&["services.out.partitions=1", fault, acks]));
@@ -123,7 +125,8 @@ fn records_that_are_replicated_late_are_not_lost() {
 
 /// Kafka 4.4.0: consumers got no record and no error until the heal.
 #[test]
-fn a_fenced_leader_keeps_its_consumers() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_fenced_leader_keeps_its_consumers() {
     let input = ["cluster.brokers=3", "topology.parallelism.words=3", "input.partitions=3"];
     let run_cut = |duration| {
         let cut = format!("cut={{ from='broker-2', to='leader', for='{duration}' }}");
@@ -145,7 +148,8 @@ fn clients_wait_for_a_paused_leader_until_their_requests_time_out() {
 /// Kafka 4.4.0, with a minimum of 2 and two brokers down: `acks=all` was refused, and the high
 /// watermark stopped.
 #[test]
-fn nothing_is_committed_below_the_minimum_of_in_sync_replicas() {
+#[ignore = "slow: a few seconds"]
+fn medium_nothing_is_committed_below_the_minimum_of_in_sync_replicas() {
     let faults = "fault=[{ at='40s', crash={ who='out-2', down='60s' } }, \
                   { at='40s', crash={ who='out-3', down='60s' } }]";
     assert_recovers(&run(&[faults]), 8..=12);
@@ -162,7 +166,8 @@ fn nothing_is_committed_below_the_minimum_of_in_sync_replicas() {
 
 /// The only in-sync replica needs the controller to take the others back.
 #[test]
-fn a_leader_without_replicas_and_controller_is_not_blamed_on_the_job() {
+#[ignore = "slow: a few seconds"]
+fn medium_a_leader_without_replicas_and_controller_is_not_blamed_on_the_job() {
     let faults = "fault=[{ at='20s', crash={ who='out-1', down='30s' } }, \
                   { at='45s', cut={ from='out-2', to='leader', for='forever' } }]";
     let outcome = run(&["services.out.nodes=2", "services.out.min-insync-replicas=2", faults]);
@@ -172,7 +177,8 @@ fn a_leader_without_replicas_and_controller_is_not_blamed_on_the_job() {
 /// Predicted before it was measured with `tests/kafka/faults.py`. Kafka 4.4.0 took 8.5 s for the
 /// follower, 20.7 s for the leader, and 9.8 s for the transaction coordinator.
 #[test]
-fn short_faults_take_as_long_as_in_kafka() {
+#[ignore = "slow: a few seconds"]
+fn medium_short_faults_take_as_long_as_in_kafka() {
     let pause =
         |who, time| format!("fault=[{{ at='40s', pause={{ who='{who}', for='{time}' }} }}]");
     assert_recovers(&run_plain(&["services.out.partitions=1", &pause("out-3", "30s")]), 7..=10);
@@ -182,7 +188,8 @@ fn short_faults_take_as_long_as_in_kafka() {
 
 /// However soon a killed broker restarts, its partitions wait for the end of its session.
 #[test]
-fn the_session_timeout_decides_when_a_killed_leader_is_replaced() {
+#[ignore = "slow: a few seconds"]
+fn medium_the_session_timeout_decides_when_a_killed_leader_is_replaced() {
     for (down, timeout) in [(60, 4), (1, 20)] {
         let fault = format!("fault=[{{ at='40s', crash={{ who='out-2', down='{down}s' }} }}]");
         let session = format!("services.out.broker-session-timeout={timeout}s");

@@ -39,7 +39,8 @@ fn seconds(outcome: &RunOutcome, component: &str, usage: TimeUse) -> f64 {
 }
 
 #[test]
-fn idle_time_is_no_overhead() {
+#[ignore = "slow: a few seconds"]
+fn medium_idle_time_is_no_overhead() {
     for interval in [3.0, 20.0] {
         let setup = prepared(LOADED, &[&format!("checkpoint.interval={interval}s")]);
         let facts = SweepFacts::of(&setup.clone().run(), &setup.scenario);
@@ -123,7 +124,8 @@ fn state_from_the_memory_of_a_coordinator_crosses_the_network() {
 }
 
 #[test]
-fn each_identity_is_violated_for_its_planted_bug() {
+#[ignore = "slow: a few seconds"]
+fn medium_each_identity_is_violated_for_its_planted_bug() {
     let slow_restore = "cluster.restore-bandwidth=100kB/s";
     let stuck_store = "fault=[{ at = '38s', pause = { who = 'store', for = '6s' } }]";
     let at_most_once = "guarantee=at-most-once";
