@@ -192,8 +192,8 @@ impl<'a, T: Data> Stream<'a, T> {
     }
 
     /// Returns the records of two different streams. Each keeps its grouping, so
-    /// `rules.all().union(&events)` sends each rule to all tasks, and each event to one. A key comes
-    /// after the union.
+    /// `rules.all().union(&events)` sends each rule to all tasks, and each event to one. A key
+    /// comes after the union.
     #[must_use]
     pub fn union(&self, other: &Stream<'a, T>) -> Self {
         let sources = [&self.sources[..], &other.sources].concat();
