@@ -226,6 +226,39 @@ fn a_field_that_only_a_timer_reads_is_found() {
     }
 }
 
+/// Emits a random number for each payment, when its timer fires.
+#[derive(Clone)]
+struct Lottery;
+
+impl Bolt for Lottery {
+    type Input = Payment;
+    type Output = u64;
+
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.timers();
+    }
+
+    fn execute(&mut self, paid: Payment, cx: &mut Context<u64>) -> Result<(), ComponentError> {
+        cx.set_timer(paid.time);
+        Ok(())
+    }
+
+    fn on_timer(&mut self, _: Timer, cx: &mut Context<u64>) -> Result<(), ComponentError> {
+        let number = cx.random();
+        cx.emit(number);
+        Ok(())
+    }
+}
+
+#[test]
+fn timers_that_fire_together_may_each_draw_a_random_number() {
+    let (flow, strategy) = (Dataflow::new("lottery"), WatermarkStrategy::bounded(Span::ZERO));
+    let paid = flow.spout::<Payment>("payments", 1).watermarks("time", strategy);
+    paid.fields(&["id"]).bolt("draw", 1, Lottery).sink("publish", 1);
+    let payments = Vec::from_iter((0..20).map(|id| Payment { id, time: 1_000 }));
+    Simulation::new(flow.finish()).input(&payments).passes(0..1);
+}
+
 #[test]
 fn a_field_that_matters_long_after_the_restart_is_found() {
     let (flow, mut seen) = (Dataflow::new("repeats"), BTreeSet::new());

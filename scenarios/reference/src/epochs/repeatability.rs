@@ -120,7 +120,8 @@ impl ShadowBolt {
             routing,
             task,
             watermark: primary.out.watermark,
-            nondet_values: Some(primary.out.nondet_values),
+            // Earlier timers of the same input have read some of its values.
+            nondet_values: primary.out.nondet_values.get(primary.out.nondet_calls..),
             send: |stream, direct, values: &[Value]| {
                 digest = add_to_digest(digest, stream, direct, values);
             },
