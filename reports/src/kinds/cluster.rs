@@ -298,6 +298,8 @@ impl JobKind for ClusterKind {
             "run" => [definitions::<RunOptions>(), job(), definitions::<OutputArgs>()].concat(),
             "campaign" => [job(), definitions::<CampaignOptions>()].concat(),
             "shrink" => job(),
+            // Applications list some of these, so they would otherwise count as theirs alone.
+            "plot" | "sweep" => definitions::<ScriptArgs>(),
             "explain" => [definitions::<ExplainArgs>(), job()].concat(),
             "replay" => definitions::<OutputArgs>(),
             _ => Vec::new(),
