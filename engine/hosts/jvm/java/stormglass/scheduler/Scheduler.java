@@ -61,7 +61,12 @@ final class Scheduler {
     static void add(Thread thread, Instance instance) {
         ScheduledThread scheduled = new ScheduledThread(thread, instance, host.draw());
         THREADS.add(scheduled);
-        UNBORN.put(thread.getId(), scheduled);
+        UNBORN.put(idOf(thread), scheduled);
+    }
+
+    @SuppressWarnings("deprecation") // Java 17, which Flink 1.20 needs, lacks `threadId`.
+    private static long idOf(Thread thread) {
+        return thread.getId();
     }
 
     static ScheduledThread find(Thread thread) {
@@ -149,8 +154,7 @@ final class Scheduler {
 
     /** Blocks a new thread until it is first scheduled, which may have happened already. */
     static void enter() {
-        ScheduledThread me =
-                UNBORN.isEmpty() ? null : UNBORN.remove(Thread.currentThread().getId());
+        ScheduledThread me = UNBORN.isEmpty() ? null : UNBORN.remove(idOf(Thread.currentThread()));
         if (me != null) {
             awaitScheduled(me);
         }
