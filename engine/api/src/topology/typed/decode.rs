@@ -66,9 +66,10 @@ impl<'de> de::Deserializer<'de> for Decoder<'_> {
         deserialize_bool => bool, visit_bool;
     }
 
-    #[inline]
+    #[inline(always)]
     fn deserialize_u64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.0 {
+            Value::Int(number) => visitor.visit_i64(*number),
             Value::Str(text) if let Ok(number) = text.parse() => visitor.visit_u64(number),
             _ => self.deserialize_any(visitor),
         }

@@ -3,7 +3,6 @@
 //! Structs, tuples and sequences are lists, and a map is a list of pairs. A variant is its name, or
 //! a list of its name and its contents. `None` and `()` are null. A `u64` beyond `i64` is text.
 
-use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -12,17 +11,57 @@ use serde::ser::{self, Serialize};
 
 use crate::value::{Value, push_new, push_text};
 
-/// Writes a value in place, because each move of a new one stalls the processor.
-pub(super) enum Encoder<'a> {
-    /// A slot that holds null.
-    Slot(&'a mut Value),
-    /// A row, to which the fields of a struct or tuple are appended.
-    Fields(&'a mut Vec<Value>),
+/// Where a value is written. It is built in place, because each move of a new one stalls the
+/// processor.
+pub(super) trait Target: Sized {
+    fn put(self, build: impl FnOnce() -> Value);
+
+    #[inline]
+    fn put_text(self, text: &str) {
+        self.put(|| text.into());
+    }
+
+    /// Returns the row that takes the items of a list one by one, in place of the list.
+    #[inline]
+    fn flattened(&mut self) -> Option<&mut Vec<Value>> {
+        None
+    }
 }
 
+/// A slot that holds null.
+impl Target for &mut Value {
+    #[inline]
+    fn put(self, build: impl FnOnce() -> Value) {
+        // Null has nothing to drop.
+        core::mem::forget(core::mem::replace(self, build()));
+    }
+}
+
+/// The end of a row. With `IS_FLAT`, it takes each field of a struct or tuple as a value.
+pub(super) struct Row<'a, const IS_FLAT: bool>(pub(super) &'a mut Vec<Value>);
+
+impl<const IS_FLAT: bool> Target for Row<'_, IS_FLAT> {
+    #[inline(always)]
+    fn put(self, build: impl FnOnce() -> Value) {
+        push_new(self.0, build);
+    }
+
+    #[inline(always)]
+    fn put_text(self, text: &str) {
+        push_text(self.0, text);
+    }
+
+    #[inline]
+    fn flattened(&mut self) -> Option<&mut Vec<Value>> {
+        IS_FLAT.then_some(self.0)
+    }
+}
+
+pub(super) struct Encoder<T>(pub(super) T);
+
 /// Collects the items of a list.
-pub(super) struct Items<'a> {
-    target: Encoder<'a>,
+pub(super) struct Items<T> {
+    target: T,
     own: Vec<Value>,
     variant: Option<&'static str>,
 }
@@ -30,15 +69,13 @@ pub(super) struct Items<'a> {
 #[inline]
 fn encode<T: Serialize + ?Sized>(data: &T) -> Result<Value, Error> {
     let mut value = Value::Null;
-    data.serialize(Encoder::Slot(&mut value)).map(|()| value)
+    data.serialize(Encoder(&mut value)).map(|()| value)
 }
 
 /// Appends the value of `data` to a row.
-#[inline]
+#[inline(always)]
 pub(super) fn append<T: Serialize + ?Sized>(data: &T, row: &mut Vec<Value>) -> Result<(), Error> {
-    let index = row.len();
-    push_new(row, || Value::Null);
-    data.serialize(Encoder::Slot(&mut row[index]))
+    data.serialize(Encoder(Row::<false>(row)))
 }
 
 fn list(items: impl Into<Vec<Value>>) -> Value {
@@ -55,19 +92,15 @@ fn collection<C>(mut items: Vec<Value>) -> Value {
     list(items)
 }
 
-impl<'a> Encoder<'a> {
+impl<To: Target> Encoder<To> {
     #[inline]
-    fn items(self, variant: Option<&'static str>) -> Result<Items<'a>, Error> {
-        Ok(Items { target: self, own: Vec::new(), variant })
+    fn items(self, variant: Option<&'static str>) -> Result<Items<To>, Error> {
+        Ok(Items { target: self.0, own: Vec::new(), variant })
     }
 
     #[inline]
     fn put(self, value: Value) -> Result<(), Error> {
-        match self {
-            // Null has nothing to drop.
-            Encoder::Slot(slot) => core::mem::forget(core::mem::replace(slot, value)),
-            Encoder::Fields(row) => row.push(value),
-        }
+        self.0.put(|| value);
         Ok(())
     }
 }
@@ -77,7 +110,8 @@ macro_rules! scalars {
     ($($($method:ident($ty:ty)),+ => $convert:expr;)+) => {$($(
         #[inline]
         fn $method(self, value: $ty) -> Result<(), Error> {
-            self.put($convert(value))
+            self.0.put(|| $convert(value));
+            Ok(())
         }
     )+)+};
 }
@@ -86,30 +120,27 @@ macro_rules! scalars {
 macro_rules! lists {
     ($($method:ident($($name:tt: $ty:ty),*) => $variant:expr;)+) => {$(
         #[inline]
-        fn $method(self, $($name: $ty),*) -> Result<Items<'a>, Error> {
+        fn $method(self, $($name: $ty),*) -> Result<Items<To>, Error> {
             self.items($variant)
         }
     )+};
 }
 
-impl<'a> ser::Serializer for Encoder<'a> {
+impl<To: Target> ser::Serializer for Encoder<To> {
     type Ok = ();
     type Error = Error;
-    type SerializeSeq = Items<'a>;
-    type SerializeTuple = Items<'a>;
-    type SerializeTupleStruct = Items<'a>;
-    type SerializeTupleVariant = Items<'a>;
-    type SerializeMap = Items<'a>;
-    type SerializeStruct = Items<'a>;
-    type SerializeStructVariant = Items<'a>;
+    type SerializeSeq = Items<To>;
+    type SerializeTuple = Items<To>;
+    type SerializeTupleStruct = Items<To>;
+    type SerializeTupleVariant = Items<To>;
+    type SerializeMap = Items<To>;
+    type SerializeStruct = Items<To>;
+    type SerializeStructVariant = Items<To>;
 
     scalars! {
         serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_u8(u8),
             serialize_u16(u16), serialize_u32(u32) => |number| Value::Int(i64::from(number));
         serialize_bool(bool), serialize_i64(i64), serialize_f64(f64) => Value::from;
-        serialize_u64(u64) => |number: u64| {
-            i64::try_from(number).map_or_else(|_| number.to_string().into(), Value::Int)
-        };
         serialize_f32(f32) => |number| Value::Float(f64::from(number));
         serialize_char(char) => |letter: char| Value::from(&*letter.encode_utf8(&mut [0; 4]));
         serialize_bytes(&[u8]) => |bytes| Value::Bytes(Arc::from(bytes));
@@ -129,11 +160,16 @@ impl<'a> ser::Serializer for Encoder<'a> {
     }
 
     #[inline]
-    fn serialize_str(self, text: &str) -> Result<(), Error> {
-        match self {
-            Encoder::Slot(slot) => slot.set_text(text),
-            Encoder::Fields(row) => push_text(row, text),
+    fn serialize_u64(self, number: u64) -> Result<(), Error> {
+        match i64::try_from(number) {
+            Ok(number) => self.serialize_i64(number),
+            Err(_) => self.collect_str(&number),
         }
+    }
+
+    #[inline]
+    fn serialize_str(self, text: &str) -> Result<(), Error> {
+        self.0.put_text(text);
         Ok(())
     }
 
@@ -190,33 +226,33 @@ impl<'a> ser::Serializer for Encoder<'a> {
     }
 }
 
-impl Items<'_> {
-    #[inline]
+impl<To: Target> Items<To> {
+    #[inline(always)]
     fn push<T: Serialize + ?Sized>(&mut self, item: &T) -> Result<(), Error> {
-        match &mut self.target {
-            Encoder::Slot(_) => append(item, &mut self.own),
-            Encoder::Fields(row) => append(item, row),
-        }
+        append(item, self.target.flattened().unwrap_or(&mut self.own))
     }
 
-    #[inline]
-    fn finish(self) -> Result<(), Error> {
-        match (self.target, self.variant) {
-            (Encoder::Fields(_), _) => Ok(()),
-            (slot, None) => slot.put(list(self.own)),
-            (slot, Some(name)) => slot.put(list([name.into(), list(self.own)])),
+    #[inline(always)]
+    fn finish(mut self) -> Result<(), Error> {
+        if self.target.flattened().is_none() {
+            let items = list(self.own);
+            self.target.put(|| match self.variant {
+                None => items,
+                Some(name) => list([name.into(), items]),
+            });
         }
+        Ok(())
     }
 }
 
 /// Implements the traits of serde that add an item with `$method`, and in a struct with its name.
 macro_rules! items {
     ($($name:ident::$method:ident($($field:ty)?);)+) => {$(
-        impl ser::$name for Items<'_> {
+        impl<To: Target> ser::$name for Items<To> {
             type Ok = ();
             type Error = Error;
 
-            #[inline]
+            #[inline(always)]
             fn $method<T: Serialize + ?Sized>(
                 &mut self,
                 $(_: $field,)?
@@ -229,7 +265,7 @@ macro_rules! items {
                 self.push(&())
             })?
 
-            #[inline]
+            #[inline(always)]
             fn end(self) -> Result<(), Error> {
                 self.finish()
             }
@@ -246,7 +282,7 @@ items! {
     SerializeStructVariant::serialize_field(&'static str);
 }
 
-impl ser::SerializeMap for Items<'_> {
+impl<To: Target> ser::SerializeMap for Items<To> {
     type Ok = ();
     type Error = Error;
 

@@ -12,7 +12,7 @@ use smol_str::{SmolStr, ToSmolStr};
 use stormglass_sim::time::Instant;
 
 use super::decode::{self, Decoder};
-use super::encode::{self, Encoder};
+use super::encode::{self, Encoder, Row};
 use crate::component::csv::CsvFields;
 use crate::component::{ComponentError, Record};
 use crate::topology::stream::Declarer;
@@ -115,7 +115,7 @@ impl Shape {
     }
 
     /// Appends the fields of a record to an empty row.
-    #[inline]
+    #[inline(always)]
     pub(super) fn write<T: Data>(
         self,
         record: &T,
@@ -123,7 +123,7 @@ impl Shape {
     ) -> Result<(), ComponentError> {
         let written = match self {
             Shape::Single => encode::append(record, row),
-            _ => record.serialize(Encoder::Fields(row)),
+            _ => record.serialize(Encoder(Row::<true>(row))),
         };
         written.map_err(|error| unwritable::<T>(&error))?;
         match row.len() == self.len() {
@@ -203,7 +203,7 @@ impl Layout {
         Layout { shape, positions, is_csv: false }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn read<T: Data>(&self, row: &[Value]) -> Result<T, ComponentError> {
         let positions = self.positions.as_ref().map_err(ComponentError::new)?;
         let mut values = positions.iter().map(|at| row.get(*at).unwrap_or(&Value::Null));
@@ -223,7 +223,7 @@ pub(super) fn to_value<T: Data>(data: &T) -> Result<Value, ComponentError> {
 /// As [`to_value`], into a slot that holds null.
 #[inline]
 pub(super) fn write_value<T: Data>(data: &T, slot: &mut Value) -> Result<(), ComponentError> {
-    data.serialize(Encoder::Slot(slot)).map_err(|error| unwritable::<T>(&error))
+    data.serialize(Encoder(slot)).map_err(|error| unwritable::<T>(&error))
 }
 
 #[inline]

@@ -77,7 +77,7 @@ impl<S> State<S> {
     /// Deletes the contents of the current key.
     pub fn clear<O>(&self, cx: &mut Context<'_, O>) {
         self.access(cx, |cell, cx| {
-            cx.update(&cell, &mut |contents| *contents = Value::Null);
+            cx.update(cell, &mut |contents| *contents = Value::Null);
             Ok(())
         });
     }
@@ -87,13 +87,13 @@ impl<S> State<S> {
     fn access<O, R>(
         &self,
         cx: &mut Context<'_, O>,
-        work: impl FnOnce(Cell, &mut dyn BoltContext) -> Result<R, ComponentError>,
+        work: impl FnOnce(&Cell, &mut dyn BoltContext) -> Result<R, ComponentError>,
     ) -> Option<R> {
         let name = self.cell.name;
         // The comparison of addresses only saves time.
         let has_name = |cell: &&Cell| core::ptr::eq(cell.name, name) || cell.name == name;
         let result = match cx.cells.iter().find(has_name) {
-            Some(cell) => work(*cell, cx.untyped),
+            Some(cell) => work(cell, cx.untyped),
             None => Err(ComponentError::new("it is not declared; add it in `Bolt::declare`")),
         };
         cx.keep_error(result.map_err(|error| ComponentError(format!("state `{name}`: {error}"))))
@@ -110,7 +110,11 @@ impl<T: Data> ValueState<T> {
     #[inline]
     pub fn get<O>(&self, cx: &mut Context<'_, O>) -> Option<T> {
         self.access(cx, |cell, cx| {
-            untyped::ValueState { cell }.get(cx).map(from_value).transpose()
+            let stored = match cell.ttl {
+                None => cx.cell(cell),
+                Some(_) => untyped::ValueState { cell: *cell }.get(cx),
+            };
+            stored.map(from_value).transpose()
         })?
     }
 
@@ -118,11 +122,13 @@ impl<T: Data> ValueState<T> {
     #[inline]
     pub fn put<O>(&self, cx: &mut Context<'_, O>, value: &T) {
         self.access(cx, |cell, cx| {
-            let (state, mut stored) = (untyped::ValueState { cell }, Value::Null);
+            let (state, mut stored) = (|| untyped::ValueState { cell: *cell }, Value::Null);
             write_value(value, &mut stored)?;
-            match cell.ttl {
-                None => cx.put(state, stored),
-                Some(_) => state.put(cx, stored),
+            match (cell.ttl, stored) {
+                // Moving a number that has just been written would stall the processor.
+                (None, Value::Int(number)) => cx.put(state(), Value::Int(number)),
+                (None, stored) => cx.put(state(), stored),
+                (Some(_), stored) => state().put(cx, stored),
             }
             Ok(())
         });
@@ -137,13 +143,13 @@ impl<T: Data> ListState<T> {
 
     /// Returns the elements of the current key that have not expired.
     pub fn get<O>(&self, cx: &mut Context<'_, O>) -> Vec<T> {
-        self.access(cx, |cell, cx| untyped::ListState { cell }.get(cx).map(from_value).collect())
+        self.access(cx, |&cell, cx| untyped::ListState { cell }.get(cx).map(from_value).collect())
             .unwrap_or_default()
     }
 
     /// Appends an element.
     pub fn add<O>(&self, cx: &mut Context<'_, O>, element: &T) {
-        self.access(cx, |cell, cx| {
+        self.access(cx, |&cell, cx| {
             to_value(element).map(|element| untyped::ListState { cell }.add(cx, element))
         });
     }
@@ -157,7 +163,7 @@ impl<K: Data, V: Data> MapState<K, V> {
 
     /// Returns the value of an entry, unless it does not exist or has expired.
     pub fn get<O>(&self, cx: &mut Context<'_, O>, key: &K) -> Option<V> {
-        self.access(cx, |cell, cx| {
+        self.access(cx, |&cell, cx| {
             untyped::MapState { cell }.get(cx, &to_value(key)?).map(from_value).transpose()
         })?
     }
@@ -167,7 +173,7 @@ impl<K: Data, V: Data> MapState<K, V> {
     where
         K: Ord,
     {
-        let entries = |cell, cx: &mut dyn BoltContext| {
+        let entries = |&cell: &Cell, cx: &mut dyn BoltContext| {
             let state = untyped::MapState { cell };
             state
                 .entries(cx)
@@ -182,7 +188,7 @@ impl<K: Data, V: Data> MapState<K, V> {
 
     /// Inserts or replaces an entry.
     pub fn put<O>(&self, cx: &mut Context<'_, O>, key: &K, value: &V) {
-        self.access(cx, |cell, cx| {
+        self.access(cx, |&cell, cx| {
             untyped::MapState { cell }.put(cx, to_value(key)?, to_value(value)?);
             Ok(())
         });
@@ -190,7 +196,7 @@ impl<K: Data, V: Data> MapState<K, V> {
 
     /// Deletes an entry.
     pub fn remove<O>(&self, cx: &mut Context<'_, O>, key: &K) {
-        self.access(cx, |cell, cx| {
+        self.access(cx, |&cell, cx| {
             to_value(key).map(|key| untyped::MapState { cell }.remove(cx, &key))
         });
     }
