@@ -162,25 +162,13 @@ fn a_record_is_followed_only_to_its_own_rows() {
 fn wrong_state_is_shown_by_its_key_with_both_states() {
     let bugs = [
         ("swarm-remote", "changed-rows-dropped"),
-        ("power", "local-path-shared"),
+        ("power --set state.backend=log", "local-state-unchecked"),
         ("swarm-acking", "prepared-by-one"),
     ];
-    for (scenario, bug) in bugs {
+    for (job, bug) in bugs {
         let folder = Folder::new(bug);
-        let found = folder
-            .run(&[
-                "campaign",
-                scenario,
-                "--bug",
-                bug,
-                "--seeds",
-                "20",
-                "--max-fail",
-                "1",
-                "--out",
-                "o",
-            ])
-            .out;
+        let campaign = format!("campaign {job} --bug {bug} --seeds 20 --max-fail 1 --out o");
+        let found = folder.run(&Vec::from_iter(campaign.split(' '))).out;
         let case =
             found.split_whitespace().find(|word| word.ends_with(".min.case.json")).expect(&found);
         let text = folder.run(&["explain", case, "--forks", "1", "--points", "1"]).out;
