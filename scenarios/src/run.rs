@@ -296,9 +296,17 @@ impl Run {
         });
     }
 
-    /// Advances the fault-free branch until it determines the recoveries of this finished run.
-    /// Returns the time at which the branch was abandoned, if it did not run to its end.
-    fn compare_with_branch(&mut self) -> Option<Instant> {
+    /// Runs the fault-free branch to its end at once, instead of only as far as it is needed.
+    pub fn finish_branch(&mut self) {
+        if let Some(branch) = self.branch.take() {
+            self.take_baseline_from(Arc::unwrap_or_clone(branch));
+        }
+    }
+
+    /// Advances the fault-free branch until it determines the recoveries of this finished run, as
+    /// [`Run::finish`] does. Returns the time at which the branch was abandoned, if it did not run
+    /// to its end.
+    pub fn compare_with_branch(&mut self) -> Option<Instant> {
         if self.branch.is_none() && self.first.rejoined_at.is_some() {
             let own = baseline::recorded_baseline(&self.first);
             baseline::compare_with(&mut self.first, own);
@@ -403,8 +411,8 @@ impl Run {
         if self.baseline_at.take_if(|at| *at <= now).is_some() {
             self.branch_without_faults();
         }
-        if let Some(branch) = self.branch.take_if(|_| !baseline::can_wait(&self.first)) {
-            self.take_baseline_from(Arc::unwrap_or_clone(branch));
+        if self.branch.is_some() && !baseline::can_wait(&self.first) {
+            self.finish_branch();
         }
         self.for_each_job(&mut |run| run.faults.inject_due(&mut run.cluster));
         self.submitted.share_faults(&mut self.first);
@@ -752,49 +760,5 @@ impl ForkableRun for Run {
     }
     fn first_failure(self) -> Option<Invariant> {
         self.first_violation().map(|violation| violation.invariant())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use stormglass_format::scenario::Scenario;
-    use stormglass_topologies::Registry;
-
-    use super::*;
-
-    /// Asserts that the whole run without faults gives the same recoveries as the part that runs.
-    /// Returns the end of that part.
-    fn end_of_branch(topology: &str, fault: &str) -> Option<Instant> {
-        let text = format!(
-            "name = 'job'
-            topology = {{ {topology} }}
-            input = {{ rate = '20/s', words = {{ count = 3_000, vocabulary = 20 }} }}
-            fault = [{{ at = '30s', {fault} }}]"
-        );
-        let settings: &[&str] = &[];
-        let scenario = Arc::new(Scenario::parse_with(&text, "", settings).unwrap());
-        let setup = Setup::new(&scenario, &Registry::default(), &|_| Err(String::new()), 1);
-        let mut run = Run::new(setup.unwrap().recording(|record| record.recovery_time = true));
-        run.advance(Instant::ZERO + Span::secs(30));
-        let mut whole = run.clone();
-        let branch = Arc::unwrap_or_clone(whole.branch.take().unwrap());
-        whole.take_baseline_from(branch);
-        run.advance(Instant::FAR);
-        let end = run.compare_with_branch();
-        let recoveries = run.finish().recoveries;
-        assert!(!recoveries.is_empty());
-        assert_eq!(recoveries, whole.finish().recoveries, "{topology}, {fault}");
-        end
-    }
-
-    #[test]
-    #[ignore = "slow: a few seconds"]
-    fn medium_the_run_without_faults_ends_when_the_recoveries_are_determined() {
-        let crash = "crash = { who = 'worker' }";
-        let end = end_of_branch("name = 'word-count'", crash);
-        assert!(end.is_some_and(|end| end < Instant::ZERO + Span::secs(75)), "{end:?}");
-        end_of_branch("name = 'word-count'", "pause = { who = 'worker', for = '20s' }");
-        end_of_branch("name = 'page-views', settings.window = '10s'", crash);
-        end_of_branch("name = 'page-views'", crash);
     }
 }

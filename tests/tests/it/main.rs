@@ -1,6 +1,8 @@
 //! Tests of whole clusters and of the source tree, in one binary so that the crates are linked only
 //! once.
 
+use stormglass_allocator as _;
+
 mod cluster;
 mod connectors;
 mod determinism;

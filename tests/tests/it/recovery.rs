@@ -3,6 +3,7 @@
 mod account;
 pub(crate) mod anchors;
 pub(crate) mod at_least_once;
+mod baseline;
 pub(crate) mod changelog;
 pub(crate) mod checkpoint_storm;
 pub(crate) mod interval;

@@ -37,9 +37,6 @@ use crate::outcome::TopicFacts;
 use crate::run::setup::{Setup, Upstream, UpstreamNotes, with_topic};
 use crate::run::warnings;
 
-#[cfg(test)]
-mod tests;
-
 /// The fields of a [`Setup`] that describe its input.
 pub(crate) struct Input {
     pub(crate) log: InputLog,
