@@ -48,8 +48,10 @@ use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::units::Share;
 use stormglass_studies::failure::case::Case;
+use stormglass_studies::failure::explain::record_lineage;
 use stormglass_studies::planted_bugs;
 use stormglass_topologies::Registry;
+use stormglass_verdict::finding::Invariant;
 
 use crate::command::result::CommandResult;
 use crate::command::{case_setup, run_arguments};
@@ -308,7 +310,10 @@ impl Simulation {
         let mut setup = Setup::new(&self.scenario, &self.registry, &load, seed)?;
         (setup.record.rows, setup.record.recovery_time) = (rows, recovery_time);
         setup.bugs = planted_bugs::find_engine_bugs(&self.bugs)?;
-        let (outcome, panic) = panics::capture_panics(|| setup.clone().run());
+        let (mut outcome, panic) = panics::capture_panics(|| setup.clone().run());
+        if self.cases_dir.is_some() {
+            add_trace_of_wrong_values(&setup, &mut outcome);
+        }
         let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
         let rerun_command = match (&self.cases_dir, outcome.violations()) {
             (Some(folder), [_, ..]) => {
@@ -351,6 +356,24 @@ impl Simulation {
             job.write_case(&path, &files::case_text(case, Kind::of_scenario(scenario).name()));
         written.map_err(|error| Diagnostic::new(&error.path, error.message))?;
         Ok(path)
+    }
+}
+
+/// Repeats a run that differs from the oracle with a trace. Its findings have only the fingerprints
+/// of the wrong and the expected values.
+fn add_trace_of_wrong_values(setup: &Setup, outcome: &mut RunOutcome) {
+    let of_values = [Invariant::OutputEqualsOracle, Invariant::StateEqualsOracle];
+    if outcome.violations().iter().all(|violation| !of_values.contains(&violation.invariant())) {
+        return;
+    }
+    let setup = setup.clone().recording(|record| record.trusts_subprocesses = true);
+    let (traced, _) = panics::capture_panics(|| {
+        let mut traced = record_lineage::traced(setup.clone()).run();
+        record_lineage::complete_trace(&setup, &mut traced);
+        traced
+    });
+    if traced.digest == outcome.digest {
+        outcome.trace = traced.trace;
     }
 }
 

@@ -572,9 +572,8 @@ impl Checkers {
         self.whole_input.finish(&*self.recovery, &self.audit, late, end, &mut self.findings);
     }
 
-    /// Records that a run has ended before its sinks had their final tables.
-    pub(crate) fn skip_tables(&mut self) {
-        self.findings.record_check(CheckKind::WholeInput, Err(Skipped::Unfinished));
+    pub(crate) fn record_check(&mut self, check: CheckKind, result: Result<(), Skipped>) {
+        self.findings.record_check(check, result);
     }
 
     /// Returns the checks that ran and those that were skipped.

@@ -136,8 +136,8 @@ impl Run {
             || setup.scenario.reference_runs
             || setup.upstream.is_some()
             || setup.has_faults()
-            || repetition::is_checked(&setup))
-        .then(|| Arc::new(setup.clone()));
+            || repetition::has_rust_code(&setup) && !setup.record.trusts_subprocesses)
+            .then(|| Arc::new(setup.clone()));
         let needs_baseline = setup.needs_recovery_time();
         let baseline_at = match setup.scenario.reference_runs {
             true => baseline::first_timed_fault(&setup),

@@ -243,6 +243,8 @@ pub struct Component {
     pub has_partition_state: bool,
     /// Whether a bolt acks its tuples itself.
     pub manual_ack: bool,
+    /// See [`ComponentBuilder::best_effort`](builder::ComponentBuilder::best_effort).
+    pub is_best_effort: bool,
     /// Period of the bolt's ticks.
     pub tick: Option<Span>,
     /// Whether its code runs outside of the simulation.

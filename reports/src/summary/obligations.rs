@@ -183,7 +183,8 @@ fn test_of(
     match invariant {
         NoLoss => check(&[CheckKind::NoLoss]),
         NoDuplicate => check(&[CheckKind::NoDuplicate]),
-        StateEqualsOracle | Repeatable => check(&[CheckKind::State]),
+        StateEqualsOracle => check(&[CheckKind::State]),
+        Repeatable => check(&[CheckKind::State, CheckKind::StateInFields]),
         OutputEqualsOracle => check(&[CheckKind::Outputs]),
         OperatorEqualsSpecification => check(&[CheckKind::Audit, CheckKind::SampledAudit]),
         SameRows => check(&[CheckKind::SameRows]),

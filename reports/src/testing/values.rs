@@ -8,7 +8,7 @@ use std::sync::Arc;
 use stormglass_api::topology::builder::TopologyBuilder;
 use stormglass_api::typed::{self, Data};
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::scenario::{Override, Scenario};
+use stormglass_format::scenario::{Override, Profile, Scenario};
 use stormglass_harness::case_file::RUNS_FOLDER;
 use stormglass_sim::settings::TreeKey;
 use stormglass_sim::time::Span;
@@ -25,10 +25,13 @@ const INPUT_SECONDS: usize = 8;
 /// The scenario of [`Simulation::new`], after its name.
 const DEFAULTS: &str = r#"
 input = { rate = "100/s", words = { count = 800 } }
-cluster = { heartbeat-interval = "250ms", heartbeat-timeout = "1s" }
 fault = [{ at = "20%..80%", crash = { who = "worker" } }]
 chaos = [{ systems = {} }]
 "#;
+
+/// They keep runs short, and are added unless a profile or a consumer group has its own.
+const FAST_HEARTBEATS: &str =
+    "cluster = { heartbeat-interval = \"250ms\", heartbeat-timeout = \"1s\" }\n";
 
 /// The size and the pace of a simulated cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -223,7 +226,23 @@ impl Simulation {
             let file = self.files.load(name).and_then(|file| file.into_text(name));
             file.map_err(|why| Diagnostic::new(name, why))
         };
-        let changed = Scenario::parse_job(text, origin.source(), &settings, &read, &self.registry);
+        let parse = |text: &str| {
+            Scenario::parse_job(text, origin.source(), &settings, &read, &self.registry)
+        };
+        let has_own_heartbeats = |scenario: &Scenario| {
+            scenario.cluster.profile != Profile::Catalog || scenario.stream_groups().count() > 0
+        };
+        let changed = match self.owns_topology {
+            true => {
+                let text = text.trim_end_matches(FAST_HEARTBEATS);
+                let plain = parse(text);
+                match has_own_heartbeats(plain.as_ref().unwrap_or(&self.scenario)) {
+                    true => plain,
+                    false => parse(&format!("{text}{FAST_HEARTBEATS}")),
+                }
+            }
+            false => parse(text),
+        };
         Simulation { scenario: Arc::new(or_panic(changed)), ..self }
     }
 }

@@ -765,6 +765,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Skipped::Overtaken,
         Skipped::UsesClock,
         Skipped::FailsInOtherOrder { error: UserText("too large".to_string()) },
+        Skipped::NeedsCluster { component: name("enrich") },
         Skipped::InputRemoved,
         Skipped::Upgraded,
         Skipped::LargeInput { records: 2_000 },
@@ -790,6 +791,12 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
         Warning::HeldBack { service: Name("out".into()), age: Span::secs(3) },
         Warning::TransactionsExpired { count: 3, timeout: Span::secs(10) },
         Warning::OutageExceedsTransactions { outage: Span::secs(62), timeout: Span::secs(60) },
+        Warning::RecoveryOutlastsTtl {
+            bolt: name("first"),
+            state: name("seen"),
+            ttl: Span::secs(1),
+            delay: Span::secs(2),
+        },
         Warning::GroupLeft { count: 2, service: name("events"), interval: Span::secs(300) },
         Warning::ProfileDiffers {
             engine: Name("Flink".into()),

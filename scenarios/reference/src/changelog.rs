@@ -93,7 +93,8 @@ impl ChangelogOracle {
             code,
             states: ComponentState::all(topology),
             sent: vec![vec![PendingTuples::default(); partitions]; components.len()],
-            is_disabled: components.iter().any(uses_time),
+            // Its copies of the bolts keep their fields through a restart.
+            is_disabled: components.iter().any(|c| uses_time(c) || c.is_best_effort),
             dataflow: Arc::clone(dataflow),
         }
     }

@@ -341,14 +341,16 @@ impl Oracle {
         if !saves_event_time {
             self.reset_event_time(history);
         }
-        for (_, instance) in
+        let topology = &self.dataflow.topology;
+        for (task, instance) in
             self.instances.iter_mut().enumerate().filter(|(task, _)| !history.is_spared(*task))
         {
             // After two restarts in a row, only the survivor of the first has the old fields.
             let earlier =
                 instance.shadow.take().and_then(repeatability::ShadowBolt::surviving_again);
             let shadow = earlier
-                .or_else(|| instance.code.take().and_then(repeatability::ShadowBolt::survivor));
+                .or_else(|| instance.code.take().and_then(repeatability::ShadowBolt::survivor))
+                .filter(|_| !topology.component_of(TaskId(task as u16)).is_best_effort);
             *instance = TaskInstance { shadow, ..TaskInstance::default() };
         }
     }

@@ -8,7 +8,7 @@ use stormglass_format::budget::{LossProof, Name};
 use stormglass_format::scenario::{Scenario, Threshold};
 use stormglass_sim::sorted::ColdSort;
 use stormglass_sim::time::Instant;
-use stormglass_verdict::checks::Warning;
+use stormglass_verdict::checks::{CheckKind, Skipped, Warning};
 use stormglass_verdict::finding::Violation;
 use stormglass_verdict::pending::{Pending, UnfinishedRun};
 
@@ -57,7 +57,8 @@ pub(super) fn final_checks(
         cluster.world.watcher_mut().checkers.audit.auditor.forget_saved_states();
     }
     if progress.is_short_trial {
-        cluster.world.watcher_mut().checkers.skip_tables();
+        let checkers = &mut cluster.world.watcher_mut().checkers;
+        checkers.record_check(CheckKind::WholeInput, Err(Skipped::Unfinished));
     } else {
         sink_rows::compare_with_whole_input(cluster, progress, are_rows_stranded, without_expiry);
     }

@@ -34,6 +34,7 @@ use stormglass_verdict::checks::Warning;
 use stormglass_verdict::finding::UserText;
 
 use super::cluster::SimulatedCluster;
+use super::inspect::repetition;
 use super::setup::{Setup, Upstream, table_input};
 use super::termination::Progress;
 use crate::metrics::event_times::{EventTimes, event_time_bolts};
@@ -63,6 +64,20 @@ pub(super) fn sample_watermarks(event_times: &mut EventTimes, cluster: &Simulate
     }
     let tasks = cluster.current_workers().flat_map(|(_, worker)| worker.source_times());
     event_times.sample(world.now(), dataflow, tasks);
+}
+
+/// Warns of the shortest time to live of a Rust bolt if a restart has delayed records for as long:
+/// by its recovery, and by the interval before it, which is replayed. A script has a hazard for it.
+fn outlasted_ttl(setup: &Setup, outcome: &RunOutcome) -> Option<Warning> {
+    let recoveries = outcome.restarts.iter().map(|restart| restart.downtime() + restart.replay);
+    let delay = recoveries.max()? + setup.scenario.checkpoint.interval;
+    let bolts = setup.topology.components().iter();
+    let cells = bolts.flat_map(|bolt| bolt.cells.iter().map(move |cell| (bolt, cell)));
+    let ttls = cells.filter_map(|(bolt, cell)| Some((cell.ttl?.after, bolt, cell.name)));
+    let (ttl, bolt, state) = ttls.min_by_key(|(ttl, ..)| *ttl)?;
+    let (bolt, state) = (component_name(bolt), Name(state.into()));
+    let warning = Warning::RecoveryOutlastsTtl { bolt, state, ttl, delay };
+    (ttl <= delay && repetition::has_rust_code(setup)).then_some(warning)
 }
 
 /// Collects the warnings at the end of a run.
@@ -136,6 +151,7 @@ pub(super) fn of_run(
         warnings
             .extend(outage.map(|outage| Warning::OutageExceedsTransactions { outage, timeout }));
     }
+    warnings.extend(outlasted_ttl(setup, outcome));
     warnings.extend(ignored_acks(setup));
     let count = cluster.world.watcher().metrics.restarts_for(Suspicion::PollIntervalExceeded);
     if let Some((service, group)) = setup.scenario.stream_groups().next()

@@ -20,6 +20,8 @@ pub enum CheckKind {
     Outputs,
     /// Listed as skipped for a killed job: the four checks above end at its last commit.
     AfterLastCommit,
+    /// Where `state` cannot tell: the job publishes the same rows if a bolt loses its fields.
+    StateInFields,
     /// The built-in operators before a sink emit what their specifications compute.
     Audit,
     /// Like `audit`, but only for a random sample of keys, because the input is large.
@@ -64,8 +66,8 @@ named! {
     Skipped:
     /// The oracle for changelogs cannot repeat what the job did.
     NotRepeated:
-        "with changelogs the oracle cannot repeat timers, clocks, random numbers or custom \
-        groupings",
+        "with changelogs or active replication the oracle cannot repeat timers, clocks, random \
+        numbers, custom groupings or best-effort bolts",
     /// The job ended early, or did not finish.
     Unfinished: "the job did not process its whole input",
     /// A finding has ended the check, and the verdict names it. No run that passes has this reason.
@@ -81,6 +83,9 @@ named! {
     /// User code fails when the records are reordered.
     FailsInOtherOrder { error: UserText }:
         "a spout or bolt fails when the records are reordered: {error}",
+    /// The job cannot be executed without a cluster.
+    NeedsCluster { component: Name }:
+        "{component} has ticks, look-ups or external code, so state in a field goes undetected",
     /// A queue has dead letters, or the job lost a checkpoint whose records were acknowledged.
     InputRemoved: "a queue has removed records that the job may not have read",
     /// An upgrade changed or drained the job, or discarded its state.
@@ -142,6 +147,10 @@ named! {
     OutageExceedsTransactions { outage: Span, timeout: Span }:
         "the job was down for {outage}, beyond its transaction timeout ({timeout}): the same \
         failure just after a checkpoint loses rows; try `crash worker on checkpoint-completed`",
+    /// A time to live is not much longer than a recovery. The oracle expires state as the run did.
+    RecoveryOutlastsTtl { bolt: Name, state: Name, ttl: Span, delay: Span }:
+        "a restart has delayed records by about {delay}, but `{state}` of {bolt} expires after \
+        {ttl}: they can find it empty, which no check objects to; assert on the rows",
     /// Threads of a job with changelogs left their consumer group, as after Kafka's
     /// `max.poll.interval.ms`.
     GroupLeft { count: u64, service: Name, interval: Span }:

@@ -433,7 +433,7 @@ findings! {
     /// Two runs of the same job and seed differ.
     RehearsalDiffers { seed: u64 }:
         "a job is not deterministic: two runs of seed {seed} differ; look for the system's clock, \
-        random numbers, a `HashMap` or a global variable in its code",
+        random numbers, a `HashMap`, or memory in an `Arc` or a `static` in its code",
 
     [EqualsReference]
     /// A drained job stopped before the final watermark had reached all bolts.

@@ -22,7 +22,7 @@ use crate::state::key_groups::KeyGroups;
 use crate::time::WatermarkStrategy;
 use crate::topology::calls::Calls;
 use crate::topology::stream::Stream;
-use crate::topology::stream::{DEFAULT_STREAM, Declarer, Fields};
+use crate::topology::stream::{DEFAULT_STREAM, Declarer, Fields, TableAccess};
 use crate::topology::{
     Component, ComponentKind, Delivery, Grouping, Input, StateTypes, Topology, WholeInput,
 };
@@ -83,6 +83,7 @@ pub struct ComponentBuilder {
     kind: ComponentKind,
     declared_idempotent: bool,
     upserts: bool,
+    is_best_effort: bool,
     parallelism: u16,
     cpu: Span,
     snapshot_cpu: Span,
@@ -305,6 +306,7 @@ impl TopologyBuilder {
             kind,
             declared_idempotent: false,
             upserts: false,
+            is_best_effort: false,
             parallelism,
             cpu: DEFAULT_CPU,
             snapshot_cpu: Span::ZERO,
@@ -356,6 +358,15 @@ impl TopologyBuilder {
             component.partitions = builder.partitions(&self.topics)?;
             task_components.extend(component.tasks().map(|_| component.id));
             components.push(component);
+        }
+        if let Some(bolt) = components.iter().find(|c| c.is_best_effort)
+            && let Some(other) = components.iter().find(|c| c.table != TableAccess::None)
+        {
+            return refuse(format!(
+                "`{}` is `.best_effort()`, which cannot be verified because `{}` uses a table: \
+                 keep its data in declared state",
+                bolt.name, other.name
+            ));
         }
         let order = sort_topologically(&components)?;
         let has_event_timers = sorted.iter().any(|c| c.declared.has_event_timers);
@@ -556,6 +567,17 @@ impl ComponentBuilder {
         self.cpu = per_tuple;
         self
     }
+    /// Declares that a bolt may emit or store something else after a failure has reset its fields,
+    /// as a filter does that only saves an exact one work. The rows that the job publishes must
+    /// still not depend on those fields. The check `state-in-fields` verifies that on the first
+    /// 5,000 records of each partition; a job with look-ups is refused.
+    pub fn best_effort(&mut self) -> &mut Self {
+        self.is_best_effort = true;
+        match self.kind {
+            ComponentKind::Bolt(_) => self,
+            _ => self.reject_call("only a bolt can be `.best_effort()`: remove the call"),
+        }
+    }
 
     fn subscribe(&mut self, from: &str, stream: &str, grouping: GroupingSpec) -> &mut Self {
         self.inputs.push(Subscription {
@@ -718,6 +740,7 @@ impl ComponentBuilder {
             partitions: 0..0,
             has_partition_state,
             manual_ack,
+            is_best_effort: self.is_best_effort,
             tick: self.declared.tick,
             is_external: self.declared.is_external,
             sometimes: self.declared.sometimes.clone(),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use stormglass::prelude::*;
+use stormglass_verdict::checks::CheckKind;
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Order {
@@ -300,10 +301,106 @@ fn a_counter_in_a_closure_is_found_with_each_way_to_lose_it() {
         (&[], &["rescaled-from.number=3"]),
         (&[crash], &[plain[0], plain[1], "checkpoint.mode=at-least-once"]),
         (&[crash], &[plain[0], plain[1], "recovery=stateful-bolts"]),
+        (&[crash], &["cluster.profile=flink"]),
     ] {
         assert_eq!(verdict(false, faults, settings), "failed (repeatable)", "{settings:?}");
         assert_eq!(verdict(true, faults, settings), "passed", "{settings:?}");
     }
+}
+
+/// Simulates `numbers` -> `build` -> `publish` on ten numbers that repeat, with a crash of `work`.
+fn crashed(
+    build: impl for<'a> FnOnce(Stream<'a, u32, Keyed<()>>) -> Stream<'a, u32>,
+) -> Simulation {
+    let flow = Dataflow::new("numbers");
+    build(flow.spout("numbers", 1).fields(&["value"])).sink("publish", 1);
+    let crash =
+        Fault { action: Action::Crash, target: Target::WorkerOf("work"), trigger: Trigger::At(50) };
+    let numbers = Vec::from_iter((0..100_u32).map(|number| number % 10));
+    Simulation::new(flow.finish()).input(&numbers).faults(&[crash])
+}
+
+/// Lets each number pass once within its time to live.
+#[derive(Clone)]
+struct Distinct(ValueState<bool>);
+
+impl Bolt for Distinct {
+    type Input = u32;
+    type Output = u32;
+
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.state(self.0);
+    }
+
+    fn execute(&mut self, number: u32, cx: &mut Context<u32>) -> Result<(), ComponentError> {
+        if self.0.get(cx).is_none() {
+            self.0.put(cx, &true);
+            cx.emit(number);
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn a_best_effort_filter_passes_only_before_an_exact_one() {
+    let run = |is_declared: bool, has_exact: bool, recovery: &str| {
+        let mut seen = BTreeSet::new();
+        let simulation = crashed(|numbers| {
+            let mut new = numbers.flat_map("work", 1, move |n: u32| seen.insert(n).then_some(n));
+            if is_declared {
+                new = new.configure(|bolt| _ = bolt.best_effort());
+            }
+            let exact = Distinct(ValueState::new("seen"));
+            if has_exact { new.fields(&["value"]).bolt("exact", 1, exact) } else { new }
+        });
+        simulation.setting(&format!("recovery={recovery}")).run_without_case(0).outcome
+    };
+    for recovery in ["checkpoints", "changelog"] {
+        let passed = run(true, true, recovery);
+        assert!(passed.summary() == "passed" && passed.checked(CheckKind::StateInFields));
+        assert_eq!(run(true, false, recovery).summary(), "failed (repeatable)");
+    }
+    assert_eq!(run(false, true, "checkpoints").summary(), "failed (repeatable)");
+}
+
+#[test]
+fn a_time_to_live_that_a_recovery_outlasts_gets_a_warning() {
+    let warns = |ttl| {
+        let seen = Distinct(ValueState::new("seen").ttl(Ttl::new(ttl)));
+        let run = crashed(|numbers| numbers.bolt("work", 1, seen)).run_without_case(0);
+        run.outcome.warnings.iter().any(|warning| warning.name() == "recovery-outlasts-ttl")
+    };
+    assert_eq!([Span::secs(1), Span::hours(1)].map(warns), [true, false]);
+}
+
+#[test]
+#[allow(clippy::disallowed_types, reason = "it is the bug")]
+fn shared_memory_is_not_blamed_on_the_sink() {
+    let seen = std::sync::Arc::new(std::sync::Mutex::new(BTreeSet::new()));
+    let first_only = move |number: u32| seen.lock().unwrap().insert(number).then_some(number);
+    let run = crashed(|numbers| numbers.flat_map("work", 1, first_only)).run_without_case(0);
+    assert!(run.page.contains("`Arc`"), "{}", run.page);
+}
+
+#[test]
+fn a_field_under_changelogs_is_found_with_its_values_or_despite_the_clock() {
+    let page = |reads_clock: bool| {
+        let mut count = 0;
+        let number = move |_, cx: &mut Context<u32>| {
+            count += 1;
+            if reads_clock {
+                cx.now();
+            }
+            cx.emit(count);
+            Ok(())
+        };
+        let simulation = crashed(|numbers| numbers.process("work", 1, number));
+        let folder = crate::executable::Folder::new("field_under_changelogs");
+        simulation.setting("recovery=changelog").cases_into(folder.path("runs")).run(0).page
+    };
+    let (compared, with_clock) = (page(false), page(true));
+    assert!(compared.starts_with("failed: publish[0] wrote (1) of"), "{compared}");
+    assert!(with_clock.contains("keeps state in a field"), "{with_clock}");
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! Looks for state in the fields of bolts where the oracle could not.
 //!
 //! Under exactly-once checkpoints, the oracle compares a restarted bolt with a copy that has kept
-//! its fields. It cannot follow other mechanisms, and no copy outlives a redeployment. In those
-//! runs the job is executed twice without a cluster: once as it is, and once with a bolt that loses
-//! its fields before each record. Both must publish the same rows.
+//! its fields. It cannot follow other mechanisms, no copy outlives a redeployment, and a bolt that
+//! is declared best-effort may differ from its copy. In those runs the job is executed twice
+//! without a cluster: once as it is, and once with a bolt that loses its fields before each record.
+//! Both must publish the same rows.
 
 use stormglass_api::component::{Outcome, Record};
 use stormglass_api::ids::{Partition, Root};
@@ -12,15 +13,15 @@ use stormglass_api::test_driver::TopologyHarness;
 use stormglass_api::time::END;
 use stormglass_api::topology::stream::TableAccess;
 use stormglass_api::topology::{Component, ComponentKind, Topology};
-use stormglass_format::budget::Name;
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
 use stormglass_sim::sorted::ColdSort;
-use stormglass_verdict::checks::CheckKind;
-use stormglass_verdict::finding::{Finding, Subject};
+use stormglass_verdict::checks::{CheckKind, Skipped};
+use stormglass_verdict::finding::{Finding, Subject, UserText};
 
 use super::repetition;
 use crate::run::cluster::SimulatedCluster;
 use crate::run::setup::Setup;
+use crate::run::warnings::component_name;
 
 /// Number of records of each partition that are executed.
 const RECORDS: u64 = 5_000;
@@ -30,34 +31,57 @@ const LAST_TIMERS: i64 = 60_000;
 /// Reports the first bolt whose fields change the output, if the run can have lost them unnoticed.
 pub(crate) fn check(cluster: &mut SimulatedCluster, has_faults: bool) {
     let (setup, checkers) = (&*cluster.setup, &cluster.world.watcher().checkers);
-    let has_oracle =
-        checkers.checks().iter().any(|ran| ran.check == CheckKind::State && ran.skipped.is_none());
-    let has_restarted = has_faults || !cluster.restarts().is_empty();
-    let is_unchecked = setup.old_run().is_some() || has_restarted && !has_oracle;
-    if !is_unchecked || !checkers.violations().is_empty() || !applies_to(setup) {
+    if !must_keep_state(setup) || !checkers.violations().is_empty() {
         return;
     }
-    let mut suspects = setup.topology.components().iter().filter(|bolt| is_suspect(bolt));
-    let found = suspects.find_map(|bolt| Some((bolt, first_difference(setup, bolt).ok()??)));
-    if let Some((bolt, root)) = found {
-        let subject = Subject::Component(Name(bolt.name.to_string()));
-        let finding = Finding::StateInField { component: bolt.id, root };
-        cluster.world.watcher_mut().checkers.report(subject, finding);
+    let is_redeployed = setup.old_run().is_some();
+    let has_oracle =
+        checkers.checks().iter().any(|ran| ran.check == CheckKind::State && ran.skipped.is_none());
+    let is_unchecked = |bolt: &&Component| is_redeployed || !has_oracle || bolt.is_best_effort;
+    let bolts = setup.topology.components().iter().filter(|bolt| is_suspect(bolt));
+    let suspects = Vec::from_iter(bolts.filter(is_unchecked));
+    if suspects.is_empty() || !(is_redeployed || has_faults || !cluster.restarts().is_empty()) {
+        return;
     }
+
+    let result = first_with_state(setup, &suspects);
+    let checkers = &mut cluster.world.watcher_mut().checkers;
+    if let Ok(Some((bolt, root))) = result {
+        let subject = Subject::Component(component_name(bolt));
+        checkers.report(subject, Finding::StateInField { component: bolt.id, root });
+    }
+    checkers.record_check(CheckKind::StateInFields, result.map(drop));
 }
 
-/// Whether the job must keep its state, and can be executed without a cluster.
-fn applies_to(setup: &Setup) -> bool {
+fn must_keep_state(setup: &Setup) -> bool {
     // These two restore no state, and a replay fills the fields again.
     let restores_state =
         !matches!(setup.scenario.recovery, RecoveryMechanism::Acking | RecoveryMechanism::Replay);
-    let needs_cluster = |component: &Component| {
-        component.is_external || component.tick.is_some() || component.table != TableAccess::None
-    };
     restores_state
         && setup.scenario.guarantee != Guarantee::AtMostOnce
-        && repetition::is_checked(setup)
-        && !setup.topology.components().iter().any(needs_cluster)
+        && repetition::has_rust_code(setup)
+}
+
+/// Returns the first of the bolts whose fields change the rows, and the record that shows it.
+fn first_with_state<'a>(
+    setup: &Setup,
+    bolts: &[&'a Component],
+) -> Result<Option<(&'a Component, Root)>, Skipped> {
+    let needs_cluster = |component: &&Component| {
+        component.is_external || component.tick.is_some() || component.table != TableAccess::None
+    };
+    if let Some(component) = setup.topology.components().iter().find(needs_cluster) {
+        return Err(Skipped::NeedsCluster { component: component_name(component) });
+    }
+    let mut result = Ok(None);
+    for bolt in bolts {
+        match first_difference(setup, bolt) {
+            Ok(Some(root)) => return Ok(Some((bolt, root))),
+            Ok(None) => {}
+            Err(error) => result = Err(Skipped::FailsInOtherOrder { error: UserText(error.0) }),
+        }
+    }
+    result
 }
 
 /// A bolt that acks by hand may hold tuples in its fields, because they are replayed.
@@ -66,8 +90,7 @@ fn is_suspect(component: &Component) -> bool {
     bolt.may_keep_state_in_fields() && !component.manual_ack
 }
 
-/// Returns the record after which the rows differ, or the last one if only timers show it. An error
-/// of the job in this order of records says nothing about its fields.
+/// Returns the record after which the rows differ, or the last one if only timers show it.
 fn first_difference(setup: &Setup, bolt: &Component) -> Outcome<Option<Root>> {
     let mut pair = Pair { bolt, jobs: [(); 2].map(|()| TopologyHarness::new(&setup.topology)) };
     let records = records_by_arrival(&setup.topology, &setup.log);
@@ -104,10 +127,10 @@ impl Pair<'_> {
         let [kept, lost] = &mut self.jobs;
         lost.reset_fields(self.bolt.id);
         step(kept)?;
-        step(lost)?;
+        let has_failed = step(lost).is_err();
         // A cache may draw a random number when it is filled, which shifts all later ones.
         let has_same_draws = kept.random_draws(self.bolt.id) == lost.random_draws(self.bolt.id);
-        Ok(kept.take_published() != lost.take_published() && has_same_draws)
+        Ok((kept.take_published() != lost.take_published() || has_failed) && has_same_draws)
     }
 }
 

@@ -11,14 +11,14 @@ use crate::run::setup::{RecordOptions, Setup};
 /// With this many runs, a single random choice between two values goes unnoticed once in 256 times.
 const REPETITIONS: usize = 5;
 
-/// Whether the job can contain a user's Rust code. Subprocesses and hosts have their own checks.
-pub(crate) fn is_checked(setup: &Setup) -> bool {
-    let is_rust = !setup.topology.is_sql() && setup.host.is_none();
-    is_rust && setup.bugs.is_empty() && !setup.record.trusts_subprocesses
+/// Whether the job can contain a user's Rust code, and no planted bug is to blame. Subprocesses and
+/// hosts have their own checks.
+pub(crate) fn has_rust_code(setup: &Setup) -> bool {
+    !setup.topology.is_sql() && setup.host.is_none() && setup.bugs.is_empty()
 }
 
 /// If the first violation is a difference from the oracle, repeats the run, and adds a violation of
-/// `repeatable` if the repetitions differ from each other.
+/// `repeatable` if the repetitions pass, or differ from each other.
 pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
     use Invariant::{ConsistentCut, LegalOrder, OutputEqualsOracle, StateEqualsOracle};
     let violations = &mut outcome.findings.violations;
@@ -26,7 +26,7 @@ pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
     let is_of_oracle = matches!(first.finding, Finding::StateInField { .. })
         || [StateEqualsOracle, OutputEqualsOracle, LegalOrder, ConsistentCut]
             .contains(&first.invariant());
-    if !is_of_oracle || !is_checked(setup) {
+    if !is_of_oracle || !has_rust_code(setup) || setup.record.trusts_subprocesses {
         return;
     }
     let repeat = || {
@@ -35,7 +35,9 @@ pub(crate) fn check(setup: &Setup, outcome: &mut RunOutcome) {
         (again.digest, again.violations().to_vec())
     };
     let result = repeat();
-    if (1..REPETITIONS).any(|_| repeat() != result) {
+    // Memory that outlives a run can make all later ones agree with each other, and pass.
+    let has_vanished = result.1.is_empty() && result.0 != outcome.digest;
+    if has_vanished || (1..REPETITIONS).any(|_| repeat() != result) {
         let finding = Finding::RehearsalDiffers { seed: setup.plan.run_seed() };
         violations.retain(|other| other.invariant() != Invariant::Repeatable);
         violations.push(Violation { finding, events: Vec::new(), ..first });
