@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use serde_json::Value;
+use stormglass_allocator as _;
 use stormglass_tests::runs::map_on_threads;
 
 mod brokers;

@@ -232,10 +232,11 @@ fn assert_relations(test: &str, seeds: impl IntoIterator<Item = u64>) {
     assert!(failed.is_empty(), "seeds {failed:?}");
 }
 
+/// They have each sink and both kinds of topology.
 #[test]
 #[ignore = "slow: a few seconds"]
-fn medium_recovery_times_of_five_generated_jobs_are_consistent() {
-    assert_relations("relations-few", 0..5);
+fn medium_recovery_times_of_two_generated_jobs_are_consistent() {
+    assert_relations("relations-few", 2..4);
 }
 
 #[test]
