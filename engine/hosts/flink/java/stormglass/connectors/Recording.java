@@ -181,6 +181,7 @@ final class Recording implements SourceReading.Elements {
         }
     }
 
+    @SuppressWarnings("deprecation") // Java 17, which Flink 1.20 needs, lacks `threadId`.
     private long readerCpuMs() {
         return ManagementFactory.getThreadMXBean().getThreadCpuTime(reader.getId()) / 1_000_000;
     }

@@ -333,6 +333,7 @@ public final class ThreadScheduler {
         return isCurrent() || isDriver() && Threads.areScheduledFor(Sandbox.caller());
     }
 
+    @SuppressWarnings("deprecation") // Java 17, which Flink 1.20 needs, lacks `threadId`.
     private static boolean holdsMonitor() {
         long[] me = {Thread.currentThread().getId()};
         return ManagementFactory.getThreadMXBean()
