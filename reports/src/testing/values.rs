@@ -29,7 +29,7 @@ fault = [{ at = "20%..80%", crash = { who = "worker" } }]
 chaos = [{ systems = {} }]
 "#;
 
-/// They keep runs short, and are added unless a profile or a consumer group has its own.
+/// Heartbeat settings that keep runs short, unless a profile or a consumer group has its own.
 const FAST_HEARTBEATS: &str =
     "cluster = { heartbeat-interval = \"250ms\", heartbeat-timeout = \"1s\" }\n";
 

@@ -232,7 +232,7 @@ fn assert_relations(test: &str, seeds: impl IntoIterator<Item = u64>) {
     assert!(failed.is_empty(), "seeds {failed:?}");
 }
 
-/// They have each sink and both kinds of topology.
+/// The jobs of these two seeds have each sink and both kinds of topology.
 #[test]
 #[ignore = "slow: a few seconds"]
 fn medium_recovery_times_of_two_generated_jobs_are_consistent() {
