@@ -91,6 +91,7 @@ lto = "off"
 stormglass.debug-assertions = true # Tells these two crates the profile for printed commands.
 stormglass-harness.debug-assertions = true
 stormglass-sim.opt-level = 1
+stormglass-runner.opt-level = 1
 stormglass-api.opt-level = "z"
 stormglass-cluster.opt-level = "z"
 stormglass-engine.opt-level = "z"
